@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use gatewayd::cli::{self, Exit, Invocation, Io, Request, Shower, StorageCommand};
 use gatewayd::config::{Config, Files, default_state_path};
-use gatewayd::net::{self, logging};
+use gatewayd::net::{self, log};
 use gatewayd::settings::SettingsSource;
 
 /// Between two screens of `status --watch`.
@@ -60,7 +60,7 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
         }
     };
     let journal_stream = env::var_os("JOURNAL_STREAM").and_then(|stream| stream.into_string().ok());
-    logging::start(settings.config.log, journal_stream.as_deref());
+    log::start(settings.config.log, journal_stream.as_deref());
     match net::run(source, settings) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -9,7 +9,7 @@
 )]
 #![expect(clippy::print_stderr, reason = "verdicts of long runs are copied into docs/durability.md")]
 
-#[expect(dead_code, reason = "tests/clients.rs uses the rest")]
+#[expect(dead_code, reason = "tests/program/clients/mod.rs uses the rest")]
 #[path = "support/daemon.rs"]
 mod daemon;
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::codec::{FieldTable, FieldTableBuilder, FieldValue, ShortString};
 use super::fault::Fault;
-use super::publishing::MILLISECONDS_MAX;
+use super::publish::MILLISECONDS_MAX;
 use crate::broker::{
     BindingArguments, DeadLetter, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, QueueOptions,
     QueueSettings, ReadyOverflow,

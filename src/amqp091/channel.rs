@@ -8,11 +8,11 @@ use std::rc::Rc;
 
 use super::codec::method::{basic, channel, confirm, queue, tx};
 use super::codec::{Arguments, Frame, FrameType, Method, MethodId, ReplyCode};
-use super::consuming::Consumer;
+use super::consumer::Consumer;
 use super::fault::Fault;
 use super::link::{Context, Link};
-use super::publishing::{Content, Pending};
-use super::settling::{Settling, Unsettled};
+use super::publish::{Content, Pending};
+use super::settlement::{Settling, Unsettled};
 use crate::broker::{CreditPool, Gate, QueueIndex, Settlement};
 use crate::time::Now;
 

@@ -5,7 +5,7 @@
 //! are not known beforehand (bindings, alternate exchanges, dead letters that keep their key) is for those who may publish
 //! everything. A message to the default exchange needs the right to write its queue, or to write `amq.default`.
 
-use super::consuming::REPLY_TO;
+use super::consumer::REPLY_TO;
 use super::fault::Fault;
 use super::link::{Context, Link};
 use crate::auth::{Acl, Denied, Resource, Right};

@@ -114,8 +114,8 @@ fn is_line_of(line: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Users, hash_password};
     use super::*;
+    use crate::auth::{Users, hash_password};
 
     fn hash(password: &str) -> PasswordHash {
         hash_password(password.as_bytes(), [1; 12], 1)

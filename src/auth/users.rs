@@ -104,8 +104,8 @@ pub(super) fn parse_line(line: &str) -> Result<Option<(&str, PasswordHash)>, (us
 
 #[cfg(test)]
 mod tests {
-    use super::super::hash_password;
     use super::*;
+    use crate::auth::hash_password;
 
     fn hash(password: &str) -> PasswordHash {
         hash_password(password.as_bytes(), [1; 12], 1)

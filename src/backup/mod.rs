@@ -4,4 +4,4 @@
 //! `series::copy`'s; who reads and writes the file is the caller's.
 
 pub mod archive;
-pub mod restoring;
+pub mod restore;

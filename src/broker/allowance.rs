@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 
-use super::exchange::{BindingArguments, ExchangeIndex, ExchangeOptions, HashOn};
-use super::named::QueueOptions;
+use super::queue::named::QueueOptions;
 use super::queue::{Entry, Queue, QueueIndex};
+use super::routing::exchange::{BindingArguments, ExchangeIndex, ExchangeOptions, HashOn};
 use super::{Broker, Overflow, TopologyRefused};
 use crate::limits;
 use crate::message::{Message, Value};
@@ -29,7 +29,7 @@ const BINDINGS_MAX: usize = 200_000;
 
 /// What the subscriptions of a session take.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Kept {
+pub(crate) struct Kept {
     /// Bytes of the filters.
     bytes: usize,
     /// Levels of the filters: each may be a node of the topic index.

@@ -9,13 +9,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::held::{Held, Stage};
+use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
-use super::loss::LossReason;
+use super::ledger::held::{Held, Stage};
+use super::ledger::rows::RecordKey;
 use super::publish::Elision;
+use super::queue::receipt::LossReason;
 use super::queue::{Entry, Overflow, Queue, QueueBounds, QueueIndex, QueueKind, SubscribeOptions};
-use super::rows::RecordKey;
-use super::trace::TraceStep;
 use super::{Broker, mqtt_levels};
 use crate::ids::RowKey;
 use crate::message::Assurance;

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use super::held::Held;
+use super::ledger::held::Held;
 use super::queue::QueueIndex;
-use super::will::WillNumber;
+use super::session::will::WillNumber;
 use crate::ids::ConnectionId;
 use crate::message::Assurance;
 use crate::time::Mono;

@@ -10,20 +10,10 @@
 
 mod allowance;
 mod backlog;
-mod budget;
-mod cold;
-mod cold_recovery;
 mod collection;
-mod cooling;
-mod delivery;
-mod dying;
 mod event;
-mod exchange;
-mod figures;
-mod gate;
-mod held;
+mod insight;
 mod ledger;
-mod loss;
 #[cfg(feature = "mutations")]
 pub mod mutation;
 mod named;
@@ -31,22 +21,10 @@ mod publish;
 mod queue;
 mod reconfigure;
 mod recovery;
-mod retained;
-mod rewrite;
-mod rows;
+mod routing;
 mod session;
-mod shares;
-mod sharing;
-mod status;
-mod taps;
 #[cfg(test)]
 mod tests;
-mod topic_index;
-mod topology;
-mod topology_rows;
-mod trace;
-mod warming;
-mod will;
 
 use std::cell::Cell;
 use std::cmp::Reverse;
@@ -54,41 +32,43 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use backlog::Backlog;
-pub use backlog::BacklogRequest;
-pub use budget::FlashBudget;
 pub use collection::{CollectionPlan, Flushable};
 pub use event::{Delivery, Event};
-use exchange::Exchanges;
-pub use exchange::{
-    BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, MessageReader,
-    Target,
-};
-pub use figures::WantedFigures;
-pub use gate::Gate;
-pub use held::Held;
+pub use insight::figures::WantedFigures;
+pub use insight::status::{BrokerStatus, QueueStatus};
+pub use insight::taps::Seen;
+use insight::taps::Taps;
+use insight::trace::Traces;
+pub use insight::trace::{Publisher, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch};
 use ledger::Ledger;
-use loss::Losses;
-pub use loss::{LossReason, LossReceipt};
-pub use named::{CreditPool, DeadLetter, Outlet, QueueOptions, QueueSettings, ReadyOverflow, Subscriber};
+pub use ledger::budget::FlashBudget;
+pub use ledger::gate::Gate;
+pub use ledger::held::Held;
+use ledger::rows::RecordKey;
+pub use named::consumers::{ConsumeRefused, Got, Settlement};
+pub use named::topology::{QueueFacts, TopologyRefused};
 pub use publish::{Publish, Routed};
 use queue::Queue;
+use queue::chunk::Backlog;
+pub use queue::chunk::BacklogRequest;
+pub use queue::named::{
+    CreditPool, DeadLetter, Outlet, QueueOptions, QueueSettings, ReadyOverflow, Subscriber,
+};
+use queue::receipt::Losses;
+pub use queue::receipt::{LossReason, LossReceipt};
 pub use queue::{
     EXPIRY_NEVER, Overflow, QueueBounds, QueueIndex, QueueKind, SEVERAL_IDENTIFIERS, SubscribeOptions,
 };
 pub use recovery::{Recovered, RecoverySummary};
-use retained::Retained;
-use rows::RecordKey;
+use routing::exchange::Exchanges;
+pub use routing::exchange::{
+    BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, MessageReader,
+    Target,
+};
+pub use routing::topic_index::{Level, TopicIndex, mqtt_levels, pattern_levels};
+use session::retained::Retained;
+pub use session::will::{Will, WillNumber};
 pub use session::{Opened, Replay, SessionRefused, SessionTerms};
-pub use sharing::{ConsumeRefused, Got, Settlement};
-pub use status::{BrokerStatus, QueueStatus};
-pub use taps::Seen;
-use taps::Taps;
-pub use topic_index::{Level, TopicIndex, mqtt_levels, pattern_levels};
-pub use topology::{QueueFacts, TopologyRefused};
-use trace::Traces;
-pub use trace::{Publisher, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch};
-pub use will::{Will, WillNumber};
 
 use crate::collections::{self, Map};
 use crate::ids::{BatchNumber, ChunkNumber, ConnectionId, QueueId, RowKey};
@@ -178,7 +158,7 @@ pub struct Broker {
     recorded_bindings: BTreeMap<u64, (ExchangeIndex, Target, Box<str>)>,
     /// Number of the newest delivery from a named queue.
     next_delivery: u64,
-    dead: VecDeque<dying::Dead>,
+    dead: VecDeque<named::dead_letters::Dead>,
     /// While they are routed: how many more may die again.
     dying_again: Option<u32>,
     /// A message is being routed that no publisher waits for, and this was its row.
@@ -216,10 +196,10 @@ pub struct Broker {
     /// Subscriptions to the gateway's own figures.
     system_subscriptions: usize,
     wanted_figures: Vec<WantedFigures>,
-    matches: Vec<shares::Match>,
+    matches: Vec<session::share::Match>,
     /// Shared subscriptions that match the message that is being routed.
     matching_shares: Vec<u32>,
-    shares: shares::Shares,
+    shares: session::share::Shares,
     /// The session whose publish is being routed.
     publisher: Option<QueueIndex>,
     boot: u32,
@@ -276,7 +256,7 @@ impl Broker {
             wanted_figures: Vec::new(),
             matches: Vec::new(),
             matching_shares: Vec::new(),
-            shares: shares::Shares::default(),
+            shares: session::share::Shares::default(),
             publisher: None,
             boot,
             boot_began: now.mono,
@@ -452,12 +432,12 @@ impl ledger::Ground for View<'_> {
                 let queue = self.queue(*self.durable.get(&id)?)?;
                 queue.window_dirty.set(false);
                 let mut out = Vec::new();
-                rows::SessionRecord::of(queue).put(&mut out);
+                ledger::rows::SessionRecord::of(queue).put(&mut out);
                 Some(out)
             }
             RecordKey::Will(number) => {
                 let mut out = Vec::new();
-                rows::put_will(&mut out, self.wills.get(&number)?);
+                ledger::rows::put_will(&mut out, self.wills.get(&number)?);
                 Some(out)
             }
             RecordKey::Loss(number) => self.losses.record(number),
@@ -467,13 +447,13 @@ impl ledger::Ground for View<'_> {
                 let delays = named.delays.and_then(|exchange| self.exchanges.get(exchange));
                 let mut out = Vec::new();
                 let (delays, returned) = (delays.map(|e| e.number), queue.returned());
-                topology_rows::QueueRecord::put(&mut out, &queue.name, named, delays, &returned);
+                named::records::QueueRecord::put(&mut out, &queue.name, named, delays, &returned);
                 Some(out)
             }
             RecordKey::Exchange(number) => {
                 let index = self.exchanges.by_number(number)?;
                 let mut out = Vec::new();
-                topology_rows::ExchangeRecord::put(&mut out, self.exchanges.get(index)?);
+                named::records::ExchangeRecord::put(&mut out, self.exchanges.get(index)?);
                 Some(out)
             }
             RecordKey::Binding(number) => {
@@ -484,12 +464,12 @@ impl ledger::Ground for View<'_> {
             }
             RecordKey::Backlog => {
                 let mut out = Vec::new();
-                backlog::put_adopted(&mut out, self.backlog);
+                queue::chunk::put_adopted(&mut out, self.backlog);
                 Some(out)
             }
             RecordKey::Cold(id) => {
                 let queue = self.queue(*self.durable.get(&id)?)?;
-                backlog::put_held(queue.cold.as_ref()?)
+                queue::chunk::put_held(queue.cold.as_ref()?)
             }
         }
     }

@@ -4,16 +4,16 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::exchange::{ExchangeIndex, exchange_of, share_number};
-use super::held::{Held, RETAINED, Stage, TAKER_CONNECTED};
+use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
-use super::loss::LossReason;
+use super::ledger::held::{Held, RETAINED, Stage, TAKER_CONNECTED};
+use super::ledger::rows::WindowChange;
 #[cfg(feature = "mutations")]
 use super::mutation::{Mutation, is_made};
+use super::queue::receipt::LossReason;
 use super::queue::{Entry, NEVER, Overflow, QueueIndex, QueueKind, SubscribeOptions};
-use super::rows::WindowChange;
-use super::shares::Match;
-use super::trace::TraceStep;
+use super::routing::exchange::{ExchangeIndex, exchange_of, share_number};
+use super::session::share::Match;
 use super::{Broker, Delivery, Event, Gate};
 use crate::ids::ConnectionId;
 use crate::message::{Assurance, DeathReason, Message, is_reserved};
@@ -62,7 +62,7 @@ impl Routed {
 
 /// What a queue does with what it is offered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Offered {
+pub(crate) enum Offered {
     Refused,
     Taken,
     /// `likely`: its consumer may well answer before the batch closes.

@@ -72,8 +72,8 @@ pub fn acl_test(test: &AclTest, io: &mut Io<'_>) -> io::Result<Exit> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::user::tests::Scratch;
     use super::*;
+    use crate::cli::user::tests::Scratch;
 
     #[test]
     fn rights_are_told() {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::state_folder;
 use super::{Exit, Io};
 use crate::backup::archive::{Ending, Writer};
-use crate::backup::restoring;
+use crate::backup::restore;
 use crate::config::Config;
 use crate::series::copy as series;
 use crate::settings::store_options;
@@ -84,7 +84,7 @@ pub fn backup(config: &Config, file: &str, online: &mut Online<'_>, io: &mut Io<
 }
 
 /// Says how much is missing in a backup.
-pub(super) fn tell_damage(contents: &restoring::Contents, err: &mut dyn Write) -> io::Result<()> {
+pub(super) fn tell_damage(contents: &restore::Contents, err: &mut dyn Write) -> io::Result<()> {
     match contents.ending.state.damaged {
         0 => Ok(()),
         count => {
@@ -207,7 +207,7 @@ impl<'o> Target<'o> {
     }
 
     /// Syncs the file, reads it back as a whole, and gives it its name.
-    fn finish(self) -> Result<Option<restoring::Contents>, String> {
+    fn finish(self) -> Result<Option<restore::Contents>, String> {
         let (file, fresh, path) = match self {
             Self::Out(out) => return out.flush().map(|()| None).map_err(|error| error.to_string()),
             Self::File { file, fresh, path } => (file, fresh, path),
@@ -215,7 +215,7 @@ impl<'o> Target<'o> {
         let finished = (|| {
             file.sync_all().map_err(|error| error.to_string())?;
             let written = File::open(&fresh).map_err(|error| error.to_string())?;
-            let contents = restoring::check(BufReader::new(written)).map_err(|error| error.to_string())?;
+            let contents = restore::check(BufReader::new(written)).map_err(|error| error.to_string())?;
             fs::rename(&fresh, &path).and_then(|()| sync_parent(&path)).map_err(|error| error.to_string())?;
             Ok(contents)
         })();

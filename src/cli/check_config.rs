@@ -38,8 +38,8 @@ pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) 
 
 #[cfg(test)]
 mod tests {
-    use super::super::user::tests::Scratch;
     use super::*;
+    use crate::cli::user::tests::Scratch;
 
     #[test]
     fn a_sound_configuration_is_ok() {

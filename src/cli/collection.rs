@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use super::asking::{Request, Show};
+use super::request::{Request, Show};
 use crate::config::Config;
 use crate::http::routes::Operation;
 use crate::ingest::collector::origin_of;

@@ -4,7 +4,6 @@
 //! Nothing prints by itself: text goes to the writers of [`Io`].
 
 mod acl_test;
-mod asking;
 mod backup;
 mod check_config;
 mod collection;
@@ -12,9 +11,10 @@ mod control;
 mod doctor;
 mod manual;
 mod mosquitto;
-mod operating;
+mod operator;
 mod plot;
 mod reload;
+mod request;
 mod restore;
 mod settings_page;
 mod state_folder;
@@ -35,7 +35,6 @@ use clap::error::ErrorKind;
 use crate::config::{Config, ConfigSource};
 
 pub use acl_test::{AclTest, acl_test};
-pub use asking::{Request, Show, Shower};
 pub use backup::{Online, backup};
 pub use check_config::check_config;
 pub use collection::{IngestTest, ingest_test};
@@ -43,6 +42,7 @@ pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
 pub use doctor::doctor;
 pub use mosquitto::{MosquittoImport, import_mosquitto};
 pub use reload::render_reload;
+pub use request::{Request, Show, Shower};
 pub use restore::{Restore, restore};
 pub use status::render_status;
 pub use storage::{StorageCommand, compact, own_state, refuse_repair, verify};
@@ -282,7 +282,7 @@ fn asking(config: Option<PathBuf>, verbs: &[verbs::Verb], name: &str, matches: &
         return asking(config, verb.verbs, name, matches);
     }
     let Some(operation) = verb.asks else { return Invocation::Run { config } };
-    match operating::request(operation, matches) {
+    match operator::request(operation, matches) {
         Some(request) => Invocation::Ask { config, request },
         None => match collection::request(operation, name, matches) {
             Ok(request) => Invocation::Ask { config, request },

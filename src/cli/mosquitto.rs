@@ -451,8 +451,8 @@ fn quoted_key(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::user::tests::Scratch;
     use super::*;
+    use crate::cli::user::tests::Scratch;
     use crate::config::Config;
 
     #[test]

@@ -16,7 +16,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::backup::{sync_parent, tell_damage};
 use super::state_folder::{own_like, refused, state_in};
 use super::{Exit, Io};
-use crate::backup::restoring::{self, Bounds, Contents, RestoreError};
+use crate::backup::restore::{self, Bounds, Contents, RestoreError};
 use crate::config::Config;
 use crate::settings::store_options;
 use crate::store::{Disk, FileDisk, StoreError};
@@ -53,7 +53,7 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
     if command.check || file != "-" {
         // Before anything is touched.
         let checked = match open(file, io.input) {
-            Ok(source) => restoring::check(source),
+            Ok(source) => restore::check(source),
             Err(error) => Err(StoreError::from(error).into()),
         };
         match checked {
@@ -139,7 +139,7 @@ fn put_in_place(
         let disk = FileDisk::new(&fresh).map_err(|error| StoreError::Io(error.to_string()))?;
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let source = open(&command.file, input).map_err(StoreError::from)?;
-        let contents = restoring::restore(source, &disk, &bounds)?;
+        let contents = restore::restore(source, &disk, &bounds)?;
         let aside = finish(path, &fresh, exists, has_state).map_err(|error| {
             StoreError::Io(format!("{}: {error}{}", path.display(), advice_on_rename(&error)))
         })?;

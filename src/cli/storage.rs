@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::backup::SHADOW_BYTES_MAX;
 use super::state_folder::{own_like, take};
 use super::{Exit, Io};
-use crate::backup::restoring;
+use crate::backup::restore;
 use crate::config::Config;
 use crate::ids::RowKey;
 use crate::series::copy as series;
@@ -66,9 +66,9 @@ pub fn verify(config: &Config, online: Option<Box<dyn Read>>, io: &mut Io<'_>) -
 }
 
 fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit> {
-    match restoring::check(BufReader::new(source)) {
+    match restore::check(BufReader::new(source)) {
         Ok(contents) => {
-            let restoring::Contents { ending, rows, parts, series } = contents;
+            let restore::Contents { ending, rows, parts, series } = contents;
             let at = calendar::show(ending.taken_at_ms);
             writeln!(
                 io.out,

@@ -5,51 +5,42 @@
 //! packets, passing deliveries on, deadlines, backpressure and `$SYS`. Reads no clock, knows no socket.
 
 mod backlog;
-mod collections;
 mod connections;
 mod deadlines;
+mod direct_publish;
 mod endpoint;
-mod figures;
-mod following;
-mod frames;
-mod interop;
+mod insight;
 mod load;
 mod logins;
-mod operating;
-mod packets;
 mod policy;
-mod publishing;
+mod protocols;
 mod readings;
 mod reconfigure;
-mod status;
-mod system_topics;
-mod tally;
-mod trace;
 
 use std::collections::VecDeque;
 
-pub use collections::{LogState, collection_rules, reconcile_series, series_options};
 pub use connections::{Accept, ConnectionStatus, Protocol};
 use connections::{Connections, Endpoint, Pause};
 use deadlines::Deadlines;
+use direct_publish::DirectAnswers;
+pub use direct_publish::{DirectPublish, PublishRefused, Ticket};
 pub use endpoint::End;
 use endpoint::ProtocolEndpoint;
-pub use figures::{
+pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
     fill, full_in_s,
 };
-pub use following::followed_json;
+pub use insight::followers::followed_json;
+use insight::system_topics::SystemTopics;
+pub use insight::tally::{PROTOCOLS, Tally};
+pub use insight::trace::add_series;
 use load::Load;
 use logins::Logins;
 pub use logins::{LoginCheck, LoginPolicy};
 pub use policy::{GatewayPolicy, broker_policy};
-use publishing::DirectAnswers;
-pub use publishing::{DirectPublish, PublishRefused, Ticket};
 use readings::Readings;
 pub use readings::SeriesRequest;
-use system_topics::SystemTopics;
-pub use tally::{PROTOCOLS, Tally};
-pub use trace::add_series;
+pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
 
 use crate::auth::{Acl, Challenge, Denied, Identity, Users};
 use crate::broker::{Broker, Event, RecoverySummary};
@@ -57,7 +48,7 @@ use crate::ids::{BatchNumber, ConnectionId};
 use crate::limits;
 use crate::message::Message;
 use crate::mqtt::connection::End as MqttEnd;
-use crate::mqtt::delivering::{Delivered, Delivering};
+use crate::mqtt::delivery::{Delivered, Delivering};
 use crate::output::OutputBuffer;
 use crate::store::Salvaged;
 use crate::store::batch::{Batch, Persisted};
@@ -140,7 +131,7 @@ impl Gateway {
         seed: u64,
         now: Now,
     ) -> Self {
-        broker.read_messages_with(interop::READER);
+        broker.read_messages_with(protocols::interop::READER);
         let readings = Readings::recovered(&broker);
         let mut gateway = Self {
             logins: Logins::new(LoginPolicy::default(), seed),
@@ -563,7 +554,7 @@ impl Gateway {
             self.withdraw(now, delivery);
             return;
         }
-        let properties = interop::mqtt5_properties;
+        let properties = protocols::interop::mqtt5_properties;
         match connection.deliver(delivery, Delivering { now, broker: &self.broker, properties }) {
             Delivered::Sent => {}
             Delivered::NoTopic => return self.withdraw(now, delivery),

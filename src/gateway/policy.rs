@@ -40,7 +40,7 @@ impl GatewayPolicy {
             },
             memory_max: config.limits.memory_max,
             id,
-            keep_intervals: super::collections::keep_intervals(config),
+            keep_intervals: super::readings::collections::keep_intervals(config),
         }
     }
 }

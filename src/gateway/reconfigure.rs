@@ -1,8 +1,8 @@
 //! New settings for a gateway that runs: limits, bounds, routes, users and rules. Owns who may stay; listeners and
 //! certificates are the driver's.
 
-use super::collections::collection_plans;
 use super::logins::LoginPolicy;
+use super::readings::collections::collection_plans;
 use super::{Gateway, GatewayPolicy, Pause, broker_policy};
 use crate::auth::{Acl, Users};
 use crate::config::Config;

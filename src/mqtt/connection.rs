@@ -18,7 +18,7 @@ use super::codec::{
     ConnectReturnCode, ControlPacket, Disconnect, Fault, PropertyId, PropertyList, ProtocolError,
     ProtocolVersion, QualityOfService, ReasonCode, encode_disconnect_reason, encode_pingresp,
 };
-use super::connecting::PendingConnect;
+use super::connect::PendingConnect;
 use super::owed::{OwedReplies, Reply};
 use super::version5::Version5;
 use crate::auth::{Acl, Challenge, Denials, Identity, Users};

@@ -5,11 +5,11 @@
 //! into packets. Leaves queues, retained values and delivery to `broker`, sockets to `net`.
 
 pub mod codec;
-mod connecting;
+mod connect;
 pub mod connection;
-pub mod delivering;
+pub mod delivery;
 mod owed;
-mod publishing;
-mod subscribing;
+mod publish;
+mod subscription;
 pub mod topic;
 mod version5;

@@ -14,8 +14,9 @@ use tokio::sync::Mutex;
 use tokio::task::{spawn_blocking, spawn_local, yield_now};
 
 use super::core::Core;
-use super::listeners::{Active, Listeners};
-use super::{logging, notify};
+use super::log;
+use super::socket::listeners::{Active, Listeners};
+use super::systemd::notify;
 use crate::config::{ClientCert, Config, UsernameFromCert};
 use crate::settings::{Settings, SettingsSource};
 use crate::time::Now;
@@ -131,7 +132,7 @@ impl Reloader {
         let anonymous = self.listeners.anonymous();
         let mut ended = core.gateway.borrow_mut().reconfigure(now, &settings.config, lists, &anonymous);
         core.series.reconfigure(&settings.config);
-        logging::set_level(settings.config.log.level);
+        log::set_level(settings.config.log.level);
         ended += self.check_clients(core, &before).await;
         self.watched.replace(stamps(&settings.config));
         let old = self.current.replace(settings);

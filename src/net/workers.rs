@@ -9,7 +9,7 @@ use std::thread;
 
 use tokio::sync::mpsc as to_core;
 
-use super::handshake::{give_way, step_aside};
+use super::socket::handshake::{give_way, step_aside};
 use crate::auth::Challenge;
 use crate::ids::ConnectionId;
 

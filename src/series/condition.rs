@@ -419,9 +419,9 @@ fn one_or(mut nodes: Vec<Node>, make: impl FnOnce(Vec<Node>) -> Node) -> Node {
 mod tests {
     use bytes::Bytes;
 
-    use super::super::chunk::{Chunk, Row};
     use super::*;
     use crate::random::Random;
+    use crate::series::chunk::{Chunk, Row};
 
     fn holds(condition: &str, payload: &str) -> bool {
         let condition = Condition::parse(condition).unwrap();

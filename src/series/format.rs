@@ -375,8 +375,8 @@ fn quoted(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::registry::Origin;
     use super::*;
+    use crate::series::registry::Origin;
 
     fn item<'a>(origin: &'a Origin, payload: &'a [u8]) -> Item<'a> {
         Item { time: 1_791_754_335_817, estimated: false, origin, payload }
@@ -387,7 +387,7 @@ mod tests {
         let mut out = Vec::new();
         put_json(&mut out, &item(&origin, payload));
         let text = String::from_utf8(out).unwrap();
-        assert!(super::super::document::check(&text).is_ok(), "{text}");
+        assert!(crate::series::document::check(&text).is_ok(), "{text}");
         text.replace(", \"_topic\": \"s/a\", \"_received_at\": 1791754335817", "")
     }
 

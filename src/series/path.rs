@@ -315,8 +315,8 @@ fn string_end(text: &[u8], at: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::super::document::{Slot, check, split};
     use super::*;
+    use crate::series::document::{Slot, check, split};
 
     const TEXT: &str =
         r#" {"a": 1, "b":{"c":"x,}", "d" : [10, {"e":true}, []], "\u0066": null}, "g": {}, "a": 2.5} "#;

@@ -6,21 +6,21 @@
 
 use std::sync::Arc;
 
+use super::backlog::cold;
 use super::backlog::{Backlog, StoredChunk};
 use super::batch::{Batch, Persisted, Place};
-use super::cold;
-use super::copy::Copying;
 use super::counted::Counters;
 use super::disk::{Disk, PAGE};
 use super::error::{OpenError, StoreError};
-use super::essentials;
 use super::journal::Journal;
+use super::journal::page::{Slot, pages_of};
+use super::journal::record;
+use super::log::overlay::{DELETES_MAX, Overlay};
+use super::log::room::Sizes;
 use super::log::{Log, Manner, Marker, PiecesFrom};
-use super::overlay::{DELETES_MAX, Overlay};
-use super::page::{Slot, pages_of};
-use super::record;
+use super::recovery::copy::Copying;
+use super::recovery::essentials;
 use super::recovery::{self, Recovery, Running};
-use super::room::Sizes;
 use super::row::{Assembler, Piece};
 use crate::ids::{BatchNumber, RowKey};
 

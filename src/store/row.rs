@@ -43,7 +43,7 @@ const LEAF_ENTRY_BYTES: usize = 12;
 
 /// One piece, read in place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Piece<'a> {
+pub(crate) struct Piece<'a> {
     pub(super) kind: u8,
     pub(super) key: RowKey,
     pub(super) part: Part,

@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,12 @@ use gateway_bench::process::Server;
 
 /// Longest wait for a start, a stop or an expected line.
 pub const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The program under test: this build's, or the one that `GATEWAYD_PROGRAM` names, such as an earlier release.
+pub fn program() -> &'static str {
+    static OTHER: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("GATEWAYD_PROGRAM").ok());
+    OTHER.as_deref().unwrap_or(env!("CARGO_BIN_EXE_gatewayd"))
+}
 
 pub struct Daemon {
     folder: PathBuf,
@@ -26,7 +33,9 @@ pub struct Daemon {
 impl Daemon {
     /// Writes the configuration with `extra` appended; nothing is started.
     pub fn new(name: &str, extra: &str) -> Self {
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+        static NEXT: AtomicU16 = AtomicU16::new(0);
+        let name = format!("{name}-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::remove_dir_all(&folder).ok();
         fs::create_dir_all(&folder).expect("the folder for temporary files can be written");
         let daemon =
@@ -74,7 +83,7 @@ impl Daemon {
     /// Runs `gatewayd VERB...` with this configuration to its end.
     pub fn command(&self, arguments: &[&str]) -> Output {
         let (verb, rest) = arguments.split_first().expect("a verb is given");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_gatewayd"));
+        let mut command = Command::new(program());
         command.arg(verb).arg("--config").arg(self.config()).args(rest);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("gatewayd can be run");
@@ -133,7 +142,7 @@ impl Daemon {
 
 impl Broker for Daemon {
     fn start(&mut self) -> io::Result<()> {
-        let command = format!("{} run --config {}", env!("CARGO_BIN_EXE_gatewayd"), self.config().display());
+        let command = format!("{} run --config {}", program(), self.config().display());
         self.server = Some(Server::spawn(&command, Some(&self.folder.join("log")))?);
         Ok(())
     }

@@ -1,5 +1,5 @@
 //! Malformed forms, bounds and fixed bytes. Laws over random frames, hostile input and the foreign oracle stand in
-//! `tests/codec`.
+//! `tests/protocol/codec`.
 
 use super::method::{basic, channel, connection, queue, tx};
 use super::*;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{Ground, Ledger, PENDING_ROWS_MAX, rows_of};
-use crate::broker::held::{Held, RETAINED, Stage, Taker, TakerSet};
-use crate::broker::rows::{self, RecordKey, RowKind, Settled};
+use crate::broker::ledger::held::{Held, RETAINED, Stage, Taker, TakerSet};
+use crate::broker::ledger::rows::{self, RecordKey, RowKind, Settled};
 use crate::ids::RowKey;
 use crate::limits;
 use crate::store::batch::{BatchBuilder, Place};

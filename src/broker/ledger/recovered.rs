@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use super::{CHECKPOINT_COMMITS, Ledger};
-use crate::broker::held::Held;
-use crate::broker::rows::{self, RecordKey};
+use crate::broker::ledger::held::Held;
+use crate::broker::ledger::rows::{self, RecordKey};
 use crate::ids::RowKey;
 use crate::store::batch::Place;
 use crate::store::stored_bytes;

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::super::user::tests::Scratch;
 use super::*;
+use crate::cli::user::tests::Scratch;
 use crate::time::{Mono, Wall};
 
 const NOW: Now = Now { mono: Mono(0), wall: Wall(1_796_000_000_000), wall_trusted: true };

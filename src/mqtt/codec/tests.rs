@@ -1,5 +1,5 @@
 //! Every malformed form by its rule: `m2_2_2_2` is [MQTT-2.2.2-2] of MQTT 3.1.1. Laws over random packets, hostile
-//! input and the foreign oracle stand in `tests/codec`.
+//! input and the foreign oracle stand in `tests/protocol/codec`.
 
 use super::client::{
     ConnAck, ServerPacket, decode_server_packet, encode_connect, encode_subscribe, encode_unsubscribe,

@@ -1,0 +1,9 @@
+//! What operators see and do: status, figures, traces, `$SYS`, followed topics, actions on queues and clients.
+
+pub(super) mod figures;
+pub(super) mod followers;
+pub(super) mod operator;
+pub(super) mod status;
+pub(super) mod system_topics;
+pub(super) mod tally;
+pub(super) mod trace;

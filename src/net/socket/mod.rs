@@ -1,0 +1,12 @@
+//! Sockets of clients: listeners, TLS and WebSocket layers, reading, writing and closing.
+
+pub(super) mod connection;
+pub(super) mod departures;
+pub(super) mod farewell;
+pub(super) mod handshake;
+pub(super) mod inherited;
+pub(super) mod layers;
+pub(super) mod listeners;
+pub(super) mod socket_path;
+pub(super) mod stream;
+pub(super) mod tls;

@@ -1,0 +1,11 @@
+//! The broker with its store on a simulated disk: acknowledgements, bounds, queues, backlog, readings.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod backlog;
+mod flash_cost;
+mod gates;
+mod named_queues;
+mod named_queues_large;
+mod readings;

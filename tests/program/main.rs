@@ -1,0 +1,27 @@
+//! The built program on real sockets and files, with stock clients.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![expect(clippy::disallowed_methods, reason = "these tests drive processes in real time")]
+#![expect(
+    clippy::print_stderr,
+    clippy::print_stdout,
+    reason = "logs and figures are part of a test's report"
+)]
+
+#[path = "../support/daemon.rs"]
+mod daemon;
+#[path = "../support/tool.rs"]
+mod tool;
+
+mod acl_against_mosquitto;
+mod amqp;
+mod backup;
+mod clients;
+mod collections;
+mod command_line;
+mod config_file;
+mod config_mistakes;
+mod http;
+mod import;
+mod newcomer;
+mod security;
+mod systemd;

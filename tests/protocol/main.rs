@@ -1,0 +1,10 @@
+//! What the gateway says on the wire, without sockets: codecs, conformance, recorded conversations, hostile peers.
+
+#[path = "../support/mod.rs"]
+mod support;
+
+mod amqp091;
+mod codec;
+mod conformance;
+mod golden;
+mod hostile;

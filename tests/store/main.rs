@@ -1,0 +1,19 @@
+//! The files on flash by themselves: the row log and the series store under faults, damage and power cuts.
+
+#[path = "../support/disk.rs"]
+mod disk;
+#[path = "../support/model.rs"]
+mod model;
+
+mod log_backlog;
+mod log_basics;
+mod log_copy;
+mod log_cost;
+mod log_damage;
+mod log_faults;
+mod log_files;
+mod log_full;
+mod log_power;
+mod series;
+mod series_copy;
+mod series_room;
