@@ -462,7 +462,6 @@ impl Connection {
         if !is_get || self.state != State::Open {
             return false;
         }
-        #[cfg(feature = "mutations")]
         if crate::broker::mutation::is_made(crate::broker::mutation::Mutation::EmptyWithRows) {
             return false;
         }

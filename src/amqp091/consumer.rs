@@ -11,7 +11,7 @@ use super::link::{Context, Link};
 use super::rights::{may_receive, may_use};
 use super::settlement::Unsettled;
 use crate::auth::{Resource, Right};
-use crate::broker::{Broker, ConsumeRefused, QueueIndex, QueueOptions, Settlement, Subscriber};
+use crate::broker::{Broker, ConsumeRefused, Credit, QueueIndex, QueueOptions, Settlement, Subscriber};
 
 /// Direct replies are consumed from this; behind it is a queue that lives as long as the channel.
 pub(super) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
@@ -55,12 +55,12 @@ impl Channel {
         let priority = arguments::consumer_priority(consume.arguments)?;
         self.last_handle += 1;
         let subscriber = Subscriber {
-            connection: link.id,
+            client: link.id.into(),
             handle: self.last_handle,
             settled: consume.no_ack,
             exclusive: consume.exclusive,
             priority,
-            credit_max: u32::from(self.prefetch),
+            credit: Credit::Window(u32::from(self.prefetch)),
             pool: Rc::clone(&self.pool),
         };
         let handle = subscriber.handle;
@@ -150,7 +150,7 @@ impl Channel {
         let there = if is_of_replies(name) { None } else { context.broker.named_queue(name) };
         let index = there.ok_or_else(|| Fault::not_found("queue", name))?;
         let owner = context.broker.queue_facts(index).and_then(|facts| facts.owner);
-        if owner.is_some_and(|owner| owner != link.id) {
+        if owner.is_some_and(|owner| owner != link.id.into()) {
             return Err(locked(name));
         }
         Ok(index)

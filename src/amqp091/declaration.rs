@@ -40,7 +40,7 @@ impl Channel {
         if let Some(index) = context.broker.named_queue(&name) {
             let options = self.options(&name, declare)?;
             let Some(facts) = context.broker.queue_facts(index) else { return Ok(()) };
-            let owned = facts.owner.is_some_and(|owner| owner == link.id);
+            let owned = facts.owner.is_some_and(|owner| owner == link.id.into());
             if facts.owner.is_some() != options.exclusive || facts.owner.is_some() && !owned {
                 return Err(locked(&name));
             }

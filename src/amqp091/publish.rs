@@ -14,9 +14,8 @@ use super::delivery::{copy_headers, send_return};
 use super::fault::Fault;
 use super::link::{Context, Link, Reserved};
 use super::rights::may_publish;
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
-use crate::broker::{ExchangeIndex, Routed};
+use crate::broker::{Envelope, ExchangeIndex, Routed};
 use crate::message::{Annotations, Assurance, Message, PROPERTIES_AMQP091, swap_separators};
 
 /// A publish whose content is being received.
@@ -194,7 +193,6 @@ impl Channel {
         let routed = self.route(link, context, pending);
         if let Some(tag) = &mut self.confirm {
             *tag += 1;
-            #[cfg(feature = "mutations")]
             let routed = match is_made(Mutation::ConfirmBeforeKept) {
                 true => Routed { gate: crate::broker::Gate::Open, ..routed },
                 false => routed,
@@ -209,8 +207,9 @@ impl Channel {
         let Pending { exchange, message, also, mandatory, reserved } = pending;
         drop(reserved);
         let returned = mandatory.then(|| message.clone());
-        let connection = self.confirm.is_some().then_some(link.id);
-        let routed = context.broker.publish_to(context.now, exchange, message, &also, connection);
+        let waiter = self.confirm.is_some().then(|| link.id.into());
+        let envelope = Envelope { exchange, also: &also, waiter, session: None };
+        let routed = context.broker.publish(context.now, message, envelope);
         if routed.queues == 0
             && let Some(message) = returned
         {

@@ -4,7 +4,7 @@ use super::channel::Channel;
 use super::codec::method::basic;
 use super::fault::Fault;
 use super::link::{Context, Link};
-use crate::broker::{Broker, QueueIndex, Settlement};
+use crate::broker::{Broker, Credit, QueueIndex, Settlement};
 use crate::time::Now;
 
 /// A delivery that the client has not acknowledged.
@@ -79,7 +79,7 @@ impl Channel {
         } else {
             self.prefetch = qos.prefetch_count;
             for consumer in self.consumers.values() {
-                let credit = u32::from(qos.prefetch_count);
+                let credit = Credit::Window(u32::from(qos.prefetch_count));
                 context.broker.set_credit(context.now, consumer.queue, link.id, consumer.handle, credit);
             }
         }

@@ -6,10 +6,11 @@
 
 use std::collections::VecDeque;
 
+use super::Broker;
+use super::named::topology::TopologyRefused;
 use super::queue::named::QueueOptions;
-use super::queue::{Entry, Queue, QueueIndex};
+use super::queue::{Entry, Overflow, Queue, QueueIndex};
 use super::routing::exchange::{BindingArguments, ExchangeIndex, ExchangeOptions, HashOn};
-use super::{Broker, Overflow, TopologyRefused};
 use crate::limits;
 use crate::message::{Message, Value};
 use crate::store::stored_bytes;

@@ -9,6 +9,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::Broker;
 use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
 use super::ledger::held::{Held, Stage};
@@ -16,7 +17,7 @@ use super::ledger::rows::RecordKey;
 use super::publish::Elision;
 use super::queue::receipt::LossReason;
 use super::queue::{Entry, Overflow, Queue, QueueBounds, QueueIndex, QueueKind, SubscribeOptions};
-use super::{Broker, mqtt_levels};
+use super::routing::topic_index::mqtt_levels;
 use crate::ids::RowKey;
 use crate::message::Assurance;
 use crate::time::Now;

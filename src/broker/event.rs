@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::ledger::held::Held;
 use super::queue::QueueIndex;
 use super::session::will::WillNumber;
+use super::terms::client::Client;
 use crate::ids::ConnectionId;
 use crate::message::Assurance;
 use crate::time::Mono;
@@ -12,7 +13,7 @@ use crate::time::Mono;
 /// A message on its way to a consumer.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    pub connection: ConnectionId,
+    pub client: Client,
     pub queue: QueueIndex,
     /// Names the delivery in its settlement; 0 when none is expected. A session's have 16 bits.
     pub tag: u64,
@@ -50,7 +51,7 @@ pub enum Event {
     },
     /// The queue of this consumer is gone.
     ConsumerEnded {
-        connection: ConnectionId,
+        client: Client,
         consumer: u64,
     },
     /// Deliveries stand still after a share of last known values: [`super::Broker::set_blocked`] with `false` asks for
@@ -64,8 +65,8 @@ pub enum Event {
     WillDue {
         will: WillNumber,
     },
-    /// A gate of this connection may have opened.
+    /// A gate of this client may have opened.
     GatesMayBeDue {
-        connection: ConnectionId,
+        client: Client,
     },
 }

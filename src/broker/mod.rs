@@ -14,7 +14,6 @@ mod collection;
 mod event;
 mod insight;
 mod ledger;
-#[cfg(feature = "mutations")]
 pub mod mutation;
 mod named;
 mod publish;
@@ -23,6 +22,7 @@ mod reconfigure;
 mod recovery;
 mod routing;
 mod session;
+mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -32,48 +32,49 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::collections;
+use crate::collections::Map;
+use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
+use crate::store::batch::{Batch, Persisted};
+use crate::time::{Mono, Now};
+use insight::taps::Taps;
+use insight::trace::Traces;
+use ledger::Ledger;
+use ledger::rows::RecordKey;
+use queue::Queue;
+use queue::chunk::Backlog;
+use queue::deferred::Deferred;
+use queue::receipt::Losses;
+use routing::exchange::Exchanges;
+use session::retained::Retained;
+
 pub use collection::{CollectionPlan, Flushable};
 pub use event::{Delivery, Event};
 pub use insight::figures::WantedFigures;
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;
-use insight::taps::Taps;
-use insight::trace::Traces;
 pub use insight::trace::{Publisher, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch};
-use ledger::Ledger;
 pub use ledger::budget::FlashBudget;
 pub use ledger::gate::Gate;
 pub use ledger::held::Held;
-use ledger::rows::RecordKey;
-pub use named::consumers::{ConsumeRefused, Got, Settlement};
+pub use named::consumers::{ConsumeRefused, Got};
 pub use named::topology::{QueueFacts, TopologyRefused};
-pub use publish::{Publish, Routed};
-use queue::Queue;
-use queue::chunk::Backlog;
+pub use publish::{Envelope, Routed};
 pub use queue::chunk::BacklogRequest;
-pub use queue::named::{
-    CreditPool, DeadLetter, Outlet, QueueOptions, QueueSettings, ReadyOverflow, Subscriber,
-};
-use queue::receipt::Losses;
+pub use queue::named::{DeadLetter, QueueOptions, QueueSettings, ReadyOverflow};
 pub use queue::receipt::{LossReason, LossReceipt};
 pub use queue::{
     EXPIRY_NEVER, Overflow, QueueBounds, QueueIndex, QueueKind, SEVERAL_IDENTIFIERS, SubscribeOptions,
 };
 pub use recovery::{Recovered, RecoverySummary};
-use routing::exchange::Exchanges;
 pub use routing::exchange::{
     BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, MessageReader,
     Target,
 };
 pub use routing::topic_index::{Level, TopicIndex, mqtt_levels, pattern_levels};
-use session::retained::Retained;
 pub use session::will::{Will, WillNumber};
 pub use session::{Opened, Replay, SessionRefused, SessionTerms};
-
-use crate::collections::{self, Map};
-use crate::ids::{BatchNumber, ChunkNumber, ConnectionId, QueueId, RowKey};
-use crate::store::batch::{Batch, Persisted};
-use crate::time::{Mono, Now};
+pub use terms::client::{Client, Credit, CreditPool, Outlet, Service, Settlement, Subscriber};
 
 /// What the operator set.
 #[derive(Clone, Debug)]
@@ -158,6 +159,7 @@ pub struct Broker {
     recorded_bindings: BTreeMap<u64, (ExchangeIndex, Target, Box<str>)>,
     /// Number of the newest delivery from a named queue.
     next_delivery: u64,
+    deferred: Deferred,
     dead: VecDeque<named::dead_letters::Dead>,
     /// While they are routed: how many more may die again.
     dying_again: Option<u32>,
@@ -189,7 +191,7 @@ pub struct Broker {
     /// Steps of exactly-once deliveries that are on their way to flash and hold a packet back, in order of batches.
     awaiting: VecDeque<(BatchNumber, QueueIndex, u32)>,
     /// Connections whose replies wait for a batch, in order of batches.
-    waiting: VecDeque<(BatchNumber, ConnectionId)>,
+    waiting: VecDeque<(BatchNumber, Client)>,
     publish_number: u64,
     /// Bytes that sessions' topic filters, wills, exchanges, named queues and bindings take.
     kept_bytes: usize,
@@ -200,8 +202,6 @@ pub struct Broker {
     /// Shared subscriptions that match the message that is being routed.
     matching_shares: Vec<u32>,
     shares: session::share::Shares,
-    /// The session whose publish is being routed.
-    publisher: Option<QueueIndex>,
     boot: u32,
     boot_began: Mono,
     /// When the next session may expire.
@@ -229,6 +229,7 @@ impl Broker {
             bindings: 0,
             recorded_bindings: BTreeMap::new(),
             next_delivery: 0,
+            deferred: Deferred::default(),
             dead: VecDeque::new(),
             dying_again: None,
             passing: None,
@@ -257,7 +258,6 @@ impl Broker {
             matches: Vec::new(),
             matching_shares: Vec::new(),
             shares: session::share::Shares::default(),
-            publisher: None,
             boot,
             boot_began: now.mono,
             expiry_at: None,
@@ -287,10 +287,11 @@ impl Broker {
         self.ledger.persisted()
     }
 
-    /// `connection` has a reply that waits for `batch`: it is told when the batch is on flash.
-    pub fn await_batch(&mut self, batch: BatchNumber, connection: ConnectionId) {
-        if self.waiting.back() != Some(&(batch, connection)) {
-            self.waiting.push_back((batch, connection));
+    /// `client` has a reply that waits for `batch`: it is told when the batch is on flash.
+    pub fn await_batch(&mut self, batch: BatchNumber, client: impl Into<Client>) {
+        let waiter = (batch, client.into());
+        if self.waiting.back() != Some(&waiter) {
+            self.waiting.push_back(waiter);
         }
     }
 
@@ -334,8 +335,8 @@ impl Broker {
         while let Some((number, _)) = self.waiting.front().copied()
             && number <= kept
         {
-            let Some((_, connection)) = self.waiting.pop_front() else { break };
-            self.events.push_back(Event::GatesMayBeDue { connection });
+            let Some((_, client)) = self.waiting.pop_front() else { break };
+            self.events.push_back(Event::GatesMayBeDue { client });
         }
         while let Some((number, ..)) = self.awaiting.front().copied()
             && number <= kept
@@ -352,6 +353,7 @@ impl Broker {
             self.ledger.deadline(),
             self.expiry_at,
             self.next_timer(),
+            self.deferred.deadline(),
             self.will_at,
             self.retained.next_expiry(),
             self.backlog_deadline(),
@@ -368,6 +370,7 @@ impl Broker {
             self.find_due_wills(now);
         }
         self.expire_retained(now);
+        self.settle_deferred(now);
         self.look_at_queues(now);
         self.tend_backlog(now);
     }

@@ -1,7 +1,7 @@
 //! Known mistakes, one of which can be made on purpose: the simulator (tests/sim) must find each.
 //!
-//! Compiled with the feature `mutations` only, which nothing but that test enables. A hook is an `if` where the
-//! mistake would be made; without the feature neither the hook nor this file exists.
+//! A hook is an `if is_made(..)` where the mistake would be made. Only that test enables the feature `mutations`; without it
+//! the condition is constantly false and the compiler removes the hook.
 
 use std::cell::Cell;
 
@@ -61,12 +61,14 @@ thread_local! {
 }
 
 /// Makes this mistake on this thread from now on, or none.
+#[cfg(feature = "mutations")]
 pub fn make(mutation: Option<Mutation>) {
     ACTIVE.set(mutation);
 }
 
 /// True when this mistake is to be made.
 #[must_use]
+#[inline]
 pub fn is_made(mutation: Mutation) -> bool {
-    ACTIVE.get() == Some(mutation)
+    cfg!(feature = "mutations") && ACTIVE.get() == Some(mutation)
 }

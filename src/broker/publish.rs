@@ -2,41 +2,56 @@
 
 use std::rc::Rc;
 
-use bytes::Bytes;
-
+use super::Broker;
+use super::event::{Delivery, Event};
 use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
+use super::ledger::gate::Gate;
 use super::ledger::held::{Held, RETAINED, Stage, TAKER_CONNECTED};
 use super::ledger::rows::WindowChange;
-#[cfg(feature = "mutations")]
 use super::mutation::{Mutation, is_made};
 use super::queue::receipt::LossReason;
 use super::queue::{Entry, NEVER, Overflow, QueueIndex, QueueKind, SubscribeOptions};
 use super::routing::exchange::{ExchangeIndex, exchange_of, share_number};
 use super::session::share::Match;
-use super::{Broker, Delivery, Event, Gate};
-use crate::ids::ConnectionId;
+use super::terms::client::Client;
 use crate::message::{Assurance, DeathReason, Message, is_reserved};
 use crate::time::{Mono, Now};
 
 /// Dropping for a common bound looks at so many messages for one publish: the rest waits for the next.
 const DROPS_PER_PUBLISH_MAX: usize = 256;
 
-/// A message as an endpoint hands it over. The address is a valid topic name.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Publish<'a> {
-    pub address: &'a str,
-    pub body: &'a [u8],
-    pub assurance: Assurance,
-    pub retain: bool,
-    /// As [`Message::properties`].
-    pub properties: &'a [u8],
-    /// How long it is worth delivering, milliseconds.
-    pub time_to_live_ms: Option<u64>,
-    /// Who waits for the acknowledgement.
-    pub connection: Option<ConnectionId>,
-    /// The publisher's session: its subscriptions may not want what it publishes itself.
+/// Where a message enters the broker, and who sends it.
+#[derive(Clone, Copy, Debug)]
+pub struct Envelope<'a> {
+    pub exchange: ExchangeIndex,
+    /// Further addresses under which it is routed (AMQP: CC and BCC).
+    pub also: &'a [Box<str>],
+    /// The client that waits for the acknowledgement.
+    pub waiter: Option<Client>,
+    /// The publisher's session, for subscriptions with No Local.
     pub session: Option<QueueIndex>,
+}
+
+impl Envelope<'_> {
+    /// To an exchange, from a publisher that waits for nothing.
+    #[must_use]
+    pub const fn to(exchange: ExchangeIndex) -> Self {
+        Self { exchange, also: &[], waiter: None, session: None }
+    }
+
+    /// The same from a client that waits for the acknowledgement.
+    #[must_use]
+    pub fn awaited_by(self, client: impl Into<Client>) -> Self {
+        Self { waiter: Some(client.into()), ..self }
+    }
+}
+
+/// To the exchange that all protocols share.
+impl Default for Envelope<'_> {
+    fn default() -> Self {
+        Self::to(ExchangeIndex::SHARED)
+    }
 }
 
 /// What became of a publish.
@@ -91,9 +106,31 @@ impl Elision {
 }
 
 impl Broker {
-    /// Routes a message to every queue with a matching binding.
-    pub fn publish(&mut self, now: Now, publish: Publish<'_>) -> Routed {
-        self.publish_message(now, message_of(now, publish), publish.connection, publish.session)
+    /// Takes a message from a publisher and routes it. The acknowledgement leaves with the gate.
+    pub fn publish(&mut self, now: Now, message: Message, envelope: Envelope<'_>) -> Routed {
+        let held = Held::new(message, &self.memory);
+        self.counters.published += 1;
+        let traced = self.trace_received(now, &held.message);
+        if envelope.exchange == ExchangeIndex::SHARED {
+            self.show(&held.message);
+        }
+        let (mut elision, mut retained_batch, mut kept) = (Elision::NoDurableTaker, None, None);
+        if held.message.retain && !is_reserved(&held.message.address) {
+            let refused = self.counters.retained_refused;
+            retained_batch = self.retain(now, &held, &mut elision);
+            kept = Some(self.counters.retained_refused == refused);
+        }
+        let (queues, refused, of_queues) = self.route(now, &held, &envelope, &[]);
+        if elision == Elision::NoDurableTaker {
+            elision = of_queues;
+        }
+        let gate = self.gate(now, &held, elision, retained_batch, envelope.waiter);
+        if queues == 0 {
+            self.counters.unrouted += 1;
+            self.trace_unwanted(now, traced.as_deref());
+        }
+        self.bury_dead(now);
+        Routed { gate, queues, refused, kept }
     }
 
     /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.
@@ -104,7 +141,8 @@ impl Broker {
         now: Now,
         session: QueueIndex,
         identifier: u16,
-        publish: Publish<'_>,
+        message: Message,
+        waiter: Client,
     ) -> Routed {
         let Some(queue) = self.queue_mut(session) else { return Routed::nowhere() };
         let known = !queue.publisher_window.insert(identifier);
@@ -116,7 +154,8 @@ impl Broker {
         let (id, durable, held) = (queue.id, queue.durable, queue.publisher_window.len());
         queue.window_dirty.set(durable);
         self.keeps_identifier(held);
-        let mut routed = self.publish(now, publish);
+        let envelope = Envelope { session: Some(session), ..Envelope::default().awaited_by(waiter) };
+        let mut routed = self.publish(now, message, envelope);
         if durable {
             let change = WindowChange::Published(id, identifier);
             let batch = self.ledger.window(now.mono, change, Urgency::Now);
@@ -148,7 +187,6 @@ impl Broker {
             if let Some(queue) = self.queue_mut(session) {
                 queue.window_batch = batch;
             }
-            #[cfg(feature = "mutations")]
             if is_made(Mutation::CompleteBeforeKept) {
                 return (Gate::Open, true);
             }
@@ -158,93 +196,18 @@ impl Broker {
         (gate, false)
     }
 
-    pub(super) fn publish_message(
-        &mut self,
-        now: Now,
-        message: Message,
-        connection: Option<ConnectionId>,
-        session: Option<QueueIndex>,
-    ) -> Routed {
-        self.publish_counted(now, ExchangeIndex::SHARED, message, &[], connection, session)
-    }
-
-    /// Routes a message from an exchange, under its address and under those in `also`. Its acknowledgement, if
-    /// `connection` waits for one, leaves with the gate; it is a refusal if a queue refused.
-    pub fn publish_to(
-        &mut self,
-        now: Now,
-        exchange: ExchangeIndex,
-        message: Message,
-        also: &[Box<str>],
-        connection: Option<ConnectionId>,
-    ) -> Routed {
-        self.publish_counted(now, exchange, message, also, connection, None)
-    }
-
-    fn publish_counted(
-        &mut self,
-        now: Now,
-        exchange: ExchangeIndex,
-        message: Message,
-        also: &[Box<str>],
-        connection: Option<ConnectionId>,
-        session: Option<QueueIndex>,
-    ) -> Routed {
-        self.counters.published += 1;
-        self.publisher = session;
-        let traced = self.trace_received(now, &message);
-        if exchange == ExchangeIndex::SHARED {
-            self.show(&message);
-        }
-        let routed = self.route(now, exchange, message, also, connection);
-        self.publisher = None;
-        if routed.queues == 0 {
-            self.counters.unrouted += 1;
-            self.trace_unwanted(now, traced.as_deref());
-        }
-        self.bury_dead(now);
-        routed
-    }
-
+    /// Offers a message to every queue that it reaches from an exchange but those named in `avoid`. Answers how many
+    /// wanted it, whether one refused, and what the takers mean for the batch.
     pub(super) fn route(
         &mut self,
         now: Now,
-        exchange: ExchangeIndex,
-        message: Message,
-        also: &[Box<str>],
-        connection: Option<ConnectionId>,
-    ) -> Routed {
-        let held = Held::new(message, &self.memory);
-        let mut retained = Elision::NoDurableTaker;
-        let mut retained_batch = None;
-        let mut kept = None;
-        if held.message.retain && !is_reserved(&held.message.address) {
-            let refused = self.counters.retained_refused;
-            retained_batch = self.retain(now, &held, &mut retained);
-            kept = Some(self.counters.retained_refused == refused);
-        }
-        let (queues, refused, elision) = self.route_held(now, exchange, &held, also, &[]);
-        let elision = match retained {
-            Elision::NoDurableTaker => elision,
-            Elision::Likely | Elision::Unlikely => Elision::Unlikely,
-        };
-        let gate = self.gate(now, &held, elision, retained_batch, connection);
-        Routed { gate, queues, refused, kept }
-    }
-
-    /// Offers a message to every queue that it reaches from an exchange but those named in `avoid`. Answers how many
-    /// wanted it, whether one refused, and what the takers mean for the batch.
-    pub(super) fn route_held(
-        &mut self,
-        now: Now,
-        exchange: ExchangeIndex,
         held: &Rc<Held>,
-        also: &[Box<str>],
+        envelope: &Envelope<'_>,
         avoid: &[Box<str>],
     ) -> (usize, bool, Elision) {
         let mut elision = Elision::NoDurableTaker;
         let mut refused = false;
-        let matches = self.match_queues(exchange, &held.message, also);
+        let matches = self.match_queues(&held.message, envelope);
         let mut queues = matches.len();
         for Match { queue, options, share } in &matches {
             if self.queue(*queue).is_some_and(|queue| queue.kind != QueueKind::Named) {
@@ -269,10 +232,10 @@ impl Broker {
 
     /// The queues that a message reaches from an exchange, each once with the best of its matching options.
     /// [MQTT-3.3.5-1]
-    fn match_queues(&mut self, exchange: ExchangeIndex, message: &Message, also: &[Box<str>]) -> Vec<Match> {
+    fn match_queues(&mut self, message: &Message, envelope: &Envelope<'_>) -> Vec<Match> {
         self.publish_number += 1;
         let number = self.publish_number;
-        let publisher = self.publisher;
+        let Envelope { exchange, also, session: publisher, .. } = *envelope;
         let mut matches = std::mem::take(&mut self.matches);
         matches.clear();
         let queues = &mut self.queues;
@@ -314,7 +277,7 @@ impl Broker {
             self.exchanges.matches(&self.index, work, message, also, &mut visit);
         }
         while let Some(share) = self.matching_shares.pop() {
-            self.match_share(share, number, message.assurance, &mut matches);
+            self.match_share(share, number, publisher, message.assurance, &mut matches);
         }
         matches
     }
@@ -323,7 +286,7 @@ impl Broker {
     pub fn takers(&mut self, address: &str) -> Vec<QueueIndex> {
         let message = Message { address: address.into(), ..Message::default() };
         self.exchanges.is_own = is_reserved(address);
-        let matches = self.match_queues(ExchangeIndex::SHARED, &message, &[]);
+        let matches = self.match_queues(&message, &Envelope::default());
         self.exchanges.is_own = false;
         let takers = matches.iter().map(|one| one.queue).collect();
         self.matches = matches;
@@ -365,7 +328,7 @@ impl Broker {
                 } else {
                     self.counters.delivered += 1;
                     self.events.push_back(Event::Deliver(Delivery {
-                        connection: consumer.connection,
+                        client: consumer.connection.into(),
                         queue: index,
                         tag: 0,
                         consumer: 0,
@@ -447,7 +410,7 @@ impl Broker {
         held: &Rc<Held>,
         elision: Elision,
         retained_batch: Option<crate::ids::BatchNumber>,
-        connection: Option<ConnectionId>,
+        waiter: Option<Client>,
     ) -> Gate {
         if held.message.assurance == Assurance::AtMostOnce {
             return Gate::Open;
@@ -472,7 +435,7 @@ impl Broker {
             // Dropped by a bound in the same breath: the loss is in this batch, and so is its receipt.
             return Gate::Batch(self.ledger.open_batch());
         }
-        held.waiter.set(connection);
+        held.waiter.set(waiter);
         Gate::Message(self.ledger.open_batch(), Rc::clone(held))
     }
 
@@ -514,9 +477,9 @@ impl Broker {
 
     pub(super) fn unretain(&mut self, now: Mono, old: &Rc<Held>) {
         if self.ledger.unretain(now, old)
-            && let Some(connection) = old.waiter.get()
+            && let Some(client) = old.waiter.get()
         {
-            self.events.push_back(Event::GatesMayBeDue { connection });
+            self.events.push_back(Event::GatesMayBeDue { client });
         }
     }
 
@@ -528,9 +491,6 @@ impl Broker {
             && queue.bounds.overflow == Overflow::DropOldest
             && queue.is_over()
         {
-            #[cfg(not(feature = "mutations"))]
-            let newest = false;
-            #[cfg(feature = "mutations")]
             let newest = is_made(Mutation::DropNewest);
             let entry = if newest { queue.pop_newest() } else { queue.pop_oldest() };
             let Some(entry) = entry else {
@@ -610,9 +570,9 @@ impl Broker {
             self.settle_cold(now, index, held);
         }
         if self.ledger.settle(now, index, held)
-            && let Some(connection) = held.waiter.get()
+            && let Some(client) = held.waiter.get()
         {
-            self.events.push_back(Event::GatesMayBeDue { connection });
+            self.events.push_back(Event::GatesMayBeDue { client });
         }
     }
 }
@@ -621,22 +581,4 @@ impl Broker {
 pub(super) fn expiry(now: Mono, held: &Held) -> Mono {
     let lasts_ms = held.message.time_to_live_ms;
     lasts_ms.map_or(NEVER, |ms| Mono(now.0.saturating_add(ms.saturating_mul(1000)).min(NEVER.0 - 1)))
-}
-
-pub(super) fn message_of(now: Now, publish: Publish<'_>) -> Message {
-    Message {
-        address: publish.address.into(),
-        body: Bytes::copy_from_slice(publish.body),
-        assurance: publish.assurance,
-        retain: publish.retain,
-        received_at: now.wall,
-        received_trusted: now.wall_trusted,
-        properties: if publish.properties.is_empty() {
-            Bytes::new()
-        } else {
-            Bytes::copy_from_slice(publish.properties)
-        },
-        time_to_live_ms: publish.time_to_live_ms,
-        ..Message::default()
-    }
 }

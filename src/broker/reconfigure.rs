@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::queue::QueueKind;
-use super::{Broker, Overflow, Policy, QueueIndex};
+use super::queue::{Overflow, QueueIndex, QueueKind};
+use super::{Broker, Policy};
 use crate::time::Now;
 
 impl Broker {

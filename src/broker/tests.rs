@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use super::*;
+use crate::ids::ConnectionId;
 use crate::message::{Assurance, Message};
 use crate::time::Wall;
 
@@ -52,7 +53,7 @@ fn declare(broker: &mut Broker, name: &str, settings: QueueSettings, durable: bo
 
 fn send(broker: &mut Broker, at: u64, queue: &str, body: &str) -> Routed {
     let message = message(queue, body, Assurance::AtLeastOnce);
-    broker.publish_to(now(at), ExchangeIndex::DEFAULT, message, &[], Some(ME))
+    broker.publish(now(at), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME))
 }
 
 fn pool() -> Rc<CreditPool> {
@@ -62,7 +63,15 @@ fn pool() -> Rc<CreditPool> {
 }
 
 fn subscriber(connection: ConnectionId, handle: u64, credit_max: u32) -> Subscriber {
-    Subscriber { connection, handle, settled: false, exclusive: false, priority: 0, credit_max, pool: pool() }
+    Subscriber {
+        client: connection.into(),
+        handle,
+        settled: false,
+        exclusive: false,
+        priority: 0,
+        credit: Credit::Window(credit_max),
+        pool: pool(),
+    }
 }
 
 /// Consumer's handle, number and body of each delivery since the last call.
@@ -142,7 +151,7 @@ fn exchanges_bound_in_a_circle_deliver_once() {
     ] {
         broker.bind(now(0), source, target, "", BindingArguments::default()).expect("room");
     }
-    let routed = broker.publish_to(now(1), one, message("k", "x", Assurance::AtMostOnce), &[], None);
+    let routed = broker.publish(now(1), message("k", "x", Assurance::AtMostOnce), Envelope::to(one));
     assert_eq!(routed.queues, 1);
     assert_eq!(drain(&mut broker, 1, queue), ["x"]);
 }
@@ -157,7 +166,7 @@ fn what_is_not_routed_takes_the_alternate_exchange() {
     broker.create_exchange(now(0), "ae", ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
     let (main, ae) = (broker.exchange("main").expect("declared"), broker.exchange("ae").expect("declared"));
     broker.bind(now(0), ae, Target::Queue(queue), "", BindingArguments::default()).expect("room");
-    let routed = broker.publish_to(now(1), main, message("k", "x", Assurance::AtMostOnce), &[], None);
+    let routed = broker.publish(now(1), message("k", "x", Assurance::AtMostOnce), Envelope::to(main));
     assert_eq!((routed.queues, drain(&mut broker, 1, queue).len()), (1, 1));
 }
 
@@ -245,7 +254,7 @@ fn higher_priorities_overtake_and_keep_their_order() {
         declare(&mut broker, "q", QueueSettings { priority_max: 5, ..QueueSettings::default() }, false);
     for (priority, body) in [(0, "a"), (5, "b"), (1, "c"), (9, "d"), (0, "e")] {
         let message = Message { priority, ..message("q", body, Assurance::AtMostOnce) };
-        broker.publish_to(now(1), ExchangeIndex::DEFAULT, message, &[], None);
+        broker.publish(now(1), message, Envelope::to(ExchangeIndex::DEFAULT));
     }
     assert_eq!(drain(&mut broker, 2, queue), ["b", "d", "c", "a", "e"]);
 }
@@ -259,7 +268,7 @@ fn a_consumer_gets_nothing_that_has_expired() {
         [(None, "a"), (Some(100), "b"), (Some(900), "c"), (Some(100), "d"), (None, "e")]
     {
         let message = Message { time_to_live_ms, ..message("q", body, Assurance::AtMostOnce) };
-        broker.publish_to(now(1), ExchangeIndex::DEFAULT, message, &[], None);
+        broker.publish(now(1), message, Envelope::to(ExchangeIndex::DEFAULT));
     }
     broker.consume(now(500), queue, subscriber(ME, 1, 10)).expect("free");
     let bodies: Vec<_> = deliveries(&mut broker).into_iter().map(|(_, _, body, ..)| body).collect();
@@ -324,7 +333,7 @@ fn what_is_delayed_is_routed_when_it_is_due() {
             Box::new(crate::message::Annotations { delay_ms: Some(delay_ms), ..Default::default() })
         });
         let message = Message { annotations, ..message("k", body, Assurance::AtMostOnce) };
-        broker.publish_to(now(0), later, message, &[], None);
+        broker.publish(now(0), message, Envelope::to(later));
     }
     assert_eq!(drain(&mut broker, 1, queue), ["now"]);
     broker.handle_timeout(now(120));
@@ -338,7 +347,7 @@ fn whoever_looks_on_sees_what_is_published_up_to_a_bound() {
     let mut broker = broker();
     let publish = |broker: &mut Broker, address: &str, len: usize| {
         let message = message(address, &"x".repeat(len), Assurance::AtMostOnce);
-        broker.publish_to(now(0), ExchangeIndex::SHARED, message, &[], None);
+        broker.publish(now(0), message, Envelope::to(ExchangeIndex::SHARED));
     };
     publish(&mut broker, "a/b", 1);
     assert!(broker.poll_seen().is_none(), "nobody looked");
@@ -415,7 +424,7 @@ fn timers_that_earlier_ones_replaced_do_not_pile_up() {
     let publish = |broker: &mut Broker, exchange, address: &str, n: u64| {
         let time_to_live_ms = Some(1_000_000_000 - n);
         let message = Message { time_to_live_ms, ..message(address, "x", Assurance::AtLeastOnce) };
-        broker.publish_to(now(1), exchange, message, &[], None);
+        broker.publish(now(1), message, Envelope::to(exchange));
     };
     for n in 0..10_000 {
         publish(&mut broker, ExchangeIndex::DEFAULT, "q", n);

@@ -6,17 +6,13 @@ use std::fmt;
 use super::insight::tally::Tally;
 use super::{Gateway, Output};
 use crate::auth::{Denied, Identity};
-use crate::broker::{Gate, Publish, WillNumber};
-use crate::ids::ConnectionId;
-use crate::message::{Assurance, is_reserved};
+use crate::broker::{Envelope, Gate, Service, WillNumber};
+use crate::message::{Assurance, Message, is_reserved};
 use crate::mqtt::topic::TopicName;
 use crate::time::Now;
 
 /// Answers that may wait at once; more publishes are told to come back.
 const WAITING_MAX: usize = 4096;
-
-/// The one who waits for all these answers: no connection ever has this number.
-const WAITER: ConnectionId = ConnectionId(u64::MAX);
 
 /// A message as it is handed over.
 #[derive(Clone, Copy, Debug)]
@@ -91,15 +87,12 @@ impl Gateway {
         if keeps && (self.broker.is_congested() || self.answers.waiting.len() >= WAITING_MAX) {
             return Err(PublishRefused::Congested);
         }
-        let message = Publish {
-            address: publish.topic,
-            body: publish.body,
+        let message = Message {
             assurance: publish.assurance,
             retain: publish.retain,
-            connection: Some(WAITER),
-            ..Publish::default()
+            ..Message::received(now, publish.topic, publish.body)
         };
-        let routed = self.broker.publish(now, message);
+        let routed = self.broker.publish(now, message, Envelope::default().awaited_by(Service::Direct));
         self.tally.count_received(Tally::HTTP, 0, 1);
         self.broker.name_publisher(now, "http", publish.user_name, "");
         if routed.refused {
@@ -128,7 +121,7 @@ impl Gateway {
         let ticket = Ticket(self.answers.next);
         self.answers.next += 1;
         if let Some(batch) = gate.batch() {
-            self.broker.await_batch(batch, WAITER);
+            self.broker.await_batch(batch, Service::Direct);
         }
         self.answers.waiting.push((ticket, gate));
         self.drain(now);
@@ -140,11 +133,6 @@ impl Gateway {
     #[must_use]
     pub fn message_bytes_max(&self) -> usize {
         usize::try_from(self.policy.message_bytes_max).unwrap_or(usize::MAX)
-    }
-
-    /// True for the waiter of [`Gateway::publish`].
-    pub(super) fn is_direct_waiter(id: ConnectionId) -> bool {
-        id == WAITER
     }
 
     /// Lets due answers go.

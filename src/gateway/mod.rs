@@ -16,6 +16,7 @@ mod policy;
 mod protocols;
 mod readings;
 mod reconfigure;
+mod services;
 
 use std::collections::VecDeque;
 
@@ -41,9 +42,10 @@ pub use policy::{GatewayPolicy, broker_policy};
 use readings::Readings;
 pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
+pub use services::ServiceEvent;
 
 use crate::auth::{Acl, Challenge, Denied, Identity, Users};
-use crate::broker::{Broker, Event, RecoverySummary};
+use crate::broker::{Broker, Client, Event, RecoverySummary};
 use crate::ids::{BatchNumber, ConnectionId};
 use crate::limits;
 use crate::message::Message;
@@ -506,7 +508,10 @@ impl Gateway {
     fn drain(&mut self, now: Now) {
         while let Some(event) = self.broker.next_event() {
             match event {
-                Event::Deliver(delivery) => self.deliver(now, &delivery),
+                Event::Deliver(delivery) => match delivery.client {
+                    Client::Connection(id) => self.deliver(now, id, &delivery),
+                    Client::Service(service) => self.serve(now, service, ServiceEvent::Deliver(delivery)),
+                },
                 Event::Release { connection, tag } => {
                     let endpoint = self.connections.get_mut(connection);
                     if let Some(mqtt) = endpoint.and_then(|endpoint| endpoint.protocol.as_mqtt_mut()) {
@@ -514,7 +519,10 @@ impl Gateway {
                         self.mark_dirty(now, connection);
                     }
                 }
-                Event::ConsumerEnded { connection, consumer } => {
+                Event::ConsumerEnded { client: Client::Service(service), consumer } => {
+                    self.serve(now, service, ServiceEvent::ConsumerEnded { consumer });
+                }
+                Event::ConsumerEnded { client: Client::Connection(connection), consumer } => {
                     self.consumer_ended(now, connection, consumer);
                 }
                 Event::Paused { connection, queue } => {
@@ -530,20 +538,20 @@ impl Gateway {
                     self.end(now, connection, End::Mqtt(MqttEnd::TakenOver));
                 }
                 Event::WillDue { will } => self.send_will(now, will),
-                Event::GatesMayBeDue { connection } if Self::is_direct_waiter(connection) => {
-                    self.release_answers();
-                }
-                Event::GatesMayBeDue { connection } => self.release_replies(now, connection),
+                Event::GatesMayBeDue { client } => match client {
+                    Client::Connection(id) => self.release_replies(now, id),
+                    Client::Service(service) => self.serve(now, service, ServiceEvent::GatesMayBeDue),
+                },
             }
         }
     }
 
-    fn deliver(&mut self, now: Now, delivery: &crate::broker::Delivery) {
+    fn deliver(&mut self, now: Now, id: ConnectionId, delivery: &crate::broker::Delivery) {
         if delivery.consumer != 0 {
-            self.deliver_frames(now, delivery);
+            self.deliver_frames(now, id, delivery);
             return;
         }
-        let Some(endpoint) = self.connections.get_mut(delivery.connection) else { return };
+        let Some(endpoint) = self.connections.get_mut(id) else { return };
         let ProtocolEndpoint::Mqtt(connection) = &mut endpoint.protocol else { return };
         if let Some(acl) = &self.acl
             && !may_read(acl, connection.identity(), &delivery.held.message)
@@ -562,7 +570,7 @@ impl Gateway {
         }
         self.tally.sent_mqtt += 1;
         self.trace_delivered(now, delivery);
-        self.mark_dirty(now, delivery.connection);
+        self.mark_dirty(now, id);
     }
 
     fn mark_dirty(&mut self, now: Now, id: ConnectionId) {

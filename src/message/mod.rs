@@ -13,7 +13,7 @@ pub use annotations::{Annotations, Death, DeathReason};
 use bytes::Bytes;
 pub use value::Value;
 
-use crate::time::Wall;
+use crate::time::{Now, Wall};
 
 /// How surely a message reaches a taker. The words are those of MQTT 3.1.1 section 4.3; AMQP's delivery mode 2 is
 /// `AtLeastOnce`, mode 1 `AtMostOnce`.
@@ -104,6 +104,19 @@ pub const PROPERTIES_AMQP091: u8 = 2;
 pub const SHARED_EXCHANGE: &str = "amq.topic";
 
 impl Message {
+    /// An at-most-once message without properties that the gateway takes now.
+    #[must_use]
+    #[inline]
+    pub fn received(now: Now, address: &str, body: &[u8]) -> Self {
+        Self {
+            address: address.into(),
+            body: Bytes::copy_from_slice(body),
+            received_at: now.wall,
+            received_trusted: now.wall_trusted,
+            ..Self::default()
+        }
+    }
+
     /// The addresses under which it passed the exchange that all protocols share: the rules about topics are asked for
     /// each, also after it has died in a queue and come to another by way of another exchange.
     pub fn shared_addresses(&self) -> impl Iterator<Item = &str> {

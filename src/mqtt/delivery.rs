@@ -11,7 +11,7 @@ use super::connection::{Connection, State, quality_of_service};
 use super::owed::Reply;
 use super::topic::TopicName;
 use crate::broker::{Broker, Delivery, SEVERAL_IDENTIFIERS};
-use crate::message::Message;
+use crate::message::{Message, PROPERTIES_MQTT5};
 use crate::output::SHARED_BYTES_MIN;
 use crate::time::{Mono, Now};
 
@@ -70,7 +70,9 @@ impl Connection {
         let Some(version5) = &mut self.version5 else { return Delivered::NoTopic };
         let mut list = PropertyList::new();
         if !message.properties.is_empty() {
-            list = PropertyList::from_encoded((with.properties)(message).into_owned());
+            list = PropertyList::from_encoded(
+                delivery.held.converted(PROPERTIES_MQTT5, with.properties).into_owned(),
+            );
         }
         if message.time_to_live_ms.is_some() {
             list.number(PropertyId::MessageExpiryInterval, seconds_left(with.now.mono, delivery.expires_at));

@@ -9,7 +9,6 @@ use super::codec::{
 };
 use super::version5::Version5;
 use crate::broker::Gate;
-#[cfg(feature = "mutations")]
 use crate::broker::mutation;
 use crate::ids::BatchNumber;
 use crate::limits;
@@ -152,7 +151,6 @@ impl OwedReplies {
 
     /// The next reply that may leave.
     pub fn pop_due(&mut self, persisted: BatchNumber) -> Option<Reply> {
-        #[cfg(feature = "mutations")]
         if mutation::is_made(mutation::Mutation::ReplyOvertakes) {
             let due = self.replies.iter().position(|(gate, _)| gate.is_due(persisted))?;
             self.replies.swap(0, due);

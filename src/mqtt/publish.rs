@@ -5,10 +5,10 @@ use super::codec::{
 };
 use super::connection::{Connection, Context, End, Next, assurance};
 use super::owed::Reply;
-use super::version5::relayed;
+use super::version5::{Version5, relayed};
 use crate::auth::Denied;
-use crate::broker::{Publish, Routed};
-use crate::message::{PROPERTIES_MQTT5, is_reserved};
+use crate::broker::{Envelope, Routed};
+use crate::message::{Message, PROPERTIES_MQTT5, is_reserved};
 
 const NEVER_RELEASED: ProtocolError = ProtocolError {
     fault: Fault::QuotaExceeded,
@@ -30,74 +30,28 @@ const BODY_TOO_LARGE: ProtocolError = ProtocolError {
 
 impl Connection {
     pub(super) fn handle_publish(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>) -> Next {
-        let Some(queue) = self.queue else { return Next::Continue };
         if publish.payload.len() > context.policy.message_bytes_max {
             return Next::End(End::Protocol(BODY_TOO_LARGE));
         }
-        let mut message = Publish {
-            address: publish.topic.as_str(),
-            body: publish.payload,
-            assurance: assurance(publish.qos),
-            retain: publish.retain,
-            connection: Some(self.id),
-            session: Some(queue),
-            ..Publish::default()
-        };
-        if self.version5.is_none() {
-            let allowed = self.may_publish(context, message.address);
-            return self.route(context, publish, message, allowed);
-        }
-        if publish.retain && !context.broker.retains() {
-            return Next::End(End::Protocol(NOTHING_IS_RETAINED));
-        }
-        let properties = publish.properties.unwrap_or_default();
-        let mut stored = Vec::new();
-        if !properties.is_empty() {
-            relayed(properties, &mut stored);
-            let lasts_s = properties.number(PropertyId::MessageExpiryInterval);
-            message.time_to_live_ms = lasts_s.map(|seconds| u64::from(seconds) * 1000);
-        }
-        if !stored.is_empty() {
-            stored.insert(0, PROPERTIES_MQTT5);
-            message.properties = &stored;
-        }
-        let begun = match &mut self.version5 {
-            Some(version5) if publish.packet_identifier.is_some() => version5.begin(),
-            Some(_) | None => Ok(()),
-        };
-        if let Err(error) = begun {
+        let mut message = Message::received(context.now, publish.topic.as_str(), publish.payload);
+        message.assurance = assurance(publish.qos);
+        message.retain = publish.retain;
+        if let Some(version5) = &mut self.version5
+            && let Err(error) = read_version5(version5, context, publish, &mut message)
+        {
             return Next::End(End::Protocol(error));
         }
-        let Some(alias) = properties.number16(PropertyId::TopicAlias) else {
-            let allowed = self.may_publish(context, message.address);
-            return self.route(context, publish, message, allowed);
-        };
-        // The topic is borrowed from the aliases, which are put back behind it.
-        let Some(mut version5) = self.version5.take() else { return Next::Continue };
-        let resolved = match version5.topic(alias, message.address) {
-            Ok(topic) => Ok((self.may_publish(context, topic), Box::<str>::from(topic))),
-            Err(error) => Err(error),
-        };
-        self.version5 = Some(version5);
-        match resolved {
-            Ok((allowed, topic)) => {
-                self.route(context, publish, Publish { address: &topic, ..message }, allowed)
-            }
-            Err(error) => Next::End(End::Protocol(error)),
-        }
+        self.route(context, publish, message)
     }
 
-    fn route(
-        &mut self,
-        context: &mut Context<'_>,
-        publish: &codec::Publish<'_>,
-        message: Publish<'_>,
-        allowed: bool,
-    ) -> Next {
+    #[inline]
+    fn route(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>, message: Message) -> Next {
         let Some(queue) = self.queue else { return Next::Continue };
+        let allowed = self.may_publish(context, &message.address);
+        let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.id) };
         let Some(identifier) = publish.packet_identifier else {
             if allowed {
-                context.broker.publish(context.now, message);
+                context.broker.publish(context.now, message, envelope);
             }
             return Next::Continue;
         };
@@ -109,7 +63,7 @@ impl Connection {
                     return Next::End(End::Protocol(NEVER_RELEASED));
                 }
                 let routed = if allowed {
-                    context.broker.publish_once(context.now, queue, number, message)
+                    context.broker.publish_once(context.now, queue, number, message, self.id.into())
                 } else {
                     Routed::nowhere()
                 };
@@ -121,8 +75,11 @@ impl Connection {
                 (routed, Reply::PubRec(identifier, reason))
             }
             QualityOfService::AtLeastOnce | QualityOfService::AtMostOnce => {
-                let routed =
-                    if allowed { context.broker.publish(context.now, message) } else { Routed::nowhere() };
+                let routed = if allowed {
+                    context.broker.publish(context.now, message, envelope)
+                } else {
+                    Routed::nowhere()
+                };
                 let reason = outcome(&routed, allowed, tells);
                 (routed, Reply::PubAck(identifier, reason))
             }
@@ -172,6 +129,35 @@ impl Connection {
         }
         may
     }
+}
+
+/// Gives the message what the properties of PUBLISH say, and counts it against Receive Maximum.
+fn read_version5(
+    version5: &mut Version5,
+    context: &Context<'_>,
+    publish: &codec::Publish<'_>,
+    message: &mut Message,
+) -> Result<(), ProtocolError> {
+    if publish.retain && !context.broker.retains() {
+        return Err(NOTHING_IS_RETAINED);
+    }
+    if publish.packet_identifier.is_some() {
+        version5.begin()?;
+    }
+    let Some(properties) = publish.properties.filter(|properties| !properties.is_empty()) else {
+        return Ok(());
+    };
+    let mut stored = vec![PROPERTIES_MQTT5];
+    relayed(properties, &mut stored);
+    if stored.len() > 1 {
+        message.properties = stored.into_boxed_slice().into();
+    }
+    let lasts_s = properties.number(PropertyId::MessageExpiryInterval);
+    message.time_to_live_ms = lasts_s.map(|seconds| u64::from(seconds) * 1000);
+    if let Some(alias) = properties.number16(PropertyId::TopicAlias) {
+        message.address = version5.topic(alias, publish.topic.as_str())?.into();
+    }
+    Ok(())
 }
 
 /// How a publish went, for a client that is told.

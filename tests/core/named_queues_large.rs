@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::support::disk::SimDisk;
 use gatewayd::broker::{
-    BindingArguments, Broker, DeadLetter, ExchangeIndex, ExchangeKind, ExchangeOptions, Overflow, Policy,
-    QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, RecoverySummary, Target,
+    BindingArguments, Broker, DeadLetter, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, Overflow,
+    Policy, QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, RecoverySummary, Target,
 };
 use gatewayd::ids::ConnectionId;
 use gatewayd::message::{Assurance, Message};
@@ -77,7 +77,7 @@ fn publish(broker: &mut Broker, at: u64, queue: &str, body: usize) {
         received_trusted: true,
         ..Message::default()
     };
-    broker.publish_to(now(at), ExchangeIndex::DEFAULT, message, &[], Some(ME));
+    broker.publish(now(at), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
 }
 
 /// A store with a queue that has many bindings on the exchange `logs`.
@@ -134,7 +134,7 @@ fn a_deletion_that_the_power_cut_off_leaves_nothing_that_works_by_half() {
         assurance: Assurance::AtLeastOnce,
         ..Message::default()
     };
-    broker.publish_to(now(6), logs, message, &[], Some(ME));
+    broker.publish(now(6), message, Envelope::to(logs).awaited_by(ME));
     assert_eq!(broker.queue_facts(queue).unwrap().ready, 0);
     keep(&mut store, &mut broker, 7);
     drop(store);

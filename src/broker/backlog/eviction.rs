@@ -13,7 +13,6 @@ use crate::broker::Broker;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::{Held, Stage, Taker};
 use crate::broker::ledger::rows::{self, RecordKey};
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::chunk::{BacklogRequest, Chunk, Moving};
 use crate::broker::queue::cold::{ChunkRef, Stand, Standing};
@@ -300,7 +299,6 @@ impl Broker {
             }
         }
         let is_whole = |at: usize, moving: &Moving| {
-            #[cfg(feature = "mutations")]
             if is_made(Mutation::AdoptUnseen) {
                 return charges.contains_key(&moving.chunk.number);
             }

@@ -3,12 +3,13 @@
 //!
 //! To clients they look like last known values, so a new subscription gets them at once, with the retain mark. None is kept.
 
+use crate::broker::Broker;
+use crate::broker::event::{Delivery, Event};
 use crate::broker::ledger::held::Held;
-use crate::broker::publish::message_of;
+use crate::broker::publish::Envelope;
 use crate::broker::queue::{NEVER, QueueIndex};
-use crate::broker::{Broker, Delivery, Event, ExchangeIndex, Publish};
 use crate::ids::QueueId;
-use crate::message::Assurance;
+use crate::message::{Assurance, Message};
 use crate::time::Now;
 
 /// New subscriptions that may wait for their first figures, and bytes of their filters. Those beyond wait for the next
@@ -44,7 +45,7 @@ impl Broker {
 
     /// Gives one of the gateway's own figures to a new subscription, if it matches: its client gets it as a last known
     /// value. False when the client takes no more now.
-    pub fn replay_figure(&mut self, now: Now, wanted: &WantedFigures, publish: Publish<'_>) -> bool {
+    pub fn replay_figure(&mut self, wanted: &WantedFigures, figure: Message) -> bool {
         let Some(queue) = self.queue(wanted.queue).filter(|queue| queue.id == wanted.id) else {
             return false;
         };
@@ -55,17 +56,17 @@ impl Broker {
         if consumer.blocked {
             return false;
         }
-        if !crate::broker::session::retained::matches(&wanted.filter, publish.address) {
+        if !crate::broker::session::retained::matches(&wanted.filter, &figure.address) {
             return true;
         }
         let identifier = options.identifier;
         self.counters.delivered += 1;
         self.events.push_back(Event::Deliver(Delivery {
-            connection: consumer.connection,
+            client: consumer.connection.into(),
             queue: wanted.queue,
             tag: 0,
             consumer: 0,
-            held: Held::new(message_of(now, publish), &self.memory),
+            held: Held::new(figure, &self.memory),
             assurance: Assurance::AtMostOnce,
             retained: true,
             identifier,
@@ -77,9 +78,9 @@ impl Broker {
     }
 
     /// Routes one of the gateway's own figures, which are no traffic.
-    pub fn publish_uncounted(&mut self, now: Now, publish: Publish<'_>) {
+    pub fn publish_uncounted(&mut self, now: Now, figure: Message) {
         self.exchanges.is_own = true;
-        self.route(now, ExchangeIndex::SHARED, message_of(now, publish), &[], None);
+        self.route(now, &Held::new(figure, &self.memory), &Envelope::default(), &[]);
         self.exchanges.is_own = false;
         self.bury_dead(now);
     }

@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
+use crate::broker::Broker;
+use crate::broker::ledger::held::Held;
 use crate::broker::queue::QueueIndex;
-use crate::broker::{Broker, Held};
 use crate::message::Message;
 use crate::time::{Mono, Now, Wall};
 

@@ -2,13 +2,15 @@
 //!
 //! One copy serves every queue. Owns the counting; leaves writing and trimming to `ledger`.
 
-use std::cell::{Cell, RefCell};
+use std::borrow::Cow;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Deref;
 use std::rc::Rc;
 
 use crate::broker::queue::Entry;
 use crate::broker::queue::chunk::Chunk;
-use crate::ids::{ChunkNumber, ConnectionId, QueueId, RowKey};
+use crate::broker::terms::client::Client;
+use crate::ids::{ChunkNumber, QueueId, RowKey};
 use crate::message::Message;
 use crate::store::batch::Place;
 
@@ -63,6 +65,9 @@ pub(crate) struct TakerSet {
     pub messages: Cell<u32>,
 }
 
+/// The properties of a message in the form of each protocol that asked for them.
+type Converted = [OnceCell<Vec<u8>>; 3];
+
 /// A message shared by all its takers.
 #[derive(Debug)]
 pub struct Held {
@@ -78,10 +83,11 @@ pub struct Held {
     /// A taker lost it to a bound or ended: the publisher's acknowledgement then waits for the flash, which holds the
     /// receipt, though nobody owes anything any more.
     pub(crate) dropped: Cell<bool>,
-    /// The publisher's connection, when its acknowledgement waits for this message.
-    pub(crate) waiter: Cell<Option<ConnectionId>>,
+    /// The publisher, when its acknowledgement waits for this message.
+    pub(crate) waiter: Cell<Option<Client>>,
     /// The chunk that its row lies in.
     chunk: Option<Rc<Chunk>>,
+    converted: OnceCell<Box<Converted>>,
 }
 
 impl Held {
@@ -89,6 +95,28 @@ impl Held {
     #[must_use]
     pub fn key(&self) -> RowKey {
         self.place.get().key
+    }
+
+    /// The message's properties in the form of a protocol; `form` is its first byte of [`Message::properties`]. A
+    /// conversion is kept, and counted as memory, when further takers may ask for it.
+    #[inline]
+    pub fn converted<'a>(
+        self: &'a Rc<Self>,
+        form: u8,
+        convert: impl FnOnce(&'a Message) -> Cow<'a, [u8]>,
+    ) -> Cow<'a, [u8]> {
+        let slot = usize::from(form) - 1;
+        if let Some(known) = self.converted.get().and_then(|forms| forms[slot].get()) {
+            return Cow::Borrowed(known);
+        }
+        match convert(&self.message) {
+            // A lone taker has two references: its entry and the delivery.
+            Cow::Owned(properties) if Rc::strong_count(self) > 2 => {
+                self.memory.set(self.memory.get() + converted_bytes(&properties));
+                Cow::Borrowed(self.converted.get_or_init(Box::default)[slot].get_or_init(|| properties))
+            }
+            properties => properties,
+        }
     }
 
     /// `memory` counts the bytes that all messages alive take.
@@ -104,6 +132,7 @@ impl Held {
             set: RefCell::new(None),
             dropped: Cell::new(false),
             waiter: Cell::new(None),
+            converted: OnceCell::new(),
             chunk: None,
         })
     }
@@ -126,6 +155,7 @@ impl Held {
             set: RefCell::new(None),
             dropped: Cell::new(false),
             waiter: Cell::new(None),
+            converted: OnceCell::new(),
             chunk: Some(Rc::clone(chunk)),
         })
     }
@@ -162,8 +192,16 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.memory.set(self.memory.get().saturating_sub(memory_bytes(&self.message)));
+        let forms = self
+            .converted
+            .get()
+            .map_or(0, |forms| forms.iter().filter_map(OnceCell::get).map(converted_bytes).sum());
+        self.memory.set(self.memory.get().saturating_sub(memory_bytes(&self.message) + forms));
     }
+}
+
+const fn converted_bytes(properties: &Vec<u8>) -> u64 {
+    (properties.capacity() + size_of::<Converted>()) as u64
 }
 
 fn memory_bytes(message: &Message) -> u64 {

@@ -16,13 +16,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::mutation::{Mutation, is_made};
 use super::queue::{Queue, QueueIndex};
-use crate::collections::{self, Map};
+use crate::collections::Map;
 use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
-use crate::limits;
 use crate::store::batch::{Batch, BatchBuilder, Persisted, Place};
 use crate::store::stored_bytes;
 use crate::time::{Mono, Now};
+use crate::{collections, limits};
 use budget::FlashBudget;
 use held::{Held, Stage, Taker};
 use rows::{RecordKey, WindowChange};
@@ -246,8 +247,7 @@ impl Ledger {
     /// The message is no longer the last known value of its address.
     pub fn unretain(&mut self, now: Mono, held: &Rc<Held>) -> bool {
         let elided = self.release(held);
-        #[cfg(feature = "mutations")]
-        if super::mutation::is_made(super::mutation::Mutation::ForgetReplacedValues) {
+        if is_made(Mutation::ForgetReplacedValues) {
             return elided;
         }
         self.unretained.push(Rc::clone(held));

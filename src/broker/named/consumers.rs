@@ -2,35 +2,20 @@
 
 use std::rc::Rc;
 
+use crate::broker::Broker;
+use crate::broker::event::{Delivery, Event};
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::held::Held;
 use crate::broker::ledger::rows::RecordKey;
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::publish::Offered;
-use crate::broker::queue::named::{CreditPool, Named, Subscriber, Unsettled};
+use crate::broker::queue::named::{Named, Unsettled};
 use crate::broker::queue::receipt::LossReason;
 use crate::broker::queue::{Entry, NEVER, QueueIndex};
-use crate::broker::{Broker, Delivery, Event};
-use crate::ids::ConnectionId;
+use crate::broker::terms::client::{Client, Credit, CreditPool, Settlement, Subscriber};
 use crate::limits;
 use crate::message::{Assurance, DeathReason};
 use crate::time::{Mono, Now};
-
-/// What a consumer does with a delivery.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Settlement {
-    /// It is done with it.
-    Accept,
-    /// It goes back to its place and will be marked as redelivered.
-    Requeue,
-    /// It never reached the consumer: it goes back unmarked.
-    Release,
-    /// Nobody should get it: it is dead.
-    Discard,
-    /// A rule keeps it from its consumer: it is gone, and does not go where the dead of its queue go.
-    Withhold,
-}
 
 /// Why a consumer may not join.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,9 +60,9 @@ impl Broker {
     }
 
     /// A consumer leaves; what it has not settled stays with its connection. An auto-delete queue goes with its last.
-    pub fn cancel(&mut self, now: Now, index: QueueIndex, connection: ConnectionId, handle: u64) {
+    pub fn cancel(&mut self, now: Now, index: QueueIndex, client: impl Into<Client>, handle: u64) {
         let Some(named) = self.named_mut(index) else { return };
-        if named.remove_consumer(connection, handle).is_none() {
+        if named.remove_consumer(client.into(), handle).is_none() {
             return;
         }
         named.used_at = now.mono;
@@ -94,18 +79,19 @@ impl Broker {
         }
     }
 
-    /// Changes how much a consumer may have unsettled.
+    /// Replaces a consumer's credit.
     pub fn set_credit(
         &mut self,
         now: Now,
         index: QueueIndex,
-        connection: ConnectionId,
+        client: impl Into<Client>,
         handle: u64,
-        credit_max: u32,
+        credit: Credit,
     ) {
+        let client = client.into();
         let Some(named) = self.named_mut(index) else { return };
-        if let Some(consumer) = named.consumers.iter_mut().find(|consumer| consumer.is(connection, handle)) {
-            consumer.subscriber.credit_max = credit_max;
+        if let Some(consumer) = named.consumers.iter_mut().find(|consumer| consumer.is(client, handle)) {
+            consumer.subscriber.credit = credit;
         }
         self.hand_over(now, index);
     }
@@ -155,7 +141,7 @@ impl Broker {
         Some(Got { number, held, redelivered, returns, ready })
     }
 
-    /// Settles deliveries, then hands over what that makes room for. False for each number that is not in flight.
+    /// Settles deliveries, then hands over what that makes room for. Ignores numbers that are not in flight.
     pub fn settle_deliveries(
         &mut self,
         now: Now,
@@ -181,10 +167,49 @@ impl Broker {
         self.bury_dead(now);
     }
 
+    /// The credit that a consumer has left.
+    #[must_use]
+    pub fn credit(&self, index: QueueIndex, client: impl Into<Client>, handle: u64) -> Option<Credit> {
+        let client = client.into();
+        let consumer = self.named(index)?.consumers.iter().find(|consumer| consumer.is(client, handle))?;
+        Some(consumer.subscriber.credit)
+    }
+
+    /// True while a delivery is in flight.
+    #[must_use]
+    pub fn is_unsettled(&self, index: QueueIndex, tag: u64) -> bool {
+        self.named(index).is_some_and(|named| named.find_unsettled(tag).is_some())
+    }
+
+    /// Settles a delivery at the time `at`, unless it is settled before; a second call replaces the first. The delivery
+    /// leaves its consumer's window at once. False when it is not in flight.
+    pub fn settle_at(
+        &mut self,
+        now: Now,
+        index: QueueIndex,
+        tag: u64,
+        settlement: Settlement,
+        at: Mono,
+    ) -> bool {
+        let in_flight = self.named_mut(index).and_then(|named| named.leave_window(tag)).is_some();
+        if in_flight {
+            self.deferred.insert(at, index, tag, settlement);
+            self.hand_over(now, index);
+        }
+        in_flight
+    }
+
+    pub(in crate::broker) fn settle_deferred(&mut self, now: Now) {
+        while let Some((index, tag, settlement)) = self.deferred.pop_due(now.mono) {
+            self.settle_deliveries(now, std::iter::once((index, tag)), settlement);
+        }
+    }
+
     fn settle_delivery(&mut self, now: Now, index: QueueIndex, number: u64, settlement: Settlement) {
         let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
         let Some(named) = &mut queue.named else { return };
         let Some(unsettled) = named.take_unsettled(number) else { return };
+        self.deferred.remove(number);
         let mut entry = unsettled.entry;
         queue.in_flight_bytes -= entry.charge();
         match settlement {
@@ -202,7 +227,6 @@ impl Broker {
                     self.traces.step(now, TraceStep::Returned, &entry.held, (&queue.name, "given back"));
                     entry.redelivered = true;
                     entry.returns = entry.returns.saturating_add(1);
-                    #[cfg(feature = "mutations")]
                     if is_made(Mutation::ForgetReturned) {
                         entry.redelivered = false;
                     }
@@ -267,13 +291,15 @@ impl Broker {
             handed_over = true;
             let Some(entry) = named.pop(&mut queue.ready) else { return };
             let Some(consumer) = named.consumers.get_mut(at) else { return };
+            if let Credit::Granted(left) = &mut consumer.subscriber.credit {
+                *left = left.saturating_sub(1);
+            }
             let subscriber = &consumer.subscriber;
-            let (connection, handle, settled) =
-                (subscriber.connection, subscriber.handle, subscriber.settled);
+            let (client, handle, settled) = (subscriber.client, subscriber.handle, subscriber.settled);
             let outlet = &subscriber.pool.outlet;
             outlet.room.set(outlet.room.get() - entry.charge().cast_signed() - DELIVERY_OVERHEAD);
             let mut delivery = Delivery {
-                connection,
+                client,
                 queue: index,
                 tag: 0,
                 consumer: handle,
@@ -290,11 +316,11 @@ impl Broker {
             } else {
                 consumer.unsettled += 1;
                 let pool: &CreditPool = &consumer.subscriber.pool;
-                pool.used.set(pool.used.get() + 1);
+                pool.used.set(pool.used.get().saturating_add(1));
                 self.next_delivery += 1;
                 delivery.tag = self.next_delivery;
                 queue.in_flight_bytes += entry.charge();
-                let consumer = Some((connection, handle));
+                let consumer = Some((client, handle));
                 named.unsettled.push_back(Unsettled {
                     number: delivery.tag,
                     entry,
@@ -303,18 +329,11 @@ impl Broker {
                 });
             }
             self.counters.delivered += 1;
-            #[cfg(feature = "mutations")]
             if is_made(Mutation::DeliverTwice) {
                 let others = self.named(index).into_iter().flat_map(|named| &named.consumers);
-                let other = others.map(|c| (c.subscriber.connection, c.subscriber.handle));
-                if let Some((connection, consumer)) =
-                    other.clone().find(|other| *other != (connection, handle))
-                {
-                    self.events.push_back(Event::Deliver(Delivery {
-                        connection,
-                        consumer,
-                        ..delivery.clone()
-                    }));
+                let other = others.map(|c| (c.subscriber.client, c.subscriber.handle));
+                if let Some((client, consumer)) = other.clone().find(|other| *other != (client, handle)) {
+                    self.events.push_back(Event::Deliver(Delivery { client, consumer, ..delivery.clone() }));
                 }
             }
             self.events.push_back(Event::Deliver(delivery));
@@ -388,7 +407,6 @@ impl Broker {
         self.keep_ready_bounds(now, index);
         self.keep_queue_bounds(now, index);
         self.arm(now.mono, index);
-        #[cfg(feature = "mutations")]
         let durable = durable && !is_made(Mutation::ForgetQueuesInGate);
         if !durable {
             return Some(Offered::Taken);

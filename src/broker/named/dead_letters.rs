@@ -8,8 +8,8 @@ use std::time::Duration;
 use crate::broker::Broker;
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::held::Held;
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::publish::Envelope;
 use crate::broker::queue::receipt::LossReason;
 use crate::broker::queue::{Entry, NEVER, Queue, QueueIndex, QueueKind};
 use crate::ids::RowKey;
@@ -213,7 +213,7 @@ impl Broker {
         let held = Held::new(message, &self.memory);
         let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
         self.passing = Some(from.key);
-        let (queues, ..) = self.route_held(now, exchange, &held, &also, avoid);
+        let (queues, ..) = self.route(now, &held, &Envelope { also: &also, ..Envelope::to(exchange) }, avoid);
         self.passing = None;
         if queues == 0 {
             self.lose_unrouted(now, &held, from);
@@ -295,7 +295,6 @@ impl Broker {
 
     /// Takes the messages out of a session that have expired and were not sent. [MQTT-3.3.2-5]
     fn expire_entries(&mut self, now: Now, index: QueueIndex) {
-        #[cfg(feature = "mutations")]
         if is_made(Mutation::KeepExpired) {
             return;
         }

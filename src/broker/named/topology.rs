@@ -8,17 +8,21 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::records::{BindingRecord, RecordedTarget};
+use crate::broker::Broker;
 use crate::broker::allowance::{binding_bytes, exchange_bytes, queue_bytes};
+use crate::broker::event::Event;
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::Urgency;
+use crate::broker::ledger::gate::Gate;
 use crate::broker::ledger::rows::RecordKey;
+use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::named::{Named, QueueOptions, ReadyOverflow};
 use crate::broker::queue::{Overflow, Queue, QueueBounds, QueueIndex, QueueKind};
 use crate::broker::routing::exchange::{
     Binding, BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, Exchanges, MessageReader,
     Target, name_hash,
 };
-use crate::broker::{Broker, Event, Gate};
+use crate::broker::terms::client::Client;
 use crate::ids::{BatchNumber, ConnectionId};
 use crate::limits;
 use crate::time::Now;
@@ -62,7 +66,7 @@ impl fmt::Display for TopologyRefused {
 pub struct QueueFacts<'a> {
     pub name: &'a str,
     pub options: &'a QueueOptions,
-    pub owner: Option<ConnectionId>,
+    pub owner: Option<Client>,
     pub ready: usize,
     pub consumers: usize,
 }
@@ -279,7 +283,7 @@ impl Broker {
         self.drops(binding_bytes(key, &binding.arguments));
     }
 
-    /// Creates a named queue under a name that is free; an exclusive one belongs to `connection`.
+    /// Creates a named queue under a name that is free; an exclusive one belongs to `client`.
     ///
     /// # Errors
     /// When there are too many, or there is no room for its name and arguments.
@@ -288,7 +292,7 @@ impl Broker {
         now: Now,
         name: &str,
         options: QueueOptions,
-        connection: ConnectionId,
+        client: impl Into<Client>,
     ) -> Result<(QueueIndex, Gate), TopologyRefused> {
         if self.named.len() >= self.policy.queues_max {
             return Err(TopologyRefused::TooMany);
@@ -296,7 +300,7 @@ impl Broker {
         self.room_to_declare(&options.arguments, queue_bytes(name, &options))?;
         let durable = options.durable && !options.exclusive;
         let mut named = Named::new(options, now.mono);
-        named.owner = named.options.exclusive.then_some(connection);
+        named.owner = named.options.exclusive.then(|| client.into());
         let index = self.insert_named(name, named, durable);
         self.arm(now.mono, index);
         if !durable {
@@ -425,9 +429,10 @@ impl Broker {
             }
             return Gate::Open;
         };
+        named.unsettled.iter().for_each(|unsettled| self.deferred.remove(unsettled.number));
         for consumer in &named.consumers {
             self.events.push_back(Event::ConsumerEnded {
-                connection: consumer.subscriber.connection,
+                client: consumer.subscriber.client,
                 consumer: consumer.subscriber.handle,
             });
         }
@@ -466,9 +471,7 @@ impl Broker {
             self.counters.discarded += 1;
             self.trace(now, TraceStep::Dropped, index, &entry.held, "purged");
             let durable = self.queue(index).is_some_and(|queue| entry.is_durable(queue.durable));
-            #[cfg(feature = "mutations")]
-            let durable =
-                durable && !crate::broker::mutation::is_made(crate::broker::mutation::Mutation::ForgetPurge);
+            let durable = durable && !is_made(Mutation::ForgetPurge);
             if durable {
                 self.ledger.dropped(&entry.held);
                 self.settle_durable(now.mono, index, &entry.held);
@@ -489,7 +492,7 @@ impl Broker {
 
     /// The connection is over: its own queues end with it.
     pub fn end_connection(&mut self, now: Now, connection: ConnectionId) {
-        let owned = |queue: &Queue| queue.named().is_some_and(|named| named.owner == Some(connection));
+        let owned = |queue: &Queue| queue.named().is_some_and(|named| named.owner == Some(connection.into()));
         let own: Vec<_> =
             self.named.values().copied().filter(|index| self.queue(*index).is_some_and(owned)).collect();
         for index in own {

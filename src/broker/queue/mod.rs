@@ -6,6 +6,7 @@
 
 pub(super) mod chunk;
 pub(super) mod cold;
+pub(super) mod deferred;
 pub(super) mod named;
 pub(super) mod receipt;
 

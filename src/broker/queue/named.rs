@@ -3,17 +3,15 @@
 //!
 //! Plain data with its invariants. Declaring and deleting is in `topology`, handing over and settling in `sharing`.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
 
 use bytes::Bytes;
 
 use super::{Entry, NEVER};
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::routing::exchange::ExchangeIndex;
-use crate::ids::{ConnectionId, RowKey};
+use crate::broker::terms::client::{Client, Credit, Subscriber};
+use crate::ids::RowKey;
 use crate::time::Mono;
 
 /// Deliveries that a consumer without a limit of its own may have unsettled.
@@ -70,51 +68,6 @@ pub struct DeadLetter {
     pub address: Option<Box<str>>,
 }
 
-/// How much a connection may be sent before its output is too full.
-#[derive(Debug, Default)]
-pub struct Outlet {
-    /// Bytes that still fit; below zero when a large message took more.
-    pub room: Cell<i64>,
-    /// A delivery was held back for want of room.
-    pub starved: Cell<bool>,
-}
-
-/// Credit that several consumers share.
-#[derive(Debug)]
-pub struct CreditPool {
-    /// Deliveries that may be unsettled; 0 is no bound.
-    pub limit: Cell<u32>,
-    pub used: Cell<u32>,
-    pub outlet: Rc<Outlet>,
-}
-
-impl CreditPool {
-    #[must_use]
-    pub const fn new(outlet: Rc<Outlet>) -> Self {
-        Self { limit: Cell::new(0), used: Cell::new(0), outlet }
-    }
-
-    fn has_credit(&self) -> bool {
-        self.limit.get() == 0 || self.used.get() < self.limit.get()
-    }
-}
-
-/// A consumer as it joins.
-#[derive(Clone, Debug)]
-pub struct Subscriber {
-    pub connection: ConnectionId,
-    /// Names it among the consumers of its connection.
-    pub handle: u64,
-    /// What it is sent counts as settled.
-    pub settled: bool,
-    /// Nobody else may consume.
-    pub exclusive: bool,
-    pub priority: i32,
-    /// Deliveries that may be unsettled; 0 is no bound of its own.
-    pub credit_max: u32,
-    pub pool: Rc<CreditPool>,
-}
-
 #[derive(Debug)]
 pub(crate) struct Consumer {
     pub subscriber: Subscriber,
@@ -122,18 +75,18 @@ pub(crate) struct Consumer {
 }
 
 impl Consumer {
-    pub fn is(&self, connection: ConnectionId, handle: u64) -> bool {
-        self.subscriber.connection == connection && self.subscriber.handle == handle
+    pub fn is(&self, client: Client, handle: u64) -> bool {
+        self.subscriber.client == client && self.subscriber.handle == handle
     }
 
     fn has_credit(&self) -> bool {
-        #[cfg(feature = "mutations")]
         if is_made(Mutation::IgnoreCredit) {
             return true;
         }
-        let own = match self.subscriber.credit_max {
-            0 => CREDIT_UNLIMITED,
-            credit_max => credit_max,
+        let own = match self.subscriber.credit {
+            Credit::Granted(left) => return left > 0 && self.subscriber.pool.has_credit(),
+            Credit::Window(0) => CREDIT_UNLIMITED,
+            Credit::Window(window) => window,
         };
         self.subscriber.settled || (self.unsettled < own && self.subscriber.pool.has_credit())
     }
@@ -145,8 +98,8 @@ pub(crate) struct Unsettled {
     /// Ascends over all named queues of the broker, so one that is settled is never met again.
     pub number: u64,
     pub entry: Entry,
-    /// Connection and handle of the consumer; none for a message that was asked for.
-    pub consumer: Option<(ConnectionId, u64)>,
+    /// The consumer whose window it takes; none for a message that was asked for or whose settlement is deferred.
+    pub consumer: Option<(Client, u64)>,
     pub sent: Mono,
 }
 
@@ -154,7 +107,7 @@ pub(crate) struct Unsettled {
 pub(crate) struct Named {
     pub options: QueueOptions,
     /// The connection whose own it is.
-    pub owner: Option<ConnectionId>,
+    pub owner: Option<Client>,
     /// Holds back what this exchange delays; not to be seen.
     pub delays: Option<ExchangeIndex>,
     pub consumers: Vec<Consumer>,
@@ -253,7 +206,6 @@ impl Named {
         self.ready_bytes += entry.charge();
         let level = self.level(ready, &entry);
         let at = level.partition_point(|other| other.order < entry.order);
-        #[cfg(feature = "mutations")]
         let at = if is_made(Mutation::RequeueBehind) { level.len() } else { at };
         level.insert(at, entry);
     }
@@ -349,24 +301,34 @@ impl Named {
     }
 
     /// Takes a consumer out.
-    pub fn remove_consumer(&mut self, connection: ConnectionId, handle: u64) -> Option<Consumer> {
-        let at = self.consumers.iter().position(|consumer| consumer.is(connection, handle))?;
+    pub fn remove_consumer(&mut self, client: Client, handle: u64) -> Option<Consumer> {
+        let at = self.consumers.iter().position(|consumer| consumer.is(client, handle))?;
         if at < self.turn {
             self.turn -= 1;
         }
         Some(self.consumers.remove(at))
     }
 
+    /// Position of a delivery in `unsettled`.
+    pub fn find_unsettled(&self, number: u64) -> Option<usize> {
+        self.unsettled.binary_search_by_key(&number, |unsettled| unsettled.number).ok()
+    }
+
     /// Takes a delivery out of flight; its consumer has credit for another.
     pub fn take_unsettled(&mut self, number: u64) -> Option<Unsettled> {
-        let at = self.unsettled.binary_search_by_key(&number, |unsettled| unsettled.number).ok()?;
-        let unsettled = self.unsettled.remove(at)?;
-        if let Some((connection, handle)) = unsettled.consumer
-            && let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.is(connection, handle))
+        let at = self.leave_window(number)?;
+        self.unsettled.remove(at)
+    }
+
+    /// Takes a delivery out of its consumer's window. Answers its position in `unsettled`.
+    pub fn leave_window(&mut self, number: u64) -> Option<usize> {
+        let at = self.find_unsettled(number)?;
+        if let Some((client, handle)) = self.unsettled.get_mut(at)?.consumer.take()
+            && let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.is(client, handle))
         {
             consumer.unsettled = consumer.unsettled.saturating_sub(1);
         }
-        Some(unsettled)
+        Some(at)
     }
 
     fn level<'a>(&'a mut self, ready: &'a mut VecDeque<Entry>, entry: &Entry) -> &'a mut VecDeque<Entry> {

@@ -12,7 +12,6 @@ use crate::broker::Broker;
 use crate::broker::backlog::read_back;
 use crate::broker::ledger::held::{Held, Taker};
 use crate::broker::ledger::rows::{self, ColdPart, RecordKey, RowKind, SessionRecord, StoredChange};
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::chunk::{self, Adopted, Chunk};
 use crate::broker::queue::cold::{Behind, ChunkRef, OpenChunk};
@@ -116,7 +115,6 @@ impl ColdRows {
                 continue;
             };
             broker.backlog.adopted = broker.backlog.adopted.max(*number);
-            #[cfg(feature = "mutations")]
             if is_made(Mutation::ForgetChunk) && Some(number) == self.chunks.keys().next_back() {
                 continue;
             }

@@ -10,21 +10,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::collection::UNBOUNDED;
-use super::ledger;
 use super::ledger::held::{
     Held, RETAINED, Stage, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED, Taker, TakerSet,
 };
-use super::ledger::rows::{self, RecordKey, RowKind, SessionRecord, Settled, StoredChange};
-#[cfg(feature = "mutations")]
+use super::ledger::rows;
+use super::ledger::rows::{RecordKey, RowKind, SessionRecord, Settled, StoredChange};
 use super::mutation::{Mutation, is_made};
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord};
 use super::queue::chunk::Adopted;
 use super::queue::named::Named;
+use super::queue::receipt::LossReason;
 use super::queue::{
     Entry, Flight, InFlight, NEVER, Queue, QueueIndex, QueueKind, Releasing, SEVERAL_IDENTIFIERS,
 };
 use super::session::will::Will;
-use super::{Broker, LossReason, Policy};
+use super::{Broker, Policy, ledger};
 use crate::ids::{BatchNumber, QueueId, RowKey};
 use crate::message::{Assurance, Message};
 use crate::store::batch::Place;
@@ -157,7 +157,6 @@ impl Recovered {
         self.recover_windows(&mut broker, now, last);
         broker.settle_recovered();
         for index in broker.durable.values().copied().collect::<Vec<_>>() {
-            #[cfg(feature = "mutations")]
             if is_made(Mutation::RecoverBeyondBounds) {
                 continue;
             }
@@ -370,7 +369,6 @@ impl Recovered {
     /// Every queue knows again how far it has settled, also one that holds nothing now: other queues may keep rows
     /// alive that it settled, and the next checkpoint must say so once more.
     fn recover_marks(&self, broker: &Broker) {
-        #[cfg(feature = "mutations")]
         if is_made(Mutation::ForgetEmptyMarks) {
             return;
         }
@@ -453,7 +451,6 @@ impl Recovered {
             }
             queue.sent_up_to = record.sent_up_to;
             let unsure = !self.stopped_cleanly && queue.kind == QueueKind::Session;
-            #[cfg(feature = "mutations")]
             let unsure = unsure && !is_made(Mutation::ForgetSentMarks);
             if unsure && (!queue.ready.is_empty() || queue.cold.is_some()) {
                 queue.sent_up_to = RowKey::last_of(last);

@@ -3,17 +3,18 @@
 use std::rc::Rc;
 
 use super::is_system;
+use crate::broker::Broker;
+use crate::broker::event::{Delivery, Event};
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::Urgency;
+use crate::broker::ledger::gate::Gate;
 use crate::broker::ledger::rows::WindowChange;
-#[cfg(feature = "mutations")]
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::receipt::LossReason;
 use crate::broker::queue::{Consumer, Entry, Flight, InFlight, QueueIndex, QueueKind, Releasing};
-use crate::broker::{Broker, Delivery, Event, Gate};
 use crate::ids::BatchNumber;
 use crate::message::Assurance;
-use crate::time::{Mono, Now};
+use crate::time::Now;
 
 /// Last known values handed over at once, bytes.
 const REPLAY_BYTES: u64 = 64 * 1024;
@@ -140,7 +141,7 @@ impl Broker {
                 }
                 self.counters.delivered += 1;
                 self.events.push_back(Event::Deliver(Delivery {
-                    connection: consumer.connection,
+                    client: consumer.connection.into(),
                     queue: index,
                     tag: 0,
                     consumer: 0,
@@ -174,7 +175,6 @@ impl Broker {
                 break;
             };
             let is_over = entry.expires_at < now.mono;
-            #[cfg(feature = "mutations")]
             let is_over = is_over && !is_made(Mutation::KeepExpired);
             if is_over {
                 // [MQTT-3.3.2-5]
@@ -185,7 +185,6 @@ impl Broker {
             let tag = queue.take_tag();
             queue.in_flight_bytes += entry.charge();
             let awaits = queue.durable && entry.assurance == Assurance::ExactlyOnce;
-            #[cfg(feature = "mutations")]
             let awaits = awaits && !is_made(Mutation::DeliverBeforeKept);
             let flight = if awaits {
                 // The identifier must survive a restart before the consumer sees it. [MQTT-4.3.3-1]
@@ -241,7 +240,6 @@ impl Broker {
         let over = |f: &InFlight| {
             f.flight == Flight::Unsent && !f.entry.redelivered && f.entry.expires_at < now.mono
         };
-        #[cfg(feature = "mutations")]
         let over = |f: &InFlight| over(f) && !is_made(Mutation::KeepExpired);
         while let Some(queue) = self.queue_mut(index)
             && let Some(at) = queue.in_flight.iter().position(over)
@@ -295,11 +293,9 @@ impl Broker {
         queue.resending = true;
         self.resend(now, index);
         let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        #[cfg(feature = "mutations")]
         if is_made(Mutation::ForgetOwedRelease) {
             return;
         }
-        #[cfg(feature = "mutations")]
         let persisted = if is_made(Mutation::ReleaseBeforeKept) { BatchNumber(u64::MAX) } else { persisted };
         for Releasing { tag, kept_by } in queue.releasing.iter().copied() {
             if kept_by <= persisted {
@@ -341,7 +337,6 @@ impl Broker {
         let durable = in_flight.entry.is_durable(queue.durable);
         self.give_up_tag(now, index, &in_flight);
         let entry = in_flight.entry;
-        #[cfg(feature = "mutations")]
         if is_made(Mutation::SettleByContent) {
             self.settle_equals(now, index, &entry);
         }
@@ -354,7 +349,6 @@ impl Broker {
     }
 
     /// The mistake of taking messages with the same content for the same message.
-    #[cfg(feature = "mutations")]
     fn settle_equals(&mut self, now: Now, index: QueueIndex, settled: &Entry) {
         let Some(queue) = self.queue_mut(index) else { return };
         let equal = |e: &Entry| e.held.message.body == settled.held.message.body;
@@ -367,21 +361,11 @@ impl Broker {
             self.settle_durable(now.mono, index, &entry.held);
         }
     }
-
-    /// How long the slowest delivery in flight has been waiting for its settlement, for `status`.
-    #[must_use]
-    pub fn oldest_in_flight(&self, index: QueueIndex) -> Option<Mono> {
-        let sent = |f: &InFlight| match f.flight {
-            Flight::Sent(at) => Some(at),
-            Flight::AwaitBatch(_) | Flight::Unsent => None,
-        };
-        self.queue(index)?.in_flight.iter().filter_map(sent).min()
-    }
 }
 
 fn delivery_of(tag: u32, entry: &Entry, connection: crate::ids::ConnectionId, queue: QueueIndex) -> Delivery {
     Delivery {
-        connection,
+        client: connection.into(),
         queue,
         tag: u64::from(tag),
         consumer: 0,

@@ -12,16 +12,19 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::Broker;
+use super::event::Event;
 use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
+use super::ledger::gate::Gate;
 use super::ledger::held::{Held, TAKER_RETAIN, TAKER_SHARED};
 use super::ledger::rows::RecordKey;
+use super::mutation::{Mutation, is_made};
 use super::queue::cold::ChunkRef;
 use super::queue::receipt::LossReason;
 use super::queue::{
     Consumer, EXPIRY_NEVER, Entry, Flight, Queue, QueueBounds, QueueIndex, QueueKind, SubscribeOptions,
 };
-use super::{Broker, Event, Gate};
 use crate::ids::{ConnectionId, QueueId};
 use crate::message::Assurance;
 use crate::time::{Mono, Now, Stamp};
@@ -249,8 +252,7 @@ impl Broker {
             }
             gate = self.queue(index).map_or(Gate::Open, |queue| Gate::Batch(queue.record_batch));
         }
-        #[cfg(feature = "mutations")]
-        if super::mutation::is_made(super::mutation::Mutation::SubscribeBeforeKept) {
+        if is_made(Mutation::SubscribeBeforeKept) {
             gate = Gate::Open;
         }
         if share::shared_filter(filter).is_some() {

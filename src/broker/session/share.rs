@@ -8,9 +8,10 @@ mod moves;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use crate::broker::Broker;
 use crate::broker::queue::{Overflow, Queue, QueueIndex, SubscribeOptions};
 use crate::broker::routing::exchange::{SHARE_MAX, share_code};
-use crate::broker::{Broker, mqtt_levels};
+use crate::broker::routing::topic_index::mqtt_levels;
 use crate::message::Assurance;
 
 /// How the filter of a shared subscription begins.
@@ -150,11 +151,12 @@ impl Broker {
         &mut self,
         number: u32,
         publish_number: u64,
+        publisher: Option<QueueIndex>,
         assurance: Assurance,
         matches: &mut Vec<Match>,
     ) {
         let Some((member, options)) = self.choose(number, assurance, Among::All) else { return };
-        let own = self.publisher == Some(member);
+        let own = publisher == Some(member);
         let Some(queue) = self.queue_mut(member) else { return };
         if queue.visit.0 == publish_number {
             // It gets the message anyway: once is enough, under all its subscriptions.

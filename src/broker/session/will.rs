@@ -6,9 +6,11 @@
 
 use std::time::Duration;
 
+use crate::broker::Broker;
+use crate::broker::event::Event;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::rows::RecordKey;
-use crate::broker::{Broker, Event};
+use crate::broker::publish::Envelope;
 use crate::ids::QueueId;
 use crate::message::{Assurance, Message};
 use crate::time::{Mono, Now, Stamp};
@@ -149,6 +151,6 @@ impl Broker {
         self.ledger.touch(now.mono, RecordKey::Will(number.0), Urgency::Now);
         let session = self.sessions.get(&will.client).copied();
         let message = Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
-        self.publish_message(now, message, None, session);
+        self.publish(now, message, Envelope { session, ..Envelope::default() });
     }
 }

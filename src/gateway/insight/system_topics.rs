@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use crate::broker::{LossReceipt, Publish};
+use crate::broker::LossReceipt;
 use crate::gateway::Gateway;
 use crate::gateway::load::{LOADS, MINUTES};
-use crate::message::Assurance;
+use crate::message::Message;
 use crate::time::{Mono, Now};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -44,7 +44,7 @@ impl Gateway {
         for one in wanted {
             // Each in turn, so that an output that is full is known to be.
             let replay = |(topic, value): &(String, String)| {
-                self.broker.replay_figure(now, &one, figure(topic, value))
+                self.broker.replay_figure(&one, figure(now, topic, value))
             };
             let _takes_more = figures.iter().all(replay);
             self.drain(now);
@@ -53,7 +53,7 @@ impl Gateway {
             self.system_topics.next = Some(now.mono + INTERVAL);
             figures.truncate(if tells_losses { figures.len() } else { told });
             for (topic, value) in &figures {
-                self.broker.publish_uncounted(now, figure(topic, value));
+                self.broker.publish_uncounted(now, figure(now, topic, value));
             }
         }
     }
@@ -124,14 +124,8 @@ impl Gateway {
 }
 
 /// As Mosquitto publishes its own: who subscribed to retained values as they were published sees the mark.
-fn figure<'a>(topic: &'a str, value: &'a str) -> Publish<'a> {
-    Publish {
-        address: topic,
-        body: value.as_bytes(),
-        assurance: Assurance::AtMostOnce,
-        retain: true,
-        ..Publish::default()
-    }
+fn figure(now: Now, topic: &str, value: &str) -> Message {
+    Message { retain: true, ..Message::received(now, topic, value.as_bytes()) }
 }
 
 fn loss_text(receipt: &LossReceipt) -> String {

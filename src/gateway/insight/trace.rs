@@ -184,7 +184,7 @@ impl Gateway {
 
     #[cold]
     fn trace_copy(&mut self, now: Now, step: TraceStep, delivery: &Delivery, why: &str) {
-        let endpoint = self.connections.get(delivery.connection);
+        let endpoint = delivery.client.connection().and_then(|id| self.connections.get(id));
         let client = endpoint.map_or("", |endpoint| endpoint.protocol.identity().client_identifier);
         self.broker.note_step(now, step, &delivery.held.message, (client, why));
     }

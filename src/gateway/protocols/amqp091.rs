@@ -8,6 +8,7 @@ use crate::gateway::connections::Pause;
 use crate::gateway::endpoint::End;
 use crate::gateway::{Gateway, Output, Tally};
 use crate::ids::ConnectionId;
+use crate::message::PROPERTIES_AMQP091;
 use crate::time::Now;
 
 impl Gateway {
@@ -120,9 +121,9 @@ impl Gateway {
 
     /// Passes a delivery on. One whose consumer is gone goes back to its place; one that the rules keep from it is
     /// gone.
-    pub(crate) fn deliver_frames(&mut self, now: Now, delivery: &Delivery) {
+    pub(crate) fn deliver_frames(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         let message = &delivery.held.message;
-        if let Some(endpoint) = self.connections.get_mut(delivery.connection)
+        if let Some(endpoint) = self.connections.get_mut(id)
             && let Some(connection) = endpoint.protocol.as_amqp091_mut()
             && !connection.may_receive(self.acl.as_ref(), message)
         {
@@ -130,13 +131,13 @@ impl Gateway {
             self.tally.denials.note(now.wall, Denied::Deliver, identity, &message.address);
             let withheld = std::iter::once((delivery.queue, delivery.tag)).filter(|(_, tag)| *tag != 0);
             self.broker.settle_deliveries(now, withheld, Settlement::Withhold);
-            self.give_back_credit(now, delivery);
+            self.give_back_credit(now, id, delivery);
             return;
         }
-        let delivered = match self.connections.get_mut(delivery.connection) {
+        let delivered = match self.connections.get_mut(id) {
             Some(endpoint) if !endpoint.ended => match endpoint.protocol.as_amqp091_mut() {
                 Some(connection) => {
-                    let properties = interop::amqp091_properties(&delivery.held.message);
+                    let properties = delivery.held.converted(PROPERTIES_AMQP091, interop::amqp091_properties);
                     connection.deliver(delivery, &properties)
                 }
                 None => false,
@@ -146,18 +147,18 @@ impl Gateway {
         if delivered {
             self.tally.sent_amqp += 1;
             self.trace_delivered(now, delivery);
-            self.mark_dirty(now, delivery.connection);
+            self.mark_dirty(now, id);
         } else if delivery.tag != 0 {
             let back = std::iter::once((delivery.queue, delivery.tag));
             self.broker.settle_deliveries(now, back, Settlement::Release);
-            self.give_back_credit(now, delivery);
+            self.give_back_credit(now, id, delivery);
         }
     }
 
     /// A delivery did not leave, so its client will not settle it: its channel may have another.
-    fn give_back_credit(&mut self, now: Now, delivery: &Delivery) {
+    fn give_back_credit(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         if delivery.tag != 0
-            && let Some(endpoint) = self.connections.get_mut(delivery.connection)
+            && let Some(endpoint) = self.connections.get_mut(id)
             && let Some(connection) = endpoint.protocol.as_amqp091_mut()
         {
             connection.give_back_credit(now, &mut self.broker, delivery.consumer);

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd::broker::{
-    BindingArguments, Delivery, ExchangeIndex, QueueIndex, QueueSettings, Replay, SEVERAL_IDENTIFIERS,
-    SessionTerms, Settlement, SubscribeOptions, Target,
+    BindingArguments, Delivery, Envelope, ExchangeIndex, QueueIndex, QueueSettings, Replay,
+    SEVERAL_IDENTIFIERS, SessionTerms, Settlement, SubscribeOptions, Target,
 };
 use gatewayd::ids::ConnectionId;
 use gatewayd::message::Assurance;
@@ -114,7 +114,7 @@ impl Life {
         let priority = if name == "p" { message.priority.min(2) } else { 0 };
         let place = (2 - priority, number);
         let exchange = if matches!(name, "f" | "e") { ExchangeIndex::SHARED } else { ExchangeIndex::DEFAULT };
-        self.world.broker.publish_to(self.world.now, exchange, message, &[], Some(ME));
+        self.world.broker.publish(self.world.now, message, Envelope::to(exchange).awaited_by(ME));
         for taker in takers {
             // Sessions keep no transient message while they are away, and get it at once else.
             let kept = !is_session(taker) || assurance == Assurance::AtLeastOnce;
@@ -139,7 +139,7 @@ impl Life {
     /// Messages that sessions were handed.
     fn take_deliveries(&mut self) {
         for delivery in self.world.deliveries() {
-            let session = SESSIONS.iter().find(|(_, connection)| delivery.connection == *connection);
+            let session = SESSIONS.iter().find(|(_, connection)| delivery.client == (*connection).into());
             if let Some((name, _)) = session.filter(|_| delivery.tag != 0) {
                 let body = text(&delivery.held.message.body);
                 self.take(name, delivery.tag, &body);
@@ -231,7 +231,7 @@ impl Life {
         self.connected.insert(name);
         self.world.broker.attach(self.world.now, queue, connection, 12);
         let mut again = self.model.in_flight.remove(name).unwrap_or_default();
-        for delivery in self.world.deliveries().into_iter().filter(|d| d.connection == connection) {
+        for delivery in self.world.deliveries().into_iter().filter(|d| d.client == connection.into()) {
             let body = text(&delivery.held.message.body);
             match again.remove(&delivery.tag) {
                 Some(place) => {

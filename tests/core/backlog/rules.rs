@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gatewayd::broker::{
-    BindingArguments, DeadLetter, ExchangeIndex, QueueSettings, SessionTerms, Settlement, Target,
+    BindingArguments, DeadLetter, Envelope, ExchangeIndex, QueueSettings, SessionTerms, Settlement, Target,
 };
 use gatewayd::ids::ConnectionId;
 use gatewayd::message::Assurance;
@@ -120,7 +120,7 @@ fn requeued_messages_go_back_to_their_place_after_a_start_too() {
         for number in numbers {
             let mut message = world.message("f", body(number, 200), Assurance::AtLeastOnce);
             message.retain = number == 1_000;
-            world.broker.publish_to(world.now, ExchangeIndex::SHARED, message, &[], Some(ME));
+            world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
         }
     };
     publish(&mut world, 0..2_000);
@@ -150,7 +150,7 @@ fn rows_that_were_read_back_are_known_behind_one_that_moves_after_them() {
     let publish = |world: &mut World, number: u64| {
         let mut message = world.message("f", body(number, 200), Assurance::AtLeastOnce);
         message.retain = number.is_multiple_of(5);
-        world.broker.publish_to(world.now, ExchangeIndex::SHARED, message, &[], Some(ME));
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
     };
     (1..10).for_each(|number| publish(&mut world, number));
     world.cool();
@@ -191,7 +191,7 @@ fn what_stands_behind_a_dropped_chunk_is_handed_over() {
     let publish = |world: &mut World, numbers: std::ops::Range<u64>| {
         for number in numbers {
             let message = world.message("t/x", body(number, 200), Assurance::AtLeastOnce);
-            world.broker.publish_to(world.now, ExchangeIndex::SHARED, message, &[], Some(ME));
+            world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
         }
     };
     publish(&mut world, 0..300);
@@ -285,7 +285,7 @@ fn priorities_overtake_cold_messages_too() {
     for number in 0..4_000 {
         let mut message = world.message("p", body(number, 200), Assurance::AtLeastOnce);
         message.priority = (number % 5) as u8;
-        world.broker.publish_to(world.now, ExchangeIndex::DEFAULT, message, &[], Some(ME));
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
         if number % 50 == 0 {
             world.settle();
         }
@@ -311,7 +311,7 @@ fn transient_messages_keep_their_place_between_cold_ones() {
     for number in 0..3_000 {
         let assurance = if number % 7 == 3 { Assurance::AtMostOnce } else { Assurance::AtLeastOnce };
         let message = world.message("q", body(number, 200), assurance);
-        world.broker.publish_to(world.now, ExchangeIndex::DEFAULT, message, &[], Some(ME));
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
         if number % 50 == 0 {
             world.settle();
         }
@@ -329,7 +329,7 @@ fn offline_sessions_share_chunks_and_settle_on_their_own() {
     }
     for number in 0..3_000 {
         let message = world.message("t/x", body(number, 200), Assurance::ExactlyOnce);
-        world.broker.publish_to(world.now, ExchangeIndex::SHARED, message, &[], Some(ME));
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
         if number % 50 == 0 {
             world.settle();
         }
@@ -404,7 +404,7 @@ fn exchanges_of_messages_that_moved_go_on_after_a_cut() {
     world.subscribe("one", "t/#");
     for number in 0..3_000 {
         let message = world.message("t/x", body(number, 200), Assurance::ExactlyOnce);
-        world.broker.publish_to(world.now, ExchangeIndex::SHARED, message, &[], Some(ME));
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
         if number % 50 == 0 {
             world.settle();
         }
@@ -445,7 +445,7 @@ fn publishers_wait_only_for_rows_that_move() {
     world.settle();
     while world.broker.status().memory_bytes < (1 << 24) / 16 * 15 {
         let message = world.message("q", body(1, 10_000), Assurance::AtMostOnce);
-        world.broker.publish_to(world.now, ExchangeIndex::DEFAULT, message, &[], Some(ME));
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
         assert!(!world.broker.is_congested(), "at {}", world.broker.status().memory_bytes);
     }
 }

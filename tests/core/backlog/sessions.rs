@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use gatewayd::broker::{
-    Delivery, ExchangeIndex, QueueIndex, Replay, SEVERAL_IDENTIFIERS, SessionTerms, SubscribeOptions,
+    Delivery, Envelope, ExchangeIndex, QueueIndex, Replay, SEVERAL_IDENTIFIERS, SessionTerms,
+    SubscribeOptions,
 };
 use gatewayd::ids::ConnectionId;
 use gatewayd::message::Assurance;
@@ -35,7 +36,7 @@ fn publish(world: &mut World, number: u64, bytes: usize, time_to_live_ms: Option
     let mut message = world.message("t/x", body(number, bytes), Assurance::AtLeastOnce);
     message.time_to_live_ms = time_to_live_ms;
     message.retain = retain;
-    world.broker.publish_to(world.now, ExchangeIndex::SHARED, message, &[], Some(ME));
+    world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
     if number % 50 == 49 {
         world.settle();
         world.pass(Duration::from_millis(20));

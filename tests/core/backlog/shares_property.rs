@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use gatewayd::broker::{ExchangeIndex, Gate, QueueIndex, Replay, SessionTerms, SubscribeOptions};
+use gatewayd::broker::{Envelope, ExchangeIndex, Gate, QueueIndex, Replay, SessionTerms, SubscribeOptions};
 use gatewayd::ids::ConnectionId;
 use gatewayd::message::Assurance;
 use gatewayd::store::{StoreError, StoreOptions};
@@ -64,7 +64,7 @@ impl Life {
         let address = if self.random.one_in(4) { "own" } else { "t" };
         let message = self.world.message(address, body(self.next, bytes), Assurance::AtLeastOnce);
         let shared = ExchangeIndex::SHARED;
-        let routed = self.world.broker.publish_to(self.world.now, shared, message, &[], Some(ME));
+        let routed = self.world.broker.publish(self.world.now, message, Envelope::to(shared).awaited_by(ME));
         // What is acknowledged at once nobody keeps.
         if routed.queues > 0 && !routed.gate.is_due(self.world.broker.persisted_batch()) {
             self.waiting.push((self.next, routed.gate));
@@ -74,7 +74,7 @@ impl Life {
 
     fn take_deliveries(&mut self) {
         for delivery in self.world.deliveries() {
-            let member = MEMBERS.iter().position(|(.., connection)| *connection == delivery.connection);
+            let member = MEMBERS.iter().position(|(.., connection)| delivery.client == (*connection).into());
             let number = text(&delivery.held.message.body).parse().unwrap();
             self.held.push((member.unwrap(), delivery.tag as u32, number));
         }

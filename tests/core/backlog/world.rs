@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd::broker::{
-    BacklogRequest, Broker, CreditPool, Delivery, Event, ExchangeIndex, Outlet, Overflow, Policy,
-    QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, Replay, SessionTerms, SubscribeOptions,
-    Subscriber,
+    BacklogRequest, Broker, Credit, CreditPool, Delivery, Envelope, Event, ExchangeIndex, Outlet, Overflow,
+    Policy, QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, Replay, SessionTerms,
+    SubscribeOptions, Subscriber,
 };
 use gatewayd::ids::{ConnectionId, RowKey};
 use gatewayd::message::{Assurance, Message};
@@ -210,17 +210,17 @@ impl World {
 
     pub fn send(&mut self, queue: &str, body: String) {
         let message = self.message(queue, body, Assurance::AtLeastOnce);
-        self.broker.publish_to(self.now, ExchangeIndex::DEFAULT, message, &[], Some(ME));
+        self.broker.publish(self.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     }
 
     pub fn consume(&mut self, queue: QueueIndex, credit_max: u32) {
         let subscriber = Subscriber {
-            connection: ME,
+            client: ME.into(),
             handle: 1,
             settled: false,
             exclusive: false,
             priority: 0,
-            credit_max,
+            credit: Credit::Window(credit_max),
             pool: Rc::clone(&self.pool),
         };
         self.broker.consume(self.now, queue, subscriber).unwrap();

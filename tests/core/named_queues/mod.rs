@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use crate::support::disk::SimDisk;
 use gatewayd::broker::{
-    BindingArguments, Broker, DeadLetter, ExchangeIndex, ExchangeKind, ExchangeOptions, Overflow, Policy,
-    Publish, QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, RecoverySummary, SessionTerms,
+    BindingArguments, Broker, DeadLetter, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, Overflow,
+    Policy, QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, RecoverySummary, SessionTerms,
     Settlement, Target,
 };
 use gatewayd::ids::ConnectionId;
@@ -114,10 +114,14 @@ fn queues_bindings_and_messages_survive_and_what_is_settled_does_not_come_back()
     }
     for body in ["0", "1", "2", "3"] {
         let message = message("a/b", body, Assurance::AtLeastOnce);
-        let routed = broker.publish_to(now(1), logs, message, &[], Some(ME));
+        let routed = broker.publish(now(1), message, Envelope::to(logs).awaited_by(ME));
         assert!(!routed.gate.is_due(broker.persisted_batch()));
     }
-    broker.publish_to(now(1), logs, message("a/b", "transient", Assurance::AtMostOnce), &[], Some(ME));
+    broker.publish(
+        now(1),
+        message("a/b", "transient", Assurance::AtMostOnce),
+        Envelope::to(logs).awaited_by(ME),
+    );
     keep(&mut store, &mut broker, 2);
     let got: Vec<_> = (0..2).map(|_| broker.get(now(3), queue, false).unwrap().number).collect();
     settle(&mut broker, queue, got[1], Settlement::Accept);
@@ -134,9 +138,9 @@ fn queues_bindings_and_messages_survive_and_what_is_settled_does_not_come_back()
     settle(&mut broker, queue, first.number, Settlement::Release);
     assert_eq!(drain(&mut broker, 6, queue), ["0", "2", "3"]);
     let logs = broker.exchange("logs").unwrap();
-    broker.publish_to(now(7), logs, message("a/x", "new", Assurance::AtMostOnce), &[], None);
+    broker.publish(now(7), message("a/x", "new", Assurance::AtMostOnce), Envelope::to(logs));
     let shared = message("s/t", "shared", Assurance::AtMostOnce);
-    broker.publish_to(now(7), ExchangeIndex::SHARED, shared, &[], None);
+    broker.publish(now(7), shared, Envelope::to(ExchangeIndex::SHARED));
     assert_eq!(drain(&mut broker, 7, queue), ["new", "shared"]);
 }
 
@@ -153,9 +157,9 @@ fn what_is_delayed_or_expires_keeps_its_time_across_a_start() {
     broker.bind(now(0), later, Target::Queue(queue), "k", BindingArguments::default()).unwrap();
     let annotations = Some(Box::new(Annotations { delay_ms: Some(1000), ..Annotations::default() }));
     let delayed = Message { annotations, ..message("k", "delayed", Assurance::AtLeastOnce) };
-    broker.publish_to(now(0), later, delayed, &[], Some(ME));
+    broker.publish(now(0), delayed, Envelope::to(later).awaited_by(ME));
     let short = message("short", "x", Assurance::AtLeastOnce);
-    broker.publish_to(now(0), ExchangeIndex::DEFAULT, short, &[], Some(ME));
+    broker.publish(now(0), short, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     keep(&mut store, &mut broker, 1);
     drop(store);
 
@@ -186,7 +190,7 @@ fn a_delivery_limit_counts_on_over_a_restart() {
     declare(&mut broker, "dead", QueueSettings::default(), true);
     for body in ["poison", "good"] {
         let message = message("q", body, Assurance::AtLeastOnce);
-        broker.publish_to(now(1), ExchangeIndex::DEFAULT, message, &[], Some(ME));
+        broker.publish(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     }
     keep(&mut store, &mut broker, 2);
     let come_back = |broker: &mut Broker, queue, times| {
@@ -240,7 +244,7 @@ fn no_way_leads_a_client_s_message_to_the_gateway_s_topics() {
             annotations: Some(Box::new(annotations)),
             ..message(address, address, Assurance::AtLeastOnce)
         };
-        broker.publish_to(now(1), exchange, message, also, None).queues
+        broker.publish(now(1), message, Envelope { also, ..Envelope::to(exchange) }).queues
     };
     for address in ["$SYS", "$SYS/gateway/loss"] {
         assert_eq!(send(&mut broker, ExchangeIndex::SHARED, address, &[], None), 0);
@@ -282,13 +286,13 @@ fn the_gateway_s_own_figures_reach_who_names_them_and_not_who_takes_everything()
     broker.bind(now(0), fan, Target::Queue(behind), "", BindingArguments::default()).unwrap();
     let target = Target::Exchange(fan);
     broker.bind(now(0), ExchangeIndex::SHARED, target, "#", BindingArguments::default()).unwrap();
-    let figure = Publish { address: "$SYS/gateway/x", body: b"1", ..Publish::default() };
+    let figure = Message::received(now(1), "$SYS/gateway/x", b"1");
     broker.publish_uncounted(now(1), figure);
     assert_eq!(queues.map(|queue| drain(&mut broker, 1, queue).len()), [1, 1, 0, 0, 0]);
     assert_eq!(drain(&mut broker, 1, behind), [""; 0]);
     // A client's message under another `$` is as it was.
     let message = message("$other/gateway/x", "2", Assurance::AtMostOnce);
-    broker.publish_to(now(2), ExchangeIndex::SHARED, message, &[], None);
+    broker.publish(now(2), message, Envelope::to(ExchangeIndex::SHARED));
     assert_eq!(queues.map(|queue| drain(&mut broker, 2, queue).len()), [0, 0, 1, 1, 1]);
     assert_eq!(drain(&mut broker, 2, behind), ["2"]);
 }

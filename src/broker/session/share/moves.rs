@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::{Among, Broker};
+use super::Among;
+use crate::broker::Broker;
+use crate::broker::event::{Delivery, Event};
 use crate::broker::ledger::held::Held;
 use crate::broker::queue::cold::Behind;
 use crate::broker::queue::{Entry, Flight, NEVER, Queue, QueueIndex, SubscribeOptions};
-use crate::broker::{Delivery, Event};
 use crate::ids::RowKey;
 use crate::message::Assurance;
 use crate::time::Now;
@@ -336,7 +337,7 @@ impl Broker {
             Some(consumer) if !consumer.blocked => {
                 self.counters.delivered += 1;
                 self.events.push_back(Event::Deliver(Delivery {
-                    connection: consumer.connection,
+                    client: consumer.connection.into(),
                     queue: member,
                     tag: 0,
                     consumer: 0,

@@ -1,0 +1,125 @@
+//! The clients of the broker, connections and services, and the terms on which one consumes from a named queue.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use crate::ids::ConnectionId;
+
+/// A consumer, or a publisher that waits for a gate. The broker treats both kinds alike.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Client {
+    Connection(ConnectionId),
+    Service(Service),
+}
+
+/// A part of the gateway that uses the broker without a connection. It tells its consumers apart by their handles.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Service {
+    /// Publishing and purging over HTTP.
+    Direct,
+    /// Workers that take messages over HTTP.
+    Workers,
+    /// Uplinks and bridges.
+    Uplink,
+}
+
+impl Client {
+    /// The connection, unless the client is a service.
+    #[must_use]
+    pub const fn connection(self) -> Option<ConnectionId> {
+        match self {
+            Self::Connection(connection) => Some(connection),
+            Self::Service(_) => None,
+        }
+    }
+}
+
+impl From<ConnectionId> for Client {
+    fn from(connection: ConnectionId) -> Self {
+        Self::Connection(connection)
+    }
+}
+
+impl From<Service> for Client {
+    fn from(service: Service) -> Self {
+        Self::Service(service)
+    }
+}
+
+/// How many deliveries a consumer takes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Credit {
+    /// So many may be unsettled at once; 0 leaves the bound to the broker. AMQP 0-9-1's prefetch-count.
+    Window(u32),
+    /// So many more, settled or not; a settlement gives nothing back. AMQP 1.0's link-credit.
+    Granted(u32),
+}
+
+/// How much a connection may be sent before its output is too full.
+#[derive(Debug, Default)]
+pub struct Outlet {
+    /// Bytes that still fit; below zero when a large message took more.
+    pub room: Cell<i64>,
+    /// A delivery was held back for want of room.
+    pub starved: Cell<bool>,
+}
+
+/// Credit that several consumers share.
+#[derive(Debug)]
+pub struct CreditPool {
+    /// Deliveries that may be unsettled; 0 is no bound.
+    pub limit: Cell<u32>,
+    pub used: Cell<u32>,
+    pub outlet: Rc<Outlet>,
+}
+
+impl CreditPool {
+    #[must_use]
+    pub const fn new(outlet: Rc<Outlet>) -> Self {
+        Self { limit: Cell::new(0), used: Cell::new(0), outlet }
+    }
+
+    pub(in crate::broker) fn has_credit(&self) -> bool {
+        self.limit.get() == 0 || self.used.get() < self.limit.get()
+    }
+}
+
+/// A consumer as it joins.
+#[derive(Clone, Debug)]
+pub struct Subscriber {
+    pub client: Client,
+    /// Names it among the consumers of its client; not 0.
+    pub handle: u64,
+    /// What it is sent counts as settled.
+    pub settled: bool,
+    /// Nobody else may consume.
+    pub exclusive: bool,
+    pub priority: i32,
+    pub credit: Credit,
+    pub pool: Rc<CreditPool>,
+}
+
+impl Subscriber {
+    /// A consumer of a service: it settles each delivery, and only its credit limits it.
+    #[must_use]
+    pub fn service(service: Service, handle: u64, credit: Credit) -> Self {
+        let outlet = Outlet { room: Cell::new(i64::MAX), starved: Cell::new(false) };
+        let pool = Rc::new(CreditPool::new(Rc::new(outlet)));
+        Self { client: service.into(), handle, settled: false, exclusive: false, priority: 0, credit, pool }
+    }
+}
+
+/// What a consumer does with a delivery.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Settlement {
+    /// It is done with it.
+    Accept,
+    /// It goes back to its place and will be marked as redelivered.
+    Requeue,
+    /// It never reached the consumer: it goes back unmarked.
+    Release,
+    /// Nobody should get it: it is dead.
+    Discard,
+    /// A rule keeps it from its consumer: it is gone, and does not go where the dead of its queue go.
+    Withhold,
+}

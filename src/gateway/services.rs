@@ -1,0 +1,29 @@
+//! Passes the broker's events on to the gateway's services. Each service has one arm here, and its logic in its own file.
+
+use super::Gateway;
+use crate::broker::{Delivery, Service};
+use crate::time::Now;
+
+/// What the broker tells a service.
+#[derive(Clone, Debug)]
+pub enum ServiceEvent {
+    /// A message for one of its consumers. The service settles it by its tag.
+    Deliver(Delivery),
+    /// The queue of this consumer is gone.
+    ConsumerEnded { consumer: u64 },
+    /// A gate that the service waits for may have opened.
+    GatesMayBeDue,
+}
+
+impl Gateway {
+    /// Runs while the broker's events are drained, so the events that a service causes here follow by themselves.
+    pub(super) fn serve(&mut self, _now: Now, service: Service, _event: ServiceEvent) {
+        match service {
+            Service::Direct => self.release_answers(),
+
+            Service::Workers => {}
+
+            Service::Uplink => {}
+        }
+    }
+}
