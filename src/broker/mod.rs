@@ -58,6 +58,7 @@ pub use ledger::budget::FlashBudget;
 pub use ledger::gate::Gate;
 pub use ledger::held::Held;
 pub use named::consumers::{ConsumeRefused, Got};
+pub use named::spool::{SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues};
 pub use named::topology::{QueueFacts, TopologyRefused};
 pub use publish::{Envelope, Routed};
 pub use queue::chunk::BacklogRequest;

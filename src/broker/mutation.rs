@@ -48,6 +48,12 @@ pub enum Mutation {
     ForgetReturned,
     /// A message goes to two consumers at a time.
     DeliverTwice,
+    /// An uplink deletes a message when it sends it.
+    SettleBeforeConfirm,
+    /// An uplink takes answers on an old connection for answers on the new one.
+    CountOldAnswers,
+    /// An uplink waits for a confirm for ever.
+    NoWatchdog,
     /// Sessions keep what has expired.
     KeepExpired,
     /// What was purged is not written as such.

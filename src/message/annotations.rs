@@ -18,6 +18,8 @@ pub struct Annotations {
     pub hidden: Vec<Box<str>>,
     /// Where it was taken out of a queue without having been accepted; the latest first.
     pub deaths: Vec<Death>,
+    /// What identifies it in the spool of an uplink, for good.
+    pub serial: Option<Box<str>>,
 }
 
 /// A message's deaths in one queue for one reason.
@@ -91,7 +93,10 @@ impl Annotations {
     pub fn charge(&self) -> usize {
         let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.len() + 10).sum::<usize>();
         let death = |death: &Death| death.queue.len() + death.exchange.len() + texts(&death.addresses) + 64;
-        32 + texts(&self.also) + texts(&self.hidden) + self.deaths.iter().map(death).sum::<usize>()
+        32 + texts(self.serial.as_slice())
+            + texts(&self.also)
+            + texts(&self.hidden)
+            + self.deaths.iter().map(death).sum::<usize>()
     }
 
     /// All further addresses.
@@ -100,7 +105,7 @@ impl Annotations {
     }
 
     /// Appends the stored form: delay plus 1 or 0 (integer), further addresses, deaths, and hidden addresses if there are
-    /// any; each list behind its length.
+    /// any or a serial follows; each list behind its length. Then the serial (bytes), if there is one.
     pub fn put(&self, out: &mut Vec<u8>) {
         put_optional(out, self.delay_ms);
         put_texts(out, &self.also);
@@ -114,8 +119,11 @@ impl Annotations {
             put_texts(out, &death.addresses);
             put_optional(out, death.time_to_live_ms);
         }
-        if !self.hidden.is_empty() {
+        if !self.hidden.is_empty() || self.serial.is_some() {
             put_texts(out, &self.hidden);
+        }
+        if let Some(serial) = &self.serial {
+            put_bytes(out, serial.as_bytes());
         }
     }
 
@@ -138,6 +146,9 @@ impl Annotations {
         }
         if !reader.is_empty() {
             annotations.hidden = read_texts(reader)?;
+        }
+        if !reader.is_empty() {
+            annotations.serial = Some(reader.string()?.into());
         }
         Some(annotations)
     }

@@ -241,6 +241,7 @@ mod tests {
             time_to_live_ms: Some(60_000),
             annotations: Some(Box::new(Annotations {
                 delay_ms: Some(5),
+                serial: Some("17".into()),
                 also: vec!["a/b".into()],
                 hidden: vec!["c".into(), "d/e".into()],
                 deaths: vec![Death {

@@ -356,7 +356,11 @@ impl Broker {
         let queue = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut)?;
         let ready = queue.ready_len() as u64;
         let Some(named) = &mut queue.named else { return None };
-        if held.message.address.len() > limits::SHARED_ADDRESS_BYTES_MAX {
+        if named.spool.is_some() {
+            return self.offer_spool(now, index, held);
+        }
+        let is_spooled = || held.message.annotations.as_ref().is_some_and(|notes| notes.serial.is_some());
+        if held.message.address.len() > limits::SHARED_ADDRESS_BYTES_MAX && !is_spooled() {
             self.counters.address_too_long += 1;
             self.trace(now, TraceStep::Dropped, index, held, "address_too_long");
             return None;

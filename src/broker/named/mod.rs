@@ -3,4 +3,5 @@
 pub(super) mod consumers;
 pub(super) mod dead_letters;
 pub(super) mod records;
+pub(super) mod spool;
 pub(super) mod topology;

@@ -317,7 +317,12 @@ impl Broker {
 
     /// The bounds of a named queue: its own choice of overflow comes first.
     pub(crate) fn bounds_of_named(&self, name: &str, named: Option<&Named>) -> QueueBounds {
-        let mut bounds = self.named_bounds_of(name);
+        // A spool bounds the sum of its queues.
+        let mut bounds = if name.starts_with(super::spool::SPOOL_PREFIX) {
+            crate::broker::collection::UNBOUNDED
+        } else {
+            self.named_bounds_of(name)
+        };
         if let Some(overflow) = named.and_then(|named| named.settings().overflow) {
             bounds.overflow = match overflow {
                 ReadyOverflow::DropOldest => Overflow::DropOldest,
@@ -327,7 +332,7 @@ impl Broker {
         bounds
     }
 
-    fn insert_named(&mut self, name: &str, named: Named, durable: bool) -> QueueIndex {
+    pub(super) fn insert_named(&mut self, name: &str, named: Named, durable: bool) -> QueueIndex {
         let id = self.ledger.queue_id();
         let hidden = named.delays.is_some();
         if !hidden {
@@ -569,7 +574,7 @@ impl Broker {
     }
 
     /// Takes out what leads to `target`; answers the exchanges that go with their last binding now.
-    fn unbind_target(&mut self, now: Now, target: Target) -> Vec<ExchangeIndex> {
+    pub(super) fn unbind_target(&mut self, now: Now, target: Target) -> Vec<ExchangeIndex> {
         let mut ending = Vec::new();
         for (source, bindings) in self.exchanges.unbind_all(&mut self.index, target) {
             // The implicit bindings of the default exchange are not counted.

@@ -110,6 +110,8 @@ pub(crate) struct Named {
     pub owner: Option<Client>,
     /// Holds back what this exchange delays; not to be seen.
     pub delays: Option<ExchangeIndex>,
+    /// Set for the head of a spool.
+    pub(in crate::broker) spool: Option<Box<crate::broker::named::spool::Spool>>,
     pub consumers: Vec<Consumer>,
     /// Whose turn it is.
     turn: usize,
@@ -136,6 +138,7 @@ impl Named {
             options,
             owner: None,
             delays: None,
+            spool: None,
             consumers: Vec::new(),
             turn: 0,
             had_consumer: false,
