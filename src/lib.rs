@@ -12,6 +12,7 @@ pub mod broker;
 pub mod cli;
 pub mod collections;
 pub mod config;
+pub mod documents;
 pub mod gateway;
 pub mod http;
 pub mod ids;

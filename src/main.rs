@@ -277,12 +277,11 @@ fn status(config: Option<&Path>, json: bool, check: bool, io: &mut Io<'_>) -> io
         }
         Err(error) => return no_answer(&loaded, &socket, &error, io),
     };
-    let value: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
+    let status: gatewayd::documents::Status = serde_json::from_str(&body).unwrap_or_default();
     if json {
         io.out.write_all(body.as_bytes())?;
     } else {
-        io.out.write_all(cli::render_status(&value).as_bytes())?;
+        io.out.write_all(cli::render_status(&status).as_bytes())?;
     }
-    let healthy = value.get("healthy").and_then(serde_json::Value::as_bool).unwrap_or(false);
-    Ok(if check && !healthy { Exit::Failed } else { Exit::Ok })
+    Ok(if check && !status.healthy { Exit::Failed } else { Exit::Ok })
 }

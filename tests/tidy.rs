@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Modules that everybody may use and that use nobody.
-const LEAVES: [&str; 6] = ["collections", "ids", "limits", "output", "random", "time"];
+const LEAVES: [&str; 7] = ["collections", "documents", "ids", "limits", "output", "random", "time"];
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.
@@ -52,7 +52,7 @@ const EDGES: [(&str, &[&str]); 18] = [
             "auth",
             "backup",
             "config",
-            "http::collections",
+            "http::query_string",
             "http::routes",
             "ingest",
             "series",

@@ -11,9 +11,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::status::cell;
+use super::cell::cell;
 use super::{Exit, Io};
 use crate::config::{Config, show_bytes};
+use crate::http::query_string::encoded;
 use crate::series;
 use crate::time::Now;
 
@@ -190,7 +191,7 @@ fn write_rate(status: &Value, found: &mut Found) {
 /// Routes whose filters take none of the topics that their collection has.
 fn routes(config: &Config, ask: &AskGateway<'_>, found: &mut Found) {
     for route in &config.routes {
-        let overview = ask(&format!("/api/v1/collections/{}", escaped(&route.collection)));
+        let overview = ask(&format!("/api/v1/collections/{}", encoded(&route.collection)));
         let Ok(overview) = overview else {
             let what = format!(
                 "route {}: the gateway has no collection {}: gatewayd reload takes over what the file says",
@@ -218,19 +219,6 @@ fn routes(config: &Config, ask: &AskGateway<'_>, found: &mut Found) {
             taken => (Level::Ok, format!("route {name}: {taken} topics in collection {}", route.collection)),
         });
     }
-}
-
-/// A name as a segment of a path.
-fn escaped(name: &str) -> String {
-    let mut out = String::new();
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    out
 }
 
 #[cfg(test)]

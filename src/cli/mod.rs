@@ -5,13 +5,13 @@
 
 mod acl_test;
 mod backup;
+mod cell;
 mod check_config;
 mod collection;
 mod control;
 mod doctor;
 mod manual;
 mod mosquitto;
-mod operator;
 mod plot;
 mod reload;
 mod request;
@@ -282,7 +282,7 @@ fn asking(config: Option<PathBuf>, verbs: &[verbs::Verb], name: &str, matches: &
         return asking(config, verb.verbs, name, matches);
     }
     let Some(operation) = verb.asks else { return Invocation::Run { config } };
-    match operator::request(operation, matches) {
+    match Request::of_verb(verb, matches) {
         Some(request) => Invocation::Ask { config, request },
         None => match collection::request(operation, name, matches) {
             Ok(request) => Invocation::Ask { config, request },

@@ -2,11 +2,13 @@
 
 use std::io::{self, Write};
 
+use clap::ArgMatches;
 use serde_json::{Map, Value};
 
+use super::cell::cell;
 use super::plot::Plot;
-use super::status::{cell, render_table};
-use super::table::Table;
+use super::table::{Table, render_table};
+use super::verbs::{Kind, Verb};
 use crate::http::routes::{Operation, Route};
 use crate::time::calendar;
 
@@ -27,6 +29,28 @@ impl Request {
     pub fn new(operation: Operation, names: &[&str], parameters: &[(&str, String)], show: Show) -> Self {
         let route = Route::of(operation);
         Self { method: route.method, target: route.target(names, parameters), show, watch: false }
+    }
+
+    /// The request of a verb's row. An argument fills the route's parameter of the same name; other positional
+    /// arguments fill the names in its path. `--json` and `--watch` decide how the answer is shown.
+    pub(super) fn of_verb(verb: &Verb, matches: &ArgMatches) -> Option<Self> {
+        let (route, show) = (Route::of(verb.asks?), verb.show?);
+        let flag = |name: &str| matches!(matches.try_get_one::<bool>(name), Ok(Some(true)));
+        let (mut names, mut parameters) = (Vec::new(), Vec::new());
+        for argument in verb.arguments {
+            let Some(value) = matches.get_raw(argument.name).and_then(|mut raw| raw.next()?.to_str()) else {
+                continue;
+            };
+            let name = argument.name.to_lowercase().replace('-', "_");
+            match (route.parameters.iter().find(|parameter| parameter.name == name), &argument.kind) {
+                (Some(_), Kind::Flag) if !flag(argument.name) => {}
+                (Some(parameter), _) => parameters.push((parameter.name, value.to_owned())),
+                (None, Kind::Word) => names.push(value),
+                (None, _) => {}
+            }
+        }
+        let show = if flag("json") { Show::Raw } else { show };
+        Some(Self { watch: flag("watch"), ..Self::new(route.operation, &names, &parameters, show) })
     }
 }
 

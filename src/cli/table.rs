@@ -2,10 +2,25 @@
 
 use std::io::{self, Write};
 
+use serde_json::Value;
+
+use super::cell::{cell, label};
+
 /// Rows that decide which columns there are and how wide.
 const SAMPLE: usize = 500;
 /// A wider cell is cut.
 const WIDTH_MAX: usize = 60;
+
+/// A list of documents, with these members as columns. No cell is cut.
+pub(super) fn render_table(rows: &[Value], members: &[&str], rows_max: usize, out: &mut String) {
+    let cells = |row: &Value| members.iter().map(|name| (label(name), cell(name, &row[name]))).collect();
+    let columns = members.iter().map(|name| (label(name), label(name).len())).collect();
+    let mut table = Table { sample: rows.iter().take(rows_max).map(cells).collect(), columns, begun: false };
+    out.push_str(&table.begin(usize::MAX));
+    if rows.len() > rows_max {
+        out.push_str(&format!("and {} more\n", rows.len() - rows_max));
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
@@ -17,37 +32,35 @@ pub(super) struct Table {
 impl Table {
     pub fn add(&mut self, row: Vec<(String, String)>, out: &mut dyn Write) -> io::Result<()> {
         if self.begun {
-            return self.write(&row, out);
+            return out.write_all(self.line(&row).as_bytes());
         }
         self.sample.push(row);
-        if self.sample.len() >= SAMPLE { self.begin(out) } else { Ok(()) }
+        if self.sample.len() >= SAMPLE { out.write_all(self.begin(WIDTH_MAX).as_bytes()) } else { Ok(()) }
     }
 
     pub fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
-        if self.begun { Ok(()) } else { self.begin(out) }
+        if self.begun { Ok(()) } else { out.write_all(self.begin(WIDTH_MAX).as_bytes()) }
     }
 
-    fn begin(&mut self, out: &mut dyn Write) -> io::Result<()> {
+    /// Fixes the columns; answers the heading and the rows so far.
+    fn begin(&mut self, width_max: usize) -> String {
         self.begun = true;
         for (name, value) in self.sample.iter().flatten() {
-            let width = value.chars().count().max(name.chars().count()).min(WIDTH_MAX);
+            let width = value.chars().count().max(name.chars().count()).min(width_max);
             match self.columns.iter_mut().find(|(known, _)| known == name) {
                 Some((_, widest)) => *widest = width.max(*widest),
                 None => self.columns.push((name.clone(), width)),
             }
         }
         if self.columns.is_empty() {
-            return writeln!(out, "nothing");
+            return "nothing\n".to_owned();
         }
         let names: Vec<_> = self.columns.iter().map(|(name, _)| (name.clone(), name.clone())).collect();
-        self.write(&names, out)?;
-        for row in std::mem::take(&mut self.sample) {
-            self.write(&row, out)?;
-        }
-        Ok(())
+        let sample = std::mem::take(&mut self.sample);
+        std::iter::once(names).chain(sample).map(|row| self.line(&row)).collect()
     }
 
-    fn write(&self, row: &[(String, String)], out: &mut dyn Write) -> io::Result<()> {
+    fn line(&self, row: &[(String, String)]) -> String {
         let mut line = String::new();
         for (name, width) in &self.columns {
             let value = row.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value);
@@ -62,7 +75,7 @@ impl Table {
             line.push_str(&cell);
             line.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.chars().count())));
         }
-        writeln!(out, "{}", line.trim_end())
+        format!("{}\n", line.trim_end())
     }
 }
 

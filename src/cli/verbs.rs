@@ -1,8 +1,10 @@
 //! The table of verbs: name, arguments and words of each, and the row of the table of HTTP routes that it asks. The
 //! parser, the help, the completions and the manual pages are made from it.
 
-use crate::http::routes::Operation;
 use clap::{Arg, ArgAction, Command, value_parser};
+
+use super::request::Show;
+use crate::http::routes::Operation;
 
 /// A verb or, inside another, its second word.
 pub(super) struct Verb {
@@ -12,6 +14,8 @@ pub(super) struct Verb {
     pub verbs: &'static [Self],
     /// What it asks of the running gateway; a method and a path of the table of routes.
     pub asks: Option<Operation>,
+    /// How the answer is shown. A verb that says so needs no code: see [`super::Request::of_verb`].
+    pub show: Option<Show>,
 }
 
 /// What may follow a verb.
@@ -43,7 +47,8 @@ pub(super) enum Kind {
 }
 
 /// What most verbs have in common.
-const VERB: Verb = Verb { name: "", summary: "", arguments: &[], verbs: &[], asks: None };
+pub(super) const VERB: Verb =
+    Verb { name: "", summary: "", arguments: &[], verbs: &[], asks: None, show: None };
 
 pub(super) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
 
@@ -64,7 +69,7 @@ const ITERATIONS: Argument = Argument {
     summary: "PBKDF2 iterations: more make guessing and each login slower [default: 10000]",
 };
 
-const JSON: Argument = Argument { name: "json", kind: Kind::Flag, summary: "Print JSON" };
+pub(super) const JSON: Argument = Argument { name: "json", kind: Kind::Flag, summary: "Print JSON" };
 const QUEUE: Argument = Argument { name: "QUEUE", kind: Kind::Word, summary: "Name of the queue or session" };
 const QUEUE_KIND: Argument = Argument {
     name: "kind",
@@ -86,6 +91,24 @@ const WHERE: Argument = Argument {
     kind: Kind::Text,
     summary: "Condition such as \"value >= 25 and unit = 'C'\"; and, or, not, exists(field), contains",
 };
+
+const QUEUE_COLUMNS: &[&str] = &[
+    "name",
+    "kind",
+    "ready",
+    "in_flight",
+    "bytes",
+    "fill_percent",
+    "oldest_ms",
+    "full_in_s",
+    "consumers",
+    "overflow",
+    "dropped",
+];
+const MESSAGE_COLUMNS: &[&str] =
+    &["sequence", "address", "assurance", "in_flight", "redelivered", "received_at_ms", "payload"];
+const CLIENT_COLUMNS: &[&str] =
+    &["connection", "client_identifier", "user_name", "protocol", "peer", "output_bytes"];
 
 pub(super) static VERBS: &[Verb] = &[
     Verb { name: "run", summary: "Run the gateway (the default)", arguments: &[], ..VERB },
@@ -129,6 +152,7 @@ pub(super) static VERBS: &[Verb] = &[
                 summary: "List queues, sessions and collections, the fullest first",
                 arguments: &[JSON],
                 asks: Some(Operation::Queues),
+                show: Some(Show::Columns(QUEUE_COLUMNS)),
                 ..VERB
             },
             Verb {
@@ -145,6 +169,7 @@ pub(super) static VERBS: &[Verb] = &[
                     JSON,
                 ],
                 asks: Some(Operation::PeekQueue),
+                show: Some(Show::Columns(MESSAGE_COLUMNS)),
                 ..VERB
             },
             Verb {
@@ -152,6 +177,7 @@ pub(super) static VERBS: &[Verb] = &[
                 summary: "Drop the messages that wait; what is in flight stays",
                 arguments: &[QUEUE, QUEUE_KIND],
                 asks: Some(Operation::PurgeQueue),
+                show: Some(Show::Count("purged", "purged # messages")),
                 ..VERB
             },
         ],
@@ -166,6 +192,7 @@ pub(super) static VERBS: &[Verb] = &[
             Argument { name: "watch", kind: Kind::Flag, summary: "Show it again every two seconds" },
         ],
         asks: Some(Operation::Trace),
+        show: Some(Show::Trace),
         ..VERB
     },
     Verb {
@@ -177,6 +204,7 @@ pub(super) static VERBS: &[Verb] = &[
                 summary: "List the clients that are connected",
                 arguments: &[JSON],
                 asks: Some(Operation::Clients),
+                show: Some(Show::Columns(CLIENT_COLUMNS)),
                 ..VERB
             },
             Verb {
@@ -188,6 +216,7 @@ pub(super) static VERBS: &[Verb] = &[
                     summary: "Client identifier, or the number that client ls shows",
                 }],
                 asks: Some(Operation::KickClient),
+                show: Some(Show::Count("ended", "ended # connections")),
                 ..VERB
             },
         ],

@@ -1,14 +1,6 @@
-//! The routes of collections: what is asked of them, read from path and parameters.
-//!
-//! ```text
-//! GET    /api/v1/collections                   what there is
-//! GET    /api/v1/collections/NAME              its series and its error lane
-//! GET    /api/v1/collections/NAME/query        readings or aggregates
-//! GET    /api/v1/collections/NAME/tail         readings as they come, one JSON object a line
-//! DELETE /api/v1/collections/NAME/readings     a span of time (since, until), topics, or all=true
-//! ```
+//! The query that a request to a collection stands for: to read, to follow or to delete.
 
-use super::Response;
+use super::routes::{Call, Operation};
 use crate::series::{Aggregate, Condition, Format, Path, Place, Query, check_filter};
 use crate::time::{Now, calendar};
 
@@ -17,51 +9,16 @@ const EVERY_MAX: i64 = 36_525 * 86_400_000;
 /// Aggregates, or places to group by, of one query.
 const LIST_MAX: usize = 32;
 
-/// What a request asks of collections.
-#[derive(Debug)]
-pub enum Asked {
-    /// Nothing: this is the answer.
-    Refused(Response),
-    Overview(Option<String>),
-    Query(Box<Query>, Format),
-    Follow(Box<Query>),
-    Delete(Box<Query>),
-}
-
-/// Reads a request; `None` when it is not about collections.
-#[must_use]
-pub fn ask(now: Now, method: &str, path: &str, parameters: &str) -> Option<Asked> {
-    let rest = path.strip_prefix("/api/v1/collections")?;
-    let mut parts = rest.split('/').skip(1);
-    let (name, verb, more) = (parts.next(), parts.next(), parts.next());
-    if more.is_some() || !(rest.is_empty() || rest.starts_with('/')) {
-        return Some(Asked::Refused(Response::error(404, "no such resource")));
-    }
-    let name = match name.filter(|name| !name.is_empty()).map(unescaped) {
-        Some(None) => return Some(Asked::Refused(Response::error(404, "no such resource"))),
-        name => name.flatten(),
-    };
-    let wants = match verb {
-        None | Some("query" | "tail") => "GET",
-        Some("readings") => "DELETE",
-        Some(_) => return Some(Asked::Refused(Response::error(404, "no such resource"))),
-    };
-    if method != wants && !(method == "HEAD" && wants == "GET") {
-        let refusal = Response::error(405, &format!("only {wants} is allowed here"));
-        return Some(Asked::Refused(refusal.with_allowed(wants.to_owned())));
-    }
-    let (Some(name), Some(verb)) = (name.clone(), verb) else { return Some(Asked::Overview(name)) };
-    let asked = read(now, name, verb, parameters);
-    Some(asked.unwrap_or_else(|why| Asked::Refused(Response::error(400, &why))))
-}
-
-fn read(now: Now, name: String, verb: &str, parameters: &str) -> Result<Asked, String> {
+/// The query of a request, and the format of its results.
+///
+/// # Errors
+/// What is wrong with a parameter.
+pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     let now_ms = i64::try_from(now.wall.0).unwrap_or(i64::MAX);
-    let mut query = Query { collection: name.into(), ..Query::default() };
+    let mut query = Query { collection: call.name().into(), ..Query::default() };
     let mut format = Format::JsonLines;
     let (mut functions, mut field, mut all) = (Vec::new(), None, false);
-    for pair in pairs(parameters) {
-        let (key, value) = pair?;
+    for (key, value) in call.parameters.iter().cloned() {
         let moment =
             || calendar::parse(&value, now_ms).ok_or_else(|| format!("{key}: `{value}` is no moment"));
         match key.as_str() {
@@ -93,7 +50,7 @@ fn read(now: Now, name: String, verb: &str, parameters: &str) -> Result<Asked, S
                     .ok_or_else(|| format!("format: `{value}` is none of json, jsonl, csv, line-protocol"))?;
             }
             "all" => all = value == "true",
-            _ => return Err(format!("unknown parameter {key}")),
+            _ => debug_assert!(false, "the route has a parameter {key} that is not read"),
         }
     }
     if functions.len() > LIST_MAX || query.by.len() > LIST_MAX {
@@ -111,15 +68,11 @@ fn read(now: Now, name: String, verb: &str, parameters: &str) -> Result<Asked, S
     if format == Format::LineProtocol && !query.aggregates.is_empty() {
         return Err("line-protocol is for readings".to_owned());
     }
-    Ok(match verb {
-        "query" => Asked::Query(Box::new(query), format),
-        "tail" => Asked::Follow(Box::new(query)),
-        _ if query.condition.is_some() => return Err("where does not go with deletion".to_owned()),
-        _ if query.since.is_none() && query.until.is_none() && query.topic.is_none() && !all => {
-            return Err("deletion wants since, until or topic, or all=true".to_owned());
-        }
-        _ => Asked::Delete(Box::new(query)),
-    })
+    let is_unbounded = query.since.is_none() && query.until.is_none() && query.topic.is_none();
+    if call.route.operation == Operation::DeleteReadings && is_unbounded && !all {
+        return Err("deletion wants since, until or topic, or all=true".to_owned());
+    }
+    Ok((query, format))
 }
 
 /// A list: its parts stand between commas.
@@ -127,79 +80,35 @@ fn listed(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
 
-/// The parameters; an error for one that is no text.
-pub(super) fn pairs(parameters: &str) -> impl Iterator<Item = Result<(String, String), String>> {
-    parameters.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
-        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let read = decoded(key).zip(decoded(value));
-        read.ok_or_else(|| format!("`{pair}` is not UTF-8 once its percent signs are resolved"))
-    })
-}
-
-/// Resolves `%41` and, as in forms, `+`.
-fn decoded(text: &str) -> Option<String> {
-    unescaped(&text.replace('+', " "))
-}
-
-/// Resolves `%41`; `None` when what comes out is not UTF-8.
-pub(super) fn unescaped(text: &str) -> Option<String> {
-    let mut out = Vec::new();
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        if byte == b'%'
-            && let Some(value) = hexadecimal(bytes.clone())
-        {
-            out.push(value);
-            bytes.next();
-            bytes.next();
-        } else {
-            out.push(byte);
-        }
-    }
-    String::from_utf8(out).ok()
-}
-
-fn hexadecimal(mut digits: std::str::Bytes<'_>) -> Option<u8> {
-    let mut digit = || char::from(digits.next()?).to_digit(16);
-    let (high, low) = (digit()?, digit()?);
-    u8::try_from(high * 16 + low).ok()
-}
-
-/// Escapes a parameter's value.
-#[must_use]
-pub fn encoded(text: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::{Response, routes};
     use crate::time::{Mono, Wall};
 
     fn asked(method: &str, target: &str) -> String {
         let now = Now { mono: Mono(0), wall: Wall(10_000_000), wall_trusted: true };
         let (path, parameters) = target.split_once('?').unwrap_or((target, ""));
-        match ask(now, method, path, parameters) {
-            None => "not about collections".to_owned(),
-            Some(Asked::Refused(response)) => format!("{} {}", response.status, response.body.trim()),
-            Some(Asked::Overview(name)) => format!("overview {name:?}"),
-            Some(Asked::Query(query, format)) => format!(
+        let read = routes::find(method, path).and_then(|(route, names)| {
+            let call = routes::call(route, names, parameters)?;
+            Ok((route.operation, query(now, &call).map_err(|why| Response::error(400, &why))?))
+        });
+        match read {
+            Err(response) => format!("{} {}", response.status, response.body.trim()),
+            Ok((Operation::QueryCollection, (query, format))) => format!(
                 "query {} {:?} {:?} {format:?} {}",
                 query.collection,
                 query.since,
                 query.topic,
                 query.aggregates.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
             ),
-            Some(Asked::Follow(query)) => format!("follow {}", query.collection),
-            Some(Asked::Delete(query)) => format!("delete {} {:?}", query.collection, query.until),
+            Ok((Operation::TailCollection, (query, _))) => format!("follow {}", query.collection),
+            Ok((Operation::DeleteReadings, (query, _))) => {
+                format!("delete {} {:?}", query.collection, query.until)
+            }
+            Ok((_, (query, _))) => {
+                format!("overview {:?}", Some(query.collection).filter(|name| !name.is_empty()))
+            }
         }
     }
 
@@ -250,7 +159,5 @@ mod tests {
         ] {
             assert_eq!(asked(method, &format!("{base}{rest}")), expected, "{rest}");
         }
-        assert_eq!(asked("GET", "/api/v1/status"), "not about collections");
-        assert_eq!(decoded(&encoded("a/+ %é'")).as_deref(), Some("a/+ %é'"));
     }
 }

@@ -3,10 +3,9 @@
 
 use std::fmt::Write as _;
 
-use serde_json::Value;
-
 use crate::auth::Denied;
 use crate::broker::QueueKind;
+use crate::documents::Collection;
 use crate::gateway::{ClassFigures, Figures, Gateway, PROTOCOLS, StoreCondition, age_ms, fill};
 use crate::series::SeriesCounters;
 use crate::time::Now;
@@ -154,7 +153,7 @@ pub struct ProcessFigures {
 }
 
 /// What the owner of the collections tells: their overview and its counters.
-pub type SeriesFigures = (Value, SeriesCounters);
+pub type SeriesFigures = (Vec<Collection>, SeriesCounters);
 
 /// All metrics; with `per_queue` those of each queue too.
 #[must_use]
@@ -322,21 +321,18 @@ fn state_metrics(page: &mut Page, figures: &Figures<'_>) {
     page.family(named!("gatewayd_recovery_unreadable_rows")).one(figures.recovery.unreadable);
 }
 
-fn collection_metrics(page: &mut Page, overview: &Value, counters: SeriesCounters) {
-    let rows = overview.as_array().map(Vec::as_slice).unwrap_or_default();
-    for (name, member) in [
-        (named!("gatewayd_collection_readings"), "readings"),
-        (named!("gatewayd_collection_bytes"), "bytes"),
-        (named!("gatewayd_collection_series"), "series_count"),
-        (named!("gatewayd_collection_unflushed_readings"), "unflushed"),
-        (named!("gatewayd_collection_malformed_total"), "malformed"),
-    ] {
+fn collection_metrics(page: &mut Page, collections: &[Collection], counters: SeriesCounters) {
+    let mut each = |name, value: fn(&Collection) -> u64| {
         let mut family = page.family(name);
-        for row in rows {
-            let collection = row.get("name").and_then(Value::as_str).unwrap_or_default();
-            family.with(&[collection], row.get(member).and_then(Value::as_u64).unwrap_or(0));
+        for collection in collections {
+            family.with(&[&collection.name], value(collection));
         }
-    }
+    };
+    each(named!("gatewayd_collection_readings"), |collection| collection.readings);
+    each(named!("gatewayd_collection_bytes"), |collection| collection.bytes);
+    each(named!("gatewayd_collection_series"), |collection| collection.series_count);
+    each(named!("gatewayd_collection_unflushed_readings"), |collection| collection.unflushed as u64);
+    each(named!("gatewayd_collection_malformed_total"), |collection| collection.malformed);
     page.family(named!("gatewayd_series_flushes_total")).one(counters.flushes);
     page.family(named!("gatewayd_series_readings_total")).one(counters.readings);
     page.family(named!("gatewayd_series_written_bytes_total")).one(counters.bytes_written);

@@ -1,14 +1,21 @@
-//! The OpenAPI description of the HTTP API, made from the table of routes.
+//! The OpenAPI description of the HTTP API, made from the table of routes and the shapes of the documents.
 
 use serde_json::{Map, Value, json};
 
-use super::routes::{Access, Answer, Kind, Parameter, ROUTES, Route};
+use super::routes::{Access, Answer, Kind, Parameter, Route, routes};
+use crate::documents::{Document, Error, FollowedMessage, Shape};
 
 /// The description, version 3.0.3 of the format.
 #[must_use]
 pub fn description() -> Value {
     let mut paths: Map<String, Value> = Map::new();
-    for route in &ROUTES {
+    let mut schemas = Map::new();
+    define(Error::SHAPE, &mut schemas);
+    define(FollowedMessage::SHAPE, &mut schemas);
+    for route in routes() {
+        if let Answer::Json(shape) = route.answer {
+            define(shape, &mut schemas);
+        }
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         if let Value::Object(operations) = path {
             operations.insert(route.method.to_lowercase(), operation(route));
@@ -24,15 +31,51 @@ pub fn description() -> Value {
         "paths": paths,
         "components": {
             "securitySchemes": { "users": { "type": "http", "scheme": "basic" } },
-            "schemas": {
-                "Error": {
-                    "type": "object",
-                    "properties": { "error": { "type": "string" } },
-                    "required": ["error"],
-                },
-            },
+            "schemas": schemas,
         },
     })
+}
+
+/// Adds the schemas of all objects in `shape`, by name.
+fn define(shape: &Shape, schemas: &mut Map<String, Value>) {
+    match *shape {
+        Shape::Nullable(inner) | Shape::List(inner) | Shape::Map(inner) => define(inner, schemas),
+        Shape::Object { name, summary, members } => {
+            let mut properties = Map::new();
+            for member in members {
+                define(member.shape, schemas);
+                let described = with(schema(member.shape), "description", member.summary.into());
+                properties.insert(member.name.to_owned(), described);
+            }
+            let required: Vec<_> = members.iter().map(|member| member.name).collect();
+            let object = json!({ "type": "object", "properties": properties, "required": required });
+            let object = with(object, "description", summary.into());
+            debug_assert!(schemas.get(name).is_none_or(|known| *known == object), "two documents {name}");
+            schemas.insert(name.to_owned(), object);
+        }
+        Shape::Boolean | Shape::Integer | Shape::Number | Shape::Text | Shape::Any => {}
+    }
+}
+
+fn schema(shape: &Shape) -> Value {
+    match *shape {
+        Shape::Boolean => json!({ "type": "boolean" }),
+        Shape::Integer => json!({ "type": "integer", "format": "int64" }),
+        Shape::Number => json!({ "type": "number" }),
+        Shape::Text => json!({ "type": "string" }),
+        Shape::Any => json!({}),
+        Shape::Nullable(inner) => with(schema(inner), "nullable", true.into()),
+        Shape::List(inner) => json!({ "type": "array", "items": schema(inner) }),
+        Shape::Map(inner) => json!({ "type": "object", "additionalProperties": schema(inner) }),
+        Shape::Object { name, .. } => json!({ "$ref": format!("#/components/schemas/{name}") }),
+    }
+}
+
+/// Adds a keyword to a schema. OpenAPI 3.0 ignores the siblings of a reference, so that is wrapped first.
+fn with(schema: Value, keyword: &str, value: Value) -> Value {
+    let mut schema = if schema.get("$ref").is_some() { json!({ "allOf": [schema] }) } else { schema };
+    schema[keyword] = value;
+    schema
 }
 
 fn operation(route: &Route) -> Value {
@@ -78,8 +121,7 @@ fn failure(route: &Route, status: u16, why: &str) -> Value {
     if route.answer == Answer::Text && status == 503 {
         return json!({ "description": why, "content": content(Answer::Text) });
     }
-    let schema = json!({ "$ref": "#/components/schemas/Error" });
-    json!({ "description": why, "content": { "application/json": { "schema": schema } } })
+    json!({ "description": why, "content": content(Answer::Json(Error::SHAPE)) })
 }
 
 fn content(answer: Answer) -> Value {
@@ -90,7 +132,7 @@ fn content(answer: Answer) -> Value {
             json!({ "application/x-tar": { "schema": { "type": "string", "format": "binary" } } })
         }
         Answer::Html => json!({ "text/html": text }),
-        Answer::Json => json!({ "application/json": { "schema": {} } }),
+        Answer::Json(shape) => json!({ "application/json": { "schema": schema(shape) } }),
         Answer::Readings => json!({
             "application/json": { "schema": {} },
             "application/x-ndjson": text,

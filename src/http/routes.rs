@@ -1,8 +1,9 @@
 //! The table of routes: method, path, who may ask, parameters and words of each. Requests are matched against it, the
 //! OpenAPI description is made from it, and verbs name their rows of it.
 
-use super::Response;
-use super::collections::{encoded, pairs, unescaped};
+use super::query_string::encoded;
+pub use super::request::{Call, call, find};
+use crate::documents::{self, Document, Shape};
 
 /// What a request asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -68,7 +69,8 @@ pub struct Parameter {
 pub enum Answer {
     Text,
     Html,
-    Json,
+    /// A document of this shape.
+    Json(&'static Shape),
     /// JSON, lines of JSON, CSV or line protocol.
     Readings,
     /// A tar archive.
@@ -94,7 +96,7 @@ pub struct Route {
     pub errors: &'static [(u16, &'static str)],
 }
 
-const fn text(name: &'static str, summary: &'static str) -> Parameter {
+pub(super) const fn text(name: &'static str, summary: &'static str) -> Parameter {
     Parameter { name, kind: Kind::Text, required: false, summary }
 }
 
@@ -108,14 +110,15 @@ const QUEUE_KIND: Parameter = Parameter {
     required: false,
     summary: "Which, when a queue and a session have this name [default: the queue]",
 };
-const NOT_FOUND: (u16, &str) = (404, "There is none of this name");
-const BAD_PARAMETER: (u16, &str) = (400, "A parameter is unknown, missing or no value of its kind");
+pub(super) const NOT_FOUND: (u16, &str) = (404, "There is none of this name");
+pub(super) const BAD_PARAMETER: (u16, &str) =
+    (400, "A parameter is unknown, missing or no value of its kind");
 const NO_PARAMETERS: &[(u16, &str)] = &[BAD_PARAMETER];
-const FLASH: (u16, &str) = (503, "The flash does not take it now; try again");
+pub(super) const FLASH: (u16, &str) = (503, "The flash does not take it now; try again");
 const QUALITIES: Kind = Kind::Integer { min: 0, max: 2 };
 
 /// What most rows have in common.
-const PLAIN: Route = Route {
+pub(super) const PLAIN: Route = Route {
     operation: Operation::Status,
     method: "GET",
     path: "",
@@ -124,16 +127,29 @@ const PLAIN: Route = Route {
     summary: "",
     parameters: &[],
     body: None,
-    answer: Answer::Json,
+    answer: Answer::Text,
     errors: NO_PARAMETERS,
 };
 
-const fn json(operation: Operation, path: &'static str, name: &'static str, summary: &'static str) -> Route {
-    Route { operation, path, name, summary, answer: Answer::Json, ..PLAIN }
+/// A row that answers `GET` with the document `D`.
+pub(super) const fn json<D: Document>(
+    operation: Operation,
+    path: &'static str,
+    name: &'static str,
+    summary: &'static str,
+) -> Route {
+    Route { operation, path, name, summary, answer: Answer::Json(D::SHAPE), ..PLAIN }
 }
 
+/// The parts of the table.
+static TABLES: &[&[Route]] = &[ROUTES];
+
 /// All routes.
-pub static ROUTES: [Route; 24] = [
+pub fn routes() -> impl Iterator<Item = &'static Route> {
+    TABLES.iter().copied().flatten()
+}
+
+static ROUTES: &[Route] = &[
     Route {
         operation: Operation::Page,
         path: "/",
@@ -175,9 +191,14 @@ pub static ROUTES: [Route; 24] = [
         answer: Answer::Text,
         ..PLAIN
     },
-    json(Operation::Description, "/api/v1/openapi.json", "description", "This description"),
-    json(Operation::Status, "/api/v1/status", "status", "How the gateway is"),
-    json(
+    json::<serde_json::Value>(
+        Operation::Description,
+        "/api/v1/openapi.json",
+        "description",
+        "This description",
+    ),
+    json::<documents::Status>(Operation::Status, "/api/v1/status", "status", "How the gateway is"),
+    json::<Vec<documents::Queue>>(
         Operation::Queues,
         "/api/v1/queues",
         "queues",
@@ -198,7 +219,7 @@ pub static ROUTES: [Route; 24] = [
                 summary: "Messages at most [default: 10]",
             },
         ],
-        answer: Answer::Json,
+        answer: Answer::Json(Vec::<documents::QueuedMessage>::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND],
         ..PLAIN
     },
@@ -210,11 +231,16 @@ pub static ROUTES: [Route; 24] = [
         name: "purgeQueue",
         summary: "Drops the messages that wait; what is in flight stays. Answered when that is on flash",
         parameters: &[QUEUE_KIND],
-        answer: Answer::Json,
+        answer: Answer::Json(documents::Purged::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..PLAIN
     },
-    json(Operation::Clients, "/api/v1/clients", "clients", "The clients that are connected"),
+    json::<Vec<documents::Client>>(
+        Operation::Clients,
+        "/api/v1/clients",
+        "clients",
+        "The clients that are connected",
+    ),
     Route {
         operation: Operation::KickClient,
         method: "DELETE",
@@ -222,11 +248,11 @@ pub static ROUTES: [Route; 24] = [
         access: Access::Operator,
         name: "kickClient",
         summary: "Ends the connections of this client identifier; its session stays",
-        answer: Answer::Json,
+        answer: Answer::Json(documents::Kicked::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND],
         ..PLAIN
     },
-    json(
+    json::<Vec<documents::Loss>>(
         Operation::Losses,
         "/api/v1/losses",
         "losses",
@@ -234,11 +260,16 @@ pub static ROUTES: [Route; 24] = [
     ),
     Route {
         access: Access::Operator,
-        ..json(Operation::Denials, "/api/v1/denials", "denials", "What clients were not allowed to do")
+        ..json::<Vec<documents::Denial>>(
+            Operation::Denials,
+            "/api/v1/denials",
+            "denials",
+            "What clients were not allowed to do",
+        )
     },
     Route {
         access: Access::Operator,
-        ..json(
+        ..json::<documents::AclLines>(
             Operation::AclLines,
             "/api/v1/acl",
             "aclLines",
@@ -257,7 +288,7 @@ pub static ROUTES: [Route; 24] = [
             required: true,
             summary: "Topic name, without wildcards",
         }],
-        answer: Answer::Json,
+        answer: Answer::Json(documents::Trace::SHAPE),
         ..PLAIN
     },
     Route {
@@ -267,7 +298,7 @@ pub static ROUTES: [Route; 24] = [
         access: Access::Operator,
         name: "reload",
         summary: "Reads the configuration and its files anew and takes them over, as a whole or not at all",
-        answer: Answer::Json,
+        answer: Answer::Json(documents::Reloaded::SHAPE),
         errors: &[BAD_PARAMETER, (422, "What is wrong, in errors; nothing has changed")],
         ..PLAIN
     },
@@ -308,7 +339,7 @@ pub static ROUTES: [Route; 24] = [
             },
         ],
         body: Some("The payload, any bytes"),
-        answer: Answer::Json,
+        answer: Answer::Json(documents::Published::SHAPE),
         errors: &[
             BAD_PARAMETER,
             (403, "The ACL does not allow it"),
@@ -317,10 +348,15 @@ pub static ROUTES: [Route; 24] = [
         ],
         ..PLAIN
     },
-    json(Operation::Collections, "/api/v1/collections", "collections", "The collections and what they hold"),
+    json::<Vec<documents::Collection>>(
+        Operation::Collections,
+        "/api/v1/collections",
+        "collections",
+        "The collections and what they hold",
+    ),
     Route {
         errors: &[BAD_PARAMETER, NOT_FOUND],
-        ..json(
+        ..json::<documents::Collection>(
             Operation::Collection,
             "/api/v1/collections/{collection}",
             "collection",
@@ -396,27 +432,17 @@ pub static ROUTES: [Route; 24] = [
             TOPIC,
             Parameter { name: "all", kind: Kind::Flag, required: false, summary: "All of them" },
         ],
-        answer: Answer::Json,
+        answer: Answer::Json(documents::Deleted::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..PLAIN
     },
 ];
 
-/// Each operation has its row, at its own place.
-const _: () = {
-    let mut at = 0;
-    while at < ROUTES.len() {
-        assert!(ROUTES[at].operation as usize == at, "rows stand in the order of the operations");
-        at += 1;
-    }
-    assert!(ROUTES.len() == Operation::DeleteReadings as usize + 1, "the last operation has a row");
-};
-
 impl Route {
     /// The row of an operation.
     #[must_use]
     pub fn of(operation: Operation) -> &'static Self {
-        &ROUTES[operation as usize]
+        routes().find(|route| route.operation == operation).expect("every operation has a row")
     }
 
     /// The request's path and parameters, with these names in the path.
@@ -435,188 +461,5 @@ impl Route {
             parameters.iter().map(|(key, value)| format!("{key}={}", encoded(value))).collect();
         let question = if parameters.is_empty() { "" } else { "?" };
         format!("{}{question}{}", levels.join("/"), parameters.join("&"))
-    }
-}
-
-/// A request, matched and its parameters read.
-#[derive(Debug)]
-pub struct Call {
-    pub route: &'static Route,
-    /// The names in the path, in order, decoded.
-    pub names: Vec<String>,
-    /// Each parameter once.
-    pub parameters: Vec<(String, String)>,
-}
-
-impl Call {
-    /// The value of a parameter.
-    #[must_use]
-    pub fn parameter(&self, name: &str) -> Option<&str> {
-        self.parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
-    }
-
-    /// The value of a parameter of kind integer.
-    #[must_use]
-    pub fn integer(&self, name: &str) -> Option<u64> {
-        self.parameter(name)?.parse().ok()
-    }
-
-    /// A name in the path.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        self.names.first().map_or("", String::as_str)
-    }
-}
-
-/// Finds the route of a request.
-///
-/// # Errors
-/// What is answered when there is none: 404, or 405 with the methods that are allowed.
-pub fn find(method: &str, path: &str) -> Result<(&'static Route, Vec<String>), Response> {
-    let method = if method == "HEAD" { "GET" } else { method };
-    let mut allowed = Vec::new();
-    for route in &ROUTES {
-        if let Some(names) = matched(route.path, path) {
-            if route.method == method {
-                return Ok((route, names));
-            }
-            allowed.push(route.method);
-        }
-    }
-    if allowed.is_empty() {
-        return Err(Response::error(404, "no such resource"));
-    }
-    let allowed = allowed.join(", ");
-    Err(Response::error(405, &format!("only {allowed} is allowed here")).with_allowed(allowed))
-}
-
-/// Reads the parameters of a request.
-///
-/// # Errors
-/// What is wrong with them, as 400.
-pub fn call(route: &'static Route, names: Vec<String>, parameters: &str) -> Result<Call, Response> {
-    let mut read: Vec<(String, String)> = Vec::new();
-    for pair in pairs(parameters) {
-        let (key, value) = pair.map_err(|why| Response::error(400, &why))?;
-        let Some(parameter) = route.parameters.iter().find(|parameter| parameter.name == key) else {
-            return Err(Response::error(400, &format!("unknown parameter {key}")));
-        };
-        check(parameter, &value).map_err(|why| Response::error(400, &why))?;
-        if read.iter().any(|(known, _)| *known == key) {
-            return Err(Response::error(400, &format!("{key} stands there twice")));
-        }
-        read.push((key, value));
-    }
-    for parameter in route.parameters.iter().filter(|parameter| parameter.required) {
-        if !read.iter().any(|(key, _)| key == parameter.name) {
-            return Err(Response::error(400, &format!("the parameter {} is missing", parameter.name)));
-        }
-    }
-    Ok(Call { route, names, parameters: read })
-}
-
-fn check(parameter: &Parameter, value: &str) -> Result<(), String> {
-    let name = parameter.name;
-    match parameter.kind {
-        Kind::Text => Ok(()),
-        Kind::Flag if matches!(value, "true" | "false") => Ok(()),
-        Kind::Flag => Err(format!("{name}: `{value}` is neither true nor false")),
-        Kind::Integer { min, max } => match value.parse::<u64>() {
-            Ok(number) if (min..=max).contains(&number) => Ok(()),
-            _ => Err(format!("{name}: `{value}` is no number from {min} to {max}")),
-        },
-        Kind::OneOf(words) if words.contains(&value) => Ok(()),
-        Kind::OneOf(words) => Err(format!("{name}: `{value}` is none of {}", words.join(", "))),
-    }
-}
-
-/// The names in `path` when it has the form of `template`.
-fn matched(template: &str, path: &str) -> Option<Vec<String>> {
-    let (mut levels, mut names) = (path.split('/'), Vec::new());
-    for expected in template.split('/') {
-        let level = levels.next()?;
-        if expected.starts_with('{') {
-            if level.is_empty() {
-                return None;
-            }
-            names.push(unescaped(level)?);
-        } else if expected != level {
-            return None;
-        }
-    }
-    levels.next().is_none().then_some(names)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn shown(method: &str, path: &str, parameters: &str) -> String {
-        let found = find(method, path).and_then(|(route, names)| call(route, names, parameters));
-        match found {
-            Ok(call) => format!("{} {:?} {:?}", call.route.name, call.names, call.parameters),
-            Err(response) => format!("{} {}", response.status, response.body.trim()),
-        }
-    }
-
-    #[test]
-    fn requests_find_their_rows() {
-        for (method, path, parameters, expected) in [
-            ("GET", "/", "", "page [] []"),
-            ("HEAD", "/healthz", "", "health [] []"),
-            ("GET", "/api/v1/queues/a%2Fb/messages", "limit=3", "peekQueue [\"a/b\"] [(\"limit\", \"3\")]"),
-            ("DELETE", "/api/v1/queues/q/messages", "", "purgeQueue [\"q\"] []"),
-            ("POST", "/api/v1/queues/q/messages", "", "405 {\"error\":\"only GET, DELETE is allowed here\"}"),
-            ("GET", "/api/v1/queues//messages", "", "404 {\"error\":\"no such resource\"}"),
-            ("GET", "/api/v1/status/", "", "404 {\"error\":\"no such resource\"}"),
-            ("GET", "/api/v1/status", "x=1", "400 {\"error\":\"unknown parameter x\"}"),
-            ("POST", "/api/v1/publish", "", "400 {\"error\":\"the parameter topic is missing\"}"),
-            (
-                "POST",
-                "/api/v1/publish",
-                "topic=a&qos=3",
-                "400 {\"error\":\"qos: `3` is no number from 0 to 2\"}",
-            ),
-            (
-                "POST",
-                "/api/v1/publish",
-                "topic=a&retain=1",
-                "400 {\"error\":\"retain: `1` is neither true nor false\"}",
-            ),
-            (
-                "POST",
-                "/api/v1/publish",
-                "topic=u%ff",
-                "400 {\"error\":\"`topic=u%ff` is not UTF-8 once its percent signs are resolved\"}",
-            ),
-            ("GET", "/api/v1/queues/%ff/messages", "", "404 {\"error\":\"no such resource\"}"),
-            ("POST", "/api/v1/publish", "topic=a&topic=b", "400 {\"error\":\"topic stands there twice\"}"),
-            ("GET", "/metrics", "per=x", "400 {\"error\":\"per: `x` is none of class, queue\"}"),
-        ] {
-            assert_eq!(shown(method, path, parameters), expected, "{method} {path} {parameters}");
-        }
-    }
-
-    #[test]
-    fn every_operation_has_a_row_and_targets_lead_back_to_it() {
-        for route in &ROUTES {
-            assert_eq!(Route::of(route.operation).name, route.name);
-            let target = route.target(&["a/b ?%"], &[("topic", "x&y".to_owned())]);
-            let (path, parameters) = target.split_once('?').unwrap();
-            let (found, names) = find(route.method, path).unwrap();
-            assert_eq!(found.name, route.name);
-            assert!(names.iter().all(|name| name == "a/b ?%"), "{names:?}");
-            assert_eq!(pairs(parameters).collect::<Vec<_>>(), [Ok(("topic".to_owned(), "x&y".to_owned()))]);
-        }
-    }
-
-    #[test]
-    fn rows_differ_and_readers_change_nothing() {
-        let mut seen = Vec::new();
-        for route in &ROUTES {
-            assert!(!seen.contains(&(route.method, route.path)), "{}", route.name);
-            seen.push((route.method, route.path));
-            assert!(route.method == "GET" || route.access != Access::Public);
-        }
     }
 }

@@ -1,8 +1,7 @@
 //! Collections as the HTTP API shows them: what each holds, series by series, and its error lane.
 
-use serde_json::{Value, json};
-
 use super::collector::Collector;
+use crate::documents::{Collection, ErrorLane, MalformedPayload, Series};
 use crate::series::{Extent, SeriesStore};
 
 /// Series that are listed one by one.
@@ -10,45 +9,48 @@ const LISTED_MAX: usize = 10_000;
 
 /// All collections.
 #[must_use]
-pub fn collections(store: &SeriesStore, collector: &Collector) -> Value {
+pub fn collections(store: &SeriesStore, collector: &Collector) -> Vec<Collection> {
     let names = store.collections();
-    Value::Array(names.iter().map(|name| summary(store, collector, name)).collect())
+    names.iter().map(|name| summary(store, collector, name)).collect()
 }
 
 /// One collection with its series and its error lane; `None` when there is none of that name.
 #[must_use]
-pub fn collection(store: &SeriesStore, collector: &Collector, name: &str) -> Option<Value> {
+pub fn collection(store: &SeriesStore, collector: &Collector, name: &str) -> Option<Collection> {
     if !store.collections().contains(name) {
         return None;
     }
-    let mut shown = summary(store, collector, name);
     let series = store.series().filter(|(_, series)| &*series.collection == name).take(LISTED_MAX);
-    let series: Vec<Value> = series
-        .map(|(_, series)| {
-            let mut row = extent(&series.extent);
-            let tags = series.origin.iter().flat_map(|origin| &origin.tags);
-            let tags: serde_json::Map<String, Value> =
-                tags.map(|(tag, value)| (tag.to_string(), json!(value))).collect();
-            row["topic"] = series.origin.as_ref().map_or(Value::Null, |origin| json!(origin.topic));
-            row["tags"] = Value::Object(tags);
-            row
-        })
-        .collect();
-    let lane = collector.lane(name);
-    shown["series"] = Value::Array(series);
-    shown["errors"] = json!({
-        "counts": lane.counts,
-        "examples": lane.examples.iter().map(|example| json!({
-            "topic": example.topic,
-            "received_at": example.received_at,
-            "why": example.why,
-            "payload": example.payload,
-        })).collect::<Vec<_>>(),
+    let series = series.map(|(_, series)| {
+        let Extent { readings, bytes, chunks, first, last, .. } = series.extent;
+        let tags = series.origin.iter().flat_map(|origin| &origin.tags);
+        Series {
+            topic: series.origin.as_ref().map(|origin| origin.topic.to_string()),
+            tags: tags.map(|(tag, value)| (tag.to_string(), value.to_string())).collect(),
+            readings,
+            bytes,
+            chunks,
+            first: (chunks > 0).then_some(first),
+            last: (chunks > 0).then_some(last),
+        }
     });
-    Some(shown)
+    let (series, errors) = (Some(series.collect()), Some(errors(collector, name)));
+    Some(Collection { series, errors, ..summary(store, collector, name) })
 }
 
-fn summary(store: &SeriesStore, collector: &Collector, name: &str) -> Value {
+fn errors(collector: &Collector, name: &str) -> ErrorLane {
+    let lane = collector.lane(name);
+    let examples = lane.examples.iter().map(|example| MalformedPayload {
+        topic: example.topic.to_string(),
+        received_at: example.received_at,
+        why: example.why.to_string(),
+        payload: example.payload.to_string(),
+    });
+    let counts = lane.counts.iter().map(|(cause, count)| ((*cause).to_owned(), *count));
+    ErrorLane { counts: counts.collect(), examples: examples.collect() }
+}
+
+fn summary(store: &SeriesStore, collector: &Collector, name: &str) -> Collection {
     let mut all = Extent::default();
     let mut count = 0u64;
     for (_, series) in store.series().filter(|(_, series)| &*series.collection == name) {
@@ -62,22 +64,18 @@ fn summary(store: &SeriesStore, collector: &Collector, name: &str) -> Value {
         all.bytes += extent.bytes;
         all.chunks += extent.chunks;
     }
-    let mut row = extent(&all);
-    row["name"] = json!(name);
-    row["series_count"] = json!(count);
-    row["unflushed"] = json!(store.pending_of(name));
-    row["shared"] = json!(store.shared_of(name));
-    row["malformed"] = json!(collector.lane(name).counts.values().sum::<u64>());
-    row
-}
-
-fn extent(extent: &Extent) -> Value {
-    let time = |time: i64| if extent.chunks == 0 { Value::Null } else { json!(time) };
-    json!({
-        "readings": extent.readings,
-        "bytes": extent.bytes,
-        "chunks": extent.chunks,
-        "first": time(extent.first),
-        "last": time(extent.last),
-    })
+    Collection {
+        name: name.to_owned(),
+        readings: all.readings,
+        bytes: all.bytes,
+        chunks: all.chunks,
+        first: (all.chunks > 0).then_some(all.first),
+        last: (all.chunks > 0).then_some(all.last),
+        series_count: count,
+        unflushed: store.pending_of(name),
+        shared: store.shared_of(name),
+        malformed: collector.lane(name).counts.values().sum(),
+        series: None,
+        errors: None,
+    }
 }

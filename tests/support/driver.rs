@@ -478,7 +478,7 @@ impl World {
 
     /// A figure of the gateway's status by its path, `flash.elided`.
     pub fn figure(&self, path: &str) -> u64 {
-        let status = self.gateway.status(self.now);
+        let status = serde_json::json!(self.gateway.status(self.now));
         let pointer = format!("/{}", path.replace('.', "/"));
         status
             .pointer(&pointer)

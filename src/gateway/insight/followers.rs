@@ -1,8 +1,7 @@
 //! Following topics: messages as they are published, a JSON object each. Who may see them is asked by the one who shows them.
 
-use serde_json::{Value, json};
-
 use crate::broker::Seen;
+use crate::documents::{Document, FollowedMessage};
 use crate::gateway::Gateway;
 use crate::message::Message;
 use crate::mqtt::topic::TopicFilter;
@@ -38,17 +37,18 @@ impl Gateway {
 
 /// A message as a follower sees it. A payload that is no text is hexadecimal, and `encoding` says so.
 #[must_use]
-pub fn followed_json(message: &Message) -> Value {
+pub fn followed_json(message: &Message) -> String {
     let (payload, encoding) = match std::str::from_utf8(&message.body) {
         Ok(text) => (text.to_owned(), "utf-8"),
         Err(_) => (message.body.iter().map(|byte| format!("{byte:02x}")).collect(), "hex"),
     };
-    json!({
-        "topic": message.address,
-        "payload": payload,
-        "encoding": encoding,
-        "qos": message.assurance as u8,
-        "retain": message.retain,
-        "received_at_ms": message.received_at.0,
-    })
+    FollowedMessage {
+        topic: message.address.to_string(),
+        payload,
+        encoding: encoding.to_string(),
+        qos: message.assurance as u8,
+        retain: message.retain,
+        received_at_ms: message.received_at.0,
+    }
+    .to_json()
 }

@@ -2,10 +2,10 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::{Value, json};
 
 use crate::auth::{Acl, Denial};
 use crate::broker::QueueKind;
+use crate::documents::{self, AclLines, QueuedMessage};
 use crate::gateway::{Gateway, Ticket};
 use crate::time::Now;
 
@@ -16,30 +16,30 @@ impl Gateway {
     /// Up to `limit` messages of a queue or session, in the order in which they leave; `None` when there is none of
     /// that name. `kind` is `queue` or `session`.
     #[must_use]
-    pub fn peek(&self, name: &str, kind: Option<&str>, limit: usize) -> Option<Value> {
+    pub fn peek(&self, name: &str, kind: Option<&str>, limit: usize) -> Option<Vec<QueuedMessage>> {
         let index = self.broker.find_queue(name, kind_of(kind))?;
         let messages = self.broker.peek(index).take(limit).map(|(held, in_flight, redelivered)| {
             let message = &held.message;
             let shown = message.body.get(..PAYLOAD_BYTES_MAX).unwrap_or(&message.body);
             let (payload, encoding) = match std::str::from_utf8(shown) {
-                Ok(text) => (text.to_owned(), Value::Null),
-                Err(_) => (BASE64_STANDARD.encode(shown), json!("base64")),
+                Ok(text) => (text.to_owned(), None),
+                Err(_) => (BASE64_STANDARD.encode(shown), Some("base64".to_owned())),
             };
-            json!({
-                "address": message.address,
-                "payload": payload,
-                "encoding": encoding,
-                "payload_bytes": message.body.len(),
-                "received_at_ms": message.received_at.0,
-                "received_trusted": message.received_trusted,
-                "assurance": message.assurance.code(),
-                "retain": message.retain,
-                "in_flight": in_flight,
-                "redelivered": redelivered,
-                "sequence": held.key().0,
-            })
+            QueuedMessage {
+                address: message.address.to_string(),
+                payload,
+                encoding,
+                payload_bytes: message.body.len(),
+                received_at_ms: message.received_at.0,
+                received_trusted: message.received_trusted,
+                assurance: message.assurance.code(),
+                retain: message.retain,
+                in_flight,
+                redelivered,
+                sequence: held.key().0,
+            }
         });
-        Some(Value::Array(messages.collect()))
+        Some(messages.collect())
     }
 
     /// Drops the messages of a queue or session that wait; what is in flight stays. Answers how many, and the ticket
@@ -72,32 +72,30 @@ impl Gateway {
 
     /// What clients were not allowed to do, the newest last.
     #[must_use]
-    pub fn denials(&self) -> Value {
-        Value::Array(self.denials_where(|_| true))
+    pub fn denials(&self) -> Vec<documents::Denial> {
+        self.denials_where(|_| true)
     }
 
     /// The lines of the ACL file that nothing was asked about since it was read, by number; `None` without a file.
     #[must_use]
-    pub fn acl_lines(&self) -> Value {
+    pub fn acl_lines(&self) -> AclLines {
         let lines = self.acl.as_ref().map(Acl::lines);
         let unmet = lines
             .as_ref()
             .map(|lines| lines.iter().filter(|line| !line.met).map(|line| line.number).collect::<Vec<_>>());
-        json!({ "lines": lines.map(|lines| lines.len()), "unmet": unmet })
+        AclLines { lines: lines.map(|lines| lines.len()), unmet }
     }
 
     /// Some of that.
-    pub(crate) fn denials_where(&self, wanted: impl Fn(&Denial) -> bool) -> Vec<Value> {
+    pub(crate) fn denials_where(&self, wanted: impl Fn(&Denial) -> bool) -> Vec<documents::Denial> {
         let denials = self.tally.denials.remembered();
-        let shown = denials.iter().filter(|denial| wanted(denial)).map(|denial| {
-            json!({
-                "denied": denial.denied.name(),
-                "user_name": denial.user_name,
-                "client_identifier": denial.client_identifier,
-                "what": denial.what,
-                "count": denial.count,
-                "last_at_ms": denial.last_at.0,
-            })
+        let shown = denials.iter().filter(|denial| wanted(denial)).map(|denial| documents::Denial {
+            denied: denial.denied.name().to_string(),
+            user_name: denial.user_name.as_deref().map(str::to_owned),
+            client_identifier: denial.client_identifier.to_string(),
+            what: denial.what.to_string(),
+            count: denial.count,
+            last_at_ms: denial.last_at.0,
         });
         shown.collect()
     }

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use crate::broker::LossReceipt;
+use crate::documents::Document;
 use crate::gateway::Gateway;
 use crate::gateway::load::{LOADS, MINUTES};
 use crate::message::Message;
@@ -129,5 +130,5 @@ fn figure(now: Now, topic: &str, value: &str) -> Message {
 }
 
 fn loss_text(receipt: &LossReceipt) -> String {
-    super::status::loss_json(receipt).to_string()
+    super::status::loss_document(receipt).to_value().to_string()
 }

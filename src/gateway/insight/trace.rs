@@ -3,15 +3,14 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-
 use super::figures::fill;
-use super::status::{loss_json, queue_json};
+use super::status::{loss_document, queue_document};
 use crate::auth::{Denial, Denied};
 use crate::broker::{
     Delivery, Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR,
     Watch,
 };
+use crate::documents::{self, Collection, Example, RetainedValue, Step, Trace, TracedPayload, TracedSeries};
 use crate::gateway::endpoint::ProtocolEndpoint;
 use crate::gateway::{Gateway, PROTOCOLS, Tally};
 use crate::ids::ConnectionId;
@@ -30,7 +29,7 @@ impl Gateway {
     ///
     /// # Errors
     /// Why it is no topic.
-    pub fn trace(&mut self, now: Now, topic: &str) -> Result<Value, String> {
+    pub fn trace(&mut self, now: Now, topic: &str) -> Result<Trace, String> {
         TopicName::parse(topic).map_err(|error| format!("topic: {error}"))?;
         let takers = self.broker.takers(topic);
         let takers: Vec<QueueStatus> =
@@ -38,36 +37,35 @@ impl Gateway {
         let about_topic = |denial: &Denial| denial.denied != Denied::Login && *denial.what == *topic;
         let denials = self.denials_where(about_topic);
         let logins = self.denials_where(|denial| denial.denied == Denied::Login);
-        let losses: Vec<Value> = self
+        let losses = self
             .broker
             .loss_receipts()
             .filter(|receipt| takers.iter().any(|taker| taker.name == receipt.queue))
-            .map(loss_json)
+            .map(loss_document)
             .collect();
-        let retained = self.broker.retained_value(topic).map(|held| {
-            json!({
-                "payload": String::from_utf8_lossy(&held.message.body),
-                "received_at_ms": held.message.received_at.0,
-            })
+        let retained = self.broker.retained_value(topic).map(|held| RetainedValue {
+            payload: String::from_utf8_lossy(&held.message.body).into_owned(),
+            received_at_ms: held.message.received_at.0,
         });
         let advice = self.advice(&takers, !denials.is_empty());
         let watch = self.broker.watch(now, topic).clone();
         let collections = takers.iter().any(|taker| taker.kind == QueueKind::Collection);
         let steps = self.steps(&watch, topic, collections);
-        Ok(json!({
-            "topic": topic,
-            "since_ms": watch.since.wall.0,
-            "watched_ms": u64::try_from(now.mono.since(watch.since.mono).as_millis()).unwrap_or(u64::MAX),
-            "watched_on_s": WATCHED_FOR.as_secs(),
-            "steps": steps,
-            "publishers": watch.publishers.iter().map(publisher_json).collect::<Vec<_>>(),
-            "takers": takers.iter().map(|taker| queue_json(taker, now)).collect::<Vec<_>>(),
-            "retained": retained,
-            "denials": denials,
-            "refused_logins": logins,
-            "losses": losses,
-            "advice": advice,
-        }))
+        Ok(Trace {
+            topic: topic.to_string(),
+            since_ms: watch.since.wall.0,
+            watched_ms: u64::try_from(now.mono.since(watch.since.mono).as_millis()).unwrap_or(u64::MAX),
+            watched_on_s: WATCHED_FOR.as_secs(),
+            steps,
+            publishers: watch.publishers.iter().map(publisher_document).collect::<Vec<_>>(),
+            takers: takers.iter().map(|taker| queue_document(taker, now)).collect::<Vec<_>>(),
+            retained,
+            denials,
+            refused_logins: logins,
+            losses,
+            advice,
+            ..Trace::default()
+        })
     }
 
     fn advice(&self, takers: &[QueueStatus], denied: bool) -> Vec<String> {
@@ -89,8 +87,8 @@ impl Gateway {
     }
 
     /// The way of a message, step by step. `count` came to the step and through it, `failed` ended there.
-    fn steps(&self, watch: &Watch, topic: &str, collections: bool) -> Vec<Value> {
-        let (open, joined) = (self.connections.len(), self.joined());
+    fn steps(&self, watch: &Watch, topic: &str, collections: bool) -> Vec<Step> {
+        let (open, joined) = (self.connections.len() as u64, self.joined() as u64);
         let refused = self.counters.refused + self.counters.protocol_errors;
         let denials = &self.tally.denials;
         let login = newest(&denials.remembered(), |denial| denial.denied == Denied::Login);
@@ -101,43 +99,43 @@ impl Gateway {
         let of = |step: TraceStep| watch.step(step);
         let (received, unwanted) = (of(TraceStep::Received), of(TraceStep::Unwanted));
         let publisher = watch.publishers.last().map(publisher_example);
-        let only_collections = |value: Value| if collections { value } else { Value::Null };
+        let only_collections = |count: u64| collections.then_some(count);
         let dropped = of(TraceStep::Dropped);
         let drop_key = dropped.last.as_ref().map_or("queue.*", |last| key_of(&last.why));
         let wanted = Traced { count: received.count - unwanted.count, last: received.last.clone() };
         vec![
-            step("connected", json!(open), json!(refused), publisher, "limits.connections_max, listener.*"),
+            step("connected", Some(open), Some(refused), publisher, "limits.connections_max, listener.*"),
             step(
                 "authenticated",
-                json!(joined),
-                json!(denials.count(Denied::Login)),
+                Some(joined),
+                Some(denials.count(Denied::Login)),
                 login,
                 "auth.password_file",
             ),
             step(
                 "allowed",
-                json!(received.count),
-                json!(times_denied),
+                Some(received.count),
+                Some(times_denied),
                 newest(&denied, publish).or_else(|| example(received)),
                 "auth.acl_file",
             ),
             counted("matched", &wanted, unwanted, "ingest.*.topics, a subscription, or a binding"),
             step(
                 "parsed",
-                only_collections(json!(of(TraceStep::Parsed).count)),
-                only_collections(json!(of(TraceStep::Malformed).count)),
+                only_collections(of(TraceStep::Parsed).count),
+                only_collections(of(TraceStep::Malformed).count),
                 example(of(TraceStep::Malformed)).or_else(|| example(of(TraceStep::Parsed))),
                 "the sender's payload; ingest.*",
             ),
             step(
                 "stored",
-                only_collections(json!(of(TraceStep::Stored).count)),
-                Value::Null,
+                only_collections(of(TraceStep::Stored).count),
+                None,
                 example(of(TraceStep::Stored)),
                 "collection.*",
             ),
             counted("queued", of(TraceStep::Queued), of(TraceStep::Refused), "queue.*"),
-            step("dropped", Value::Null, json!(dropped.count), example(dropped), drop_key),
+            step("dropped", None, Some(dropped.count), example(dropped), drop_key),
             counted(
                 "delivered",
                 of(TraceStep::Delivered),
@@ -201,76 +199,79 @@ impl Gateway {
     }
 }
 
-/// Adds what collections know of the topic, whether it was watched or not: `overviews` describe them with their series.
-pub fn add_series(trace: &mut Value, overviews: &[Value]) {
-    let topic = trace.get("topic").cloned().unwrap_or_default();
-    let mut rows = Vec::new();
-    let mut malformed = Vec::new();
-    for overview in overviews {
-        let list = |path: &str| overview.pointer(path).and_then(Value::as_array).into_iter().flatten();
-        for series in list("/series").filter(|series| series.get("topic") == Some(&topic)) {
-            rows.push(json!({
-                "collection": overview.get("name"),
-                "readings": series.get("readings"),
-                "first_at_ms": series.get("first"),
-                "last_at_ms": series.get("last"),
-            }));
-        }
-        let examples = list("/errors/examples");
-        malformed.extend(examples.filter(|example| example.get("topic") == Some(&topic)).map(|example| {
-            json!({
-                "collection": overview.get("name"),
-                "received_at_ms": example.get("received_at"),
-                "why": example.get("why"),
-                "payload": example.get("payload"),
-            })
-        }));
-    }
-    if let Value::Object(members) = trace {
-        members.insert("series".to_owned(), Value::Array(rows));
-        members.insert("malformed".to_owned(), Value::Array(malformed));
-    }
+/// Adds what a collection holds of the topic, whether it was watched or not.
+pub fn add_series(trace: &mut Trace, collection: Collection) {
+    let series = collection.series.into_iter().flatten();
+    let series = series.filter(|series| series.topic.as_ref() == Some(&trace.topic));
+    trace.series.extend(series.map(|series| TracedSeries {
+        collection: collection.name.clone(),
+        readings: series.readings,
+        first_at_ms: series.first,
+        last_at_ms: series.last,
+    }));
+    let examples = collection.errors.into_iter().flat_map(|lane| lane.examples);
+    let examples = examples.filter(|example| example.topic == trace.topic);
+    trace.malformed.extend(examples.map(|example| TracedPayload {
+        collection: collection.name.clone(),
+        received_at_ms: example.received_at,
+        why: example.why,
+        payload: example.payload,
+    }));
 }
 
-fn step(name: &str, count: Value, failed: Value, last: Option<Value>, key: &str) -> Value {
-    json!({ "step": name, "count": count, "failed": failed, "last": last, "key": key })
+fn step(name: &str, count: Option<u64>, failed: Option<u64>, last: Option<Example>, key: &str) -> Step {
+    Step { step: name.to_owned(), count, failed, last, key: key.to_owned() }
 }
 
 /// A step with what came through and what did not; of the examples the one that failed, if there is one.
-fn counted(name: &str, through: &Traced, failed: &Traced, key: &str) -> Value {
+fn counted(name: &str, through: &Traced, failed: &Traced, key: &str) -> Step {
     let last = example(failed).or_else(|| example(through));
-    step(name, json!(through.count), json!(failed.count), last, key)
+    step(name, Some(through.count), Some(failed.count), last, key)
 }
 
-fn example(traced: &Traced) -> Option<Value> {
-    traced.last.as_ref().map(|TraceExample { at, name, why, payload, payload_bytes }| {
-        json!({ "at_ms": at.0, "name": name, "why": why, "payload": payload, "payload_bytes": payload_bytes })
+fn example(traced: &Traced) -> Option<Example> {
+    traced.last.as_ref().map(|TraceExample { at, name, why, payload, payload_bytes }| Example {
+        at_ms: at.0,
+        name: name.to_string(),
+        why: why.to_string(),
+        payload: Some(payload.to_string()),
+        payload_bytes: Some(*payload_bytes),
     })
 }
 
-fn newest(denials: &[Denial], wanted: impl Fn(&Denial) -> bool) -> Option<Value> {
+fn newest(denials: &[Denial], wanted: impl Fn(&Denial) -> bool) -> Option<Example> {
     denials.iter().rev().find(|denial| wanted(denial)).map(|denial| {
         let why = match &denial.user_name {
             Some(name) => format!("denied to user {name}"),
             None => "denied to a client without a user name".to_owned(),
         };
-        json!({ "at_ms": denial.last_at.0, "name": denial.client_identifier, "why": why })
+        Example {
+            at_ms: denial.last_at.0,
+            name: denial.client_identifier.to_string(),
+            why,
+            ..Example::default()
+        }
     })
 }
 
-fn publisher_json(publisher: &Publisher) -> Value {
-    json!({
-        "protocol": publisher.protocol,
-        "user_name": publisher.user_name,
-        "client_identifier": publisher.client_identifier,
-        "count": publisher.count,
-        "last_at_ms": publisher.last_at.0,
-    })
+fn publisher_document(publisher: &Publisher) -> documents::Publisher {
+    documents::Publisher {
+        protocol: publisher.protocol.to_string(),
+        user_name: publisher.user_name.as_deref().map(str::to_owned),
+        client_identifier: publisher.client_identifier.to_string(),
+        count: publisher.count,
+        last_at_ms: publisher.last_at.0,
+    }
 }
 
-fn publisher_example(publisher: &Publisher) -> Value {
+fn publisher_example(publisher: &Publisher) -> Example {
     let name = publisher.client_identifier.as_ref();
-    json!({ "at_ms": publisher.last_at.0, "name": name, "why": format!("published by {}", publisher.protocol) })
+    Example {
+        at_ms: publisher.last_at.0,
+        name: name.to_string(),
+        why: format!("published by {}", publisher.protocol),
+        ..Example::default()
+    }
 }
 
 /// What a payload is that is no broken document.

@@ -9,15 +9,14 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
 use hyper::{Request, StatusCode};
-use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::body::AnswerBody;
+use crate::documents::{self, Collection, Document};
 use crate::gateway::{self, DirectPublish, PublishRefused};
-use crate::http::collections::{self, Asked};
 use crate::http::routes::{Call, Operation};
-use crate::http::{self, Response, metrics};
+use crate::http::{Response, collections, metrics, openapi, page};
 use crate::message::Assurance;
 use crate::net::core::Core;
 use crate::net::process;
@@ -47,41 +46,71 @@ pub(crate) async fn answer(
     request: Request<Incoming>,
 ) -> hyper::Response<AnswerBody> {
     let now = core.clock.get().now();
-    let responded = http::respond(&mut core.gateway.borrow_mut(), now, call);
-    if let Some(response) = responded {
-        // A client may have been ended.
-        core.kick();
-        return whole(response);
+    let gateway = || core.gateway.borrow();
+    whole(match call.route.operation {
+        Operation::Page => Response::of(200, page::MEDIA_TYPE, page::PAGE),
+        Operation::Health => Response::text(200, "ok"),
+        Operation::Readiness if gateway().is_healthy() => Response::text(200, "ok"),
+        Operation::Readiness => Response::text(503, "the flash fails"),
+        Operation::Metrics => show_metrics(core, call).await,
+        Operation::Description => ok(&openapi::description()),
+        Operation::Status => ok(&status(core).await),
+        Operation::Queues => ok(&gateway().queues(now)),
+        Operation::PeekQueue => peek(core, call),
+        Operation::PurgeQueue => purge(core, call).await,
+        Operation::Clients => ok(&gateway().clients()),
+        Operation::KickClient => kick(core, call),
+        Operation::Losses => ok(&gateway().losses()),
+        Operation::Denials => ok(&gateway().denials()),
+        Operation::AclLines => ok(&gateway().acl_lines()),
+        Operation::Trace => trace(core, call).await,
+        Operation::Reload => reload(core).await,
+        Operation::Backup => return take_backup(core, &caller).await,
+        Operation::Publish => publish(core, call, caller.user, request).await,
+        Operation::TailTopic => return tail_topic(core, call, caller),
+        Operation::Collections => ok(&all_collections(core).await),
+        Operation::Collection => collection(core, call, &caller).await,
+        Operation::QueryCollection => return query(core, call, caller).await.unwrap_or_else(whole),
+        Operation::TailCollection => return tail(core, call, caller).await.unwrap_or_else(whole),
+        Operation::DeleteReadings => delete(core, call).await.unwrap_or_else(|refusal| refusal),
+    })
+}
+
+pub(super) fn ok(document: &impl Document) -> Response {
+    Response::json(200, document)
+}
+
+fn peek(core: &Core, call: &Call) -> Response {
+    let limit = usize::try_from(call.integer("limit").unwrap_or(10)).unwrap_or(usize::MAX);
+    match core.gateway.borrow().peek(call.name(), call.parameter("kind"), limit) {
+        Some(messages) => ok(&messages),
+        None => Response::error(404, "no queue or session of this name"),
     }
-    match call.route.operation {
-        Operation::Publish => whole(publish(core, call, caller.user, request).await),
-        Operation::PurgeQueue => whole(purge(core, call).await),
-        Operation::Reload => whole(reload(core).await),
-        Operation::Metrics => whole(show_metrics(core, call).await),
-        Operation::Status => whole(status(core).await),
-        Operation::Trace => whole(trace(core, call).await),
-        Operation::TailTopic => {
-            let Some(place) = core.rooms.place(caller.from_control, true) else { return too_many() };
-            let filter = call.parameter("topic").unwrap_or_default();
-            match core.followers.follow(&core.gateway, filter, caller.allowed) {
-                Ok(pieces) => stream(pieces, Format::JsonLines.media_type(), None, place),
-                Err(why) => whole(Response::error(400, &why)),
-            }
-        }
-        Operation::Backup => {
-            let Some(place) = core.rooms.place(caller.from_control, false) else { return too_many() };
-            match backup::start(core) {
-                Ok(pieces) => found(pieces, backup::MEDIA_TYPE, place).await,
-                Err(refusal) => whole(refusal),
-            }
-        }
-        _ => {
-            let (method, path) = (request.method().as_str(), request.uri().path());
-            match collections::ask(now, method, path, request.uri().query().unwrap_or_default()) {
-                Some(asked) => answer_collection(core, asked, caller).await,
-                None => whole(Response::error(404, "no such resource")),
-            }
-        }
+}
+
+fn kick(core: &Core, call: &Call) -> Response {
+    let ended = core.gateway.borrow_mut().kick(core.clock.get().now(), call.name());
+    core.kick();
+    match ended {
+        0 => Response::error(404, "no client of this identifier is connected"),
+        ended => ok(&documents::Kicked { ended }),
+    }
+}
+
+fn tail_topic(core: &Rc<Core>, call: &Call, caller: Caller) -> hyper::Response<AnswerBody> {
+    let Some(place) = core.rooms.place(caller.from_control, true) else { return too_many() };
+    let filter = call.parameter("topic").unwrap_or_default();
+    match core.followers.follow(&core.gateway, filter, caller.allowed) {
+        Ok(pieces) => stream(pieces, Format::JsonLines.media_type(), None, place),
+        Err(why) => whole(Response::error(400, &why)),
+    }
+}
+
+async fn take_backup(core: &Rc<Core>, caller: &Caller) -> hyper::Response<AnswerBody> {
+    let Some(place) = core.rooms.place(caller.from_control, false) else { return too_many() };
+    match backup::start(core) {
+        Ok(pieces) => found(pieces, backup::MEDIA_TYPE, place).await,
+        Err(refusal) => whole(refusal),
     }
 }
 
@@ -123,7 +152,9 @@ async fn publish(
     let now = core.clock.get().now();
     let taken = core.gateway.borrow_mut().publish(now, publish);
     match taken {
-        Ok(ticket) if core.wait_kept(ticket).await => Response::json(200, &json!({ "kept": true })),
+        Ok(ticket) if core.wait_kept(ticket).await => {
+            Response::json(200, &documents::Published { kept: true })
+        }
         Ok(_) => Response::error(503, "not on flash yet: publish it again"),
         Err(refused) => {
             core.kick();
@@ -144,7 +175,7 @@ async fn purge(core: &Rc<Core>, call: &Call) -> Response {
     match purged {
         None => Response::error(404, "no queue or session of this name"),
         Some((count, ticket)) if core.wait_kept(ticket).await => {
-            Response::json(200, &json!({ "purged": count }))
+            Response::json(200, &documents::Purged { purged: count })
         }
         Some(_) => Response::error(503, "the flash does not take it now; it is purged once it does"),
     }
@@ -157,9 +188,16 @@ async fn reload(core: &Rc<Core>) -> Response {
     match reloader.reload(core).await {
         Ok(done) => Response::json(
             200,
-            &json!({ "changed": done.changed, "needs_restart": done.restart, "connections_ended": done.ended }),
+            &documents::Reloaded {
+                changed: done.changed,
+                needs_restart: done.restart.into_iter().map(Into::into).collect(),
+                connections_ended: done.ended,
+            },
         ),
-        Err(errors) => Response::json(422, &json!({ "error": errors.first(), "errors": errors })),
+        Err(errors) => Response::json(
+            422,
+            &documents::ReloadRefused { error: errors.first().cloned().unwrap_or_default(), errors },
+        ),
     }
 }
 
@@ -172,95 +210,101 @@ async fn show_metrics(core: &Rc<Core>, call: &Call) -> Response {
     Response::of(200, metrics::CONTENT_TYPE, text)
 }
 
-async fn status(core: &Rc<Core>) -> Response {
-    let collections = core.series.overview(None).await.unwrap_or_default();
-    let now = core.clock.get().now();
-    let mut shown = core.gateway.borrow().status(now);
-    if let Value::Object(members) = &mut shown {
-        members.insert("collections".to_owned(), collections);
-    }
-    Response::json(200, &shown)
+async fn status(core: &Core) -> documents::Status {
+    let collections = all_collections(core).await;
+    documents::Status { collections, ..core.gateway.borrow().status(core.clock.get().now()) }
 }
 
 async fn trace(core: &Rc<Core>, call: &Call) -> Response {
     let now = core.clock.get().now();
     let traced = core.gateway.borrow_mut().trace(now, call.parameter("topic").unwrap_or_default());
-    let mut shown = match traced {
-        Ok(shown) => shown,
+    let mut trace = match traced {
+        Ok(trace) => trace,
         Err(why) => return Response::error(400, &why),
     };
-    let takers = shown.get("takers").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let collections = takers.iter().filter(|taker| taker.get("kind") == Some(&json!("collection")));
-    let names: Vec<String> =
-        collections.filter_map(|taker| taker.get("name")?.as_str().map(str::to_owned)).collect();
-    let mut overviews = Vec::new();
-    for name in names {
-        overviews.extend(core.series.overview(Some(name)).await);
+    let takers = trace.takers.iter().filter(|taker| taker.kind == "collection");
+    for name in takers.map(|taker| taker.name.clone()).collect::<Vec<_>>() {
+        if let Some(collection) = core.series.overview(name).await {
+            gateway::add_series(&mut trace, collection);
+        }
     }
-    gateway::add_series(&mut shown, &overviews);
-    Response::json(200, &shown)
+    ok(&trace)
 }
 
-/// Takes out of a collection's description what is of topics that the caller may not read.
-fn leave_out(shown: &mut Value, allowed: &Allowed) {
-    for path in ["/series", "/errors/examples"] {
-        if let Some(Value::Array(items)) = shown.pointer_mut(path) {
-            items.retain(|item| item["topic"].as_str().is_some_and(|topic| allowed.takes(topic)));
+async fn all_collections(core: &Core) -> Vec<Collection> {
+    core.series.figures().await.map(|(collections, _)| collections).unwrap_or_default()
+}
+
+/// The refusal for a collection that does not exist: it names those that do.
+async fn no_collection(core: &Core, call: &Call) -> Response {
+    let names: Vec<String> = all_collections(core).await.into_iter().map(|known| known.name).collect();
+    let name = call.name();
+    let known = match names.as_slice() {
+        [] => "there are none".to_owned(),
+        [one] => format!("there is only {one}"),
+        several => format!("there are {}", several.join(", ")),
+    };
+    let hint = match call.route.operation {
+        Operation::TailCollection => {
+            format!("; the messages of a topic of one level are followed as {name}/#")
         }
+        _ => String::new(),
+    };
+    Response::error(404, &format!("no collection {name}; {known}{hint}"))
+}
+
+/// A collection, without the topics that the caller may not read.
+async fn collection(core: &Core, call: &Call, caller: &Caller) -> Response {
+    let Some(mut shown) = core.series.overview(call.name().to_owned()).await else {
+        return no_collection(core, call).await;
+    };
+    if let (Some(allowed), Some(series), Some(lane)) = (&caller.allowed, &mut shown.series, &mut shown.errors)
+    {
+        series.retain(|series| series.topic.as_ref().is_some_and(|topic| allowed.takes(topic)));
+        lane.examples.retain(|example| allowed.takes(&example.topic));
+    }
+    ok(&shown)
+}
+
+/// The query of a request to a collection that exists.
+async fn query_of(core: &Core, call: &Call) -> Result<(Query, Format), Response> {
+    let read = collections::query(core.clock.get().now(), call).map_err(|why| Response::error(400, &why))?;
+    if all_collections(core).await.iter().any(|collection| collection.name == call.name()) {
+        Ok(read)
+    } else {
+        Err(no_collection(core, call).await)
     }
 }
 
-async fn answer_collection(core: &Rc<Core>, asked: Asked, caller: Caller) -> hyper::Response<AnswerBody> {
-    match asked {
-        Asked::Refused(response) => whole(response),
-        Asked::Overview(name) => {
-            let shown = core.series.overview(name).await;
-            let missing = || Response::error(404, "no such collection");
-            whole(shown.map_or_else(missing, |mut shown| {
-                if let Some(allowed) = &caller.allowed {
-                    leave_out(&mut shown, allowed);
-                }
-                Response::json(200, &shown)
-            }))
-        }
-        Asked::Query(query, format) => {
-            let Some(place) = core.rooms.place(caller.from_control, false) else { return too_many() };
-            match core.series.query(Query { allowed: caller.allowed, ..*query }, format) {
-                Ok(pieces) => found(pieces, format.media_type(), place).await,
-                Err(error) => whole(Response::error(503, &error.to_string())),
-            }
-        }
-        Asked::Follow(query) => {
-            if core.series.overview(Some(query.collection.to_string())).await.is_none() {
-                return whole(Response::error(
-                    404,
-                    &format!(
-                        "no collection {0}; the messages of a topic of one level are followed as {0}/#",
-                        query.collection
-                    ),
-                ));
-            }
-            let Some(place) = core.rooms.place(caller.from_control, true) else { return too_many() };
-            let pieces = core.series.follow(Query { allowed: caller.allowed, ..*query });
-            stream(pieces, Format::JsonLines.media_type(), None, place)
-        }
-        Asked::Delete(query) => {
-            if core.series.overview(Some(query.collection.to_string())).await.is_none() {
-                return whole(Response::error(404, &format!("no collection {}", query.collection)));
-            }
-            // What waits in the row log would come back after a power cut.
-            if let Err(why) = collections_life::flush(core).await {
-                return whole(Response::error(
-                    503,
-                    &format!("nothing is deleted, readings are not stored: {why}"),
-                ));
-            }
-            match core.series.delete(*query).await {
-                Ok(deleted) => whole(Response::json(200, &json!({ "deleted": deleted }))),
-                Err(why) => whole(Response::error(503, &why)),
-            }
-        }
-    }
+async fn query(
+    core: &Rc<Core>,
+    call: &Call,
+    caller: Caller,
+) -> Result<hyper::Response<AnswerBody>, Response> {
+    let (query, format) =
+        collections::query(core.clock.get().now(), call).map_err(|why| Response::error(400, &why))?;
+    let Some(place) = core.rooms.place(caller.from_control, false) else { return Ok(too_many()) };
+    let pieces = core.series.query(Query { allowed: caller.allowed, ..query }, format);
+    let pieces = pieces.map_err(|error| Response::error(503, &error.to_string()))?;
+    let answer = found(pieces, format.media_type(), place).await;
+    if answer.status() == StatusCode::NOT_FOUND { Err(no_collection(core, call).await) } else { Ok(answer) }
+}
+
+async fn tail(core: &Rc<Core>, call: &Call, caller: Caller) -> Result<hyper::Response<AnswerBody>, Response> {
+    let (query, _) = query_of(core, call).await?;
+    let Some(place) = core.rooms.place(caller.from_control, true) else { return Ok(too_many()) };
+    let pieces = core.series.follow(Query { allowed: caller.allowed, ..query });
+    Ok(stream(pieces, Format::JsonLines.media_type(), None, place))
+}
+
+async fn delete(core: &Rc<Core>, call: &Call) -> Result<Response, Response> {
+    let (query, _) = query_of(core, call).await?;
+    // What waits in the row log would come back after a power cut.
+    let not_stored =
+        |why| Response::error(503, &format!("nothing is deleted, readings are not stored: {why}"));
+    collections_life::flush(core).await.map_err(not_stored)?;
+    let deleted = core.series.delete(query).await.map_err(|why| Response::error(503, &why))?;
+    Ok(ok(&documents::Deleted { deleted }))
 }
 
 fn too_many() -> hyper::Response<AnswerBody> {
@@ -309,8 +353,8 @@ fn headed(status: u16, content_type: &'static str, body: AnswerBody) -> hyper::R
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    if content_type == http::page::MEDIA_TYPE
-        && let Ok(policy) = HeaderValue::from_str(&http::page::policy())
+    if content_type == page::MEDIA_TYPE
+        && let Ok(policy) = HeaderValue::from_str(&page::policy())
     {
         headers.insert(header::CONTENT_SECURITY_POLICY, policy);
     }

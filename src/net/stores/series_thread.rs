@@ -13,11 +13,11 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
 
 use crate::config::Config;
+use crate::documents::Collection;
 use crate::gateway::{SeriesRequest, collection_rules};
 use crate::http::metrics::SeriesFigures;
 use crate::ingest::route::Route;
@@ -58,7 +58,7 @@ enum Request {
     Follow(Box<Query>, to_core::Sender<Piece>),
     /// New routes, and how long and how much of each collection is kept.
     Reconfigure(Vec<Route>, BTreeMap<Box<str>, Rules>),
-    Overview(Option<String>, oneshot::Sender<Option<Value>>),
+    Overview(String, oneshot::Sender<Option<Collection>>),
     Figures(oneshot::Sender<SeriesFigures>),
     Delete(Box<Query>, oneshot::Sender<Result<u64, String>>),
     Copy(SeriesStep, oneshot::Sender<Result<SeriesBite, String>>),
@@ -162,8 +162,8 @@ impl SeriesThread {
         outgoing
     }
 
-    /// All collections, or one.
-    pub async fn overview(&self, name: Option<String>) -> Option<Value> {
+    /// A collection with its series.
+    pub async fn overview(&self, name: String) -> Option<Collection> {
         let (reply, answer) = oneshot::channel();
         self.send(Request::Overview(name, reply));
         answer.await.ok().flatten()
@@ -246,10 +246,7 @@ impl Owner {
                 }
                 Ok(Request::Follow(query, pieces)) => self.followers.push((query, pieces)),
                 Ok(Request::Overview(name, reply)) => {
-                    let shown = match name {
-                        None => Some(overview::collections(&self.store, &self.collector)),
-                        Some(name) => overview::collection(&self.store, &self.collector, &name),
-                    };
+                    let shown = overview::collection(&self.store, &self.collector, &name);
                     drop(reply.send(shown));
                 }
                 Ok(Request::Figures(reply)) => {

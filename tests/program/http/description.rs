@@ -25,7 +25,10 @@ fn schemathesis_finds_no_error_of_the_server() {
         .arg("run")
         .arg(&description)
         .args(["--url", &format!("http://{}", daemon.http())])
-        .args(["--checks", "not_a_server_error,status_code_conformance,content_type_conformance"])
+        .args([
+            "--checks",
+            "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance",
+        ])
         // Their answers do not end.
         .args(["--exclude-name", "GET /api/v1/collections/{collection}/tail"])
         .args(["--exclude-name", "GET /api/v1/tail"])
@@ -49,8 +52,7 @@ fn the_description_names_every_route_once() {
         }
     }
     names.sort();
-    let mut routes: Vec<_> =
-        gatewayd::http::routes::ROUTES.iter().map(|route| route.name.to_owned()).collect();
+    let mut routes: Vec<_> = gatewayd::http::routes::routes().map(|route| route.name.to_owned()).collect();
     routes.sort();
     assert_eq!(names, routes);
     assert_eq!(description["openapi"], Value::from("3.0.3"));

@@ -38,7 +38,7 @@ fn a_filter_that_is_none_deletes_nothing() {
         assert_eq!(readings(&daemon), 3, "{filter}");
     }
     let (code, _, err) = run(&daemon, &["delete", "nope", "--all"]);
-    assert_eq!((code, err.as_str()), (Some(1), "no collection nope\n"));
+    assert_eq!((code, err.as_str()), (Some(1), "no collection nope; there is only readings\n"));
     let (code, out, _) = run(&daemon, &["delete", "readings", "--topic", "sensors/+"]);
     assert_eq!((code, out.as_str()), (Some(0), "deleted 3 readings\n"));
 

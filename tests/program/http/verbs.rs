@@ -282,7 +282,10 @@ fn topics_are_followed() {
         (&["tail", "$SYS/#"], (1, "topic: figures are published to clients")),
         (
             &["tail", "alarm"],
-            (1, "no collection alarm; the messages of a topic of one level are followed as alarm/#"),
+            (
+                1,
+                "no collection alarm; there is only readings; the messages of a topic of one level are followed as alarm/#",
+            ),
         ),
         (&["tail", "a/b", "--where", "x > 1"], (2, "error: --topic and --where are for the readings")),
     ] {

@@ -1,0 +1,94 @@
+//! Members of documents as text for a terminal. The unit at the end of a name decides how a number is shown.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::config::{show_bytes, show_duration};
+use crate::time::calendar;
+
+/// `uptime_ms` is shown as `uptime`, with its unit at the number.
+pub(super) fn label(name: &str) -> String {
+    let name = ["_bytes", "_ms", "_s", "_count", "_identifier"]
+        .iter()
+        .find_map(|unit| name.strip_suffix(unit))
+        .unwrap_or(name);
+    name.replace('_', " ")
+}
+
+pub(super) fn cell(name: &str, value: &Value) -> String {
+    let is_bytes = name.split(['_', '/']).any(|word| word == "bytes");
+    match (value, value.as_u64()) {
+        (Value::Null, _) => "-".to_owned(),
+        (Value::Bool(flag), _) => if *flag { "yes" } else { "no" }.to_owned(),
+        (Value::Number(_), Some(number)) if name.ends_with("_at_ms") || name == "last" => {
+            calendar::show(i64::try_from(number).unwrap_or(i64::MAX))
+        }
+        (Value::Number(_), Some(number)) if name == "fill_percent" => format!("{number}%"),
+        (Value::Number(_), Some(number)) if name.ends_with("_ms") => about_time(number),
+        (Value::Number(_), Some(number)) if name.ends_with("_s") => about_time(number.saturating_mul(1000)),
+        (Value::Number(_), Some(number)) if is_bytes => about_bytes(number),
+        (Value::Number(number), _) => number.to_string(),
+        (Value::String(text), _) => printable(text),
+        (Value::Array(items), _) if items.is_empty() => "none".to_owned(),
+        (Value::Array(items), _) => items.iter().map(|item| cell(name, item)).collect::<Vec<_>>().join(", "),
+        (Value::Object(fields), _) if fields.is_empty() => "none".to_owned(),
+        (Value::Object(_), _) => value.to_string(),
+    }
+}
+
+/// Three digits are enough to read.
+pub(super) fn about_bytes(bytes: u64) -> String {
+    for (unit, size) in [("GiB", 1_u64 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)] {
+        let (whole, rest) = (bytes / size, bytes % size);
+        if whole >= 100 || (whole > 0 && rest == 0) {
+            return format!("{whole}{unit}");
+        }
+        if whole > 0 {
+            return format!("{whole}.{}{unit}", rest * 10 / size);
+        }
+    }
+    show_bytes(bytes)
+}
+
+/// Two units are enough to read: `6d4h`, `1m12s`.
+pub(super) fn about_time(ms: u64) -> String {
+    const DAY: u64 = 86_400_000;
+    let unit = match ms {
+        0..1_000 => 1,
+        1_000..3_600_000 => 1_000,
+        3_600_000..DAY => 60_000,
+        _ => 3_600_000,
+    };
+    show_duration(Duration::from_millis(ms / unit * unit))
+}
+
+/// Text from clients must not steer the reader's terminal.
+pub(super) fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_and_times_are_short() {
+        for (bytes, text) in [
+            (0, "0B"),
+            (900, "900B"),
+            (1024, "1KiB"),
+            (1536, "1.5KiB"),
+            (150 << 20, "150MiB"),
+            (5_000_000, "4.7MiB"),
+        ] {
+            assert_eq!(about_bytes(bytes), text);
+        }
+        assert!(about_bytes(u64::MAX).ends_with("GiB"));
+        for (ms, text) in
+            [(0, "0s"), (12, "12ms"), (72_500, "1m12s"), (7_260_000, "2h1m"), (529_200_000, "6d3h")]
+        {
+            assert_eq!(about_time(ms), text);
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Documents about collections and their series.
+
+use std::collections::BTreeMap;
+
+use super::documents;
+
+documents! {
+    /// A collection of readings.
+    pub struct Collection {
+        /// Name of the collection.
+        pub name: String,
+        /// Readings that it holds.
+        pub readings: u64,
+        /// Space that its compressed readings take on flash.
+        pub bytes: u64,
+        /// Compressed chunks.
+        pub chunks: u64,
+        /// Time of the oldest reading.
+        pub first: Option<i64>,
+        /// Time of the newest reading.
+        pub last: Option<i64>,
+        /// Series, one for each topic.
+        pub series_count: u64,
+        /// Readings that are not compressed yet; queries include them.
+        pub unflushed: usize,
+        /// Readings that share a series, because there are too many topics or the topic is too long.
+        pub shared: u64,
+        /// Payloads that could not be parsed since the start; they are kept as text.
+        pub malformed: u64,
+        /// The first 10 000 series; null in a list of collections.
+        pub series: Option<Vec<Series>>,
+        /// The payloads that could not be parsed; null in a list of collections.
+        pub errors: Option<ErrorLane>,
+    }
+
+    /// The readings of one topic.
+    pub struct Series {
+        /// The topic; null for the shared series.
+        pub topic: Option<String>,
+        /// Tags that the ingest route takes from the topic.
+        pub tags: BTreeMap<String, String>,
+        /// Readings that it holds.
+        pub readings: u64,
+        /// Space that its compressed readings take on flash.
+        pub bytes: u64,
+        /// Compressed chunks.
+        pub chunks: u64,
+        /// Time of the oldest reading.
+        pub first: Option<i64>,
+        /// Time of the newest reading.
+        pub last: Option<i64>,
+    }
+
+    /// Payloads of a collection that could not be parsed.
+    pub struct ErrorLane {
+        /// How many, by cause.
+        pub counts: BTreeMap<String, u64>,
+        /// The last ones, oldest first.
+        pub examples: Vec<MalformedPayload>,
+    }
+
+    /// A payload that could not be parsed.
+    pub struct MalformedPayload {
+        /// Its topic.
+        pub topic: String,
+        /// When the gateway received it.
+        pub received_at: i64,
+        /// What is wrong with it.
+        pub why: String,
+        /// Its first bytes.
+        pub payload: String,
+    }
+
+    /// The answer to a deletion.
+    pub struct Deleted {
+        /// Readings deleted.
+        pub deleted: u64,
+    }
+}

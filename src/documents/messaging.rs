@@ -1,0 +1,161 @@
+//! Documents about queues, clients, messages, losses and denials.
+
+use super::documents;
+
+documents! {
+    /// An AMQP queue, an MQTT session, or the intake of a collection.
+    pub struct Queue {
+        /// Queue name, or client identifier of the session.
+        pub name: String,
+        /// `queue` (AMQP), `session` (MQTT) or `collection`.
+        pub kind: String,
+        /// Consumers that take messages from it.
+        pub consumers: usize,
+        /// It survives a restart.
+        pub durable: bool,
+        /// A client is connected to it.
+        pub connected: bool,
+        /// Topic filters of the session.
+        pub subscriptions: usize,
+        /// Messages that wait for delivery.
+        pub ready: usize,
+        /// Messages delivered and not acknowledged yet.
+        pub in_flight: usize,
+        /// Size of its messages.
+        pub bytes: u64,
+        /// Its limit in messages.
+        pub messages_max: u32,
+        /// Its limit in bytes.
+        pub bytes_max: u64,
+        /// Share of its limit in messages or bytes, whichever is nearer.
+        pub fill_percent: u64,
+        /// Age of the oldest message.
+        pub oldest_ms: Option<u64>,
+        /// Estimated time until it reaches its limit.
+        pub full_in_s: Option<u64>,
+        /// What it does at its limit: `drop_oldest` or `reject`.
+        pub overflow: String,
+        /// Messages that it dropped since the start.
+        pub dropped: u64,
+    }
+
+    /// A connected client.
+    pub struct Client {
+        /// Number of the connection.
+        pub connection: u64,
+        /// MQTT client identifier, or AMQP connection name.
+        pub client_identifier: String,
+        /// User that it logged in as.
+        pub user_name: Option<String>,
+        /// Its address and port.
+        pub peer: String,
+        /// Bytes that wait to be sent to it.
+        pub output_bytes: usize,
+        /// Protocol that it speaks.
+        pub protocol: String,
+    }
+
+    /// A message in a queue.
+    pub struct QueuedMessage {
+        /// Topic, or routing key with `/` between its words.
+        pub address: String,
+        /// The first 64 KiB of the payload.
+        pub payload: String,
+        /// `base64` when the payload is not UTF-8.
+        pub encoding: Option<String>,
+        /// Size of the whole payload.
+        pub payload_bytes: usize,
+        /// When the gateway received it.
+        pub received_at_ms: u64,
+        /// The clock was set at that time.
+        pub received_trusted: bool,
+        /// Quality of service: 0, 1 or 2.
+        pub assurance: u8,
+        /// It was published with the retain flag.
+        pub retain: bool,
+        /// It is delivered and not acknowledged yet.
+        pub in_flight: bool,
+        /// It may have been delivered before.
+        pub redelivered: bool,
+        /// Its position on flash; 0 while it is in memory only.
+        pub sequence: u64,
+    }
+
+    /// A message as it is published.
+    pub struct FollowedMessage {
+        /// Topic that it was published to.
+        pub topic: String,
+        /// Its payload.
+        pub payload: String,
+        /// `utf-8`, or `hex` when the payload is not UTF-8.
+        pub encoding: String,
+        /// Quality of service: 0, 1 or 2.
+        pub qos: u8,
+        /// It was published with the retain flag.
+        pub retain: bool,
+        /// When the gateway received it.
+        pub received_at_ms: u64,
+    }
+
+    /// A loss receipt: the messages that one queue dropped for one reason.
+    pub struct Loss {
+        /// Queue, session or file that lost them.
+        pub queue: String,
+        /// Why they were dropped.
+        pub reason: String,
+        /// Messages dropped, over all runs of the gateway.
+        pub messages: u64,
+        /// Their size.
+        pub bytes: u64,
+        /// Position on flash of the first; 0 if it never reached flash.
+        pub first_sequence: u64,
+        /// Position on flash of the last.
+        pub last_sequence: u64,
+        /// When the gateway received the first dropped message.
+        pub first_received_at_ms: u64,
+        /// When the gateway received the last dropped message.
+        pub last_received_at_ms: u64,
+    }
+
+    /// An operation that the password file or the ACL denied.
+    pub struct Denial {
+        /// The operation.
+        pub denied: String,
+        /// The client's user.
+        pub user_name: Option<String>,
+        /// The client.
+        pub client_identifier: String,
+        /// Topic or resource; for a login, the client's address.
+        pub what: String,
+        /// Times that it was denied.
+        pub count: u64,
+        /// The last time.
+        pub last_at_ms: u64,
+    }
+
+    /// Use of the ACL file since it was read.
+    pub struct AclLines {
+        /// Rules in the file; null without a file.
+        pub lines: Option<usize>,
+        /// Line numbers of the rules that matched nothing.
+        pub unmet: Option<Vec<usize>>,
+    }
+
+    /// The answer to a publish.
+    pub struct Published {
+        /// The message is on flash, or no durable queue wants it.
+        pub kept: bool,
+    }
+
+    /// The answer to a purge.
+    pub struct Purged {
+        /// Messages removed.
+        pub purged: usize,
+    }
+
+    /// The answer to a kick.
+    pub struct Kicked {
+        /// Connections closed.
+        pub ended: usize,
+    }
+}

@@ -1,0 +1,251 @@
+//! The document of `status`. Counters begin at zero when the gateway starts.
+
+use std::collections::BTreeMap;
+
+use super::{Collection, documents};
+
+documents! {
+    /// The state of a gateway.
+    pub struct Status {
+        /// Name of the gateway.
+        pub id: String,
+        /// Version of gatewayd.
+        pub version: String,
+        /// The flash takes writes and collections are stored.
+        pub healthy: bool,
+        /// Conditions that need attention, a sentence each.
+        pub warnings: Vec<String>,
+        /// Time since the start.
+        pub uptime_s: u64,
+        /// The gateway's wall clock.
+        pub clock: Clock,
+        /// What the start found on flash.
+        pub recovery: Recovery,
+        /// Open listeners.
+        pub listeners: Vec<Listener>,
+        /// Server certificates in use.
+        pub certificates: Vec<Certificate>,
+        /// MQTT and AMQP connections.
+        pub connections: Connections,
+        /// Messages and bytes since the start.
+        pub traffic: Traffic,
+        /// Logins and operations that the password file or the ACL denied since the start.
+        pub denied: BTreeMap<String, u64>,
+        /// MQTT sessions.
+        pub sessions: Sessions,
+        /// AMQP queues and exchanges.
+        pub queues: Topology,
+        /// The five fullest queues and sessions.
+        pub fullest: Vec<QueueFill>,
+        /// The time series store.
+        pub readings: Readings,
+        /// Retained messages.
+        pub retained: Retained,
+        /// Memory that messages take; limits.memory_max bounds it.
+        pub memory_bytes: u64,
+        /// The message store.
+        pub flash: Flash,
+        /// Dropped messages.
+        pub lost: Lost,
+        /// Collections, without their series.
+        pub collections: Vec<Collection>,
+    }
+
+    /// The gateway's wall clock.
+    pub struct Clock {
+        /// The clock is set; otherwise times are estimates.
+        pub trusted: bool,
+        /// Current time, milliseconds since 1970.
+        pub now_ms: u64,
+    }
+
+    /// What the start found on flash.
+    pub struct Recovery {
+        /// Time that the last start took to read the state folder.
+        pub took_ms: u64,
+        /// How the previous run ended: clean, not clean, or never.
+        pub last_stop: String,
+        /// Persistent sessions.
+        pub sessions: usize,
+        /// Durable queues.
+        pub queues: usize,
+        /// Queued messages.
+        pub queued: usize,
+        /// Retained messages.
+        pub retained: usize,
+        /// Will messages.
+        pub wills: usize,
+        /// Rows that could not be read.
+        pub unreadable_rows: usize,
+    }
+
+    /// An open listener.
+    pub struct Listener {
+        /// Name of its [listener.*] table.
+        pub name: String,
+        /// Protocol that it serves.
+        pub kind: String,
+        /// Address and port, or socket path.
+        pub address: String,
+        /// Connections are encrypted with TLS.
+        pub tls: bool,
+    }
+
+    /// A server certificate.
+    pub struct Certificate {
+        /// Name of its [tls.*] table.
+        pub name: String,
+        /// Start of its validity.
+        pub not_before_ms: u64,
+        /// End of its validity.
+        pub not_after_ms: u64,
+        /// Whole days until it expires; negative once it has.
+        pub days_left: i64,
+    }
+
+    /// MQTT and AMQP connections.
+    pub struct Connections {
+        /// Open connections, including those that have not logged in yet.
+        pub open: usize,
+        /// Connected MQTT clients.
+        pub mqtt: usize,
+        /// Connected AMQP clients.
+        pub amqp: usize,
+        /// The value of limits.connections_max.
+        pub max: usize,
+        /// Connections under backpressure: the flash must catch up, or their output is full.
+        pub held_back: usize,
+        /// Connections accepted since the start.
+        pub accepted: u64,
+        /// Connections refused at the limit.
+        pub refused: u64,
+        /// Connections closed for a protocol violation.
+        pub protocol_errors: u64,
+    }
+
+    /// Messages and bytes since the start.
+    pub struct Traffic {
+        /// MQTT packets and AMQP frames received.
+        pub packets_received: u64,
+        /// Bytes from MQTT and AMQP clients.
+        pub bytes_received: u64,
+        /// Bytes to MQTT and AMQP clients.
+        pub bytes_sent: u64,
+        /// Messages received from publishers since the start.
+        pub published: u64,
+        /// Messages published over MQTT.
+        pub published_mqtt: u64,
+        /// Messages published over AMQP.
+        pub published_amqp: u64,
+        /// Messages published over HTTP.
+        pub published_http: u64,
+        /// Deliveries to subscribers and consumers since the start, redeliveries included.
+        pub delivered: u64,
+        /// Copies put into queues and sessions.
+        pub queued: u64,
+        /// Deliveries that were acknowledged.
+        pub settled: u64,
+        /// Messages that matched no subscription, binding or ingest route.
+        pub unrouted: u64,
+        /// Copies that were purged, rejected, or deleted with their queue.
+        pub discarded: u64,
+        /// Copies sent to a dead-letter exchange.
+        pub dead_lettered: u64,
+        /// Copies dropped because the topic exceeds the 255 bytes of a routing key.
+        pub address_too_long: u64,
+        /// QoS 0 copies dropped because the subscriber read too slowly.
+        pub dropped_output_full: u64,
+        /// Messages that were not retained because of the limit.
+        pub retained_refused: u64,
+        /// Copies that a full queue rejected.
+        pub refused_by_full_queues: u64,
+        /// Times that a consumer's prefetch or in-flight window was full while messages waited.
+        pub credit_stalls: u64,
+    }
+
+    /// MQTT sessions.
+    pub struct Sessions {
+        /// MQTT sessions, connected or persistent.
+        pub total: usize,
+        /// Sessions whose client is connected.
+        pub connected: usize,
+        /// Subscriptions of all sessions.
+        pub subscriptions: usize,
+        /// Messages ready or unacknowledged in all queues and sessions.
+        pub queued: u64,
+    }
+
+    /// AMQP queues and exchanges.
+    pub struct Topology {
+        /// AMQP queues.
+        pub total: usize,
+        /// AMQP exchanges.
+        pub exchanges: usize,
+    }
+
+    /// How full a queue or session is.
+    pub struct QueueFill {
+        /// Queue name, or client identifier of the session.
+        pub name: String,
+        /// `queue` or `session`.
+        pub kind: String,
+        /// Share of its limit in messages or bytes, whichever is nearer.
+        pub fill_percent: u64,
+        /// Messages, ready or unacknowledged.
+        pub messages: u32,
+        /// Size of these messages.
+        pub bytes: u64,
+        /// Age of the oldest message.
+        pub oldest_ms: Option<u64>,
+        /// Estimated time until it reaches its limit.
+        pub full_in_s: Option<u64>,
+    }
+
+    /// The time series store.
+    pub struct Readings {
+        /// `working`, or why readings are not being stored.
+        pub store: String,
+        /// Readings that are not compressed into their collection yet; queries include them.
+        pub unflushed: u64,
+    }
+
+    /// Retained messages.
+    pub struct Retained {
+        /// Topics with a retained message.
+        pub count: usize,
+        /// Size of the retained messages.
+        pub bytes: u64,
+    }
+
+    /// The message store.
+    pub struct Flash {
+        /// `working`, or why writes to flash fail.
+        pub store: String,
+        /// Commits since the start; a commit holds all messages that arrived together.
+        pub batches: u64,
+        /// Calls of fsync since the start.
+        pub syncs: u64,
+        /// Bytes written to the message store since the start.
+        pub bytes_written: u64,
+        /// Bytes written since midnight UTC, or since the start.
+        pub bytes_today: u64,
+        /// Daily write budget, storage.bytes_per_day_budget.
+        pub budget_bytes_per_day: Option<u64>,
+        /// Space that live messages and sessions take in the message store.
+        pub bytes_live: u64,
+        /// Space that the message store has for them.
+        pub quota_bytes: u64,
+        /// The daily write budget is spent, so commits are spread out.
+        pub over_budget: bool,
+        /// Messages that needed no write: every durable subscriber acknowledged them first.
+        pub elided: u64,
+    }
+
+    /// Dropped messages.
+    pub struct Lost {
+        /// Messages dropped since the start.
+        pub messages: u64,
+        /// The same by reason.
+        pub by_reason: BTreeMap<String, u64>,
+    }
+}

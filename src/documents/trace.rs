@@ -1,0 +1,111 @@
+//! The document of `trace`.
+
+use super::{Denial, Loss, Queue, documents};
+
+documents! {
+    /// Where the messages of a topic go.
+    pub struct Trace {
+        /// The topic.
+        pub topic: String,
+        /// When counting began.
+        pub since_ms: u64,
+        /// Time since then.
+        pub watched_ms: u64,
+        /// Counting ends when nobody asks for this long.
+        pub watched_on_s: u64,
+        /// The path of a message.
+        pub steps: Vec<Step>,
+        /// Clients that published to the topic.
+        pub publishers: Vec<Publisher>,
+        /// Queues, sessions and collections that get the topic.
+        pub takers: Vec<Queue>,
+        /// The topic's retained message.
+        pub retained: Option<RetainedValue>,
+        /// Denied operations on the topic.
+        pub denials: Vec<Denial>,
+        /// Refused logins of any client.
+        pub refused_logins: Vec<Denial>,
+        /// Loss receipts of the takers.
+        pub losses: Vec<Loss>,
+        /// What to change, a sentence each.
+        pub advice: Vec<String>,
+        /// The topic's readings in each collection.
+        pub series: Vec<TracedSeries>,
+        /// The topic's last payloads that could not be parsed.
+        pub malformed: Vec<TracedPayload>,
+    }
+
+    /// A step on the path of a message.
+    pub struct Step {
+        /// Name of the step.
+        pub step: String,
+        /// How many passed it; null where that does not apply.
+        pub count: Option<u64>,
+        /// How many ended there.
+        pub failed: Option<u64>,
+        /// The last that failed, or else the last that passed.
+        pub last: Option<Example>,
+        /// The setting that decides there.
+        pub key: String,
+    }
+
+    /// One event at a step.
+    pub struct Example {
+        /// When it happened.
+        pub at_ms: u64,
+        /// The client, queue or collection.
+        pub name: String,
+        /// The reason.
+        pub why: String,
+        /// The first bytes of the payload.
+        pub payload: Option<String>,
+        /// Size of the whole payload.
+        pub payload_bytes: Option<usize>,
+    }
+
+    /// A client that published to the topic.
+    pub struct Publisher {
+        /// Its protocol.
+        pub protocol: String,
+        /// Its user.
+        pub user_name: Option<String>,
+        /// Its client identifier.
+        pub client_identifier: String,
+        /// Messages that it published.
+        pub count: u64,
+        /// When it published the last.
+        pub last_at_ms: u64,
+    }
+
+    /// A retained message.
+    pub struct RetainedValue {
+        /// Its payload.
+        pub payload: String,
+        /// When the gateway received it.
+        pub received_at_ms: u64,
+    }
+
+    /// The topic's readings in one collection.
+    pub struct TracedSeries {
+        /// The collection.
+        pub collection: String,
+        /// How many it holds.
+        pub readings: u64,
+        /// Time of the oldest.
+        pub first_at_ms: Option<i64>,
+        /// Time of the newest.
+        pub last_at_ms: Option<i64>,
+    }
+
+    /// A payload that could not be parsed.
+    pub struct TracedPayload {
+        /// The collection that took it.
+        pub collection: String,
+        /// When the gateway received it.
+        pub received_at_ms: i64,
+        /// What is wrong with it.
+        pub why: String,
+        /// Its first bytes.
+        pub payload: String,
+    }
+}

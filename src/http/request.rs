@@ -1,0 +1,189 @@
+//! The request parser: matches method and path against the table of routes, and checks the parameters against the row.
+
+use super::Response;
+use super::query_string::{pairs, unescaped};
+use super::routes::{Kind, Parameter, Route, routes};
+
+/// A request, matched and its parameters read.
+#[derive(Debug)]
+pub struct Call {
+    pub route: &'static Route,
+    /// The names in the path, in order, decoded.
+    pub names: Vec<String>,
+    /// Each parameter once.
+    pub parameters: Vec<(String, String)>,
+}
+
+impl Call {
+    /// The value of a parameter.
+    #[must_use]
+    pub fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The value of a parameter of kind integer.
+    #[must_use]
+    pub fn integer(&self, name: &str) -> Option<u64> {
+        self.parameter(name)?.parse().ok()
+    }
+
+    /// A name in the path.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.names.first().map_or("", String::as_str)
+    }
+}
+
+/// Finds the route of a request.
+///
+/// # Errors
+/// What is answered when there is none: 404, or 405 with the methods that are allowed.
+pub fn find(method: &str, path: &str) -> Result<(&'static Route, Vec<String>), Response> {
+    let method = if method == "HEAD" { "GET" } else { method };
+    let mut allowed = Vec::new();
+    for route in routes() {
+        if let Some(names) = matched(route.path, path) {
+            if route.method == method {
+                return Ok((route, names));
+            }
+            allowed.push(route.method);
+        }
+    }
+    if allowed.is_empty() {
+        return Err(Response::error(404, "no such resource"));
+    }
+    let allowed = allowed.join(", ");
+    Err(Response::error(405, &format!("only {allowed} is allowed here")).with_allowed(allowed))
+}
+
+/// Reads the parameters of a request.
+///
+/// # Errors
+/// What is wrong with them, as 400.
+pub fn call(route: &'static Route, names: Vec<String>, parameters: &str) -> Result<Call, Response> {
+    let mut read: Vec<(String, String)> = Vec::new();
+    for pair in pairs(parameters) {
+        let (key, value) = pair.map_err(|why| Response::error(400, &why))?;
+        let Some(parameter) = route.parameters.iter().find(|parameter| parameter.name == key) else {
+            return Err(Response::error(400, &format!("unknown parameter {key}")));
+        };
+        check(parameter, &value).map_err(|why| Response::error(400, &why))?;
+        if read.iter().any(|(known, _)| *known == key) {
+            return Err(Response::error(400, &format!("{key} stands there twice")));
+        }
+        read.push((key, value));
+    }
+    for parameter in route.parameters.iter().filter(|parameter| parameter.required) {
+        if !read.iter().any(|(key, _)| key == parameter.name) {
+            return Err(Response::error(400, &format!("the parameter {} is missing", parameter.name)));
+        }
+    }
+    Ok(Call { route, names, parameters: read })
+}
+
+fn check(parameter: &Parameter, value: &str) -> Result<(), String> {
+    let name = parameter.name;
+    match parameter.kind {
+        Kind::Text => Ok(()),
+        Kind::Flag if matches!(value, "true" | "false") => Ok(()),
+        Kind::Flag => Err(format!("{name}: `{value}` is neither true nor false")),
+        Kind::Integer { min, max } => match value.parse::<u64>() {
+            Ok(number) if (min..=max).contains(&number) => Ok(()),
+            _ => Err(format!("{name}: `{value}` is no number from {min} to {max}")),
+        },
+        Kind::OneOf(words) if words.contains(&value) => Ok(()),
+        Kind::OneOf(words) => Err(format!("{name}: `{value}` is none of {}", words.join(", "))),
+    }
+}
+
+/// The names in `path` when it has the form of `template`.
+fn matched(template: &str, path: &str) -> Option<Vec<String>> {
+    let (mut levels, mut names) = (path.split('/'), Vec::new());
+    for expected in template.split('/') {
+        let level = levels.next()?;
+        if expected.starts_with('{') {
+            if level.is_empty() {
+                return None;
+            }
+            names.push(unescaped(level)?);
+        } else if expected != level {
+            return None;
+        }
+    }
+    levels.next().is_none().then_some(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::routes::Access;
+
+    fn shown(method: &str, path: &str, parameters: &str) -> String {
+        let found = find(method, path).and_then(|(route, names)| call(route, names, parameters));
+        match found {
+            Ok(call) => format!("{} {:?} {:?}", call.route.name, call.names, call.parameters),
+            Err(response) => format!("{} {}", response.status, response.body.trim()),
+        }
+    }
+
+    #[test]
+    fn requests_find_their_rows() {
+        for (method, path, parameters, expected) in [
+            ("GET", "/", "", "page [] []"),
+            ("HEAD", "/healthz", "", "health [] []"),
+            ("GET", "/api/v1/queues/a%2Fb/messages", "limit=3", "peekQueue [\"a/b\"] [(\"limit\", \"3\")]"),
+            ("DELETE", "/api/v1/queues/q/messages", "", "purgeQueue [\"q\"] []"),
+            ("POST", "/api/v1/queues/q/messages", "", "405 {\"error\":\"only GET, DELETE is allowed here\"}"),
+            ("GET", "/api/v1/queues//messages", "", "404 {\"error\":\"no such resource\"}"),
+            ("GET", "/api/v1/status/", "", "404 {\"error\":\"no such resource\"}"),
+            ("GET", "/api/v1/status", "x=1", "400 {\"error\":\"unknown parameter x\"}"),
+            ("POST", "/api/v1/publish", "", "400 {\"error\":\"the parameter topic is missing\"}"),
+            (
+                "POST",
+                "/api/v1/publish",
+                "topic=a&qos=3",
+                "400 {\"error\":\"qos: `3` is no number from 0 to 2\"}",
+            ),
+            (
+                "POST",
+                "/api/v1/publish",
+                "topic=a&retain=1",
+                "400 {\"error\":\"retain: `1` is neither true nor false\"}",
+            ),
+            (
+                "POST",
+                "/api/v1/publish",
+                "topic=u%ff",
+                "400 {\"error\":\"`topic=u%ff` is not UTF-8 once its percent signs are resolved\"}",
+            ),
+            ("GET", "/api/v1/queues/%ff/messages", "", "404 {\"error\":\"no such resource\"}"),
+            ("POST", "/api/v1/publish", "topic=a&topic=b", "400 {\"error\":\"topic stands there twice\"}"),
+            ("GET", "/metrics", "per=x", "400 {\"error\":\"per: `x` is none of class, queue\"}"),
+        ] {
+            assert_eq!(shown(method, path, parameters), expected, "{method} {path} {parameters}");
+        }
+    }
+
+    #[test]
+    fn every_operation_has_a_row_and_targets_lead_back_to_it() {
+        for route in routes() {
+            assert_eq!(Route::of(route.operation).name, route.name);
+            let target = route.target(&["a/b ?%"], &[("topic", "x&y".to_owned())]);
+            let (path, parameters) = target.split_once('?').unwrap();
+            let (found, names) = find(route.method, path).unwrap();
+            assert_eq!(found.name, route.name);
+            assert!(names.iter().all(|name| name == "a/b ?%"), "{names:?}");
+            assert_eq!(pairs(parameters).collect::<Vec<_>>(), [Ok(("topic".to_owned(), "x&y".to_owned()))]);
+        }
+    }
+
+    #[test]
+    fn rows_differ_and_readers_change_nothing() {
+        let mut seen = Vec::new();
+        for route in routes() {
+            assert!(!seen.contains(&(route.method, route.path)), "{}", route.name);
+            seen.push((route.method, route.path));
+            assert!(route.method == "GET" || route.access != Access::Public);
+        }
+    }
+}
