@@ -23,5 +23,6 @@ mod config_mistakes;
 mod http;
 mod import;
 mod newcomer;
+mod released;
 mod security;
 mod systemd;
