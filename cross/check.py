@@ -13,17 +13,20 @@ import subprocess
 import sys
 import threading
 import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
 
 import paho.mqtt.client as mqtt
 import pika
-from paho.mqtt.enums import CallbackAPIVersion
-
 from daemon import PATIENCE_S, Daemon
+from paho.mqtt.enums import CallbackAPIVersion, MQTTProtocolVersion
+from paho.mqtt.reasoncodes import ReasonCode
 
-STEPS = []
+STEPS: list[Callable[[Daemon], None]] = []
 
 
-def step(function):
+def step(function: Callable[[Daemon], None]) -> Callable[[Daemon], None]:
     STEPS.append(function)
     return function
 
@@ -31,14 +34,22 @@ def step(function):
 class Client:
     """An MQTT client that counts what came."""
 
-    def __init__(self, daemon, name, clean=True, version=mqtt.MQTTv311, tls=None):
-        self.messages, self.changed, self.granted = [], threading.Condition(), 0
-        options = {} if version == mqtt.MQTTv5 else {"clean_session": clean}
+    def __init__(
+        self,
+        daemon: Daemon,
+        name: str,
+        clean: bool = True,
+        version: MQTTProtocolVersion = mqtt.MQTTv311,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self.messages: list[Any] = []
+        self.changed, self.granted = threading.Condition(), 0
+        options: dict[str, Any] = {} if version == mqtt.MQTTv5 else {"clean_session": clean}
         self.client = mqtt.Client(CallbackAPIVersion.VERSION2, client_id=name, protocol=version, **options)
         self.client.on_message = self.on_message
         self.client.on_subscribe = self.on_subscribe
         self.client.max_inflight_messages_set(100)
-        self.session_present = None
+        self.session_present: bool | None = None
         self.client.on_connect = self.on_connect
         if tls:
             self.client.tls_set_context(tls)
@@ -46,48 +57,52 @@ class Client:
         self.client.loop_start()
         self.wait(lambda: self.session_present is not None, "no CONNACK")
 
-    def on_connect(self, client, userdata, flags, reason, properties):
+    def on_connect(
+        self, client: mqtt.Client, userdata: object, flags: mqtt.ConnectFlags, reason: ReasonCode, properties: object
+    ) -> None:
         assert not reason.is_failure, reason
         with self.changed:
             self.session_present = flags.session_present
             self.changed.notify_all()
 
-    def on_subscribe(self, client, userdata, mid, reasons, properties):
+    def on_subscribe(
+        self, client: mqtt.Client, userdata: object, mid: int, reasons: list[ReasonCode], properties: object
+    ) -> None:
         with self.changed:
             self.granted += len(reasons)
             self.changed.notify_all()
 
-    def on_message(self, client, userdata, message):
+    def on_message(self, client: mqtt.Client, userdata: object, message: mqtt.MQTTMessage) -> None:
         with self.changed:
             self.messages.append(message)
             self.changed.notify_all()
 
-    def wait(self, true, otherwise):
+    def wait(self, true: Callable[[], object], otherwise: str) -> None:
         with self.changed:
             assert self.changed.wait_for(true, PATIENCE_S), f"{otherwise}: {self.__dict__}"
 
-    def subscribe(self, filter, qos):
+    def subscribe(self, filter: str, qos: int) -> None:
         before = self.granted
         self.client.subscribe(filter, qos)
         self.wait(lambda: self.granted > before, "no SUBACK")
 
-    def publish(self, topic, payload, qos, retain=False):
+    def publish(self, topic: str, payload: bytes | str, qos: int, retain: bool = False) -> None:
         info = self.client.publish(topic, payload, qos, retain)
         if qos:
             info.wait_for_publish(PATIENCE_S)
             assert info.is_published(), f"no acknowledgement for {topic}"
 
-    def expect(self, payloads):
+    def expect(self, payloads: list[bytes]) -> None:
         self.wait(lambda: len(self.messages) >= len(payloads), f"expected {payloads}")
         assert [m.payload for m in self.messages] == payloads, [m.payload for m in self.messages]
         self.messages = []
 
-    def close(self):
+    def close(self) -> None:
         self.client.disconnect()
         self.client.loop_stop()
 
 
-def channel_of(daemon):
+def channel_of(daemon: Daemon) -> Any:
     connection = pika.BlockingConnection(
         pika.ConnectionParameters("127.0.0.1", daemon.amqp, blocked_connection_timeout=PATIENCE_S)
     )
@@ -97,7 +112,7 @@ def channel_of(daemon):
 
 
 @step
-def it_says_what_is_wrong_with_a_configuration(daemon):
+def it_says_what_is_wrong_with_a_configuration(daemon: Daemon) -> None:
     daemon.verb("check-config")
     bad = daemon.folder / "bad.toml"
     bad.write_text('[limits]\nmemory_max = "12 bananas"\n')
@@ -106,12 +121,12 @@ def it_says_what_is_wrong_with_a_configuration(daemon):
 
 
 @step
-def it_starts(daemon):
+def it_starts(daemon: Daemon) -> None:
     print(f"   listening after {daemon.start():.2f} s")
 
 
 @step
-def mqtt_goes_round_at_each_quality_of_service(daemon):
+def mqtt_goes_round_at_each_quality_of_service(daemon: Daemon) -> None:
     reader, writer = Client(daemon, "reader"), Client(daemon, "writer")
     reader.subscribe("plant/+/temp", 2)
     for qos in (0, 1, 2):
@@ -123,7 +138,7 @@ def mqtt_goes_round_at_each_quality_of_service(daemon):
 
 
 @step
-def amqp_goes_round_and_meets_mqtt(daemon):
+def amqp_goes_round_and_meets_mqtt(daemon: Daemon) -> None:
     connection, channel = channel_of(daemon)
     channel.queue_declare("work", durable=True)
     channel.queue_bind("work", "amq.topic", "plant.#")
@@ -145,7 +160,7 @@ def amqp_goes_round_and_meets_mqtt(daemon):
 
 
 @step
-def tls_shakes_hands(daemon):
+def tls_shakes_hands(daemon: Daemon) -> None:
     for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
         context = ssl.create_default_context(cafile=daemon.folder / "cert.pem")
         context.minimum_version = context.maximum_version = version
@@ -153,12 +168,14 @@ def tls_shakes_hands(daemon):
         client.subscribe("vault", 1)
         client.publish("vault", b"whisper", 1)
         client.expect([b"whisper"])
-        print(f"   {client.client.socket().version()} {client.client.socket().cipher()[0]}")
+        stream = client.client.socket()
+        assert isinstance(stream, ssl.SSLSocket)
+        print(f"   {stream.version()} {stream.cipher()}")
         client.close()
 
 
 @step
-def what_was_acknowledged_survives_kill_minus_nine(daemon):
+def what_was_acknowledged_survives_kill_minus_nine(daemon: Daemon) -> None:
     worker = Client(daemon, "worker", clean=False)
     worker.subscribe("job/#", 1)
     worker.close()
@@ -189,7 +206,7 @@ def what_was_acknowledged_survives_kill_minus_nine(daemon):
 
 
 @step
-def readings_are_queried(daemon):
+def readings_are_queried(daemon: Daemon) -> None:
     writer = Client(daemon, "writer")
     values = [20 + n / 8 for n in range(50)]
     for value in values:
@@ -204,7 +221,7 @@ def readings_are_queried(daemon):
 
 
 @step
-def http_and_the_control_socket_answer(daemon):
+def http_and_the_control_socket_answer(daemon: Daemon) -> None:
     with urllib.request.urlopen(f"http://127.0.0.1:{daemon.http}/healthz", timeout=PATIENCE_S) as answer:
         assert answer.status == 200
     daemon.verb("status", "--check")
@@ -212,14 +229,14 @@ def http_and_the_control_socket_answer(daemon):
 
 
 @step
-def a_password_is_hashed_and_checked(daemon):
+def a_password_is_hashed_and_checked(daemon: Daemon) -> None:
     passwords = daemon.folder / "passwd"
     daemon.verb("user", "add", "probe", "--password-file", str(passwords), "--password-stdin", text="secret\n")
     assert passwords.read_text().startswith("probe:$"), passwords.read_text()
 
 
 @step
-def it_stops_and_says_so_at_the_next_start(daemon):
+def it_stops_and_says_so_at_the_next_start(daemon: Daemon) -> None:
     daemon.stop()
     before = len(daemon.log.read_text())
     daemon.start()
@@ -228,7 +245,7 @@ def it_stops_and_says_so_at_the_next_start(daemon):
 
 
 @step
-def it_runs_with_a_clock_after_2038_and_back_again(daemon):
+def it_runs_with_a_clock_after_2038_and_back_again(daemon: Daemon) -> None:
     if not daemon.emulated:
         print("   not tried: the clock of a static program can be set through an emulator only")
         return
@@ -250,11 +267,11 @@ def it_runs_with_a_clock_after_2038_and_back_again(daemon):
     daemon.stop()
 
 
-def certificate(folder):
+def certificate(folder: Path) -> None:
     """A self-signed certificate for localhost."""
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"]
-        + ["-keyout", folder / "key.pem", "-out", folder / "cert.pem", "-subj", "/CN=localhost"]
+        + ["-keyout", f"{folder}/key.pem", "-out", f"{folder}/cert.pem", "-subj", "/CN=localhost"]
         + ["-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1"]
         + ["-addext", "basicConstraints=critical,CA:FALSE"],
         check=True,
@@ -262,7 +279,7 @@ def certificate(folder):
     )
 
 
-def main(binary, emulator=""):
+def main(binary: str, emulator: str = "") -> None:
     assert shutil.which("openssl"), "openssl is missing: scripts/setup installs it"
     with Daemon(binary, emulator) as daemon:
         certificate(daemon.folder)

@@ -11,19 +11,20 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
+from typing import Any, Self
 
 # Longest wait for a start, a stop or an answer: an emulator on a busy machine is slow.
 PATIENCE_S = 120
 
 
-def free_port():
+def free_port() -> int:
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
         return listener.getsockname()[1]
 
 
 class Daemon:
-    def __init__(self, binary, emulator="", extra=""):
+    def __init__(self, binary: str, emulator: str = "", extra: str = "") -> None:
         self.emulated = bool(emulator)
         self.command = [*shlex.split(emulator), str(binary)]
         self.folder = Path(tempfile.mkdtemp(prefix="gatewayd-cross-"))
@@ -36,25 +37,30 @@ class Daemon:
             f'[listener.http]\nbind = "127.0.0.1:{self.http}"\n'
             f'[storage]\npath = "{self.folder}/state"\n' + extra
         )
-        self.process = None
+        self.child: subprocess.Popen[bytes] | None = None
         self.environment = dict(os.environ)
 
-    def __enter__(self):
+    @property
+    def process(self) -> subprocess.Popen[bytes]:
+        assert self.child, "the daemon is not started"
+        return self.child
+
+    def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind, error, trace):
-        if self.process and self.process.poll() is None:
+    def __exit__(self, kind: object, error: object, trace: object) -> None:
+        if self.child and self.process.poll() is None:
             self.process.kill()
             self.process.wait()
         if kind and self.log.exists():
             print(f"the daemon's log:\n{self.log.read_text()}")
         shutil.rmtree(self.folder)
 
-    def start(self):
+    def start(self) -> float:
         """Starts the daemon and waits until it listens. Seconds that took."""
         began = time.monotonic()
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
+            self.child = subprocess.Popen(
                 [*self.command, "run", "--config", str(self.config)],
                 stdin=subprocess.DEVNULL,
                 stderr=log,
@@ -65,7 +71,7 @@ class Daemon:
             self.wait_listening(port)
         return time.monotonic() - began
 
-    def wait_listening(self, port):
+    def wait_listening(self, port: int) -> None:
         deadline = time.monotonic() + PATIENCE_S
         while True:
             try:
@@ -78,18 +84,18 @@ class Daemon:
                     raise AssertionError(f"nobody listens on port {port}") from None
                 time.sleep(0.02)
 
-    def kill(self):
+    def kill(self) -> None:
         """Pulls the plug of the process. Its emulator is the process, so no handler of either runs."""
         self.process.send_signal(signal.SIGKILL)
         assert self.process.wait(PATIENCE_S) == -signal.SIGKILL
 
-    def stop(self):
+    def stop(self) -> None:
         """SIGTERM: the daemon must end by itself with status 0."""
         self.process.send_signal(signal.SIGTERM)
         status = self.process.wait(PATIENCE_S)
         assert status == 0, f"SIGTERM ended gatewayd with status {status}"
 
-    def verb(self, *arguments, status=0, text=""):
+    def verb(self, *arguments: str, status: int = 0, text: str = "") -> str:
         """Runs another verb with this configuration, under the same emulator; its standard output."""
         name, *rest = arguments
         done = subprocess.run(
@@ -102,10 +108,10 @@ class Daemon:
         assert done.returncode == status, f"gatewayd {' '.join(arguments)}: {done}"
         return done.stdout
 
-    def status(self):
+    def status(self) -> Any:
         return json.loads(self.verb("status", "--json"))
 
-    def memory(self):
+    def memory(self) -> tuple[int, int]:
         """Resident KiB: of the whole process, and of what the emulated program mapped."""
         whole = guest = 0
         below = None

@@ -20,7 +20,7 @@ FEW, MANY = 20_000, 60_000
 UNBOUNDED = '[queue.session]\nmessages_max = 100000\n[storage]\nbytes_per_day_budget = ""\n'
 
 
-def memory(binary, emulator):
+def memory(binary: str, emulator: str) -> list[tuple[int, int]]:
     """KiB resident, (whole process, program's own): idle, after 10 000 delivered, with 10 000 more queued on flash."""
     with Daemon(binary, emulator) as daemon:
         daemon.config.write_text(daemon.config.read_text().replace("[storage]\n", UNBOUNDED))
@@ -40,24 +40,25 @@ def memory(binary, emulator):
     return figures
 
 
-def publish(writer):
+def publish(writer: Client) -> None:
     infos = [writer.client.publish("plant/1", b"x" * 100, 1) for _ in range(MESSAGES)]
     for info in infos:
         info.wait_for_publish(PATIENCE_S)
         assert info.is_published()
 
 
-def instructions(binary, emulator, bench, plugin, verb):
+def instructions(binary: str, emulator: str, bench: str, plugin: str, verb: list[str]) -> float:
     """Instructions of the daemon for each message of this load."""
 
-    def run(count):
+    def run(count: int) -> int:
         with Daemon(binary, f"{emulator} -plugin {plugin}") as daemon:
             daemon.config.write_text(daemon.config.read_text().replace("[storage]\n", UNBOUNDED))
             daemon.start()
-            command = [bench, *verb, "--port", str(daemon.mqtt), "--count", str(count), "--size", "100", "--topic", "plant"]
+            where = [str(daemon.amqp)] if verb[0] == "amqp" else [str(daemon.mqtt), "--topic", "plant"]
+            command = [bench, *verb, "--port", *where, "--count", str(count), "--size", "100"]
             subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_S * 5)
             daemon.stop()
-            return int(re.search(r"instructions executed: (\d+)", daemon.log.read_text())[1])
+            return int(re.findall(r"instructions executed: (\d+)", daemon.log.read_text())[0])
 
     return (run(MANY) - run(FEW)) / (MANY - FEW)
 
@@ -66,15 +67,21 @@ LOADS = {
     "QoS 0, one to one": ["throughput", "--qos", "0", "--window", "100"],
     "QoS 1, one to one": ["throughput", "--qos", "1", "--window", "100"],
     "QoS 1 to an offline session": ["durable", "--window", "100", "--no-verify"],
+    "QoS 1, one to ten": ["throughput", "--qos", "1", "--window", "100", "--subscribers", "10", "--topology", "all"],
+    "AMQP, transient": ["amqp", "--row", "transient"],
+    "AMQP, persistent": ["amqp", "--row", "persistent"],
 }
 
 
-def main(binary, emulator, bench="", plugin=""):
+def main(binary: str, emulator: str, bench: str = "", plugin: str = "") -> None:
     idle, delivered, queued = memory(binary, emulator)
     print("| resident KiB, whole process (program's own pages) | idle | 10 000 delivered | 10 000 more queued |")
     print("| |" + "".join(f" {whole} ({own}) |" for whole, own in (idle, delivered, queued)))
     for name, verb in LOADS.items() if plugin else ():
-        print(f"| instructions a message, {name} | {instructions(binary, emulator, bench, plugin, verb):.0f} |", flush=True)
+        print(
+            f"| instructions a message, {name} | {instructions(binary, emulator, bench, plugin, verb):.0f} |",
+            flush=True,
+        )
 
 
 if __name__ == "__main__":

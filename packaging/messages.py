@@ -14,11 +14,13 @@ PATIENCE_S = 60
 HOST, PORT = "127.0.0.1", 1883
 
 
-def connected(name, clean, on_message=None):
+def connected(name: str, clean: bool, on_message: mqtt.CallbackOnMessage | None = None) -> mqtt.Client:
     client = mqtt.Client(CallbackAPIVersion.VERSION2, client_id=name, clean_session=clean)
     client.on_message = on_message
     ready = threading.Event()
-    client.on_connect = lambda client, userdata, flags, reason, properties: client.subscribe("job/#", 1) if not clean else ready.set()
+    client.on_connect = lambda client, userdata, flags, reason, properties: (
+        client.subscribe("job/#", 1) if not clean else ready.set()
+    )
     client.on_subscribe = lambda *_: ready.set()
     client.connect(HOST, PORT)
     client.loop_start()
@@ -26,7 +28,7 @@ def connected(name, clean, on_message=None):
     return client
 
 
-def put(count):
+def put(count: int) -> None:
     worker = connected("worker", clean=False)
     worker.disconnect()
     worker.loop_stop()
@@ -37,10 +39,10 @@ def put(count):
         assert info.is_published()
 
 
-def take(count):
+def take(count: int) -> None:
     came, last = [], threading.Event()
 
-    def on_message(client, userdata, message):
+    def on_message(client: mqtt.Client, userdata: object, message: mqtt.MQTTMessage) -> None:
         came.append(message.payload)
         if len(came) >= count:
             last.set()

@@ -4,7 +4,7 @@ import threading
 import time
 
 import pika
-from common import PERSISTENT, CLOSED, channel, collect, connect, drain, ready, run
+from common import CLOSED, PERSISTENT, channel, collect, connect, drain, ready, run
 
 
 def exchanges():

@@ -27,7 +27,6 @@ import ast
 import re
 import select
 import socket
-import struct
 import sys
 import time
 

@@ -3,7 +3,7 @@
 import time
 
 import pika
-from common import CLOSED, PERSISTENT, channel, collect, connect, drain, ready, refused, run, until, wait_ready
+from common import PERSISTENT, channel, collect, connect, drain, ready, refused, run, until, wait_ready
 
 P = pika.BasicProperties
 

@@ -5,7 +5,7 @@ silent, what its source does."""
 import decimal
 import sys
 import threading
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import paho.mqtt.client as mqtt
 import pika
@@ -160,7 +160,7 @@ def to_mqtt(_mqtt_port):
     assert user({"i": -7, "big": 1 << 40, "yes": True, "no": False}) == [
         ("i", "-7"), ("big", "1099511627776"), ("yes", "true"), ("no", "false")]
     assert user({"void": None}) == [("void", "")]
-    assert user({"when": datetime(2026, 1, 2, tzinfo=timezone.utc)}) == [("when", "1767312000")]
+    assert user({"when": datetime(2026, 1, 2, tzinfo=UTC)}) == [("when", "1767312000")]
     # Tables, arrays, decimals, and bytes that are marked as such have no text; the others beside them have.
     assert user({"table": {"a": 1}, "array": [1, 2], "bytes": b"\xff", "decimal": decimal.Decimal("1.5"), "ok": "k"}) == [("ok", "k")]
     assert user({"nul": "a\0b", "ok": "k"}) == [("ok", "k")]

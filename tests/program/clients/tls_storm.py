@@ -34,7 +34,7 @@ async def connect(number, deadline):
             answer = await asyncio.wait_for(reader.readexactly(4), 30)
             assert answer == b"\x20\x02\x00\x00", answer
             return writer
-        except (OSError, asyncio.TimeoutError, asyncio.IncompleteReadError) as error:
+        except (TimeoutError, OSError, asyncio.IncompleteReadError) as error:
             retries += 1
             if time.monotonic() > deadline:
                 sys.exit(f"client {number} never got in: {error!r}")
