@@ -17,6 +17,7 @@ pub mod gateway;
 pub mod http;
 pub mod ids;
 pub mod ingest;
+pub mod invariant;
 pub mod limits;
 pub mod message;
 pub mod mqtt;

@@ -11,7 +11,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Modules that everybody may use and that use nobody.
-const LEAVES: [&str; 7] = ["collections", "documents", "ids", "limits", "output", "random", "time"];
+const LEAVES: [&str; 8] =
+    ["collections", "documents", "ids", "invariant", "limits", "output", "random", "time"];
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.

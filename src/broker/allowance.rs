@@ -7,10 +7,13 @@
 use std::collections::VecDeque;
 
 use super::Broker;
-use super::named::topology::TopologyRefused;
+use super::queue::Queue;
+use super::queue::entry::Entry;
 use super::queue::named::QueueOptions;
-use super::queue::{Entry, Overflow, Queue, QueueIndex};
+use super::queue::session::Kept;
 use super::routing::exchange::{BindingArguments, ExchangeIndex, ExchangeOptions, HashOn};
+use super::terms::queue::{QueueIndex, TopologyRefused};
+use crate::invariant::Sure;
 use crate::limits;
 use crate::message::{Message, Value};
 use crate::store::stored_bytes;
@@ -27,21 +30,6 @@ const RECORD_BYTES: usize = 64;
 const SHARE: u64 = 4;
 /// Bindings of all exchanges: a peer must not fill memory with them.
 const BINDINGS_MAX: usize = 200_000;
-
-/// What the subscriptions of a session take.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Kept {
-    /// Bytes of the filters.
-    bytes: usize,
-    /// Levels of the filters: each may be a node of the topic index.
-    levels: usize,
-}
-
-impl Kept {
-    fn of(filter: &str) -> Self {
-        Self { bytes: filter.len(), levels: filter.split('/').count() }
-    }
-}
 
 /// What an exchange is charged: its row, and that of the queue that holds back what it delays.
 pub(super) fn exchange_bytes(name: &str, options: &ExchangeOptions) -> usize {
@@ -78,15 +66,15 @@ impl Broker {
     /// True when the session may have a subscription with this filter: it has it, or there is room for one more.
     #[must_use]
     pub fn may_subscribe(&self, index: QueueIndex, filter: &str) -> bool {
-        let Some(queue) = self.queue(index) else { return false };
-        if queue.subscriptions.contains_key(filter) {
+        let Some(session) = self.queues.live(index).and_then(Queue::session) else { return false };
+        if session.subscriptions.contains_key(filter) {
             return true;
         }
         let more = Kept::of(filter);
-        let nodes = (self.index.nodes() + more.levels) as u64;
-        queue.subscriptions.len() < limits::SUBSCRIPTIONS_PER_SESSION_MAX
-            && queue.kept.bytes + more.bytes <= limits::FILTER_BYTES_PER_SESSION_MAX
-            && queue.kept.levels + more.levels <= limits::FILTER_LEVELS_PER_SESSION_MAX
+        let nodes = (self.routing.index.nodes() + more.levels) as u64;
+        session.subscriptions.len() < limits::SUBSCRIPTIONS_PER_SESSION_MAX
+            && session.kept.bytes + more.bytes <= limits::FILTER_BYTES_PER_SESSION_MAX
+            && session.kept.levels + more.levels <= limits::FILTER_LEVELS_PER_SESSION_MAX
             && nodes.saturating_mul(NODE_BYTES) <= self.policy.memory_max / SHARE
             && self.has_room_for(more.bytes)
     }
@@ -113,11 +101,14 @@ impl Broker {
         arguments: &BindingArguments,
     ) -> Result<(), TopologyRefused> {
         let memory_max = self.policy.memory_max / SHARE;
-        if self.bindings >= BINDINGS_MAX || (self.bindings as u64 + 1) * BINDING_BYTES > memory_max {
+        if self.routing.bindings >= BINDINGS_MAX
+            || (self.routing.bindings as u64 + 1) * BINDING_BYTES > memory_max
+        {
             return Err(TopologyRefused::TooMany);
         }
         if self.is_topic_exchange(source) {
-            let nodes = self.index.nodes() + self.exchanges.topic_nodes() + key.split('/').count();
+            let nodes =
+                self.routing.index.nodes() + self.routing.exchanges.topic_nodes() + key.split('/').count();
             if (nodes as u64).saturating_mul(NODE_BYTES) > memory_max {
                 return Err(TopologyRefused::Crowded);
             }
@@ -125,31 +116,12 @@ impl Broker {
         self.room_to_declare(&arguments.encoded, binding_bytes(key, arguments))
     }
 
-    /// True when the queue rejects and has no room for `charge` more: queues that reject lose nothing to make room for
-    /// others, so together they may hold half.
-    pub(super) fn rejecting_are_crowded(&self, index: QueueIndex, charge: u64) -> bool {
-        let rejects = |queue: &&Queue| queue.bounds.overflow == Overflow::Reject;
-        let Some(queue) = self.queue(index).filter(rejects) else { return false };
-        let flash_half = if queue.durable { self.policy.flash_quota_bytes / 2 } else { u64::MAX };
-        let memory_half = self.policy.memory_max / 2;
-        // Counted only when so much is there at all.
-        if self.memory.get() + charge <= flash_half.min(memory_half) {
-            return false;
-        }
-        let (mut bytes, mut memory) = (charge, charge);
-        for queue in self.queues.iter().flatten().filter(rejects) {
-            bytes += queue.in_memory().1;
-            memory += queue.memory_bytes();
-        }
-        bytes > flash_half || memory > memory_half
-    }
-
     /// A session has one more subscription.
     pub(super) fn keeps_filter(&mut self, index: QueueIndex, filter: &str) {
         let more = Kept::of(filter);
-        if let Some(queue) = self.queue_mut(index) {
-            queue.kept.bytes += more.bytes;
-            queue.kept.levels += more.levels;
+        if let Some(session) = self.queues.live_session(index) {
+            session.kept.bytes += more.bytes;
+            session.kept.levels += more.levels;
         }
         self.kept_bytes += more.bytes;
     }
@@ -157,25 +129,26 @@ impl Broker {
     /// A session has one subscription less.
     pub(super) fn drops_filter(&mut self, index: QueueIndex, filter: &str) {
         let less = Kept::of(filter);
-        if let Some(queue) = self.queue_mut(index) {
-            queue.kept.bytes = queue.kept.bytes.saturating_sub(less.bytes);
-            queue.kept.levels = queue.kept.levels.saturating_sub(less.levels);
+        if let Some(session) = self.queues.live_session(index) {
+            session.kept.bytes = session.kept.bytes.saturating_sub(less.bytes);
+            session.kept.levels = session.kept.levels.saturating_sub(less.levels);
         }
         self.kept_bytes = self.kept_bytes.saturating_sub(less.bytes);
     }
 
     /// A session is gone with its subscriptions.
     pub(super) fn drops_filters(&mut self, queue: &Queue) {
-        let window = window_bytes(queue.publisher_window.len());
-        self.kept_bytes = self.kept_bytes.saturating_sub(queue.kept.bytes + window);
+        let Some(session) = queue.session().sure("the queue is a session") else { return };
+        let window = window_bytes(session.publisher_window.len());
+        self.kept_bytes = self.kept_bytes.saturating_sub(session.kept.bytes + window);
     }
 
     /// False when the session holds so many exactly-once publishes that there is no room for `identifier` as one more.
     #[must_use]
     pub fn may_publish_once(&self, session: QueueIndex, identifier: u16) -> bool {
-        self.queue(session).is_none_or(|queue| {
-            queue.publisher_window.len() < limits::PUBLISHER_WINDOW_SURE
-                || queue.publisher_window.contains(&identifier)
+        self.queue(session).and_then(Queue::session).is_none_or(|session| {
+            session.publisher_window.len() < limits::PUBLISHER_WINDOW_SURE
+                || session.publisher_window.contains(&identifier)
                 || self.has_room_for(IDENTIFIER_BYTES)
         })
     }
@@ -193,7 +166,8 @@ impl Broker {
 
     /// A session was found with its publisher window.
     pub(super) fn keeps_window(&mut self, index: QueueIndex) {
-        let held = self.queue(index).map_or(0, |queue| queue.publisher_window.len());
+        let held =
+            self.queue(index).and_then(Queue::session).map_or(0, |session| session.publisher_window.len());
         self.kept_bytes += window_bytes(held);
     }
 

@@ -60,6 +60,8 @@ pub enum Mutation {
     ForgetPurge,
     /// Who asks a queue for a message is told that it is empty, though rows only have to be read back.
     EmptyWithRows,
+    /// An AMQP 1.0 link regains credit when a delivery is settled.
+    CreditBySettling,
 }
 
 thread_local! {

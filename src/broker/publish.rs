@@ -3,88 +3,22 @@
 use std::rc::Rc;
 
 use super::Broker;
-use super::event::{Delivery, Event};
-use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
 use super::ledger::gate::Gate;
-use super::ledger::held::{Held, RETAINED, Stage, TAKER_CONNECTED};
-use super::ledger::rows::WindowChange;
-use super::mutation::{Mutation, is_made};
-use super::queue::receipt::LossReason;
-use super::queue::{Entry, NEVER, Overflow, QueueIndex, QueueKind, SubscribeOptions};
+use super::ledger::held::{Held, RETAINED};
+use super::queue::entry::expiry;
+use super::queue::table::Queues;
+use super::queue::{Offered, Queue};
 use super::routing::exchange::{ExchangeIndex, exchange_of, share_number};
-use super::session::share::Match;
+use super::routing::{Envelope, Match};
 use super::terms::client::Client;
-use crate::message::{Assurance, DeathReason, Message, is_reserved};
+use super::terms::queue::{Overflow, QueueIndex, QueueKind};
+use super::terms::subscription::SubscribeOptions;
+use super::turn::Turn;
+use super::turn::event::{Event, Routed};
+use crate::ids::BatchNumber;
+use crate::message::{Assurance, Message, is_reserved};
 use crate::time::{Mono, Now};
-
-/// Dropping for a common bound looks at so many messages for one publish: the rest waits for the next.
-const DROPS_PER_PUBLISH_MAX: usize = 256;
-
-/// Where a message enters the broker, and who sends it.
-#[derive(Clone, Copy, Debug)]
-pub struct Envelope<'a> {
-    pub exchange: ExchangeIndex,
-    /// Further addresses under which it is routed (AMQP: CC and BCC).
-    pub also: &'a [Box<str>],
-    /// The client that waits for the acknowledgement.
-    pub waiter: Option<Client>,
-    /// The publisher's session, for subscriptions with No Local.
-    pub session: Option<QueueIndex>,
-}
-
-impl Envelope<'_> {
-    /// To an exchange, from a publisher that waits for nothing.
-    #[must_use]
-    pub const fn to(exchange: ExchangeIndex) -> Self {
-        Self { exchange, also: &[], waiter: None, session: None }
-    }
-
-    /// The same from a client that waits for the acknowledgement.
-    #[must_use]
-    pub fn awaited_by(self, client: impl Into<Client>) -> Self {
-        Self { waiter: Some(client.into()), ..self }
-    }
-}
-
-/// To the exchange that all protocols share.
-impl Default for Envelope<'_> {
-    fn default() -> Self {
-        Self::to(ExchangeIndex::SHARED)
-    }
-}
-
-/// What became of a publish.
-#[derive(Clone, Debug)]
-pub struct Routed {
-    /// What its acknowledgement waits for.
-    pub gate: Gate,
-    /// Queues that wanted it.
-    pub queues: usize,
-    /// One of them was full and refused it.
-    pub refused: bool,
-    /// What became of the wish to keep it as the last known value, where it had one.
-    pub kept: Option<bool>,
-}
-
-impl Routed {
-    /// Nothing was to be done.
-    #[must_use]
-    pub const fn nowhere() -> Self {
-        Self { gate: Gate::Open, queues: 0, refused: false, kept: None }
-    }
-}
-
-/// What a queue does with what it is offered.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Offered {
-    Refused,
-    Taken,
-    /// `likely`: its consumer may well answer before the batch closes.
-    TakenDurably {
-        likely: bool,
-    },
-}
 
 /// How the takers of one message bear on its batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,14 +39,22 @@ impl Elision {
     }
 }
 
+/// What the queues did with one message; the fields are those of [`Routed`].
+pub(super) struct Reach {
+    pub queues: usize,
+    refused: bool,
+    refused_by: Option<QueueIndex>,
+    elision: Elision,
+}
+
 impl Broker {
     /// Takes a message from a publisher and routes it. The acknowledgement leaves with the gate.
     pub fn publish(&mut self, now: Now, message: Message, envelope: Envelope<'_>) -> Routed {
         let held = Held::new(message, &self.memory);
         self.counters.published += 1;
-        let traced = self.trace_received(now, &held.message);
+        let traced = if self.is_tracing() { self.insight.traces.received(now, &held.message) } else { None };
         if envelope.exchange == ExchangeIndex::SHARED {
-            self.show(&held.message);
+            self.insight.taps.show(&held.message);
         }
         let (mut elision, mut retained_batch, mut kept) = (Elision::NoDurableTaker, None, None);
         if held.message.retain && !is_reserved(&held.message.address) {
@@ -120,129 +62,75 @@ impl Broker {
             retained_batch = self.retain(now, &held, &mut elision);
             kept = Some(self.counters.retained_refused == refused);
         }
-        let (queues, refused, of_queues) = self.route(now, &held, &envelope, &[]);
+        let Reach { queues, refused, refused_by, elision: of_queues } =
+            self.route(now, &held, &envelope, &[]);
         if elision == Elision::NoDurableTaker {
             elision = of_queues;
         }
         let gate = self.gate(now, &held, elision, retained_batch, envelope.waiter);
         if queues == 0 {
             self.counters.unrouted += 1;
-            self.trace_unwanted(now, traced.as_deref());
+            if let Some(address) = traced {
+                self.insight.traces.unwanted(now, &address);
+            }
         }
         self.bury_dead(now);
-        Routed { gate, queues, refused, kept }
+        Routed { gate, queues, refused, refused_by, kept }
     }
 
-    /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.
-    ///
-    /// The identifier is kept with the message, so that a repeat is known after a restart. [MQTT-4.3.3-2]
-    pub fn publish_once(
-        &mut self,
-        now: Now,
-        session: QueueIndex,
-        identifier: u16,
-        message: Message,
-        waiter: Client,
-    ) -> Routed {
-        let Some(queue) = self.queue_mut(session) else { return Routed::nowhere() };
-        let known = !queue.publisher_window.insert(identifier);
-        if known {
-            let gate = if queue.durable { Gate::Batch(queue.window_batch) } else { Gate::Open };
-            // Who wanted it was told the first time.
-            return Routed { gate, queues: 1, ..Routed::nowhere() };
-        }
-        let (id, durable, held) = (queue.id, queue.durable, queue.publisher_window.len());
-        queue.window_dirty.set(durable);
-        self.keeps_identifier(held);
-        let envelope = Envelope { session: Some(session), ..Envelope::default().awaited_by(waiter) };
-        let mut routed = self.publish(now, message, envelope);
-        if durable {
-            let change = WindowChange::Published(id, identifier);
-            let batch = self.ledger.window(now.mono, change, Urgency::Now);
-            if let Some(queue) = self.queue_mut(session) {
-                queue.window_batch = batch;
-            }
-            routed.gate = Gate::Batch(batch);
-        }
-        routed
-    }
-
-    /// The publisher releases the identifier of an exactly-once publish; the answer waits for the gate.
-    /// An identifier that is not known is answered all the same, and told by false. [MQTT-4.3.3-2]
-    pub fn release_publish(&mut self, now: Now, session: QueueIndex, identifier: u16) -> (Gate, bool) {
-        let Some(queue) = self.queue_mut(session) else { return (Gate::Open, false) };
-        let held = queue.publisher_window.len();
-        let known = queue.publisher_window.remove(&identifier);
-        let (id, durable, gate) = (queue.id, queue.durable, Gate::Batch(queue.window_batch));
-        queue.window_dirty.set(queue.window_dirty.get() || durable && known);
-        if known {
-            self.drops_identifier(held);
-        }
-        if !durable {
-            return (Gate::Open, known);
-        }
-        if known {
-            let change = WindowChange::PublishReleased(id, identifier);
-            let batch = self.ledger.window(now.mono, change, Urgency::Now);
-            if let Some(queue) = self.queue_mut(session) {
-                queue.window_batch = batch;
-            }
-            if is_made(Mutation::CompleteBeforeKept) {
-                return (Gate::Open, true);
-            }
-            return (Gate::Batch(batch), true);
-        }
-        // A repeat: the release itself may still be on its way to flash.
-        (gate, false)
-    }
-
-    /// Offers a message to every queue that it reaches from an exchange but those named in `avoid`. Answers how many
-    /// wanted it, whether one refused, and what the takers mean for the batch.
+    /// Offers a message to every queue that it reaches from an exchange but those named in `avoid`.
     pub(super) fn route(
         &mut self,
         now: Now,
         held: &Rc<Held>,
         envelope: &Envelope<'_>,
         avoid: &[Box<str>],
-    ) -> (usize, bool, Elision) {
+    ) -> Reach {
         let mut elision = Elision::NoDurableTaker;
-        let mut refused = false;
+        let (mut refused, mut refused_by) = (false, None);
         let matches = self.match_queues(&held.message, envelope);
         let mut queues = matches.len();
-        for Match { queue, options, share } in &matches {
-            if self.queue(*queue).is_some_and(|queue| queue.kind != QueueKind::Named) {
-                refused |= self.offer(now, *queue, held, *options, *share, &mut elision);
-                continue;
-            }
-            if !avoid.is_empty() && self.queue(*queue).is_some_and(|queue| avoid.contains(&queue.name)) {
-                queues -= 1;
-                continue;
-            }
-            match self.offer_named(now, *queue, held) {
+        let order = self.routing.publish_number;
+        let (mut table, mut turn) = self.turn(now);
+        for by in &matches {
+            let Some(queue) = table.live_mut(by.queue) else { continue };
+            let offered = if queue.kind() == QueueKind::Named && avoid.contains(&queue.name) {
+                None
+            } else if queue.named().is_some_and(|named| named.spool.is_some()) {
+                // A spool spans several queues, so the whole broker acts.
+                let offered = self.offer_spool(now, by.queue, held);
+                (table, turn) = self.turn(now);
+                offered
+            } else if queue.bounds.overflow == Overflow::Reject {
+                offer_rejecting(table, &mut turn, held, by, order, &mut refused)
+            } else {
+                queue.offer(&mut turn, held, by, order, false)
+            };
+            match offered {
                 Some(Offered::Taken) => {}
                 Some(Offered::TakenDurably { likely }) => elision = elision.with(likely),
-                Some(Offered::Refused) => refused = true,
+                Some(Offered::Refused) => (refused, refused_by) = (true, Some(by.queue)),
                 None => queues -= 1,
             }
         }
-        self.matches = matches;
+        self.routing.matches = matches;
         self.keep_common_bounds(now);
-        (queues, refused, elision)
+        Reach { queues, refused, refused_by, elision }
     }
 
     /// The queues that a message reaches from an exchange, each once with the best of its matching options.
     /// [MQTT-3.3.5-1]
     fn match_queues(&mut self, message: &Message, envelope: &Envelope<'_>) -> Vec<Match> {
-        self.publish_number += 1;
-        let number = self.publish_number;
+        self.routing.publish_number += 1;
+        let number = self.routing.publish_number;
         let Envelope { exchange, also, session: publisher, .. } = *envelope;
-        let mut matches = std::mem::take(&mut self.matches);
+        let mut matches = std::mem::take(&mut self.routing.matches);
         matches.clear();
         let queues = &mut self.queues;
-        let (shares, shared) = (&mut self.shares, &mut self.matching_shares);
+        let (shares, shared) = (&mut self.sessions.shares, &mut self.routing.matching_shares);
         let mut visit = |code: u32, options: SubscribeOptions, spared: bool| {
             let index = QueueIndex(code);
-            let Some(queue) = queues.get_mut(code as usize).and_then(Option::as_mut) else {
+            let Some(queue) = queues.get_mut(index) else {
                 if let Some(share) = share_number(code)
                     && !spared
                     && shares.is_reached_by(share, number)
@@ -251,7 +139,7 @@ impl Broker {
                 }
                 return;
             };
-            if spared && queue.kind != QueueKind::Named || options.no_local && publisher == Some(index) {
+            if spared && queue.kind() != QueueKind::Named || options.no_local && publisher == Some(index) {
                 return;
             }
             if queue.visit.0 == number {
@@ -264,9 +152,9 @@ impl Broker {
             queue.visit = (number, u32::try_from(matches.len()).unwrap_or(u32::MAX));
             matches.push(Match { queue: index, options, share: 0 });
         };
-        let work = &mut self.exchange_work;
+        let work = &mut self.routing.exchange_work;
         if exchange == ExchangeIndex::SHARED && also.is_empty() && !message.address.starts_with('$') {
-            self.index.matches(&message.address, &mut |code, options| match exchange_of(code) {
+            self.routing.index.matches(&message.address, &mut |code, options| match exchange_of(code) {
                 None => visit(code, options, false),
                 Some(next) => work.push(next),
             });
@@ -274,22 +162,40 @@ impl Broker {
             work.push(exchange);
         }
         if !work.is_empty() {
-            self.exchanges.matches(&self.index, work, message, also, &mut visit);
+            self.routing.exchanges.matches(&self.routing.index, work, message, also, &mut visit);
         }
-        while let Some(share) = self.matching_shares.pop() {
+        while let Some(share) = self.routing.matching_shares.pop() {
             self.match_share(share, number, publisher, message.assurance, &mut matches);
         }
         matches
     }
 
+    /// Offers a transient message to one named queue, without routing it or counting a publish. False when it is not taken.
+    pub fn enqueue(&mut self, now: Now, index: QueueIndex, message: Message) -> bool {
+        let offered = self.offer_named(now, index, &Held::new(message, &self.memory));
+        self.bury_dead(now);
+        offered.is_some_and(|offered| offered != Offered::Refused)
+    }
+
+    /// Offers a copy to one named queue, which may be gone.
+    pub(super) fn offer_named(&mut self, now: Now, index: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
+        let (queues, mut turn) = self.turn(now);
+        let crowded =
+            queues.rejecting_are_crowded(index, held.message.charge() as u64, turn.policy, turn.memory.get());
+        queues
+            .get_mut(index)
+            .filter(|queue| queue.kind() == QueueKind::Named)?
+            .offer_named(&mut turn, held, crowded)
+    }
+
     /// The queues that would get a message of this address from the exchange that joins all protocols.
     pub fn takers(&mut self, address: &str) -> Vec<QueueIndex> {
         let message = Message { address: address.into(), ..Message::default() };
-        self.exchanges.is_own = is_reserved(address);
+        self.routing.exchanges.is_own = is_reserved(address);
         let matches = self.match_queues(&message, &Envelope::default());
-        self.exchanges.is_own = false;
+        self.routing.exchanges.is_own = false;
         let takers = matches.iter().map(|one| one.queue).collect();
-        self.matches = matches;
+        self.routing.matches = matches;
         takers
     }
 
@@ -299,117 +205,13 @@ impl Broker {
         self.retained.get(address).map(|held| &**held)
     }
 
-    /// Puts one copy into a queue, or straight to its consumer. True when the queue is full and refused it.
-    fn offer(
-        &mut self,
-        now: Now,
-        index: QueueIndex,
-        held: &Rc<Held>,
-        options: SubscribeOptions,
-        share: u32,
-        elision: &mut Elision,
-    ) -> bool {
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else {
-            return false;
-        };
-        if queue.kind == QueueKind::Collection {
-            self.collect(now, index, held, options.assurance_max, elision);
-            return false;
-        }
-        let assurance = held.message.assurance.min(options.assurance_max);
-        let expires_at = expiry(now.mono, held);
-        if assurance == Assurance::AtMostOnce {
-            // Neither kept for an offline session nor queued behind a full output.
-            if let Some(consumer) = queue.consumer {
-                if consumer.blocked {
-                    self.counters.dropped_output_full += 1;
-                    queue.dropped += 1;
-                    self.trace(now, TraceStep::Dropped, index, held, "output_full");
-                } else {
-                    self.counters.delivered += 1;
-                    self.events.push_back(Event::Deliver(Delivery {
-                        client: consumer.connection.into(),
-                        queue: index,
-                        tag: 0,
-                        consumer: 0,
-                        held: Rc::clone(held),
-                        assurance,
-                        retained: options.retain_as_published && held.message.retain,
-                        identifier: options.identifier,
-                        expires_at,
-                        redelivered: false,
-                        returns: 0,
-                    }));
-                }
-            }
-            return false;
-        }
-        let connected = queue.consumer.is_some();
-        let entry = Entry {
-            as_published: options.retain_as_published && held.message.retain,
-            identifier: options.identifier,
-            share,
-            order: self.publish_number,
-            expires_at,
-            ..Entry::new(Rc::clone(held), assurance)
-        };
-        if queue.durable {
-            let flags = entry.taker_flags() | if connected { TAKER_CONNECTED } else { 0 };
-            self.ledger.add_taker(held, queue.id, flags);
-        }
-        queue.charge(&entry);
-        queue.push(entry);
-        if expires_at != NEVER {
-            self.look_later(now.mono, index, expires_at);
-        }
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else {
-            return false;
-        };
-        self.counters.queued += 1;
-        let (rejects, dropped) = (queue.bounds.overflow == Overflow::Reject, queue.dropped);
-        let (durable, fast) = (queue.durable, queue.settle_us < self.elision_window_us());
-        self.trace(now, TraceStep::Queued, index, held, "");
-        self.dispatch(now, index);
-        if durable {
-            let handed_over = self.queue(index).is_some_and(|q| q.ready_len() == 0 && q.replay.is_empty());
-            let likely = handed_over && connected && fast && assurance == Assurance::AtLeastOnce;
-            *elision = elision.with(likely);
-        }
-        if rejects {
-            self.refuse_newest(now, index);
-        } else {
-            self.keep_queue_bounds(now, index);
-        }
-        rejects && self.queue(index).is_some_and(|queue| queue.dropped > dropped)
-    }
-
-    /// A session that rejects has taken one more: its newest goes if that is too much for it, or for all that reject.
-    /// They lose nothing to make room for others, so together they may hold half.
-    fn refuse_newest(&mut self, now: Now, index: QueueIndex) {
-        let crowded = self.rejecting_are_crowded(index, 0);
-        let Some(queue) = self.queue_mut(index) else { return };
-        let reason = match (queue.is_over(), queue.durable) {
-            (true, _) => LossReason::QueueBound,
-            (false, _) if !crowded => return,
-            (false, true) => LossReason::FlashQuota,
-            (false, false) => LossReason::MemoryBound,
-        };
-        if let Some(entry) = queue.pop_newest() {
-            self.lose(now, index, &entry, reason);
-        }
-    }
-
-    pub(super) fn elision_window_us(&self) -> u64 {
-        u64::try_from(self.policy.elision_window.as_micros()).unwrap_or(u64::MAX)
-    }
-
     /// The acknowledgement's gate, and what it means for the batch.
     fn gate(
         &mut self,
         now: Now,
         held: &Rc<Held>,
         elision: Elision,
-        retained_batch: Option<crate::ids::BatchNumber>,
+        retained_batch: Option<BatchNumber>,
         waiter: Option<Client>,
     ) -> Gate {
         if held.message.assurance == Assurance::AtMostOnce {
@@ -440,12 +242,7 @@ impl Broker {
     }
 
     /// Keeps or deletes the last known value. Answers the batch that holds the change.
-    fn retain(
-        &mut self,
-        now: Now,
-        held: &Rc<Held>,
-        elision: &mut Elision,
-    ) -> Option<crate::ids::BatchNumber> {
+    fn retain(&mut self, now: Now, held: &Rc<Held>, elision: &mut Elision) -> Option<BatchNumber> {
         let address = &held.message.address;
         if held.message.body.is_empty() {
             // [MQTT-3.3.1-10] and [MQTT-3.3.1-11]: deletes, and is never kept itself.
@@ -466,7 +263,7 @@ impl Broker {
         }
         self.ledger.add_taker(held, RETAINED, held.message.assurance.code());
         *elision = elision.with(false);
-        if let Some(old) = self.retained.set(held, expiry(now.mono, held)) {
+        if let Some(old) = self.retained.set(held, expiry(now.mono, held.message.time_to_live_ms)) {
             self.unretain(now.mono, &old);
         }
         if held.message.assurance == Assurance::AtMostOnce {
@@ -482,103 +279,57 @@ impl Broker {
             self.events.push_back(Event::GatesMayBeDue { client });
         }
     }
+}
 
-    /// Drops the oldest ready messages while the queue is over its bounds. One that rejects keeps what it took: it is over
-    /// only when they were lowered since.
-    pub(super) fn keep_queue_bounds(&mut self, now: Now, index: QueueIndex) {
-        let mut shed = false;
-        while let Some(queue) = self.queue_mut(index)
-            && queue.bounds.overflow == Overflow::DropOldest
-            && queue.is_over()
-        {
-            let newest = is_made(Mutation::DropNewest);
-            let entry = if newest { queue.pop_newest() } else { queue.pop_oldest() };
-            let Some(entry) = entry else {
-                if !newest && self.shed(now, index) {
-                    shed = true;
-                    continue;
-                }
-                break;
-            };
-            // To where the dead of a named queue go; else it is lost, and told.
-            self.die(now, index, entry, DeathReason::QueueFull);
-        }
-        if shed {
-            // What stood behind the chunk may be ready now, and nothing else may come that hands it over.
-            self.dispatch(now, index);
+impl Queue {
+    /// Takes a copy in the way of its kind. `None` when the message is not for it after all.
+    #[inline(always)]
+    fn offer(
+        &mut self,
+        turn: &mut Turn<'_>,
+        held: &Rc<Held>,
+        by: &Match,
+        order: u64,
+        crowded: bool,
+    ) -> Option<Offered> {
+        match self.kind() {
+            QueueKind::Session => Some(self.offer_session(turn, held, by, order)),
+            QueueKind::Named => self.offer_named(turn, held, crowded),
+            QueueKind::Collection => Some(self.collect(turn, held, by.options.assurance_max)),
         }
     }
 
-    /// The file's quota and the memory bound: the queue with the highest charge loses its oldest.
-    fn keep_common_bounds(&mut self, now: Now) {
-        for _ in 0..DROPS_PER_PUBLISH_MAX {
-            let reason = if self.ledger.bytes_to_keep() > self.with_patience(self.policy.flash_quota_bytes) {
-                LossReason::FlashQuota
-            } else if self.memory.get() > self.with_patience(self.policy.memory_max) {
-                LossReason::MemoryBound
-            } else {
-                return;
-            };
-            let Some(index) = self.heaviest_queue(reason) else { return };
-            let Some(entry) = self.queue_mut(index).and_then(super::Queue::pop_oldest_in_memory) else {
-                return;
-            };
-            self.lose(now, index, &entry, reason);
-        }
-    }
-
-    fn heaviest_queue(&self, reason: LossReason) -> Option<QueueIndex> {
-        let may_lose = |queue: &&super::Queue| {
-            queue.in_memory().0 > 0
-                // Readings have a part of the window that is theirs; their own bound keeps them in it.
-                && queue.kind != QueueKind::Collection
-                && (reason != LossReason::FlashQuota || queue.durable)
-                && queue.bounds.overflow == Overflow::DropOldest
-        };
-        let weight = |queue: &super::Queue| match reason {
-            LossReason::MemoryBound => queue.memory_bytes(),
-            _ => queue.in_memory().1,
-        };
-        let queues = self.queues.iter().enumerate();
-        let charged = queues.filter_map(|(at, queue)| Some((weight(queue.as_ref().filter(may_lose)?), at)));
-        let (_, at) = charged.max()?;
-        u32::try_from(at).ok().map(QueueIndex)
-    }
-
-    /// Counts a message that left its queue undelivered, and keeps the receipt.
-    pub(super) fn lose(&mut self, now: Now, index: QueueIndex, entry: &Entry, reason: LossReason) {
-        self.counters.lost += 1;
-        self.trace(now, TraceStep::Dropped, index, &entry.held, reason.name());
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        queue.dropped += 1;
-        if queue.kind == QueueKind::Collection {
-            queue.record_batch = self.ledger.open_batch();
-        }
-        let key = entry.held.place.get().key;
-        for record in self.losses.add((&queue.name, Some(queue.kind)), reason, &entry.held.message, key) {
-            self.ledger.touch_soon(now.mono, record);
-        }
-        if entry.is_durable(queue.durable) {
-            self.ledger.dropped(&entry.held);
-            self.settle_durable(now.mono, index, &entry.held);
-        }
-    }
-
-    /// A durable taker settled; a publisher that waited for the last one is told.
-    pub(super) fn settle_durable(&mut self, now: Mono, index: QueueIndex, held: &Rc<Held>) {
-        if held.stage.get() == Stage::Cold {
-            self.settle_cold(now, index, held);
-        }
-        if self.ledger.settle(now, index, held)
-            && let Some(client) = held.waiter.get()
-        {
-            self.events.push_back(Event::GatesMayBeDue { client });
+    /// Hands over what credit, output and bounds allow. The gateway fetches a collection's readings itself.
+    pub fn dispatch(&mut self, turn: &mut Turn<'_>) {
+        match self.kind() {
+            QueueKind::Session => self.dispatch_session(turn),
+            QueueKind::Named => self.dispatch_named(turn),
+            QueueKind::Collection => {}
         }
     }
 }
 
-/// When a message that is taken now is worth nothing any more.
-pub(super) fn expiry(now: Mono, held: &Held) -> Mono {
-    let lasts_ms = held.message.time_to_live_ms;
-    lasts_ms.map_or(NEVER, |ms| Mono(now.0.saturating_add(ms.saturating_mul(1000)).min(NEVER.0 - 1)))
+/// Offers a copy to a queue that rejects, whose room depends on all such queues. A named queue decides beforehand. A
+/// session takes the copy and loses it with a receipt, because MQTT 3 cannot tell the publisher; that sets `refused`.
+#[inline(never)]
+fn offer_rejecting(
+    table: &mut Queues,
+    turn: &mut Turn<'_>,
+    held: &Rc<Held>,
+    by: &Match,
+    order: u64,
+    refused: &mut bool,
+) -> Option<Offered> {
+    let kind = table.live(by.queue)?.kind();
+    let (policy, memory) = (turn.policy, turn.memory);
+    let crowded = kind == QueueKind::Named
+        && table.rejecting_are_crowded(by.queue, held.message.charge() as u64, policy, memory.get());
+    let offered = table.live_mut(by.queue)?.offer(turn, held, by, order, crowded);
+    if kind == QueueKind::Session
+        && held.message.assurance.min(by.options.assurance_max) != Assurance::AtMostOnce
+    {
+        let crowded = table.rejecting_are_crowded(by.queue, 0, policy, memory.get());
+        *refused |= table.live_mut(by.queue)?.refuse_newest(turn, crowded);
+    }
+    offered
 }

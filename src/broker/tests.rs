@@ -1,6 +1,7 @@
 //! Named queues and exchanges as their callers see them, without any protocol.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use super::*;
 use crate::ids::ConnectionId;
@@ -430,14 +431,22 @@ fn timers_that_earlier_ones_replaced_do_not_pile_up() {
         publish(&mut broker, ExchangeIndex::DEFAULT, "q", n);
         drain(&mut broker, 1, queue);
     }
-    assert!(broker.timers.len() < 100, "{} timers of a queue that is empty", broker.timers.len());
+    assert!(
+        broker.agenda.timers.len() < 100,
+        "{} timers of a queue that is empty",
+        broker.agenda.timers.len()
+    );
     let opened = broker.open_session(now(2), "s", SessionTerms::clean(false), ME).expect("room");
     let options = SubscribeOptions::new(Assurance::AtLeastOnce);
     broker.subscribe(now(2), opened.queue, "t", options, Replay::Never);
     for n in 0..10_000 {
         publish(&mut broker, ExchangeIndex::SHARED, "t", n);
     }
-    assert!(broker.timers.len() < 100, "{} timers with those of a session", broker.timers.len());
+    assert!(
+        broker.agenda.timers.len() < 100,
+        "{} timers with those of a session",
+        broker.agenda.timers.len()
+    );
     // The one that counts is still there.
     broker.handle_timeout(now(1_000_005_000));
     broker.handle_timeout(now(1_000_010_000));

@@ -9,15 +9,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::read_back::{expiry_at, is_redelivered};
 use crate::broker::Broker;
-use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::{Held, Stage, Taker};
-use crate::broker::ledger::rows::{self, RecordKey};
+use crate::broker::ledger::rows::RecordKey;
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::ledger::{Urgency, rows};
 use crate::broker::mutation::{Mutation, is_made};
-use crate::broker::queue::chunk::{BacklogRequest, Chunk, Moving};
+use crate::broker::queue::Queue;
 use crate::broker::queue::cold::{ChunkRef, Stand, Standing};
-use crate::broker::queue::receipt::LossReason;
-use crate::broker::queue::{Entry, NEVER, Overflow, Queue, QueueIndex};
+use crate::broker::queue::entry::Entry;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{NEVER, Overflow, QueueIndex};
+use crate::broker::turn::chunks::{BacklogRequest, Moving};
 use crate::ids::{BatchNumber, ChunkNumber, RowKey};
 use crate::store::chunk::{BacklogChanged, CHUNK_BYTES, ChunkPlan};
 use crate::time::{Mono, Now};
@@ -193,11 +197,9 @@ impl Broker {
     /// Rows of batches up to `until` that may move, oldest first, in chunks.
     fn plan(&mut self, now: Now, until: BatchNumber, budget: u64) -> Vec<Moving> {
         let mut found: BTreeMap<RowKey, Candidate> = BTreeMap::new();
-        for (at, queue) in (0u32..).zip(&self.queues) {
-            if let Some(queue) = queue.as_ref().filter(|queue| queue.may_cool()) {
-                let until = until.min(self.ledger.persisted());
-                gather(queue, QueueIndex(at), until, now.mono + SOON, budget, &mut found);
-            }
+        for queue in self.queues.iter().filter(|queue| queue.may_cool()) {
+            let until = until.min(self.ledger.persisted());
+            gather(queue, queue.index, until, now.mono + SOON, budget, &mut found);
         }
         let mut groups: BTreeMap<Group, Vec<(Candidate, u64)>> = BTreeMap::new();
         let mut taken = 0;
@@ -244,7 +246,7 @@ impl Broker {
         candidate
             .takers
             .iter()
-            .any(|(_, index)| self.queue(*index).is_some_and(|queue| queue.named.is_none()))
+            .any(|(_, index)| self.queue(*index).is_some_and(|queue| queue.named().is_none()))
     }
 
     /// Makes room in the backlog: the queue with most in it loses its oldest. What does not fit all the same stays where it
@@ -253,7 +255,9 @@ impl Broker {
         let planned = |moving: &[Moving]| moving.len() as u64 * (CHUNK_BYTES as u64 + 512);
         while self.backlog.bytes + planned(&moving) > self.backlog.quota {
             let Some(index) = self.coldest_queue() else { break };
-            if !self.lose_front(now, index, LossReason::FlashQuota) {
+            if self.with_queue(now, index, |queue, turn| queue.lose_front(turn, LossReason::FlashQuota))
+                != Some(true)
+            {
                 break;
             }
             self.dispatch(now, index);
@@ -268,12 +272,12 @@ impl Broker {
     /// The queue with most in the backlog that may lose something.
     fn coldest_queue(&self) -> Option<QueueIndex> {
         let may_lose = |queue: &Queue| queue.bounds.overflow == Overflow::DropOldest;
-        let queues = (0u32..).zip(&self.queues).filter_map(|(at, queue)| Some((at, queue.as_ref()?)));
+        let queues = self.queues.iter().map(|queue| (queue.index, queue));
         let charged = queues.filter(|(_, queue)| may_lose(queue)).filter_map(|(at, queue)| {
             let bytes = queue.cold.as_ref()?.bytes();
             (bytes > 0).then_some((bytes, at))
         });
-        charged.max().map(|(_, at)| QueueIndex(at))
+        charged.max().map(|(_, at)| at)
     }
 
     // Adopting.
@@ -358,7 +362,7 @@ impl Broker {
                 survivors: Vec::new(),
                 messages: chunk.messages,
                 bytes: chunk.bytes,
-                redelivered: super::read_back::is_redelivered(taker.flags),
+                redelivered: is_redelivered(taker.flags),
                 flags: taker.flags,
                 expires_at,
             };
@@ -372,7 +376,7 @@ impl Broker {
     fn first_expiry(&self, index: QueueIndex, moving: &Moving) -> Mono {
         let Some(queue) = self.queue(index) else { return NEVER };
         let known = moving.chunk.known_since;
-        let expiries = moving.rows.iter().map(|held| super::read_back::expiry_at(known, queue, held));
+        let expiries = moving.rows.iter().map(|held| expiry_at(known, queue, held));
         expiries.min().unwrap_or(NEVER)
     }
 }
@@ -455,7 +459,7 @@ fn may_move(queue: &Queue, entry: &Entry, beyond: u64) -> bool {
         && !entry.twin
         && !entry.retained
         && entry.returns == 0
-        && (queue.named.is_none() || entry.order > beyond)
+        && (queue.named().is_none() || entry.order > beyond)
 }
 
 /// Messages that last about as long expire about in the order of their keys: a chunk of them loses its first rows, and one

@@ -1,4 +1,4 @@
 //! Messages that wait long: their rows move out to `backlog.redb`, and are read back for delivery.
 
-pub(super) mod eviction;
-pub(super) mod read_back;
+pub(crate) mod eviction;
+pub(crate) mod read_back;

@@ -9,11 +9,15 @@ use std::time::Duration;
 
 use crate::broker::Broker;
 use crate::broker::ledger::held::{Held, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_SHARED};
-use crate::broker::ledger::rows::{self, RecordKey, RowKind};
-use crate::broker::queue::chunk::{BacklogRequest, Chunk, Reading};
-use crate::broker::queue::cold::{Behind, ChunkRef, OpenChunk, Run, Standing};
-use crate::broker::queue::receipt::LossReason;
-use crate::broker::queue::{Entry, NEVER, Queue, QueueIndex, QueueKind, SEVERAL_IDENTIFIERS};
+use crate::broker::ledger::rows;
+use crate::broker::ledger::rows::RowKind;
+use crate::broker::queue::Queue;
+use crate::broker::queue::cold::{Behind, ChunkRef, OpenChunk, Standing};
+use crate::broker::queue::entry::{Entry, remaining};
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{NEVER, QueueIndex, QueueKind};
+use crate::broker::terms::subscription::SEVERAL_IDENTIFIERS;
+use crate::broker::turn::chunks::{BacklogRequest, Reading};
 use crate::ids::{ChunkNumber, RowKey};
 use crate::message::Assurance;
 use crate::store::chunk::{ChunkRead, ChunkRows};
@@ -26,34 +30,23 @@ const READ_BYTES_SHORT: usize = 8 * 1024;
 const READ_RETRY: Duration = Duration::from_secs(1);
 
 impl Broker {
-    /// Puts the queue in line for rows, if it runs low and somebody wants them.
     pub(crate) fn want_rows(&mut self, index: QueueIndex) {
         let short = self.is_memory_short();
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        if queue.cold.as_ref().is_none_or(|cold| cold.queued) {
-            return;
+        if let Some(queue) = self.queues.live_mut(index) {
+            queue.want_rows(&mut self.backlog, short);
         }
-        let takes = queue.named().map_or_else(
-            || queue.consumer.is_some_and(|consumer| !consumer.blocked) && (!short || queue.credit() > 0),
-            |named| !named.consumers.is_empty(),
-        );
-        let wanted =
-            queue.cold.as_ref().is_some_and(|cold| cold.needed) || takes && (!short || queue.awaits_rows());
-        let sifts = queue.cold.as_ref().is_some_and(|cold| cold.expiring || cold.lending);
-        if !sifts && (!wanted || queue.level_running_low().is_none()) {
-            return;
-        }
-        if let Some(cold) = &mut queue.cold {
-            cold.queued = true;
-        }
-        self.backlog.wanted.push_back((index, queue.id));
     }
 
-    /// Rows are needed though no consumer is there.
     pub(crate) fn need_rows(&mut self, index: QueueIndex) {
-        if let Some(cold) = self.queue_mut(index).and_then(|queue| queue.cold.as_mut()) {
-            cold.needed = true;
-            self.want_rows(index);
+        let short = self.is_memory_short();
+        if let Some(queue) = self.queues.live_mut(index) {
+            queue.need_rows(&mut self.backlog, short);
+        }
+    }
+
+    fn advance(&mut self, index: QueueIndex, level: u8) {
+        if let Some(queue) = self.queues.live_mut(index) {
+            queue.advance(level);
         }
     }
 
@@ -67,7 +60,7 @@ impl Broker {
     }
 
     fn is_memory_short(&self) -> bool {
-        self.memory.get() > self.policy.memory_max / 2
+        self.policy.is_memory_short(self.memory.get())
     }
 
     /// Asks for the rows of the queue whose turn it is.
@@ -135,8 +128,8 @@ impl Broker {
     /// Puts rows where they belong and goes on with what waited for them.
     fn take_rows(&mut self, now: Now, index: QueueIndex, level: u8, number: ChunkNumber, rows: ChunkRows) {
         let memory = Rc::clone(&self.memory);
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        let (identifier, shares) = (identifier_of(queue), self.shares.of(queue));
+        let Some(queue) = self.queues.get_mut(index) else { return };
+        let (identifier, shares) = (identifier_of(queue), self.sessions.shares.of(queue));
         let part = queue.cold.as_mut().and_then(|cold| cold.take_chunk(level, number));
         let Some(mut part) = part else { return };
         let mut entries = Vec::with_capacity(rows.rows.len());
@@ -148,9 +141,9 @@ impl Broker {
                 let held = Held::cold(message, &memory, place, &part.chunk);
                 let mut entry = Entry { identifier, ..entry_of(queue, &part, held) };
                 if part.flags & TAKER_SHARED != 0 {
-                    entry.share = self.shares.bringing(&shares, &entry.held.message.address);
+                    entry.share = self.sessions.shares.bringing(&shares, &entry.held.message.address);
                 }
-                if let Some(named) = &mut queue.named {
+                if let Some(named) = queue.role.named_mut() {
                     entry.returns = named.returned.remove(&place.key).unwrap_or(0);
                 }
                 entries.push((place.key, entry));
@@ -178,7 +171,7 @@ impl Broker {
         if part.messages > 0 && !lost {
             cold.insert_chunk(level, part);
         } else if lost {
-            self.lose_part(now, index, &part, LossReason::Damage);
+            self.with_queue(now, index, |queue, turn| queue.lose_part(turn, &part, LossReason::Damage));
         }
         self.advance(index, level);
         self.go_on_with(now, index);
@@ -188,13 +181,13 @@ impl Broker {
     /// over. What stays is not put in memory.
     fn sift(&mut self, now: Now, index: QueueIndex, number: ChunkNumber, rows: ChunkRows) {
         let memory = Rc::clone(&self.memory);
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
+        let Some(queue) = self.queues.get_mut(index) else { return };
         let lends = queue.lendable_part().is_some_and(|(part, _)| part == number);
         let Some(cold) = &mut queue.cold else { return };
         let lending = lends && std::mem::take(&mut cold.lending);
         let Some(part) = cold.take_chunk(0, number) else { return };
         let begun_at = part.next();
-        let shares = if lending { self.shares.of(queue) } else { Vec::new() };
+        let shares = if lending { self.sessions.shares.of(queue) } else { Vec::new() };
         let mut expired = Vec::new();
         let mut staying = Vec::new();
         for (place, kind, body) in rows.rows {
@@ -206,7 +199,7 @@ impl Broker {
             if entry.expires_at <= now.mono {
                 expired.push(entry);
             } else {
-                let share = self.shares.bringing(&shares, &entry.held.message.address);
+                let share = self.sessions.shares.bringing(&shares, &entry.held.message.address);
                 staying.push(Entry { share, ..entry });
             }
         }
@@ -263,19 +256,21 @@ impl Broker {
             expired.iter().chain(&lent).for_each(|entry| queue.discharge(entry));
         }
         for entry in expired {
-            self.lose(now, index, &entry, LossReason::Expired);
+            self.with_queue(now, index, |queue, turn| queue.lose(turn, &entry, LossReason::Expired));
         }
         for entry in lent {
-            self.settle_durable(now.mono, index, &entry.held);
+            self.with_queue(now, index, |queue, turn| queue.settle_durable(turn, &entry.held));
         }
         if lost.messages > 0 {
-            self.lose_part(now, index, &lost, LossReason::Damage);
+            self.with_queue(now, index, |queue, turn| queue.lose_part(turn, &lost, LossReason::Damage));
         }
     }
 
     /// Sees to it that a session is looked over once something cold in it may have expired.
     pub(crate) fn look_at_cold(&mut self, now: Mono, index: QueueIndex) {
-        let Some(queue) = self.queue(index).filter(|queue| queue.kind == QueueKind::Session) else { return };
+        let Some(queue) = self.queue(index).filter(|queue| queue.kind() == QueueKind::Session) else {
+            return;
+        };
         let Some(at) = queue.cold.as_ref().and_then(|cold| cold.first_expiry()) else { return };
         self.look_later(now, index, at);
     }
@@ -294,31 +289,16 @@ impl Broker {
         }
     }
 
-    /// Moves what comes next in a level to what is ready.
-    fn advance(&mut self, index: QueueIndex, level: u8) {
-        let Some(queue) = self.queue_mut(index) else { return };
-        let Some(mut region) = queue.cold.as_mut().and_then(|cold| cold.regions.remove(&level)) else {
-            return;
-        };
-        let Some(list) = queue.level_mut(level) else { return };
-        let over = region.advance(list);
-        let Some(cold) = &mut queue.cold else { return };
-        if !over {
-            cold.regions.insert(level, region);
-        }
-        if cold.is_over() {
-            queue.cold = None;
-        }
-    }
-
     /// What is ready has changed: what has expired, what is too much, whom it is for.
     fn go_on_with(&mut self, now: Now, index: QueueIndex) {
-        self.expire_heads(now, index, false);
-        self.keep_ready_bounds(now, index);
-        self.keep_queue_bounds(now, index);
-        self.dispatch(now, index);
-        self.expire_heads(now, index, true);
-        self.arm(now.mono, index);
+        self.with_queue(now, index, |queue, turn| {
+            queue.expire_heads(turn, false);
+            queue.keep_ready_bounds(turn);
+            queue.keep_bounds(turn);
+            queue.dispatch(turn);
+            queue.expire_heads(turn, true);
+            queue.arm(now.mono, turn.agenda);
+        });
         self.sift_expired(now.mono, index);
         self.want_rows(index);
         self.bury_dead(now);
@@ -343,123 +323,20 @@ impl Broker {
 
     // Leaving.
 
-    /// A message that was read back is settled.
-    pub(crate) fn settle_cold(&mut self, now: Mono, index: QueueIndex, held: &Held) {
-        let Some(chunk) = held.chunk() else { return };
-        let Some(queue) = self.queue_mut(index) else { return };
-        if let Some(cold) = &mut queue.cold
-            && let Some(open) = cold.open.get_mut(&chunk.number)
-        {
-            open.messages = open.messages.saturating_sub(1);
-            open.bytes = open.bytes.saturating_sub(held.message.charge() as u64);
-            if open.messages == 0 {
-                cold.open.remove(&chunk.number);
-            }
-        }
-        self.part_changed(now, index, &chunk);
-    }
-
-    /// The queue has less of a chunk than before, maybe nothing.
-    fn part_changed(&mut self, now: Mono, index: QueueIndex, chunk: &Rc<Chunk>) {
-        self.ledger.touch_part(now, index, chunk.number);
-        let by = self.ledger.open_batch();
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        if queue.cold.as_ref().is_none_or(|cold| cold.is_done_with(chunk.number)) {
-            self.backlog.settle(chunk, queue.id, by);
-        }
-        let Some(cold) = &queue.cold else { return };
-        if cold.open.is_empty() && cold.messages() == 0 {
-            self.ledger.touch_soon(now, RecordKey::Cold(queue.id));
-        }
-        if cold.is_over() {
-            queue.cold = None;
-        }
-    }
-
-    /// The messages of a part leave the queue's account unread.
-    fn discharge_part(&mut self, index: QueueIndex, part: &ChunkRef) {
-        let Some(queue) = self.queue_mut(index) else { return };
-        queue.messages = queue.messages.saturating_sub(part.messages);
-        queue.bytes = queue.bytes.saturating_sub(part.bytes);
-        if let Some(named) = &mut queue.named {
-            named.ready_bytes = named.ready_bytes.saturating_sub(part.bytes);
-        }
-    }
-
-    /// A part that was taken out is lost.
-    fn lose_part(&mut self, now: Now, index: QueueIndex, part: &ChunkRef, reason: LossReason) {
-        self.discharge_part(index, part);
-        self.count_lost(now, index, reason, part.run());
-        self.part_changed(now.mono, index, &part.chunk);
-    }
-
-    /// Counts a run of lost messages and keeps the receipt.
-    pub(crate) fn count_lost(&mut self, now: Now, index: QueueIndex, reason: LossReason, run: Run) {
-        self.counters.lost += run.messages;
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        queue.dropped += run.messages;
-        for record in self.losses.add_run((&queue.name, Some(queue.kind)), reason, run) {
-            self.ledger.touch_soon(now.mono, record);
-        }
-    }
-
-    /// The level whose first chunk is the oldest.
-    fn oldest_level(&self, index: QueueIndex) -> Option<u8> {
-        let cold = self.queue(index)?.cold.as_ref()?;
-        let fronts = cold.regions.iter().filter_map(|(level, region)| Some((region.front()?.next(), *level)));
-        fronts.min().map(|(_, level)| level)
-    }
-
-    /// Loses the oldest chunk of the queue, unread. False when there is none.
-    pub(crate) fn lose_front(&mut self, now: Now, index: QueueIndex, reason: LossReason) -> bool {
-        let Some(level) = self.oldest_level(index) else { return false };
-        let part = self.queue_mut(index).and_then(|queue| queue.cold.as_mut()?.pop_chunk(level));
-        let Some(part) = part else { return false };
-        self.lose_part(now, index, &part, reason);
-        self.advance(index, level);
-        true
-    }
-
-    /// The queue is over its bounds and what is oldest is cold: loses a chunk if that much is too much, else has rows read
-    /// back so that as many go as have to. True when something was lost.
-    pub(crate) fn shed(&mut self, now: Now, index: QueueIndex) -> bool {
-        let Some(level) = self.oldest_level(index) else { return false };
-        let Some(queue) = self.queue(index) else { return false };
-        let front = queue.cold.as_ref().and_then(|cold| cold.regions.get(&level)?.front());
-        let Some(front) = front else { return false };
-        let over = queue.messages.saturating_sub(queue.bounds.messages_max);
-        let over_bytes = queue.bytes.saturating_sub(queue.bounds.bytes_max);
-        if over >= front.messages || over_bytes >= front.bytes {
-            return self.lose_front(now, index, LossReason::QueueBound);
-        }
-        self.need_rows(index);
-        false
-    }
-
     /// All that is cold leaves the queue, by wish. Answers how many messages that were not in memory.
     pub(crate) fn purge_cold(&mut self, now: Now, index: QueueIndex) -> u64 {
         let mut purged = 0;
-        while let Some(level) = self.oldest_level(index)
-            && let Some(part) = self.queue_mut(index).and_then(|queue| queue.cold.as_mut()?.pop_chunk(level))
-        {
-            purged += u64::from(part.messages);
-            self.discharge_part(index, &part);
-            self.part_changed(now.mono, index, &part.chunk);
-        }
+        self.with_queue(now, index, |queue, turn| {
+            while let Some(level) = queue.oldest_level()
+                && let Some(part) = queue.cold.as_mut().and_then(|cold| cold.pop_chunk(level))
+            {
+                purged += u64::from(part.messages);
+                queue.discharge_part(&part);
+                queue.part_changed(turn, &part.chunk);
+            }
+        });
         self.settle_regions(now, index);
         purged
-    }
-
-    /// The queue has ended: nobody is owed its part of any chunk.
-    pub(crate) fn forget_cold(&mut self, now: Mono, queue: &Queue) {
-        let Some(cold) = &queue.cold else { return };
-        self.ledger.touch_soon(now, RecordKey::Cold(queue.id));
-        let by = self.ledger.open_batch();
-        let open = cold.open.values().map(|open| &open.chunk);
-        let chunks: Vec<_> = cold.chunks().map(|part| &part.chunk).chain(open).map(Rc::clone).collect();
-        for chunk in chunks {
-            self.backlog.settle(&chunk, queue.id, by);
-        }
     }
 
     /// Nobody takes from the queue any more: what was read back for its consumers is not kept in memory.
@@ -468,7 +345,7 @@ impl Broker {
             return;
         };
         let beyond = queue.handed_out_order();
-        let is_named = queue.named.is_some();
+        let is_named = queue.named().is_some();
         for level in queue.levels() {
             let returns = |entry: &Entry| entry.is_cold() && entry.returns == 0;
             let Some(list) = queue.level_mut(level) else { continue };
@@ -483,10 +360,9 @@ impl Broker {
 
     /// Memory is short: what was read back for nobody in particular goes first.
     pub(crate) fn give_back_all(&mut self) {
-        let cold = (0u32..).zip(&self.queues).filter(|(_, queue)| {
-            queue.as_ref().is_some_and(|queue| queue.cold.as_ref().is_some_and(|cold| !cold.open.is_empty()))
-        });
-        for index in cold.map(|(at, _)| QueueIndex(at)).collect::<Vec<_>>() {
+        let cold =
+            self.queues.iter().filter(|queue| queue.cold.as_ref().is_some_and(|cold| !cold.open.is_empty()));
+        for index in cold.map(|queue| queue.index).collect::<Vec<_>>() {
             self.give_back(index);
         }
     }
@@ -563,17 +439,14 @@ pub(crate) fn entry_of(queue: &Queue, part: &ChunkRef, held: Rc<Held>) -> Entry 
 
 /// Which subscription brought a message is not kept: those that match it now are looked up when it is handed over.
 pub(crate) fn identifier_of(queue: &Queue) -> u32 {
-    let identified = queue.subscriptions.values().any(|options| options.identifier != 0);
+    let identified = queue.subscriptions().values().any(|options| options.identifier != 0);
     if identified { SEVERAL_IDENTIFIERS } else { 0 }
 }
 
 /// When a message expires, by what is known of its age since `known`: when it moved, or the start that found it.
 pub(crate) fn expiry_at(known: Now, queue: &Queue, held: &Held) -> Mono {
-    let expires_at = match queue.named() {
-        Some(named) => crate::broker::named::consumers::expiry(known.mono, named, held),
-        None => crate::broker::publish::expiry(known.mono, held),
-    };
-    crate::broker::recovery::chunks::remaining(known, expires_at, held)
+    let expires_at = queue.expiry_of(known.mono, &held.message);
+    remaining(known, expires_at, held)
 }
 
 /// The flag that a part's messages may have been sent.

@@ -1,6 +1,33 @@
 //! What the broker shows of itself: status, figures, traces, and taps on passing messages.
 
-pub(super) mod figures;
-pub(super) mod status;
-pub(super) mod taps;
-pub(super) mod trace;
+pub(crate) mod calls;
+pub(crate) mod figures;
+pub(crate) mod status;
+pub(crate) mod taps;
+pub(crate) mod trace;
+
+use figures::WantedFigures;
+use taps::Taps;
+use trace::Traces;
+
+#[derive(Debug)]
+pub(crate) struct Insight {
+    /// Addresses that somebody traces; as a rule none.
+    pub traces: Traces,
+    /// Who looks at messages as they are published; as a rule nobody.
+    pub taps: Taps,
+    /// Subscriptions to the gateway's own figures.
+    pub system_subscriptions: usize,
+    pub wanted_figures: Vec<WantedFigures>,
+}
+
+impl Insight {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            traces: Traces::default(),
+            taps: Taps::new(seed),
+            system_subscriptions: 0,
+            wanted_figures: Vec::new(),
+        }
+    }
+}

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::broker::Broker;
 use crate::broker::routing::topic_index::{TopicIndex, mqtt_levels};
 use crate::message::Message;
 
@@ -16,7 +15,7 @@ const SEEN_BYTES_MAX: usize = 4 << 20;
 /// A message that somebody looks at.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// Who looks: what [`Broker::look_on`] answered.
+    /// Who looks: what `Broker::look_on` answered.
     pub by: Vec<u32>,
     pub message: Message,
 }
@@ -50,41 +49,39 @@ impl Taps {
         self.bytes += bytes;
         self.seen.push_back(Seen { by, message: message.clone() });
     }
-}
 
-impl Broker {
     /// Lets somebody look at the messages of topics from now on; `filter` is an MQTT topic filter that was checked.
     pub fn look_on(&mut self, filter: &str) -> u32 {
-        let tap = self.taps.next;
-        self.taps.next = tap.wrapping_add(1);
-        self.taps.index.insert(mqtt_levels(filter), tap, ());
-        self.taps.filters.insert(tap, filter.into());
+        let tap = self.next;
+        self.next = tap.wrapping_add(1);
+        self.index.insert(mqtt_levels(filter), tap, ());
+        self.filters.insert(tap, filter.into());
         tap
     }
 
     /// Ends that.
     pub fn look_away(&mut self, tap: u32) {
-        if let Some(filter) = self.taps.filters.remove(&tap) {
-            self.taps.index.remove(mqtt_levels(&filter), tap);
+        if let Some(filter) = self.filters.remove(&tap) {
+            self.index.remove(mqtt_levels(&filter), tap);
         }
-        if self.taps.filters.is_empty() {
-            self.taps.seen.clear();
-            self.taps.bytes = 0;
+        if self.filters.is_empty() {
+            self.seen.clear();
+            self.bytes = 0;
         }
     }
 
     /// The next message that somebody looks at.
     pub fn poll_seen(&mut self) -> Option<Seen> {
-        let seen = self.taps.seen.pop_front()?;
-        self.taps.bytes = self.taps.bytes.saturating_sub(seen.message.charge());
+        let seen = self.seen.pop_front()?;
+        self.bytes = self.bytes.saturating_sub(seen.message.charge());
         Some(seen)
     }
 
     /// A message was published to the exchange that all protocols share.
     #[inline]
     pub(crate) fn show(&mut self, message: &Message) {
-        if !self.taps.filters.is_empty() {
-            self.taps.take(message);
+        if !self.filters.is_empty() {
+            self.take(message);
         }
     }
 }

@@ -6,9 +6,7 @@
 
 use std::time::Duration;
 
-use crate::broker::Broker;
 use crate::broker::ledger::held::Held;
-use crate::broker::queue::QueueIndex;
 use crate::message::Message;
 use crate::time::{Mono, Now, Wall};
 
@@ -128,12 +126,57 @@ impl Watch {
 pub(crate) struct Traces(Vec<Watch>);
 
 impl Traces {
+    pub const fn is_active(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    pub fn addresses(&self) -> Vec<Box<str>> {
+        self.0.iter().map(|watch| watch.address.clone()).collect()
+    }
+
+    /// Says who published what was received last: the broker knows connections only.
+    #[cold]
+    pub fn name_publisher(
+        &mut self,
+        now: Now,
+        protocol: &'static str,
+        user_name: Option<&str>,
+        client_identifier: &str,
+    ) {
+        let client_identifier = shortened(client_identifier);
+        let user_name = user_name.map(shortened);
+        for watch in self.0.iter_mut().filter(|watch| watch.unnamed > 0) {
+            let count = std::mem::take(&mut watch.unnamed);
+            let same = |known: &Publisher| {
+                known.protocol == protocol
+                    && known.user_name.as_deref() == user_name
+                    && *known.client_identifier == *client_identifier
+            };
+            let mut publisher = match watch.publishers.iter().position(same) {
+                Some(at) => watch.publishers.remove(at),
+                None => Publisher {
+                    protocol,
+                    user_name: user_name.map(Into::into),
+                    client_identifier: client_identifier.into(),
+                    count: 0,
+                    last_at: now.wall,
+                },
+            };
+            publisher.count += count;
+            publisher.last_at = now.wall;
+            if watch.publishers.len() >= PUBLISHERS_MAX {
+                watch.publishers.remove(0);
+            }
+            watch.publishers.push(publisher);
+        }
+    }
+
     fn find(&mut self, address: &str) -> Option<&mut Watch> {
         self.0.iter_mut().find(|watch| *watch.address == *address)
     }
 
     /// Watches the address from now on, or goes on.
-    fn watch(&mut self, now: Now, address: &str) -> &Watch {
+    pub fn watch(&mut self, now: Now, address: &str) -> &Watch {
         self.0.retain(|watch| watch.until > now.mono);
         let until = now.mono + WATCHED_FOR;
         let watch = match self.0.iter().position(|watch| *watch.address == *address) {
@@ -165,14 +208,14 @@ impl Traces {
     }
 
     #[cold]
-    fn note(&mut self, now: Now, step: TraceStep, message: &Message, (name, why): (&str, &str)) {
+    pub fn note(&mut self, now: Now, step: TraceStep, message: &Message, (name, why): (&str, &str)) {
         if let Some(watch) = self.find(&message.address) {
             watch.note(now, step, message, (name, why));
         }
     }
 
     #[cold]
-    fn received(&mut self, now: Now, message: &Message) -> Option<Box<str>> {
+    pub fn received(&mut self, now: Now, message: &Message) -> Option<Box<str>> {
         // Nobody has asked for long: the next message costs nothing.
         self.0.retain(|watch| watch.until > now.mono);
         let watch = self.find(&message.address)?;
@@ -182,102 +225,12 @@ impl Traces {
     }
 
     #[cold]
-    fn unwanted(&mut self, now: Now, address: &str) {
+    pub fn unwanted(&mut self, now: Now, address: &str) {
         let Some(watch) = self.find(address) else { return };
         let example = watch.step(TraceStep::Received).last.clone();
         let unwanted = &mut watch.steps[TraceStep::Unwanted as usize];
         unwanted.count += 1;
         unwanted.last = example.map(|example| TraceExample { at: now.wall, ..example });
-    }
-}
-
-impl Broker {
-    /// Watches an address from now on, for [`WATCHED_FOR`] after the last call; answers what was seen of it.
-    pub fn watch(&mut self, now: Now, address: &str) -> &Watch {
-        self.traces.watch(now, address)
-    }
-
-    /// True while some address is watched.
-    #[must_use]
-    pub const fn is_tracing(&self) -> bool {
-        !self.traces.0.is_empty()
-    }
-
-    /// The addresses that are watched.
-    #[must_use]
-    pub fn watched(&self) -> Vec<Box<str>> {
-        self.traces.0.iter().map(|watch| watch.address.clone()).collect()
-    }
-
-    /// A message came to a step that only the caller sees. `name` is the queue or client, `why` what more is to be said.
-    pub fn note_step(&mut self, now: Now, step: TraceStep, message: &Message, (name, why): (&str, &str)) {
-        self.traces.note(now, step, message, (name, why));
-    }
-
-    /// Says who published what was received last: the broker knows connections only.
-    #[cold]
-    pub fn name_publisher(
-        &mut self,
-        now: Now,
-        protocol: &'static str,
-        user_name: Option<&str>,
-        client_identifier: &str,
-    ) {
-        let client_identifier = shortened(client_identifier);
-        let user_name = user_name.map(shortened);
-        for watch in self.traces.0.iter_mut().filter(|watch| watch.unnamed > 0) {
-            let count = std::mem::take(&mut watch.unnamed);
-            let same = |known: &Publisher| {
-                known.protocol == protocol
-                    && known.user_name.as_deref() == user_name
-                    && *known.client_identifier == *client_identifier
-            };
-            let mut publisher = match watch.publishers.iter().position(same) {
-                Some(at) => watch.publishers.remove(at),
-                None => Publisher {
-                    protocol,
-                    user_name: user_name.map(Into::into),
-                    client_identifier: client_identifier.into(),
-                    count: 0,
-                    last_at: now.wall,
-                },
-            };
-            publisher.count += count;
-            publisher.last_at = now.wall;
-            if watch.publishers.len() >= PUBLISHERS_MAX {
-                watch.publishers.remove(0);
-            }
-            watch.publishers.push(publisher);
-        }
-    }
-
-    /// A message was handed over; answers its address, if it is watched.
-    #[inline]
-    pub(crate) fn trace_received(&mut self, now: Now, message: &Message) -> Option<Box<str>> {
-        if self.is_tracing() { self.traces.received(now, message) } else { None }
-    }
-
-    /// Nobody wanted it.
-    #[inline]
-    pub(crate) fn trace_unwanted(&mut self, now: Now, address: Option<&str>) {
-        if let Some(address) = address {
-            self.traces.unwanted(now, address);
-        }
-    }
-
-    /// A message came to a step in a queue.
-    #[inline]
-    pub(crate) fn trace(&mut self, now: Now, step: TraceStep, index: QueueIndex, held: &Held, why: &str) {
-        if self.is_tracing() {
-            self.trace_in_queue(now, step, index, held, why);
-        }
-    }
-
-    #[cold]
-    fn trace_in_queue(&mut self, now: Now, step: TraceStep, index: QueueIndex, held: &Held, why: &str) {
-        let queue = self.queues.get(index.0 as usize).and_then(Option::as_ref);
-        let name = queue.map_or("", |queue| &*queue.name);
-        self.traces.note(now, step, &held.message, (name, why));
     }
 }
 

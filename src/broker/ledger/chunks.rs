@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
+use super::held::Held;
+use super::rows::RecordKey;
 use super::{LAZY_SETTLEMENT, Ledger, Urgency};
-use crate::broker::ledger::held::Held;
-use crate::broker::ledger::rows::RecordKey;
-use crate::broker::queue::QueueIndex;
+use crate::broker::terms::queue::QueueIndex;
 use crate::ids::ChunkNumber;
 use crate::time::Mono;
 

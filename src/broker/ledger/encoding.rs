@@ -6,9 +6,10 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::{Ground, Ledger, PENDING_ROWS_MAX, rows_of};
-use crate::broker::ledger::held::{Held, RETAINED, Stage, Taker, TakerSet};
-use crate::broker::ledger::rows::{self, RecordKey, RowKind, Settled};
+use super::ground::{Ground, Settler};
+use super::held::{Held, RETAINED, Stage, Taker, TakerSet};
+use super::rows::{RowKind, Settled};
+use super::{Ledger, PENDING_ROWS_MAX, rows, rows_of};
 use crate::ids::RowKey;
 use crate::limits;
 use crate::store::batch::{BatchBuilder, Place};
@@ -91,12 +92,7 @@ impl Ledger {
             let Some(queue) = ground.queue(index) else { continue };
             let Some(last) = keys.last() else { continue };
             queue.has_settled(*last);
-            // A row that was settled and joined again must not be named by its key alone.
-            let survivors_max = if queue.names_keys_twice(&keys) { usize::MAX } else { keys.len() };
-            match Settled::below(queue, survivors_max) {
-                Some(form) => rows::put_settled(&mut row, queue.id, &form),
-                None => rows::put_settled(&mut row, queue.id, &Settled::Keys(keys)),
-            }
+            rows::put_settled(&mut row, queue.id(), &queue.settlement(keys));
         }
         let unretained = written_keys(&std::mem::take(&mut self.unretained));
         if !unretained.is_empty() {
@@ -105,7 +101,7 @@ impl Ledger {
         }
         for (index, number) in std::mem::take(&mut self.parts) {
             if let Some(queue) = ground.queue(index) {
-                rows::put_settled(&mut row, queue.id, &queue.part_of(number));
+                rows::put_settled(&mut row, queue.id(), &queue.part(number));
             }
         }
         if !row.is_empty() {
@@ -131,20 +127,7 @@ impl Ledger {
         let mut row = Vec::new();
         for index in ground.durable_queues() {
             let Some(queue) = ground.queue(index) else { continue };
-            if queue.window_dirty.get() {
-                self.dirty.insert(RecordKey::Session(queue.id));
-            }
-            let speaks = oldest.is_some_and(|oldest| queue.settled_below.get() > oldest)
-                || queue.names_keys_twice(&[]);
-            if speaks && let Some(form) = Settled::below(queue, usize::MAX) {
-                rows::put_settled(&mut row, queue.id, &form);
-            }
-            if queue.cold.is_some() {
-                self.dirty.insert(RecordKey::Cold(queue.id));
-            }
-            for number in queue.cold.iter().flat_map(|cold| cold.begun()) {
-                rows::put_settled(&mut row, queue.id, &queue.part_of(number));
-            }
+            Settler::put_snapshot(queue, &mut row, oldest, &mut self.dirty);
         }
         for (queue, number) in ground.done_with_chunks() {
             rows::put_settled(&mut row, queue, &Settled::nothing_of(number));

@@ -4,11 +4,9 @@
 
 use std::borrow::Cow;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::ops::Deref;
 use std::rc::Rc;
 
-use crate::broker::queue::Entry;
-use crate::broker::queue::chunk::Chunk;
+use super::summary::Chunk;
 use crate::broker::terms::client::Client;
 use crate::ids::{ChunkNumber, QueueId, RowKey};
 use crate::message::Message;
@@ -38,9 +36,6 @@ pub(crate) const RETAINED: QueueId = QueueId(0);
 /// What a message takes in memory beside its bytes: itself, the counts of `Rc`, and what the allocator adds to it and to
 /// its parts, roughly.
 pub(crate) const HELD_BYTES: u64 = size_of::<(Held, [usize; 8])>() as u64;
-
-/// What a queue takes for each message that it has in memory.
-pub(crate) const ENTRY_BYTES: u64 = size_of::<Entry>() as u64;
 
 /// How far a message has come on its way to flash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,7 +67,7 @@ type Converted = [OnceCell<Vec<u8>>; 3];
 #[derive(Debug)]
 pub struct Held {
     pub message: Message,
-    memory: Rc<Cell<u64>>,
+    pub(crate) memory: Rc<Cell<u64>>,
     pub(crate) stage: Cell<Stage>,
     /// Durable takers that have not settled.
     pub(crate) owed: Cell<u32>,
@@ -206,37 +201,4 @@ const fn converted_bytes(properties: &Vec<u8>) -> u64 {
 
 fn memory_bytes(message: &Message) -> u64 {
     message.charge() as u64 + HELD_BYTES
-}
-
-/// A queue's hold on a message: while it lasts its entry is counted with the memory that messages take. A small message
-/// for many queues takes little, its entries much.
-#[derive(Debug)]
-pub(crate) struct Hold(Rc<Held>);
-
-impl Hold {
-    pub fn new(held: Rc<Held>) -> Self {
-        held.memory.set(held.memory.get() + ENTRY_BYTES);
-        Self(held)
-    }
-}
-
-impl Clone for Hold {
-    fn clone(&self) -> Self {
-        Self::new(Rc::clone(&self.0))
-    }
-}
-
-impl Drop for Hold {
-    fn drop(&mut self) {
-        let memory = &self.0.memory;
-        memory.set(memory.get().saturating_sub(ENTRY_BYTES));
-    }
-}
-
-impl Deref for Hold {
-    type Target = Rc<Held>;
-
-    fn deref(&self) -> &Rc<Held> {
-        &self.0
-    }
 }

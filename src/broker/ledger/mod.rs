@@ -3,21 +3,23 @@
 //! Collects the changes of a round, decides when a batch closes (gates, elision, the flash budget), encodes it, and
 //! trims. Knows rows and takers; leaves routing to `broker` and the disk to `store`. Row bodies: `rows`.
 
-pub(super) mod budget;
+pub(crate) mod budget;
 mod chunks;
 mod elided;
 mod encoding;
-pub(super) mod gate;
-pub(super) mod held;
+pub(crate) mod gate;
+pub(crate) mod ground;
+pub(crate) mod held;
 mod recovered;
-pub(super) mod rows;
+pub(crate) mod rows;
+pub(crate) mod summary;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::mutation::{Mutation, is_made};
-use super::queue::{Queue, QueueIndex};
+use super::terms::queue::QueueIndex;
 use crate::collections::Map;
 use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
 use crate::store::batch::{Batch, BatchBuilder, Persisted, Place};
@@ -25,6 +27,7 @@ use crate::store::stored_bytes;
 use crate::time::{Mono, Now};
 use crate::{collections, limits};
 use budget::FlashBudget;
+use ground::Ground;
 use held::{Held, Stage, Taker};
 use rows::{RecordKey, WindowChange};
 
@@ -41,7 +44,7 @@ const PENDING_ROWS_MAX: usize = 40_000;
 
 /// When the open batch must close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Urgency {
+pub(crate) enum Urgency {
     /// A reply waits and nothing but flash can satisfy it.
     Now,
     /// A reply waits that the consumers' acknowledgements may satisfy first.
@@ -50,18 +53,8 @@ pub(super) enum Urgency {
     Lazy(Duration),
 }
 
-/// What `close` writes about queues and records: a view of the broker's state.
-pub(super) trait Ground {
-    fn queue(&self, index: QueueIndex) -> Option<&Queue>;
-    fn durable_queues(&self) -> Vec<QueueIndex>;
-    /// The record's content now; `None` when it is gone.
-    fn record(&self, key: RecordKey) -> Option<Vec<u8>>;
-    /// Queues that are done with a chunk of the backlog which still names them.
-    fn done_with_chunks(&self) -> Vec<(QueueId, ChunkNumber)>;
-}
-
 #[derive(Debug)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     /// Number of the batch that is open.
     open: BatchNumber,
     persisted: BatchNumber,

@@ -2,13 +2,10 @@
 //!
 //! Every reader answers `None` for bytes that are not such a row; recovery counts and skips them.
 
-use super::held::{RETAINED, Taker};
-use crate::broker::queue::{EXPIRY_NEVER, Entry, Queue, QueueKind, SubscribeOptions};
-use crate::broker::session::will::Will;
+use super::held::{Held, RETAINED, Taker};
 use crate::ids::{ChunkNumber, QueueId, RowKey};
-use crate::message::record::{Reader, put_bytes, put_integer, put_message, read_message};
-use crate::message::{Assurance, Message};
-use crate::time::{Mono, Stamp, Wall};
+use crate::message::Message;
+use crate::message::record::{Reader, put_integer, put_message, read_message};
 
 /// The kind byte in a row's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -175,52 +172,6 @@ impl Settled {
         let from = RowKey(u64::MAX);
         Self::Cold(ColdPart { number, from, messages: 0, bytes: 0, survivors: Vec::new() })
     }
-
-    /// The `Below` form of `queue`, unless it needs more than `survivors_max` survivors.
-    pub fn below(queue: &Queue, survivors_max: usize) -> Option<Self> {
-        let mark = queue.settled_below.get();
-        let mut survivors = Vec::new();
-        if let Some(named) = queue.named() {
-            // Nothing is ever joined here, and what waits stands in the order of its keys, unless it waits for its
-            // time: the long tail that lies above the mark is not looked at.
-            let sorted = named.delays.is_none();
-            let below = |entry: &&Entry| {
-                let key = entry.held.place.get().key;
-                !entry.is_durable(queue.durable) || key < mark && key != RowKey(0)
-            };
-            let waiting =
-                named.levels(&queue.ready).flat_map(|level| level.iter().take_while(|e| !sorted || below(e)));
-            let in_flight = named.unsettled.iter().map(|unsettled| &unsettled.entry);
-            let cold = queue.cold.iter().flat_map(|cold| cold.entries_below(mark));
-            let in_window = |entry: &&Entry| entry.is_durable(queue.durable) && !entry.is_cold();
-            for entry in in_flight.chain(waiting).chain(cold).filter(in_window) {
-                let key = entry.held.place.get().key;
-                if key == RowKey(0) || key >= mark {
-                    continue;
-                }
-                if survivors.len() == survivors_max {
-                    return None;
-                }
-                survivors.push(Survivor { key, flags: entry.taker_flags() });
-            }
-            return Some(Self::Below(mark, survivors));
-        }
-        for entry in queue.entries().filter(|e| e.is_durable(queue.durable) && !e.is_cold()) {
-            let key = entry.held.place.get().key;
-            if key == RowKey(0) {
-                // Waits for a later batch, so its key will be above the mark.
-                continue;
-            }
-            if key >= mark && !entry.joined {
-                continue;
-            }
-            if survivors.len() == survivors_max {
-                return None;
-            }
-            survivors.push(Survivor { key, flags: entry.taker_flags() });
-        }
-        Some(Self::Below(mark, survivors))
-    }
 }
 
 // Settlement: for each queue: id (integer), form (byte 0 keys, 1 below, 2 a part of a chunk), [mark; number of the chunk, from,
@@ -345,7 +296,7 @@ pub(crate) enum WindowChange {
     /// The publisher released the identifier.
     PublishReleased(QueueId, u16),
     /// A delivery got this tag.
-    Tagged(QueueId, u32, std::rc::Rc<super::held::Held>),
+    Tagged(QueueId, u32, std::rc::Rc<Held>),
     /// The consumer has the message; the release is owed.
     Received(QueueId, u32),
     /// The consumer confirmed the release, or the delivery ended before it had the message.
@@ -437,213 +388,6 @@ pub(crate) fn read_record(body: &[u8]) -> Option<(RecordKey, Option<&[u8]>)> {
         return Some((key, None));
     }
     (reader.byte()? == 1).then(|| (key, Some(reader.remaining())))
-}
-
-/// A session, or another queue, as its record holds it: kind (byte), name, and what follows in [`SessionRecord::put`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct SessionRecord {
-    pub kind: QueueKind,
-    pub name: Box<str>,
-    pub detached: Option<Stamp>,
-    pub subscriptions: Vec<(Box<str>, SubscribeOptions)>,
-    pub publisher_window: Vec<u16>,
-    pub releasing: Vec<u32>,
-    /// Tags of exactly-once deliveries and the rows they name.
-    pub tagged: Vec<(u32, RowKey)>,
-    /// See [`Queue::sent_up_to`]; 0 in records that end before it.
-    pub sent_up_to: RowKey,
-    /// Seconds for which it waits for its client.
-    pub expiry_s: u32,
-}
-
-impl SessionRecord {
-    pub fn of(queue: &Queue) -> Self {
-        let tagged = queue
-            .in_flight
-            .iter()
-            .filter(|f| f.entry.assurance == Assurance::ExactlyOnce)
-            .map(|f| (f.tag, f.entry.held.place.get().key))
-            .filter(|(_, key)| *key != RowKey(0))
-            .collect();
-        // A collection's bindings come from the configuration.
-        let kept = queue.subscriptions.iter().filter(|_| queue.kind == QueueKind::Session);
-        Self {
-            kind: queue.kind,
-            name: queue.name.clone(),
-            detached: queue.detached,
-            subscriptions: kept.map(|(f, o)| (f.clone(), *o)).collect(),
-            publisher_window: queue.publisher_window.iter().copied().collect(),
-            releasing: queue.releasing.iter().map(|r| r.tag).collect(),
-            tagged,
-            sent_up_to: queue.sent_up_to,
-            expiry_s: queue.expiry_s,
-        }
-    }
-
-    pub fn put(&self, out: &mut Vec<u8>) {
-        out.push(self.kind.code());
-        put_bytes(out, self.name.as_bytes());
-        put_stamp(out, self.detached);
-        put_integer(out, self.subscriptions.len() as u64);
-        for (filter, options) in &self.subscriptions {
-            put_bytes(out, filter.as_bytes());
-            put_options(out, *options);
-        }
-        put_integer(out, self.publisher_window.len() as u64);
-        for identifier in &self.publisher_window {
-            put_integer(out, u64::from(*identifier));
-        }
-        put_integer(out, self.releasing.len() as u64);
-        for tag in &self.releasing {
-            put_integer(out, u64::from(*tag));
-        }
-        put_integer(out, self.tagged.len() as u64);
-        for (tag, key) in &self.tagged {
-            put_integer(out, u64::from(*tag));
-            put_integer(out, key.0);
-        }
-        put_integer(out, self.sent_up_to.0);
-        if self.expiry_s != EXPIRY_NEVER {
-            put_integer(out, u64::from(self.expiry_s));
-        }
-    }
-
-    pub fn read(content: &[u8]) -> Option<Self> {
-        let mut reader = Reader::new(content);
-        let kind = QueueKind::from_code(reader.byte()?)?;
-        let mut record = Self {
-            kind,
-            name: reader.string()?.into(),
-            detached: read_stamp(&mut reader)?,
-            subscriptions: Vec::new(),
-            publisher_window: Vec::new(),
-            releasing: Vec::new(),
-            tagged: Vec::new(),
-            sent_up_to: RowKey(0),
-            expiry_s: EXPIRY_NEVER,
-        };
-        for _ in 0..reader.integer()? {
-            let filter = reader.string()?.into();
-            record.subscriptions.push((filter, read_options(&mut reader)?));
-        }
-        for _ in 0..reader.integer()? {
-            record.publisher_window.push(u16::try_from(reader.integer()?).ok()?);
-        }
-        for _ in 0..reader.integer()? {
-            record.releasing.push(reader.integer32()?);
-        }
-        for _ in 0..reader.integer()? {
-            record.tagged.push((reader.integer32()?, RowKey(reader.integer()?)));
-        }
-        if !reader.is_empty() {
-            record.sent_up_to = RowKey(reader.integer()?);
-        }
-        if !reader.is_empty() {
-            record.expiry_s = reader.integer32()?;
-        }
-        reader.is_empty().then_some(record)
-    }
-}
-
-const OPTION_NO_LOCAL: u8 = 0x04;
-const OPTION_AS_PUBLISHED: u8 = 0x08;
-const OPTION_IDENTIFIER: u8 = 0x10;
-
-// Options of a subscription: bits 0-1 assurance, bit 2 no local, bit 3 retain as published, bit 4 an identifier follows
-// (integer).
-
-fn put_options(out: &mut Vec<u8>, options: SubscribeOptions) {
-    let there = |there: bool, flag: u8| if there { flag } else { 0 };
-    out.push(
-        options.assurance_max.code()
-            | there(options.no_local, OPTION_NO_LOCAL)
-            | there(options.retain_as_published, OPTION_AS_PUBLISHED)
-            | there(options.identifier != 0, OPTION_IDENTIFIER),
-    );
-    if options.identifier != 0 {
-        put_integer(out, u64::from(options.identifier));
-    }
-}
-
-fn read_options(reader: &mut Reader<'_>) -> Option<SubscribeOptions> {
-    let flags = reader.byte()?;
-    if flags & !(0x03 | OPTION_NO_LOCAL | OPTION_AS_PUBLISHED | OPTION_IDENTIFIER) != 0 {
-        return None;
-    }
-    Some(SubscribeOptions {
-        assurance_max: Assurance::from_code(flags & 0x03)?,
-        no_local: flags & OPTION_NO_LOCAL != 0,
-        retain_as_published: flags & OPTION_AS_PUBLISHED != 0,
-        identifier: if flags & OPTION_IDENTIFIER != 0 { reader.integer32()? } else { 0 },
-    })
-}
-
-fn put_stamp(out: &mut Vec<u8>, stamp: Option<Stamp>) {
-    let Some(stamp) = stamp else {
-        out.push(0);
-        return;
-    };
-    out.push(if stamp.wall_trusted { 3 } else { 1 });
-    put_integer(out, stamp.mono.0);
-    put_integer(out, stamp.wall.0);
-    put_integer(out, u64::from(stamp.boot));
-}
-
-#[expect(clippy::option_option, reason = "outer: the bytes are a stamp; inner: the stamp is there")]
-fn read_stamp(reader: &mut Reader<'_>) -> Option<Option<Stamp>> {
-    let flags = reader.byte()?;
-    if flags == 0 {
-        return Some(None);
-    }
-    if flags & !3 != 0 || flags & 1 == 0 {
-        return None;
-    }
-    Some(Some(Stamp {
-        mono: Mono(reader.integer()?),
-        wall: Wall(reader.integer()?),
-        wall_trusted: flags & 2 != 0,
-        boot: reader.integer32()?,
-    }))
-}
-
-// Will: client identifier, then the message. One with a delay has, before that, an empty client identifier, 0xff, the
-// delay (integer, seconds) and the stamp since when it waits.
-
-const DELAYED_WILL: u8 = 0xff;
-const WILL_OF_USER: u8 = 0xfe;
-
-pub(crate) fn put_will(out: &mut Vec<u8>, will: &Will) {
-    if let Some(user) = &will.user {
-        put_bytes(out, b"");
-        out.push(WILL_OF_USER);
-        put_bytes(out, user.as_bytes());
-    }
-    if will.delay_s != 0 {
-        put_bytes(out, b"");
-        out.push(DELAYED_WILL);
-        put_integer(out, u64::from(will.delay_s));
-        put_stamp(out, will.waits_since);
-    }
-    put_bytes(out, will.client.as_bytes());
-    put_message(out, &will.message);
-}
-
-pub(crate) fn read_will(content: &[u8]) -> Option<Will> {
-    let mut reader = Reader::new(content);
-    let mut client = reader.string()?;
-    let (mut user, mut delay_s, mut waits_since) = (None, 0, None);
-    while client.is_empty() {
-        match reader.byte()? {
-            WILL_OF_USER => user = Some(reader.string()?.into()),
-            DELAYED_WILL => {
-                delay_s = reader.integer32()?;
-                waits_since = read_stamp(&mut reader)?;
-            }
-            _ => return None,
-        }
-        client = reader.string()?;
-    }
-    Some(Will { client: client.into(), user, message: read_message(&mut reader)?, delay_s, waits_since })
 }
 
 /// The pseudo queue of last known values is never a queue's own id.

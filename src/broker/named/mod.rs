@@ -1,7 +1,8 @@
 //! Named queues, as AMQP has them: declarations and their records, consumers, dead letters.
 
-pub(super) mod consumers;
-pub(super) mod dead_letters;
-pub(super) mod records;
-pub(super) mod spool;
-pub(super) mod topology;
+pub(crate) mod consumers;
+pub(crate) mod dead_letters;
+pub(crate) mod delivery;
+pub(crate) mod records;
+pub(crate) mod spool;
+pub(crate) mod topology;

@@ -12,25 +12,28 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::broker::Broker;
 use crate::broker::allowance::queue_bytes;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::Held;
 use crate::broker::ledger::rows::RecordKey;
-use crate::broker::publish::Offered;
-use crate::broker::queue::cold::Run;
-use crate::broker::queue::named::Named;
-use crate::broker::queue::{Entry, Queue};
-use crate::broker::{
-    Broker, LossReason, LossReceipt, Overflow, QueueBounds, QueueIndex, QueueOptions, ReadyOverflow, Service,
-    Settlement, SubscribeOptions, Target, mqtt_levels,
+use crate::broker::queue::entry::Entry;
+use crate::broker::queue::named::{Named, QueueOptions, ReadyOverflow};
+use crate::broker::queue::spool::{
+    SPOOL_PREFIX, Spool, SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues,
 };
+use crate::broker::queue::{Offered, Queue};
+use crate::broker::routing::exchange::Target;
+use crate::broker::routing::topic_index::mqtt_levels;
+use crate::broker::terms::client::{Service, Settlement};
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{Overflow, QueueIndex};
+use crate::broker::terms::subscription::SubscribeOptions;
+use crate::broker::turn::receipt::{LossReceipt, Run};
 use crate::ids::{BatchNumber, RowKey};
 use crate::message::record::{Reader, put_integer};
 use crate::message::{Assurance, Message};
 use crate::time::{Now, Wall};
-
-/// Starts the name of every queue of a spool. Clients cannot declare such names.
-pub(in crate::broker) const SPOOL_PREFIX: &str = "amq.uplink.";
 
 const SEGMENTS_MAX: usize = 8;
 
@@ -40,83 +43,12 @@ const SERIALS_RESERVED: u64 = 1_000_000_000;
 /// A message that no acknowledgement waits for reaches flash within this.
 const UNACKNOWLEDGED_FLUSH: Duration = Duration::from_secs(1);
 
-/// A spool, by the position of its head.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SpoolIndex(QueueIndex);
-
-/// What the configuration says about a spool.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct SpoolPlan {
-    pub filters: Vec<Box<str>>,
-    pub bounds: QueueBounds,
-    pub age_max: Option<Duration>,
-    /// Messages reach flash within this, and no acknowledgement waits for them. `None`: acknowledgements wait.
-    pub flush_interval: Option<Duration>,
-}
-
-/// The queues of a spool.
-#[derive(Clone, Debug)]
-pub struct SpoolQueues {
-    pub receipts: QueueIndex,
-    /// Oldest first; never empty.
-    pub segments: Vec<QueueIndex>,
-    pub replay: QueueIndex,
-}
-
-/// Where in a spool a message goes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SpoolLane {
-    Receipts,
-    Live,
-    Replay,
-}
-
-/// A spool's account since the start. What was found on flash counts as entered.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct SpoolAccount {
-    pub entered: u64,
-    pub dropped: u64,
-    /// Messages in flight included.
-    pub waiting: u64,
-    pub waiting_bytes: u64,
-    pub oldest_received_at: Option<Wall>,
-}
-
-/// What the head of a spool has beside the parts of a named queue.
-#[derive(Debug)]
-pub(in crate::broker) struct Spool {
-    /// `None` until the configuration gives one: nothing enters, and no bound drops anything.
-    plan: Option<SpoolPlan>,
-    queues: SpoolQueues,
-    next_serial: u64,
-    /// The record allows serial numbers below this.
-    reserved: u64,
-    /// The uplink's part of the record.
-    memo: Vec<u8>,
-    /// The message being routed came from this spool's own far end.
-    muted: bool,
-    entered: u64,
-    dropped_by_ended: u64,
-}
-
-impl SpoolQueues {
-    /// The segment that takes newcomers.
-    #[must_use]
-    pub fn live(&self) -> QueueIndex {
-        *self.segments.last().expect("a spool has a segment")
-    }
-
-    /// Every queue.
-    pub fn all(&self) -> impl Iterator<Item = QueueIndex> {
-        self.segments.iter().copied().chain([self.receipts, self.replay])
-    }
-}
-
 impl Broker {
     /// Names of the spools that have queues, configured or not.
     #[must_use]
     pub fn spool_names(&self) -> Vec<String> {
-        let names = self.named.keys().filter_map(|name| name.strip_prefix(SPOOL_PREFIX)?.split('/').next());
+        let names =
+            self.queues.named.keys().filter_map(|name| name.strip_prefix(SPOOL_PREFIX)?.split('/').next());
         let mut names: Vec<String> = names.map(str::to_owned).collect();
         names.sort();
         names.dedup();
@@ -165,10 +97,14 @@ impl Broker {
     pub fn plan_spool(&mut self, now: Now, spool: SpoolIndex, plan: Option<SpoolPlan>) {
         let SpoolIndex(head) = spool;
         for filter in self.spool_mut(spool).plan.take().iter().flat_map(|old| &old.filters) {
-            self.index.remove(mqtt_levels(filter), head.0);
+            self.routing.index.remove(mqtt_levels(filter), head.0);
         }
         for filter in plan.iter().flat_map(|plan| &plan.filters) {
-            self.index.insert(mqtt_levels(filter), head.0, SubscribeOptions::new(Assurance::AtLeastOnce));
+            self.routing.index.insert(
+                mqtt_levels(filter),
+                head.0,
+                SubscribeOptions::new(Assurance::AtLeastOnce),
+            );
         }
         self.spool_mut(spool).plan = plan;
         for segment in self.spool_queues(spool).segments.clone() {
@@ -185,7 +121,7 @@ impl Broker {
             let first = (RowKey(0), account.oldest_received_at.unwrap_or(now.wall));
             let last = (RowKey(0), now.wall);
             let run = Run { messages: account.waiting, bytes: account.waiting_bytes, first, last };
-            self.count_lost(now, spool.0, LossReason::Expired, run);
+            self.with_queue(now, spool.0, |queue, turn| queue.count_lost(turn, LossReason::Expired, run));
         }
         let discarded = self.counters.discarded;
         for index in self.spool_queues(spool).all().collect::<Vec<_>>() {
@@ -238,7 +174,7 @@ impl Broker {
         let segments = || queues.segments.iter().map(|segment| self.spool_queue(*segment));
         segments().map(|queue| u64::from(queue.messages)).sum::<u64>() < u64::from(plan.bounds.messages_max)
             && segments().map(|queue| queue.bytes).sum::<u64>() + bytes <= plan.bounds.bytes_max
-            && !self.rejecting_are_crowded(queues.live(), bytes)
+            && !self.queues.rejecting_are_crowded(queues.live(), bytes, &self.policy, self.memory.get())
     }
 
     /// Adds a message that no publisher waits for. It keeps its serial number if it has one.
@@ -271,7 +207,9 @@ impl Broker {
         let index = self.named_queue(name).unwrap_or_else(|| self.create_durable(now, name));
         let held = Held::new(message, &self.memory);
         if matches!(self.offer_named(now, index, &held), None | Some(Offered::Refused)) {
-            self.lose(now, index, &Entry::new(held, Assurance::AtMostOnce), LossReason::QueueBound);
+            self.with_queue(now, index, |queue, turn| {
+                queue.lose(turn, &Entry::new(held, Assurance::AtMostOnce), LossReason::QueueBound)
+            });
         }
         self.flush_within(now, UNACKNOWLEDGED_FLUSH);
     }
@@ -326,12 +264,7 @@ impl Broker {
 
     /// A routed message matched a filter of the spool at `head`.
     #[cold]
-    pub(in crate::broker) fn offer_spool(
-        &mut self,
-        now: Now,
-        head: QueueIndex,
-        held: &Rc<Held>,
-    ) -> Option<Offered> {
+    pub(crate) fn offer_spool(&mut self, now: Now, head: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
         let spool = SpoolIndex(head);
         let Spool { plan: Some(plan), muted: false, .. } = self.spool(spool) else { return None };
         let address = &held.message.address;
@@ -378,11 +311,10 @@ impl Broker {
             self.turn_away(now, spool, held, LossReason::QueueBound);
             return false;
         }
-        // Without its spool the head is an ordinary queue, which takes a receipt itself.
-        let state = self.spool_named(spool.0).spool.take();
+
         let offered = self.offer_named(now, index, &held);
         debug_assert!(matches!(offered, Some(Offered::TakenDurably { .. })), "the spool had room");
-        self.spool_named(spool.0).spool = state;
+
         self.spool_mut(spool).entered += 1;
         self.keep_spool_bounds(now, spool);
         true
@@ -392,7 +324,9 @@ impl Broker {
     fn turn_away(&mut self, now: Now, spool: SpoolIndex, held: Rc<Held>, reason: LossReason) {
         self.spool_mut(spool).entered += 1;
         let live = self.spool_queues(spool).live();
-        self.lose(now, live, &Entry::new(held, Assurance::AtMostOnce), reason);
+        self.with_queue(now, live, |queue, turn| {
+            queue.lose(turn, &Entry::new(held, Assurance::AtMostOnce), reason)
+        });
     }
 
     fn flush_within(&mut self, now: Now, interval: Duration) {
@@ -463,7 +397,8 @@ impl Broker {
 
     fn create_durable(&mut self, now: Now, name: &str) -> QueueIndex {
         let options = QueueOptions { durable: true, ..QueueOptions::default() };
-        let index = self.insert_named(name, Named::new(options, now.mono), true);
+        let id = self.ledger.queue_id();
+        let index = self.insert_named(id, name, Named::new(options, now.mono), true);
         self.touch_spool_queue(now, index);
         index
     }

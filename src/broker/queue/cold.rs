@@ -14,12 +14,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use super::chunk::Chunk;
-use super::{Entry, NEVER, Queue, QueueKind};
+use super::Queue;
+use super::entry::Entry;
 use crate::broker::ledger::held::TAKER_SHARED;
 use crate::broker::ledger::rows::{ColdPart, Settled};
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::terms::queue::{NEVER, QueueKind};
+use crate::broker::turn::receipt::Run;
 use crate::ids::{ChunkNumber, RowKey};
 use crate::message::Assurance;
+use crate::message::record::{Reader, put_integer};
 use crate::time::{Mono, Wall};
 
 /// What a queue has in one chunk and not in memory.
@@ -105,15 +109,6 @@ impl Standing {
         self.0 = self.0.min(key);
         (self.0, Behind::No)
     }
-}
-
-/// A run of messages that left their queue unread.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Run {
-    pub messages: u64,
-    pub bytes: u64,
-    pub first: (RowKey, Wall),
-    pub last: (RowKey, Wall),
 }
 
 /// A chunk of which the queue has messages in memory that are not settled.
@@ -338,7 +333,7 @@ impl Queue {
     pub fn may_cool(&self) -> bool {
         self.durable
             && self.messages > 0
-            && self.kind != QueueKind::Collection
+            && self.kind() != QueueKind::Collection
             && self.named().is_none_or(|named| named.delays.is_none())
     }
 
@@ -358,7 +353,7 @@ impl Queue {
     }
 
     pub fn level_mut(&mut self, level: u8) -> Option<&mut VecDeque<Entry>> {
-        match &mut self.named {
+        match self.role.named_mut() {
             Some(named) if level > 0 => named.overtaking_mut(level),
             _ => Some(&mut self.ready),
         }
@@ -391,7 +386,7 @@ impl Queue {
     pub fn has_taker(&self) -> bool {
         match self.named() {
             Some(named) => !named.consumers.is_empty(),
-            None => self.consumer.is_some(),
+            None => self.consumer().is_some(),
         }
     }
 
@@ -431,7 +426,7 @@ impl Queue {
     /// The highest order among what is handed out and not settled. It may come back, and must find what stood before it still
     /// before it: what has a lower order stays in memory.
     pub fn handed_out_order(&self) -> u64 {
-        let unsettled = self.named().into_iter().flat_map(|named| &named.unsettled);
+        let unsettled = self.named().into_iter().flat_map(|_| &self.in_flight);
         unsettled.map(|unsettled| unsettled.entry.order).max().unwrap_or(0)
     }
 
@@ -467,7 +462,7 @@ impl Queue {
     /// A chunk of a session of which something may have expired, and where its rows begin. The heads of a named queue alone
     /// expire, and those are read back.
     pub fn expired_part(&self, now: Mono) -> Option<(ChunkNumber, RowKey)> {
-        if self.kind != QueueKind::Session {
+        if self.kind() != QueueKind::Session {
             return None;
         }
         let mut parts = self.cold.as_ref()?.chunks();
@@ -527,3 +522,29 @@ const HEAD_BYTES: u64 = 128 * 1024;
 /// More is read back when less than this is ready.
 const LOW_MESSAGES: usize = 64;
 const LOW_BYTES: u64 = 64 * 1024;
+
+// Record of what a queue has in the backlog: messages, bytes, time of the first and the last (integers).
+
+/// `None` when there is nothing.
+pub(crate) fn put_held(cold: &Cold) -> Option<Vec<u8>> {
+    let parts = || cold.chunks().map(|part| &part.chunk);
+    let open = || cold.open.values().map(|open| &open.chunk);
+    let first = parts().chain(open()).map(|chunk| chunk.first_received_at.0).min()?;
+    let last = parts().chain(open()).map(|chunk| chunk.last_received_at.0).max()?;
+    let in_memory = cold.open.values();
+    let (messages, bytes) =
+        in_memory.fold((0, 0), |sum, open| (sum.0 + u64::from(open.messages), sum.1 + open.bytes));
+    let mut out = Vec::new();
+    for value in [messages + u64::from(cold.messages()), bytes + cold.bytes(), first, last] {
+        put_integer(&mut out, value);
+    }
+    Some(out)
+}
+
+/// What a queue should find in the backlog, as far as the window knows.
+pub(crate) fn read_held(content: &[u8]) -> Option<Run> {
+    let mut reader = Reader::new(content);
+    let (messages, bytes) = (reader.integer()?, reader.integer()?);
+    let (first, last) = (Wall(reader.integer()?), Wall(reader.integer()?));
+    Some(Run { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) })
+}

@@ -1,17 +1,20 @@
 //! What a named queue has beside the common parts of a queue: what it was declared with, its consumers and their
-//! turns, messages that overtake, deliveries in flight.
+//! turns, messages that overtake.
 //!
-//! Plain data with its invariants. Declaring and deleting is in `topology`, handing over and settling in `sharing`.
+//! Plain data with its invariants. The room `named` acts on it.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::{Entry, NEVER};
+use super::entry::{Entry, expiry};
+use super::spool::Spool;
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::routing::exchange::ExchangeIndex;
 use crate::broker::terms::client::{Client, Credit, Subscriber};
+use crate::broker::terms::queue::NEVER;
 use crate::ids::RowKey;
+use crate::message::Message;
 use crate::time::Mono;
 
 /// Deliveries that a consumer without a limit of its own may have unsettled.
@@ -72,11 +75,26 @@ pub struct DeadLetter {
 pub(crate) struct Consumer {
     pub subscriber: Subscriber,
     pub unsettled: u32,
+    /// Names it within the queue; never 0, never used again.
+    pub serial: u64,
 }
 
 impl Consumer {
     pub fn is(&self, client: Client, handle: u64) -> bool {
         self.subscriber.client == client && self.subscriber.handle == handle
+    }
+
+    /// Accounts for a delivery that takes so many bytes of the client's output.
+    pub fn spend_credit(&mut self, bytes: i64) {
+        let Subscriber { credit, pool, settled, .. } = &mut self.subscriber;
+        if let Credit::Granted(left) = credit {
+            *left = left.saturating_sub(1);
+        }
+        pool.outlet.room.set(pool.outlet.room.get() - bytes);
+        if !*settled {
+            self.unsettled += 1;
+            pool.used.set(pool.used.get().saturating_add(1));
+        }
     }
 
     fn has_credit(&self) -> bool {
@@ -92,17 +110,6 @@ impl Consumer {
     }
 }
 
-/// A delivery that is not settled.
-#[derive(Debug)]
-pub(crate) struct Unsettled {
-    /// Ascends over all named queues of the broker, so one that is settled is never met again.
-    pub number: u64,
-    pub entry: Entry,
-    /// The consumer whose window it takes; none for a message that was asked for or whose settlement is deferred.
-    pub consumer: Option<(Client, u64)>,
-    pub sent: Mono,
-}
-
 #[derive(Debug)]
 pub(crate) struct Named {
     pub options: QueueOptions,
@@ -111,22 +118,16 @@ pub(crate) struct Named {
     /// Holds back what this exchange delays; not to be seen.
     pub delays: Option<ExchangeIndex>,
     /// Set for the head of a spool.
-    pub(in crate::broker) spool: Option<Box<crate::broker::named::spool::Spool>>,
+    pub(crate) spool: Option<Box<Spool>>,
     pub consumers: Vec<Consumer>,
     /// Whose turn it is.
     turn: usize,
-    pub had_consumer: bool,
-    /// In the order of sending, which is that of their numbers.
-    pub unsettled: VecDeque<Unsettled>,
+    last_serial: u64,
     /// Ready messages of priority 1 and up; those of priority 0 are the queue's own.
     overtaking: Vec<VecDeque<Entry>>,
     pub ready_bytes: u64,
     next_order: u64,
-    /// When the queue is looked at next.
-    pub timer: Option<Mono>,
     pub used_at: Mono,
-    /// What it refused.
-    pub rejected: u64,
     /// Returns of messages that are being recovered.
     pub returned: BTreeMap<RowKey, u16>,
 }
@@ -141,14 +142,11 @@ impl Named {
             spool: None,
             consumers: Vec::new(),
             turn: 0,
-            had_consumer: false,
-            unsettled: VecDeque::new(),
+            last_serial: 0,
             overtaking: std::iter::repeat_with(VecDeque::new).take(levels).collect(),
             ready_bytes: 0,
             next_order: 1,
-            timer: None,
             used_at: now,
-            rejected: 0,
             returned: BTreeMap::new(),
         }
     }
@@ -171,9 +169,9 @@ impl Named {
         self.overtaking.get_mut(usize::from(level).checked_sub(1)?)
     }
 
-    /// Deliveries in flight and what overtakes.
+    /// Ready messages of a priority above 0.
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.unsettled.iter().map(|unsettled| &unsettled.entry).chain(self.overtaking.iter().flatten())
+        self.overtaking.iter().flatten()
     }
 
     /// Ready messages of each priority, each in the order in which they came; `ready` is the queue's own.
@@ -299,8 +297,8 @@ impl Named {
 
     /// Adds a consumer; the one that is active stays so.
     pub fn add_consumer(&mut self, subscriber: Subscriber) {
-        self.had_consumer = true;
-        self.consumers.push(Consumer { subscriber, unsettled: 0 });
+        self.last_serial += 1;
+        self.consumers.push(Consumer { subscriber, unsettled: 0, serial: self.last_serial });
     }
 
     /// Takes a consumer out.
@@ -312,26 +310,32 @@ impl Named {
         Some(self.consumers.remove(at))
     }
 
-    /// Position of a delivery in `unsettled`.
-    pub fn find_unsettled(&self, number: u64) -> Option<usize> {
-        self.unsettled.binary_search_by_key(&number, |unsettled| unsettled.number).ok()
-    }
-
-    /// Takes a delivery out of flight; its consumer has credit for another.
-    pub fn take_unsettled(&mut self, number: u64) -> Option<Unsettled> {
-        let at = self.leave_window(number)?;
-        self.unsettled.remove(at)
-    }
-
-    /// Takes a delivery out of its consumer's window. Answers its position in `unsettled`.
-    pub fn leave_window(&mut self, number: u64) -> Option<usize> {
-        let at = self.find_unsettled(number)?;
-        if let Some((client, handle)) = self.unsettled.get_mut(at)?.consumer.take()
-            && let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.is(client, handle))
-        {
+    /// A delivery leaves the window of the consumer with this serial number, which may be gone.
+    pub fn leave_window(&mut self, serial: u64) {
+        if let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.serial == serial) {
             consumer.unsettled = consumer.unsettled.saturating_sub(1);
         }
-        Some(at)
+    }
+
+    /// How long a message lasts here, or is held back where the queue delays.
+    pub fn lasts_ms(&self, message: &Message) -> Option<u64> {
+        if self.delays.is_some() {
+            return message.annotations.as_ref()?.delay_ms;
+        }
+        match (self.settings().time_to_live_ms, message.time_to_live_ms) {
+            (Some(a), Some(b)) => Some(a.min(b)),
+            (a, b) => a.or(b),
+        }
+    }
+
+    /// When the queue ends because nobody uses it.
+    pub fn unused_until(&self) -> Mono {
+        expiry(self.used_at, self.settings().expires_ms.filter(|_| self.consumers.is_empty()))
+    }
+
+    /// The returns of a message that its consumer is told: only a queue with a delivery limit counts them.
+    pub fn told_returns(&self, entry: &Entry) -> u16 {
+        if self.settings().returns_max.is_some() { entry.returns } else { 0 }
     }
 
     fn level<'a>(&'a mut self, ready: &'a mut VecDeque<Entry>, entry: &Entry) -> &'a mut VecDeque<Entry> {
@@ -341,4 +345,14 @@ impl Named {
             None => ready,
         }
     }
+}
+
+/// A named queue as others see it.
+#[derive(Clone, Debug)]
+pub struct QueueFacts<'a> {
+    pub name: &'a str,
+    pub options: &'a QueueOptions,
+    pub owner: Option<Client>,
+    pub ready: usize,
+    pub consumers: usize,
 }

@@ -11,15 +11,21 @@ use super::Recovered;
 use crate::broker::Broker;
 use crate::broker::backlog::read_back;
 use crate::broker::ledger::held::{Held, Taker};
-use crate::broker::ledger::rows::{self, ColdPart, RecordKey, RowKind, SessionRecord, StoredChange};
+use crate::broker::ledger::rows;
+use crate::broker::ledger::rows::{ColdPart, RecordKey, RowKind, StoredChange};
+use crate::broker::ledger::summary::Chunk;
 use crate::broker::mutation::{Mutation, is_made};
-use crate::broker::queue::chunk::{self, Adopted, Chunk};
-use crate::broker::queue::cold::{Behind, ChunkRef, OpenChunk};
-use crate::broker::queue::receipt::LossReason;
-use crate::broker::queue::{Entry, NEVER, Queue, QueueIndex};
+use crate::broker::queue::Queue;
+use crate::broker::queue::cold::{Behind, ChunkRef, OpenChunk, read_held};
+use crate::broker::queue::entry::{Entry, remaining_of};
+use crate::broker::session::records::SessionRecord;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{NEVER, QueueIndex};
+use crate::broker::turn::chunks::Adopted;
+use crate::broker::turn::receipt::Run;
 use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
 use crate::store::batch::Place;
-use crate::time::{Mono, Now, Wall};
+use crate::time::{Mono, Now};
 
 /// What was found of the backlog.
 #[derive(Default)]
@@ -28,7 +34,7 @@ pub(crate) struct ColdRows {
     parts: BTreeMap<(QueueId, ChunkNumber), ColdPart>,
     pub adopted: Adopted,
     /// What the window says that queues should find.
-    expected: BTreeMap<QueueId, crate::broker::queue::cold::Run>,
+    expected: BTreeMap<QueueId, Run>,
     /// Rows of chunks with messages whose exchange is under way: their bodies only where they are needed.
     read: BTreeMap<ChunkNumber, BTreeMap<RowKey, (Place, Vec<u8>)>>,
     /// Messages whose exchange is under way, by queue.
@@ -49,7 +55,7 @@ impl ColdRows {
 
     /// A record says what a queue should find.
     pub fn expect_held(&mut self, queue: QueueId, content: &[u8]) -> Option<()> {
-        self.expected.insert(queue, chunk::read_held(content)?);
+        self.expected.insert(queue, read_held(content)?);
         Some(())
     }
 
@@ -127,7 +133,7 @@ impl ColdRows {
     fn recover_chunk(&self, broker: &mut Broker, now: Now, chunk: Chunk) {
         let number = chunk.number;
         let named = chunk.takers.borrow().clone();
-        chunk.takers.borrow_mut().retain(|taker| broker.durable.contains_key(&taker.queue));
+        chunk.takers.borrow_mut().retain(|taker| broker.queues.durable.contains_key(&taker.queue));
         let known = chunk.takers.borrow().clone();
         if known.is_empty() {
             broker.backlog.discard(number, BatchNumber(0));
@@ -139,7 +145,7 @@ impl ColdRows {
             let part = self.parts.get(&(taker.queue, number));
             if part.is_some_and(|part| part.messages == 0) {
                 broker.backlog.settle(&chunk, taker.queue, BatchNumber(0));
-            } else if let Some(index) = broker.durable.get(&taker.queue).copied() {
+            } else if let Some(index) = broker.queues.durable.get(&taker.queue).copied() {
                 self.recover_part(broker, now, index, &chunk, *taker, part);
             }
         }
@@ -169,15 +175,15 @@ impl ColdRows {
             survivors: part.map_or_else(Vec::new, |part| part.survivors.clone()),
             messages: part.map_or(chunk.messages, |p| u32::try_from(p.messages).unwrap_or(u32::MAX)),
             bytes: part.map_or(chunk.bytes, |part| part.bytes),
-            redelivered: queue.named.is_some()
-                || queue.was_connected
+            redelivered: queue.named().is_some()
+                || queue.session().is_some_and(|session| session.was_connected)
                 || read_back::is_redelivered(taker.flags),
             flags: taker.flags,
             expires_at: first_expiry(now, queue, chunk),
         };
         queue.messages = queue.messages.saturating_add(part.messages);
         queue.bytes += part.bytes;
-        if let Some(named) = &mut queue.named {
+        if let Some(named) = queue.role.named_mut() {
             named.ready_bytes += part.bytes;
         }
         let level = queue.level_of(chunk.priority);
@@ -237,7 +243,7 @@ impl ColdRows {
     /// What queues should have and have not is lost.
     fn count_missing(&self, broker: &mut Broker, now: Now) {
         for (id, expected) in &self.expected {
-            let Some(index) = broker.durable.get(id).copied() else { continue };
+            let Some(index) = broker.queues.durable.get(id).copied() else { continue };
             let found = broker.queue(index).and_then(|queue| queue.cold.as_ref()).map_or(0, |cold| {
                 u64::from(cold.messages())
                     + cold.open.values().map(|open| u64::from(open.messages)).sum::<u64>()
@@ -245,8 +251,8 @@ impl ColdRows {
             if expected.messages > found && (found == 0 || self.backlog_damaged) {
                 let messages = expected.messages - found;
                 let bytes = expected.bytes / expected.messages.max(1) * messages;
-                let run = crate::broker::queue::cold::Run { messages, bytes, ..*expected };
-                broker.count_lost(now, index, LossReason::Damage, run);
+                let run = Run { messages, bytes, ..*expected };
+                broker.with_queue(now, index, |queue, turn| queue.count_lost(turn, LossReason::Damage, run));
             }
             broker.ledger.touch_soon(now.mono, RecordKey::Cold(*id));
         }
@@ -317,11 +323,11 @@ impl Recovered {
 impl Broker {
     /// Puts the rows of the window in their places before, between and behind the chunks.
     pub(crate) fn settle_recovered(&mut self) {
-        for index in self.durable.values().copied().collect::<Vec<_>>() {
+        for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
             self.give_back(index);
             let Some(queue) = self.queue_mut(index).filter(|queue| queue.cold.is_some()) else { continue };
             let offset = queue.cold.as_ref().map_or(0, |cold| u64::from(cold.messages()));
-            if let Some(named) = &mut queue.named {
+            if let Some(named) = queue.role.named_mut() {
                 named.skip_orders(offset);
             }
             for level in queue.levels() {
@@ -330,28 +336,6 @@ impl Broker {
         }
     }
 }
-
-/// Takes the time that surely passed since the message came off its time to live: only a difference of the wall clock
-/// that is plausible counts, so that nothing expires early.
-pub(crate) fn remaining(now: Now, expires_at: Mono, held: &Held) -> Mono {
-    remaining_of(now, expires_at, held.message.received_at, held.message.received_trusted)
-}
-
-/// The same for a message that was received then.
-pub(crate) fn remaining_of(now: Now, expires_at: Mono, received_at: Wall, trusted: bool) -> Mono {
-    if expires_at == NEVER || !now.wall_trusted || !trusted {
-        return expires_at;
-    }
-    match now.wall.0.checked_sub(received_at.0) {
-        Some(passed_ms) if passed_ms <= PLAUSIBLE_MS => {
-            Mono(expires_at.0.saturating_sub(passed_ms.saturating_mul(1000)).max(now.mono.0))
-        }
-        _ => expires_at,
-    }
-}
-
-/// A gap of the wall clock that is believed: 30 days.
-const PLAUSIBLE_MS: u64 = 30 * 24 * 3600 * 1000;
 
 fn split_level(queue: &mut Queue, level: u8, offset: u64) {
     let Some(region) = queue.cold.as_ref().and_then(|cold| cold.regions.get(&level)) else { return };
@@ -384,6 +368,7 @@ mod tests {
 
     use super::*;
     use crate::message::Message;
+    use crate::time::Wall;
 
     fn row(key: u64) -> (Place, Vec<u8>) {
         let mut body = Vec::new();

@@ -3,34 +3,40 @@
 //! Rows come in key order. The newest record under a key holds; settlements speak about rows before them. Nothing
 //! here fails: a row that cannot be read is counted and left out.
 
-pub(super) mod chunks;
-pub(super) mod rewrite;
+pub(crate) mod chunks;
+pub(crate) mod rewrite;
+pub(crate) mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::collection::UNBOUNDED;
+use super::Broker;
+use super::ledger::ground::Settler;
 use super::ledger::held::{
     Held, RETAINED, Stage, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED, Taker, TakerSet,
 };
 use super::ledger::rows;
-use super::ledger::rows::{RecordKey, RowKind, SessionRecord, Settled, StoredChange};
+use super::ledger::rows::{RecordKey, RowKind, Settled, StoredChange};
 use super::mutation::{Mutation, is_made};
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord};
-use super::queue::chunk::Adopted;
+use super::queue::entry::{Entry, expiry, remaining};
 use super::queue::named::Named;
-use super::queue::receipt::LossReason;
-use super::queue::{
-    Entry, Flight, InFlight, NEVER, Queue, QueueIndex, QueueKind, Releasing, SEVERAL_IDENTIFIERS,
-};
-use super::session::will::Will;
-use super::{Broker, Policy, ledger};
+use super::queue::session::{Releasing, Session};
+use super::queue::{Queue, Role};
+use super::session::records::{SessionRecord, read_will};
+use super::session::wills::Will;
+use super::terms::counters::LossReason;
+use super::terms::policy::Policy;
+use super::terms::queue::{NEVER, QueueIndex, QueueKind, UNBOUNDED};
+use super::terms::subscription::{SEVERAL_IDENTIFIERS, is_system};
+use super::turn::chunks::Adopted;
 use crate::ids::{BatchNumber, QueueId, RowKey};
 use crate::message::{Assurance, Message};
 use crate::store::batch::Place;
 use crate::store::stored_bytes;
 use crate::time::{Now, Stamp};
-use chunks::{ColdRows, remaining};
+use chunks::ColdRows;
+use windows::{apply, tag_entries};
 
 /// What was found, for the log line and `status`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -156,7 +162,7 @@ impl Recovered {
         summary.unreadable += self.cold.recover(&mut broker, now);
         self.recover_windows(&mut broker, now, last);
         broker.settle_recovered();
-        for index in broker.durable.values().copied().collect::<Vec<_>>() {
+        for index in broker.queues.durable.values().copied().collect::<Vec<_>>() {
             if is_made(Mutation::RecoverBeyondBounds) {
                 continue;
             }
@@ -164,9 +170,9 @@ impl Recovered {
             broker.arm(now.mono, index);
         }
         broker.bury_dead(now);
-        summary.sessions = broker.sessions.len();
-        summary.named_queues = broker.named.len();
-        summary.queued = broker.queues.iter().flatten().map(Queue::held_copies).sum();
+        summary.sessions = broker.queues.sessions.len();
+        summary.named_queues = broker.queues.named.len();
+        summary.queued = broker.queues.iter().map(Queue::held_copies).sum();
         summary.retained = broker.retained.len();
         summary.wills = wills.len();
         for (number, will) in wills {
@@ -263,8 +269,8 @@ impl Recovered {
                 RecordKey::Backlog => Adopted::read(content).map(|adopted| self.cold.adopted = adopted),
                 RecordKey::Cold(id) => self.cold.expect_held(*id, content),
                 RecordKey::Will(number) => {
-                    broker.next_will = broker.next_will.max(number + 1);
-                    rows::read_will(content).map(|will| wills.push((*number, will)))
+                    broker.wills.last = broker.wills.last.max(*number);
+                    read_will(content).map(|will| wills.push((*number, will)))
                 }
             };
             if place.pieces == 0 {
@@ -313,7 +319,7 @@ impl Recovered {
                 claim(&mut claims, *queue, *flags, !named);
             }
             for (queue, (flags, joined)) in claims {
-                if broker.durable.contains_key(&queue) {
+                if broker.queues.durable.contains_key(&queue) {
                     held.owed.set(held.owed.get() + 1);
                     entries.entry(queue).or_default().push(entry(&held, flags, joined));
                 }
@@ -326,7 +332,7 @@ impl Recovered {
         }
         for (address, held) in newest {
             debug_assert_eq!(*address, *held.message.address);
-            broker.retained.set(&held, remaining(now, super::publish::expiry(now.mono, &held), &held));
+            broker.retained.set(&held, remaining(now, expiry(now.mono, held.message.time_to_live_ms), &held));
         }
         self.recover_marks(broker);
         for (queue, entries) in entries {
@@ -373,21 +379,23 @@ impl Recovered {
             return;
         }
         for (id, settlements) in &self.settled {
-            let Some(queue) = broker.durable.get(id).and_then(|index| broker.queue(*index)) else { continue };
+            let Some(queue) = broker.queues.durable.get(id).and_then(|index| broker.queue(*index)) else {
+                continue;
+            };
             if let Some((mark, _)) = &settlements.below {
                 queue.settled_below.set(*mark);
             }
             if let Some(last) = settlements.keys.last() {
-                queue.has_settled(*last);
+                Settler::has_settled(queue, *last);
             }
         }
     }
 
     /// Gives a queue its messages: those that were routed to it by key, the values to replay in their own order.
     fn fill(&self, broker: &mut Broker, now: Now, id: QueueId, mut entries: Vec<Entry>) {
-        let Some(index) = broker.durable.get(&id).copied() else { return };
+        let Some(index) = broker.queues.durable.get(&id).copied() else { return };
         let Some(queue) = broker.queue_mut(index) else { return };
-        if queue.kind == QueueKind::Named {
+        if queue.kind() == QueueKind::Named {
             entries.sort_by_key(|entry| entry.held.place.get().key);
             broker.refill(now, index, entries);
             return;
@@ -401,21 +409,24 @@ impl Recovered {
                 (place, key)
             });
         }
-        let identified = queue.subscriptions.values().any(|options| options.identifier != 0);
+        let identified = queue.subscriptions().values().any(|options| options.identifier != 0);
         // A reading stays: it was stored when it came, and its place among the others tells which one it is.
-        let expires = queue.kind != QueueKind::Collection;
+        let expires = queue.kind() != QueueKind::Collection;
         let mut first_expiry = NEVER;
         for mut entry in entries {
             entry.identifier = if identified { SEVERAL_IDENTIFIERS } else { 0 };
             if expires {
-                entry.expires_at = remaining(now, super::publish::expiry(now.mono, &entry.held), &entry.held);
+                entry.expires_at =
+                    remaining(now, queue.expiry_of(now.mono, &entry.held.message), &entry.held);
             }
             first_expiry = first_expiry.min(entry.expires_at);
             if entry.joined {
                 queue.joins.set(true);
             }
-            if entry.retained {
-                queue.replay.push_back(entry);
+            if entry.retained
+                && let Some(session) = queue.role.session_mut()
+            {
+                session.replay.push_back(entry);
             } else {
                 queue.charge(&entry);
                 queue.ready.push_back(entry);
@@ -435,30 +446,32 @@ impl Recovered {
     fn recover_windows(&self, broker: &mut Broker, now: Now, last: BatchNumber) {
         for (key, (place, content)) in &self.records {
             let RecordKey::Session(id) = key else { continue };
-            let (Some(index), Some(record)) = (broker.durable.get(id).copied(), SessionRecord::read(content))
+            let (Some(index), Some(record)) =
+                (broker.queues.durable.get(id).copied(), SessionRecord::read(content))
             else {
                 continue;
             };
-            let Some(queue) = broker.queue_mut(index) else { continue };
+            let Some(queue) = broker.queues.live_mut(index) else { continue };
+            // A collection has such a record too.
+            let Some(session) = queue.role.session_mut() else { continue };
             let mut tagged = record.tagged;
-            queue.publisher_window.extend(record.publisher_window);
+            session.publisher_window.extend(record.publisher_window);
             let kept_by = BatchNumber(0);
-            queue.releasing.extend(record.releasing.into_iter().map(|tag| Releasing { tag, kept_by }));
+            session.releasing.extend(record.releasing.into_iter().map(|tag| Releasing { tag, kept_by }));
             let later = self.window.iter().filter(|(at, queue, _)| queue == id && *at > place.key);
             for (_, _, change) in later {
-                queue.window_dirty.set(true);
-                apply(queue, &mut tagged, *change);
+                session.window_dirty.set(true);
+                apply(session, &mut tagged, *change);
             }
-            queue.sent_up_to = record.sent_up_to;
-            let unsure = !self.stopped_cleanly && queue.kind == QueueKind::Session;
-            let unsure = unsure && !is_made(Mutation::ForgetSentMarks);
+            session.sent_up_to = record.sent_up_to;
+            let unsure = !self.stopped_cleanly && !is_made(Mutation::ForgetSentMarks);
             if unsure && (!queue.ready.is_empty() || queue.cold.is_some()) {
-                queue.sent_up_to = RowKey::last_of(last);
+                session.sent_up_to = RowKey::last_of(last);
                 broker.ledger.touch_soon(now.mono, RecordKey::Session(*id));
             }
-            let Some(queue) = broker.queue_mut(index) else { continue };
+
             if let Some(cold) = &mut queue.cold {
-                cold.may_be_sent(queue.sent_up_to);
+                cold.may_be_sent(session.sent_up_to);
             }
             tag_entries(queue, &tagged);
             broker.keeps_window(index);
@@ -469,7 +482,7 @@ impl Recovered {
 fn recover_exchange(broker: &mut Broker, number: u64, content: &[u8]) -> Option<()> {
     broker.ledger.recovered_id(number);
     let record = ExchangeRecord::read(content)?;
-    if broker.exchanges.find(&record.name).is_some() {
+    if broker.routing.exchanges.find(&record.name).is_some() {
         return None;
     }
     broker.insert_exchange(&record.name, number, record.options);
@@ -480,7 +493,7 @@ fn recover_named(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -> 
     broker.ledger.recovered_id(id.0);
     let record = QueueRecord::read(content)?;
     let delays = match record.delays {
-        Some(number) => Some(broker.exchanges.by_number(number)?),
+        Some(number) => Some(broker.routing.exchanges.by_number(number)?),
         None => None,
     };
     let mut named = Named::new(record.options, now.mono);
@@ -497,24 +510,25 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
     if record.kind == QueueKind::Collection {
         return recover_collection(broker, id, record.name);
     }
-    if broker.sessions.contains_key(&record.name) {
+    if broker.queues.sessions.contains_key(&record.name) {
         return None;
     }
-    let bounds = broker.bounds_of(&record.name);
-    let mut queue = Queue::new(id, record.name, true, bounds);
-    queue.record_batch = broker.ledger.persisted();
-    queue.window_batch = broker.ledger.persisted();
+    let bounds = broker.policy.bounds_of(&record.name);
+    let mut session = Session::new(record.expiry_s);
+    session.window_batch = broker.ledger.persisted();
     // A session that was connected at the end has been away since this start.
-    queue.detached = Some(record.detached.unwrap_or_else(|| Stamp::new(now, broker.boot)));
+    session.detached = Some(record.detached.unwrap_or_else(|| Stamp::new(now, broker.sessions.boot)));
     let was_connected = record.detached.is_none();
-    queue.was_connected = was_connected;
-    queue.expiry_s = record.expiry_s;
-    queue.subscriptions.extend(record.subscriptions.iter().cloned());
-    let index = broker.insert(queue);
+    session.was_connected = was_connected;
+
+    session.subscriptions.extend(record.subscriptions.iter().cloned());
+    let queue = broker.queues.insert(Queue::new(id, record.name, true, bounds, Role::Session(session)));
+    queue.record_batch = broker.ledger.persisted();
+    let index = queue.index;
     for (filter, options) in &record.subscriptions {
         broker.index_filter(index, filter, *options);
         broker.keeps_filter(index, filter);
-        broker.system_subscriptions += usize::from(super::session::is_system(filter));
+        broker.insight.system_subscriptions += usize::from(is_system(filter));
     }
     if was_connected {
         broker.ledger.touch_soon(now.mono, RecordKey::Session(id));
@@ -525,14 +539,13 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
 
 /// A collection has no bounds and no bindings until the configuration gives them.
 fn recover_collection(broker: &mut Broker, id: QueueId, name: Box<str>) -> Option<()> {
-    if broker.collections.contains_key(&name) {
+    if broker.queues.collections.contains_key(&name) {
         return None;
     }
-    let mut queue = Queue::new(id, name, true, UNBOUNDED);
-    queue.kind = QueueKind::Collection;
+    let mut queue = Queue::new(id, name, true, UNBOUNDED, Role::Collection(Box::default()));
     queue.record_batch = broker.ledger.persisted();
-    broker.insert(queue);
-    broker.has_readings = true;
+    broker.queues.insert(queue);
+    broker.agenda.has_readings = true;
     Some(())
 }
 
@@ -559,69 +572,13 @@ fn entry(held: &Rc<Held>, flags: u8, joined: bool) -> Entry {
     }
 }
 
-fn apply(queue: &mut Queue, tagged: &mut Vec<(u32, RowKey)>, change: StoredChange) {
-    match change {
-        StoredChange::Published(identifier) => {
-            queue.publisher_window.insert(identifier);
-        }
-        StoredChange::PublishReleased(identifier) => {
-            queue.publisher_window.remove(&identifier);
-        }
-        StoredChange::Tagged(tag, key) => {
-            queue.tags_continue_after(tag);
-            tagged.push((tag, key));
-        }
-        StoredChange::Received(tag) => {
-            tagged.retain(|(t, _)| *t != tag);
-            queue.releasing.push_back(Releasing { tag, kept_by: BatchNumber(0) });
-        }
-        StoredChange::Completed(tag) => {
-            tagged.retain(|(t, _)| *t != tag);
-            queue.releasing.retain(|r| r.tag != tag);
-        }
-    }
-}
-
-/// Moves the messages whose tags are known back in flight.
-fn tag_entries(queue: &mut Queue, tagged: &[(u32, RowKey)]) {
-    for (tag, key) in tagged {
-        queue.tags_continue_after(*tag);
-        let named = |e: &Entry| e.held.place.get().key == *key;
-        let found = if let Some(position) = queue.ready.iter().position(named) {
-            queue.ready.remove(position)
-        } else if let Some(position) = queue.replay.iter().position(named) {
-            let entry = queue.replay.remove(position);
-            if let Some(entry) = &entry {
-                queue.charge(entry);
-            }
-            entry
-        } else {
-            None
-        };
-        let Some(mut entry) = found else { continue };
-        queue.in_flight_bytes += entry.charge();
-        // Its identifier was on flash before it could be sent, so it may have been. [MQTT-3.3.1-1]
-        entry.redelivered = true;
-        queue.in_flight.push_back(InFlight { tag: *tag, entry, flight: Flight::Unsent });
-    }
-    if let Some(tag) = queue.releasing.iter().map(|r| r.tag).max() {
-        queue.tags_continue_after(tag.max(tagged.iter().map(|(t, _)| *t).max().unwrap_or(0)));
-    }
-    for entry in &mut queue.ready {
-        // An exactly-once message without a tag was not sent.
-        let may_be_sent =
-            entry.assurance == Assurance::AtLeastOnce && entry.held.place.get().key <= queue.sent_up_to;
-        entry.redelivered |= queue.was_connected || may_be_sent;
-    }
-}
-
 impl Broker {
     /// Records a session needs to be known by after its file is lost: subscriptions and names.
     #[must_use]
     pub fn essentials(&self) -> Vec<Vec<u8>> {
         let mut all = Vec::new();
-        for index in self.durable.values() {
-            let Some(queue) = self.queue(*index).filter(|queue| queue.kind != QueueKind::Named) else {
+        for index in self.queues.durable.values() {
+            let Some(queue) = self.queue(*index).filter(|queue| queue.kind() != QueueKind::Named) else {
                 continue;
             };
             let mut content = Vec::new();
@@ -634,7 +591,7 @@ impl Broker {
             all.push(row);
         }
         for key in self.topology_records() {
-            if let Some(content) = ledger::Ground::record(&self.view(), key)
+            if let Some(content) = self.record(key)
                 && !matches!(key, RecordKey::Session(_))
             {
                 let mut row = Vec::new();
@@ -647,29 +604,30 @@ impl Broker {
 
     /// Records of sessions, named queues, exchanges and bindings.
     pub(super) fn topology_records(&self) -> Vec<RecordKey> {
-        let queues = self.durable.iter().filter_map(|(id, index)| {
-            let named = self.queue(*index)?.kind == QueueKind::Named;
+        let queues = self.queues.durable.iter().filter_map(|(id, index)| {
+            let named = self.queue(*index)?.kind() == QueueKind::Named;
             Some(if named { RecordKey::Queue(*id) } else { RecordKey::Session(*id) })
         });
         let exchanges = self
+            .routing
             .exchanges
             .iter()
             .filter(|(index, exchange)| exchange.options.durable && !Self::is_predeclared(*index));
         let exchanges = exchanges.map(|(_, exchange)| RecordKey::Exchange(exchange.number));
-        let bindings = self.recorded_bindings.keys().map(|number| RecordKey::Binding(*number));
+        let bindings = self.routing.recorded_bindings.keys().map(|number| RecordKey::Binding(*number));
         queues.chain(exchanges).chain(bindings).collect()
     }
 
     /// Gives a named queue its messages, in their order. What was there when the gateway stopped may have been
     /// delivered.
     fn refill(&mut self, now: Now, index: QueueIndex, entries: Vec<Entry>) {
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
+        let Some(queue) = self.queues.get_mut(index) else { return };
         for mut entry in entries {
-            let Some(named) = &mut queue.named else { return };
+            let Some(named) = queue.role.named_mut() else { return };
             entry.redelivered = true;
             entry.returns = named.returned.remove(&entry.held.place.get().key).unwrap_or(0);
             entry.expires_at =
-                remaining(now, super::named::consumers::expiry(now.mono, named, &entry.held), &entry.held);
+                remaining(now, expiry(now.mono, named.lasts_ms(&entry.held.message)), &entry.held);
             queue.messages += 1;
             queue.bytes += entry.charge();
             if named.delays.is_some() {

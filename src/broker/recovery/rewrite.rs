@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::{Held, RETAINED, TAKER_CONNECTED};
 use crate::broker::ledger::rows::RecordKey;
-use crate::broker::queue::Flight;
+use crate::broker::queue::entry::{Entry, Flight};
 use crate::ids::{QueueId, RowKey};
 use crate::store::Salvaged;
 use crate::time::Now;
@@ -55,23 +55,25 @@ impl Broker {
         }
         let batch = self.ledger.open_batch();
         let mut records = self.topology_records();
-        records.extend(self.wills.keys().map(|number| RecordKey::Will(*number)));
+        records.extend(self.wills.by_number.keys().map(|number| RecordKey::Will(*number)));
         records.extend(self.losses.numbers().map(RecordKey::Loss));
         records.push(RecordKey::Backlog);
         for record in records {
             self.ledger.touch(now.mono, record, Urgency::Now);
         }
-        for queue in self.queues.iter_mut().flatten().filter(|queue| queue.durable) {
+        for queue in self.queues.iter_mut().filter(|queue| queue.durable) {
             queue.settled_below.set(RowKey(0));
             queue.record_batch = batch;
-            queue.window_batch = batch;
+            if let Some(session) = queue.role.session_mut() {
+                session.window_batch = batch;
+                session.replay.iter_mut().for_each(|entry| entry.joined = false);
+                session.releasing.iter_mut().for_each(|releasing| releasing.kept_by = batch);
+            }
             let cold = queue.cold.iter_mut().flat_map(|cold| cold.entries_mut());
-            for entry in queue.replay.iter_mut().chain(&mut queue.ready).chain(cold) {
+            for entry in queue.ready.iter_mut().chain(cold) {
                 entry.joined = false;
             }
-            for releasing in &mut queue.releasing {
-                releasing.kept_by = batch;
-            }
+
             for in_flight in &mut queue.in_flight {
                 in_flight.entry.joined = false;
                 if let Flight::AwaitBatch(awaited) = &mut in_flight.flight {
@@ -79,10 +81,10 @@ impl Broker {
                 }
             }
         }
-        self.awaiting.iter_mut().for_each(|(awaited, ..)| *awaited = batch);
+        self.agenda.awaiting.iter_mut().for_each(|(awaited, ..)| *awaited = batch);
         self.retained.written_anew_with(batch);
-        self.ended.values_mut().for_each(|ended| *ended = batch);
-        self.waiting.iter_mut().for_each(|(awaited, _)| *awaited = batch);
+        self.sessions.ended.values_mut().for_each(|ended| *ended = batch);
+        self.agenda.waiting.iter_mut().for_each(|(awaited, _)| *awaited = batch);
         for damage in &damage {
             self.report_damage(now, damage);
         }
@@ -101,12 +103,11 @@ impl Broker {
             };
             claims.entry(order).or_default().push(Claim { held: Rc::clone(held), queue, flags });
         };
-        for queue in self.queues.iter().flatten() {
+        for queue in self.queues.iter() {
             // Named queues keep their own order whatever the keys are; sessions too.
-            let in_window =
-                |entry: &&crate::broker::queue::Entry| entry.is_durable(queue.durable) && !entry.is_cold();
+            let in_window = |entry: &&Entry| entry.is_durable(queue.durable) && !entry.is_cold();
             for entry in queue.entries().filter(in_window) {
-                let connected = if queue.consumer.is_some() { TAKER_CONNECTED } else { 0 };
+                let connected = if queue.consumer().is_some() { TAKER_CONNECTED } else { 0 };
                 add(&entry.held, queue.id, entry.taker_flags() | connected);
             }
         }

@@ -9,8 +9,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::topic_index::{TopicIndex, pattern_levels};
-use crate::broker::queue::{QueueIndex, SubscribeOptions};
-use crate::collections::{self, Map};
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::SubscribeOptions;
+use crate::collections;
+use crate::collections::Map;
 use crate::ids::BatchNumber;
 use crate::message::{Assurance, Message, Value, is_reserved};
 

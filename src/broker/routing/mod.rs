@@ -1,4 +1,86 @@
 //! Who gets a message: exchanges, their bindings, and the index of topic patterns.
 
-pub(super) mod exchange;
-pub(super) mod topic_index;
+pub(crate) mod exchange;
+pub(crate) mod topic_index;
+
+use std::collections::BTreeMap;
+
+use super::terms::client::Client;
+use super::terms::queue::QueueIndex;
+use super::terms::subscription::SubscribeOptions;
+use exchange::{ExchangeIndex, Exchanges, Target};
+use topic_index::TopicIndex;
+
+/// Where a message enters the broker, and who sends it.
+#[derive(Clone, Copy, Debug)]
+pub struct Envelope<'a> {
+    pub exchange: ExchangeIndex,
+    /// Further addresses under which it is routed (AMQP: CC and BCC).
+    pub also: &'a [Box<str>],
+    /// The client that waits for the acknowledgement.
+    pub waiter: Option<Client>,
+    /// The publisher's session, for subscriptions with No Local.
+    pub session: Option<QueueIndex>,
+}
+
+impl Envelope<'_> {
+    /// To an exchange, from a publisher that waits for nothing.
+    #[must_use]
+    pub const fn to(exchange: ExchangeIndex) -> Self {
+        Self { exchange, also: &[], waiter: None, session: None }
+    }
+
+    /// The same from a client that waits for the acknowledgement.
+    #[must_use]
+    pub fn awaited_by(self, client: impl Into<Client>) -> Self {
+        Self { waiter: Some(client.into()), ..self }
+    }
+}
+
+/// To the exchange that all protocols share.
+impl Default for Envelope<'_> {
+    fn default() -> Self {
+        Self::to(ExchangeIndex::SHARED)
+    }
+}
+
+/// A queue that a message reaches.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Match {
+    pub queue: QueueIndex,
+    pub options: SubscribeOptions,
+    /// The shared subscription that alone brings it there; 0 for none.
+    pub share: u32,
+}
+
+/// The tables that say which queues a message reaches, and the lists that matching reuses.
+#[derive(Debug)]
+pub(crate) struct Routing {
+    pub index: TopicIndex<SubscribeOptions>,
+    pub exchanges: Exchanges,
+    /// Bindings between named queues and exchanges.
+    pub bindings: usize,
+    /// Where the bindings are that have a record.
+    pub recorded_bindings: BTreeMap<u64, (ExchangeIndex, Target, Box<str>)>,
+    pub publish_number: u64,
+    /// Exchanges that a message still has to pass.
+    pub exchange_work: Vec<ExchangeIndex>,
+    /// Shared subscriptions that match the message that is being routed.
+    pub matching_shares: Vec<u32>,
+    pub matches: Vec<Match>,
+}
+
+impl Routing {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            index: TopicIndex::new(seed ^ 1),
+            exchanges: Exchanges::new(seed ^ 4),
+            bindings: 0,
+            recorded_bindings: BTreeMap::new(),
+            publish_number: 0,
+            exchange_work: Vec::new(),
+            matching_shares: Vec::new(),
+            matches: Vec::new(),
+        }
+    }
+}

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::broker::ledger::held::Held;
-use crate::broker::queue::NEVER;
+use crate::broker::terms::queue::NEVER;
 use crate::ids::BatchNumber;
 use crate::time::Mono;
 

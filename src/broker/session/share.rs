@@ -5,26 +5,13 @@
 
 mod moves;
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
-
 use crate::broker::Broker;
-use crate::broker::queue::{Overflow, Queue, QueueIndex, SubscribeOptions};
-use crate::broker::routing::exchange::{SHARE_MAX, share_code};
+use crate::broker::routing::Match;
+use crate::broker::routing::exchange::share_code;
 use crate::broker::routing::topic_index::mqtt_levels;
+use crate::broker::terms::queue::{Overflow, QueueIndex};
+use crate::broker::terms::subscription::{SubscribeOptions, shared_filter};
 use crate::message::Assurance;
-
-/// How the filter of a shared subscription begins.
-const PREFIX: &str = "$share/";
-
-/// A queue that a message reaches.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Match {
-    pub queue: QueueIndex,
-    pub options: SubscribeOptions,
-    /// The shared subscription that alone brings it there; 0 for none.
-    pub share: u32,
-}
 
 /// Whom a message of a share may go to.
 #[derive(Clone, Copy, Debug)]
@@ -48,101 +35,35 @@ enum Among {
     },
 }
 
-#[derive(Debug)]
-struct Share {
-    name: Box<str>,
-    members: Vec<(QueueIndex, SubscribeOptions)>,
-    /// Whose turn it is.
-    turn: usize,
-    /// The publish that reached it last.
-    visit: u64,
-}
-
-/// All shared subscriptions that have a member.
-#[derive(Debug, Default)]
-pub(crate) struct Shares {
-    numbers: BTreeMap<Box<str>, u32>,
-    shares: BTreeMap<u32, Share>,
-    last: u32,
-}
-
-/// The filter within a shared subscription; `None` for any other filter. The caller has validated it.
-pub(crate) fn shared_filter(filter: &str) -> Option<&str> {
-    filter.strip_prefix(PREFIX)?.split_once('/').map(|(_, filter)| filter)
-}
-
-impl Shares {
-    fn number(&mut self, name: &str) -> u32 {
-        if let Some(number) = self.numbers.get(name) {
-            return *number;
-        }
-        loop {
-            self.last = if self.last >= SHARE_MAX { 1 } else { self.last + 1 };
-            if !self.shares.contains_key(&self.last) {
-                break;
-            }
-        }
-        self.numbers.insert(name.into(), self.last);
-        self.shares.insert(self.last, Share { name: name.into(), members: Vec::new(), turn: 0, visit: 0 });
-        self.last
-    }
-
-    /// Which of these shares brings messages of this address; 0 for none.
-    pub(crate) fn bringing(&self, numbers: &[u32], address: &str) -> u32 {
-        let matches = |number: &&u32| {
-            let name = self.shares.get(number).map(|share| &*share.name);
-            let filter = name.and_then(shared_filter);
-            filter.is_some_and(|filter| super::retained::matches(filter, address))
-        };
-        numbers.iter().find(matches).copied().unwrap_or(0)
-    }
-
-    /// True when a publish reaches the share for the first time.
-    pub(crate) fn is_reached_by(&mut self, number: u32, publish_number: u64) -> bool {
-        let share = self.shares.get_mut(&number);
-        share.is_some_and(|share| std::mem::replace(&mut share.visit, publish_number) != publish_number)
-    }
-
-    /// Numbers of the shares that a queue is a member of.
-    pub(crate) fn of(&self, queue: &Queue) -> Vec<u32> {
-        let names = queue
-            .subscriptions
-            .range::<str, _>((Bound::Included(PREFIX), Bound::Unbounded))
-            .map(|(filter, _)| filter);
-        let names = names.take_while(|filter| filter.starts_with(PREFIX));
-        names.filter_map(|filter| self.numbers.get(filter).copied()).collect()
-    }
-}
-
 impl Broker {
     /// Puts a subscription into the index. `filter` is valid.
     pub(crate) fn index_filter(&mut self, index: QueueIndex, filter: &str, options: SubscribeOptions) {
         let Some(inner) = shared_filter(filter) else {
-            self.index.insert(mqtt_levels(filter), index.0, options);
+            self.routing.index.insert(mqtt_levels(filter), index.0, options);
             return;
         };
-        let number = self.shares.number(filter);
-        let Some(share) = self.shares.shares.get_mut(&number) else { return };
+        let number = self.sessions.shares.number(filter);
+        let Some(share) = self.sessions.shares.shares.get_mut(&number) else { return };
         match share.members.iter_mut().find(|(member, _)| *member == index) {
             Some((_, old)) => *old = options,
             None => share.members.push((index, options)),
         }
-        self.index.insert(mqtt_levels(inner), share_code(number), SubscribeOptions::default());
+        self.routing.index.insert(mqtt_levels(inner), share_code(number), SubscribeOptions::default());
     }
 
     /// Takes a subscription out of the index.
     pub(crate) fn unindex_filter(&mut self, index: QueueIndex, filter: &str) {
         let Some(inner) = shared_filter(filter) else {
-            self.index.remove(mqtt_levels(filter), index.0);
+            self.routing.index.remove(mqtt_levels(filter), index.0);
             return;
         };
-        let Some(number) = self.shares.numbers.get(filter).copied() else { return };
-        let Some(share) = self.shares.shares.get_mut(&number) else { return };
+        let Some(number) = self.sessions.shares.numbers.get(filter).copied() else { return };
+        let Some(share) = self.sessions.shares.shares.get_mut(&number) else { return };
         share.members.retain(|(member, _)| *member != index);
         if share.members.is_empty() {
-            self.shares.shares.remove(&number);
-            self.shares.numbers.remove(filter);
-            self.index.remove(mqtt_levels(inner), share_code(number));
+            self.sessions.shares.shares.remove(&number);
+            self.sessions.shares.numbers.remove(filter);
+            self.routing.index.remove(mqtt_levels(inner), share_code(number));
         }
     }
 
@@ -179,13 +100,13 @@ impl Broker {
         among: Among,
     ) -> Option<(QueueIndex, SubscribeOptions)> {
         let at = self.best_member(number, assurance, among)?;
-        let share = self.shares.shares.get_mut(&number)?;
+        let share = self.sessions.shares.shares.get_mut(&number)?;
         share.turn = (at + 1) % share.members.len();
         share.members.get(at).copied()
     }
 
     fn best_member(&self, number: u32, assurance: Assurance, among: Among) -> Option<usize> {
-        let share = self.shares.shares.get(&number)?;
+        let share = self.sessions.shares.shares.get(&number)?;
         let count = share.members.len();
         let mut best: Option<(usize, usize)> = None;
         for step in 0..count {
@@ -196,7 +117,7 @@ impl Broker {
             if !self.may_go_to(*member, kept, among) {
                 continue;
             }
-            let waits = match queue.consumer {
+            let waits = match queue.consumer() {
                 Some(consumer) if !consumer.blocked && queue.ready.is_empty() && queue.credit() > 0 => 0,
                 Some(_) => 1 + queue.ready.len(),
                 None if queue.durable && kept => usize::MAX,
@@ -218,7 +139,7 @@ impl Broker {
         match among {
             Among::All => true,
             Among::Taking { from, charge } => {
-                from != member && keeps && queue.consumer.is_some() && self.has_room(member, charge)
+                from != member && keeps && queue.consumer().is_some() && self.has_room(member, charge)
             }
             Among::Keeping { but, charge } => but != member && keeps && self.has_room(member, charge),
             Among::But { but, charge } => {
@@ -235,13 +156,13 @@ impl Broker {
         self.queue(index).is_some_and(|queue| {
             queue.messages < queue.bounds.messages_max
                 && queue.bytes.saturating_add(charge) <= queue.bounds.bytes_max
-        }) && !self.rejecting_are_crowded(index, charge)
+        }) && !self.queues.rejecting_are_crowded(index, charge, &self.policy, self.memory.get())
     }
 
     /// Finds out which share brought each recovered message that one did: one of the session's whose filter matches.
     pub(crate) fn recover_shares(&mut self, index: QueueIndex) {
-        let Some(queue) = self.queues.get_mut(index.0 as usize).and_then(Option::as_mut) else { return };
-        let shares = &self.shares;
+        let Some(queue) = self.queues.get_mut(index) else { return };
+        let shares = &self.sessions.shares;
         let numbers = shares.of(queue);
         for entry in queue.ready.iter_mut().filter(|entry| entry.share != 0) {
             entry.share = shares.bringing(&numbers, &entry.held.message.address);

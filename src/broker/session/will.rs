@@ -6,41 +6,25 @@
 
 use std::time::Duration;
 
+use super::wills::Will;
 use crate::broker::Broker;
-use crate::broker::event::Event;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::rows::RecordKey;
-use crate::broker::publish::Envelope;
+use crate::broker::routing::Envelope;
+use crate::broker::terms::subscription::WillNumber;
+use crate::broker::turn::event::Event;
 use crate::ids::QueueId;
 use crate::message::{Assurance, Message};
 use crate::time::{Mono, Now, Stamp};
 
-/// The will of a client that is connected, or was until a short while ago.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Will {
-    /// The client identifier that registered it.
-    pub client: Box<str>,
-    /// The name under which that client had logged in.
-    pub user: Option<Box<str>>,
-    pub message: Message,
-    /// How long it waits for its client to come back, seconds.
-    pub delay_s: u32,
-    /// Since when it waits.
-    pub waits_since: Option<Stamp>,
-}
-
-/// Names a registered will.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct WillNumber(pub u64);
-
 impl Broker {
     /// Registers a connected client's will. One that matters after a power cut is on flash within a batch.
     pub fn set_will(&mut self, now: Now, will: Will) -> WillNumber {
-        let number = self.next_will;
-        self.next_will += 1;
+        self.wills.last += 1;
+        let number = self.wills.last;
         let durable = will.message.retain || will.message.assurance != Assurance::AtMostOnce;
         self.keeps_will(&will.message);
-        self.wills.insert(number, will);
+        self.wills.by_number.insert(number, will);
         if durable {
             self.ledger.touch(now.mono, RecordKey::Will(number), Urgency::Now);
         }
@@ -50,12 +34,12 @@ impl Broker {
     /// A registered will.
     #[must_use]
     pub fn will(&self, number: WillNumber) -> Option<&Will> {
-        self.wills.get(&number.0)
+        self.wills.by_number.get(&number.0)
     }
 
     /// The client took leave: its will is forgotten. [MQTT-3.1.2-10]
     pub fn forget_will(&mut self, now: Now, number: WillNumber) {
-        if let Some(will) = self.wills.remove(&number.0) {
+        if let Some(will) = self.wills.by_number.remove(&number.0) {
             self.drops_will(&will.message);
             self.ledger.touch(now.mono, RecordKey::Will(number.0), Urgency::Now);
         }
@@ -66,16 +50,16 @@ impl Broker {
     /// One with a delay waits as long as the client's session does, at most; it is forgotten when the client is back
     /// already. `session` is the session that the connection had. [MQTT-3.1.3-9]
     pub fn execute_will(&mut self, now: Now, number: WillNumber, session: QueueId) {
-        let boot = self.boot;
-        let Some(will) = self.wills.get_mut(&number.0).filter(|will| will.delay_s > 0) else {
+        let boot = self.sessions.boot;
+        let Some(will) = self.wills.by_number.get_mut(&number.0).filter(|will| will.delay_s > 0) else {
             self.publish_will(now, number);
             return;
         };
-        let Some(index) = self.durable.get(&session) else {
+        let Some(index) = self.queues.durable.get(&session) else {
             self.publish_will(now, number);
             return;
         };
-        if self.queues.get(index.0 as usize).and_then(Option::as_ref).is_some_and(|q| q.owner.is_some()) {
+        if self.queues.live(*index).is_some_and(|queue| queue.owner().is_some()) {
             self.forget_will(now, number);
             return;
         }
@@ -87,37 +71,38 @@ impl Broker {
 
     /// A will waits, `left` longer at most.
     pub(crate) fn delay_will(&mut self, now: Mono, client: Box<str>, number: WillNumber, left: Duration) {
-        self.delayed_wills.insert(client, number.0);
+        self.wills.delayed.insert(client, number.0);
         let at = now + left;
-        self.will_at = Some(self.will_at.map_or(at, |old| old.min(at)));
+        self.wills.due_at = Some(self.wills.due_at.map_or(at, |old| old.min(at)));
     }
 
     /// The client is back: its will is not published. [MQTT-3.1.3-9]
     pub(crate) fn will_is_off(&mut self, now: Now, client: &str) {
-        if let Some(number) = self.delayed_wills.remove(client) {
+        if let Some(number) = self.wills.delayed.remove(client) {
             self.forget_will(now, WillNumber(number));
         }
     }
 
     /// The client's session ended: its will waits no longer.
     pub(crate) fn will_is_due(&mut self, client: &str) {
-        if let Some(number) = self.delayed_wills.remove(client) {
+        if let Some(number) = self.wills.delayed.remove(client) {
             self.events.push_back(Event::WillDue { will: WillNumber(number) });
         }
     }
 
     /// Names the wills whose delay has passed.
     pub(crate) fn find_due_wills(&mut self, now: Now) {
-        self.will_at = None;
+        self.wills.due_at = None;
         let mut due = Vec::new();
-        for (client, number) in &self.delayed_wills {
-            let Some(will) = self.wills.get(number) else { continue };
-            let waited =
-                will.waits_since.map_or(Duration::ZERO, |s| s.elapsed(now, self.boot, self.boot_began));
+        for (client, number) in &self.wills.delayed {
+            let Some(will) = self.wills.by_number.get(number) else { continue };
+            let waited = will
+                .waits_since
+                .map_or(Duration::ZERO, |s| s.elapsed(now, self.sessions.boot, self.sessions.boot_began));
             match Duration::from_secs(u64::from(will.delay_s)).checked_sub(waited) {
                 Some(left) if !left.is_zero() => {
                     let at = now.mono + left;
-                    self.will_at = Some(self.will_at.map_or(at, |old| old.min(at)));
+                    self.wills.due_at = Some(self.wills.due_at.map_or(at, |old| old.min(at)));
                 }
                 Some(_) | None => due.push(client.clone()),
             }
@@ -130,13 +115,13 @@ impl Broker {
     /// A will that was there when the gateway stopped: its client's connection ended then.
     pub(crate) fn recover_will(&mut self, now: Now, number: u64, mut will: Will) {
         self.keeps_will(&will.message);
-        let waits = will.delay_s > 0 && self.sessions.contains_key(&will.client);
+        let waits = will.delay_s > 0 && self.queues.sessions.contains_key(&will.client);
         if waits && will.waits_since.is_none() {
-            will.waits_since = Some(Stamp::new(now, self.boot));
+            will.waits_since = Some(Stamp::new(now, self.sessions.boot));
             self.ledger.touch_soon(now.mono, RecordKey::Will(number));
         }
         let client = will.client.clone();
-        self.wills.insert(number, will);
+        self.wills.by_number.insert(number, will);
         if waits {
             self.delay_will(now.mono, client, WillNumber(number), Duration::ZERO);
         } else {
@@ -146,10 +131,10 @@ impl Broker {
 
     /// Publishes a will now, in the batch that forgets it.
     pub fn publish_will(&mut self, now: Now, number: WillNumber) {
-        let Some(will) = self.wills.remove(&number.0) else { return };
+        let Some(will) = self.wills.by_number.remove(&number.0) else { return };
         self.drops_will(&will.message);
         self.ledger.touch(now.mono, RecordKey::Will(number.0), Urgency::Now);
-        let session = self.sessions.get(&will.client).copied();
+        let session = self.queues.sessions.get(&will.client).copied();
         let message = Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
         self.publish(now, message, Envelope { session, ..Envelope::default() });
     }

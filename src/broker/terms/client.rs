@@ -79,7 +79,7 @@ impl CreditPool {
         Self { limit: Cell::new(0), used: Cell::new(0), outlet }
     }
 
-    pub(in crate::broker) fn has_credit(&self) -> bool {
+    pub(crate) fn has_credit(&self) -> bool {
         self.limit.get() == 0 || self.used.get() < self.limit.get()
     }
 }
@@ -116,10 +116,20 @@ pub enum Settlement {
     Accept,
     /// It goes back to its place and will be marked as redelivered.
     Requeue,
+    /// As `Requeue`, but it does not count towards the delivery limit.
+    Return,
     /// It never reached the consumer: it goes back unmarked.
     Release,
     /// Nobody should get it: it is dead.
     Discard,
     /// A rule keeps it from its consumer: it is gone, and does not go where the dead of its queue go.
     Withhold,
+}
+
+/// Why a consumer may not join.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ConsumeRefused {
+    /// Another one has the queue for itself, or this one wants what others use.
+    Exclusive,
+    Missing,
 }

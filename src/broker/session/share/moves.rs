@@ -9,10 +9,11 @@ use std::rc::Rc;
 
 use super::Among;
 use crate::broker::Broker;
-use crate::broker::event::{Delivery, Event};
 use crate::broker::ledger::held::Held;
+use crate::broker::queue::Queue;
 use crate::broker::queue::cold::Behind;
-use crate::broker::queue::{Entry, Flight, NEVER, Queue, QueueIndex, SubscribeOptions};
+use crate::broker::queue::entry::{Entry, Flight};
+use crate::broker::terms::queue::{NEVER, QueueIndex};
 use crate::ids::RowKey;
 use crate::message::Assurance;
 use crate::time::Now;
@@ -31,53 +32,55 @@ struct Moves {
 
 impl Broker {
     /// The member's connection is gone: what waits for it moves on to members that are there.
-    pub(in crate::broker) fn share_moves_on(&mut self, now: Now, index: QueueIndex) {
-        let Some(queue) = self.queue_mut(index) else { return };
-        queue.share_waits.clear();
+    pub(crate) fn share_moves_on(&mut self, now: Now, index: QueueIndex) {
+        let Some(session) = self.queues.live_session(index) else { return };
+        session.share_waits.clear();
         let Some(queue) = self.queue(index) else { return };
-        for number in self.shares.of(queue) {
+        for number in self.sessions.shares.of(queue) {
             let there = self.members(number).filter(|member| self.takes_over(*member)).count();
             self.move_share(now, number, index, usize::from(MOVED_MAX) * there);
         }
     }
 
     /// A member has come: it gets what waits for members that are away.
-    pub(in crate::broker) fn share_arrives(&mut self, now: Now, index: QueueIndex) {
+    pub(crate) fn share_arrives(&mut self, now: Now, index: QueueIndex) {
         if !self.takes_over(index) {
             return;
         }
         let Some(queue) = self.queue(index) else { return };
-        let numbers = self.shares.of(queue);
+        let numbers = self.sessions.shares.of(queue);
         numbers.iter().for_each(|number| self.lends_anew(*number));
-        if let Some(queue) = self.queue_mut(index) {
-            queue.share_waits.extend(numbers);
+        if let Some(session) = self.queues.live_session(index) {
+            session.share_waits.extend(numbers);
             self.take_over(now, index);
         }
     }
 
     /// A session that is there becomes a member.
-    pub(in crate::broker) fn share_is_joined(&mut self, now: Now, index: QueueIndex, filter: &str) {
-        let Some(number) = self.shares.numbers.get(filter).copied() else { return };
+    pub(crate) fn share_is_joined(&mut self, now: Now, index: QueueIndex, filter: &str) {
+        let Some(number) = self.sessions.shares.numbers.get(filter).copied() else { return };
         self.lends_anew(number);
         if self.takes_over(index)
-            && let Some(queue) = self.queue_mut(index)
+            && let Some(session) = self.queues.live_session(index)
         {
-            queue.share_waits.insert(number);
+            session.share_waits.insert(number);
             self.take_over(now, index);
         }
     }
 
     /// A member has settled something: it may have room for more of what waits for members that are away.
-    pub(in crate::broker) fn share_goes_on(&mut self, now: Now, index: QueueIndex) {
-        let Some(queue) = self.queue_mut(index).filter(|queue| !queue.share_waits.is_empty()) else { return };
-        queue.share_after = queue.share_after.saturating_sub(1);
-        if queue.share_after == 0 || queue.ready.is_empty() {
+    pub(crate) fn share_goes_on(&mut self, now: Now, index: QueueIndex) {
+        let Some(queue) = self.queues.live_mut(index) else { return };
+        let Some(session) = queue.role.sure_session() else { return };
+        session.share_after = session.share_after.saturating_sub(1);
+        if session.share_after == 0 || queue.ready.is_empty() {
             self.take_over(now, index);
         }
     }
 
     fn members(&self, number: u32) -> impl Iterator<Item = QueueIndex> {
-        self.shares
+        self.sessions
+            .shares
             .shares
             .get(&number)
             .into_iter()
@@ -87,14 +90,14 @@ impl Broker {
 
     /// What is kept for another member may go to this one: it is there, and keeps it too.
     fn takes_over(&self, index: QueueIndex) -> bool {
-        self.queue(index).is_some_and(|queue| queue.durable && queue.consumer.is_some())
+        self.queue(index).is_some_and(|queue| queue.durable && queue.consumer().is_some())
     }
 
     fn take_over(&mut self, now: Now, index: QueueIndex) {
         loop {
-            let Some(queue) = self.queue_mut(index) else { return };
-            let mut waits = std::mem::take(&mut queue.share_waits).into_iter();
-            queue.share_after = 0;
+            let Some(session) = self.queues.live_session(index) else { return };
+            let mut waits = std::mem::take(&mut session.share_waits).into_iter();
+            session.share_after = 0;
             let mut moved = 0;
             for number in waits.by_ref() {
                 let away: Vec<_> = self.members(number).filter(|one| self.is_away(*one)).collect();
@@ -106,20 +109,21 @@ impl Broker {
                 }
             }
             let Some(queue) = self.queue_mut(index) else { return };
-            queue.share_waits.extend(waits);
-            if !queue.share_waits.is_empty() {
-                queue.share_after = u32::from(MOVED_MAX);
+            let Some(session) = queue.role.sure_session() else { return };
+            session.share_waits.extend(waits);
+            if !session.share_waits.is_empty() {
+                session.share_after = u32::from(MOVED_MAX);
             }
             // What was moved may have expired: then no settlement comes that goes on.
             let idle = queue.in_flight.is_empty() && queue.ready.is_empty();
-            if moved == 0 || !idle || queue.share_waits.is_empty() {
+            if moved == 0 || !idle || session.share_waits.is_empty() {
                 return;
             }
         }
     }
 
     fn is_away(&self, index: QueueIndex) -> bool {
-        self.queue(index).is_some_and(|queue| queue.consumer.is_none())
+        self.queue(index).is_some_and(|queue| queue.consumer().is_none())
     }
 
     /// Moves what waits for a member to members that are there. Answers how many messages it was; when more waits, those
@@ -165,7 +169,7 @@ impl Broker {
             }
             moved += 1;
             if was_durable {
-                self.settle_durable(now.mono, from, &held);
+                self.with_queue(now, from, |queue, turn| queue.settle_durable(turn, &held));
             }
         }
         if let Some(queue) = self.queue_mut(from) {
@@ -197,12 +201,12 @@ impl Broker {
     }
 
     /// A member that is there may take over what the share brings.
-    pub(in crate::broker) fn is_taken_over(&self, number: u32) -> bool {
+    pub(crate) fn is_taken_over(&self, number: u32) -> bool {
         self.members(number).any(|member| self.takes_over(member))
     }
 
     /// Hands messages that were read for it on to members that are there: those that went, and those that stay.
-    pub(in crate::broker) fn lend(
+    pub(crate) fn lend(
         &mut self,
         now: Now,
         from: QueueIndex,
@@ -246,16 +250,16 @@ impl Broker {
     /// More of a share waits: its members that are there come back for it.
     fn share_waits(&mut self, number: u32) {
         for member in self.members(number).filter(|one| self.takes_over(*one)).collect::<Vec<_>>() {
-            let Some(queue) = self.queue_mut(member) else { continue };
-            if queue.share_waits.insert(number) && queue.share_after == 0 {
-                queue.share_after = u32::from(MOVED_MAX);
+            let Some(session) = self.queues.live_session(member) else { continue };
+            if session.share_waits.insert(number) && session.share_after == 0 {
+                session.share_after = u32::from(MOVED_MAX);
             }
         }
     }
 
     /// A session ended: what it had of shared subscriptions goes to their other members, but for exactly-once
     /// deliveries that were begun. [MQTT-4.8.2-5]
-    pub(in crate::broker) fn share_outlives(&mut self, now: Now, index: QueueIndex, queue: &mut Queue) {
+    pub(crate) fn share_outlives(&mut self, now: Now, index: QueueIndex, queue: &mut Queue) {
         let begun = queue.in_flight.iter().filter(|f| {
             f.entry.assurance != Assurance::ExactlyOnce || matches!(f.flight, Flight::AwaitBatch(_))
         });
@@ -292,7 +296,9 @@ impl Broker {
             return None;
         }
         if assurance == Assurance::AtMostOnce {
-            self.hand_over_once(member, entry, options);
+            self.with_queue(now, member, |queue, turn| {
+                queue.send_once(turn, &entry.held, options, entry.expires_at)
+            });
             return None;
         }
         holds.insert(Rc::as_ptr(&entry.held));
@@ -328,33 +334,6 @@ impl Broker {
             self.look_later(now.mono, member, expires_at);
         }
         None
-    }
-
-    /// Hands a message to a member that takes it without acknowledgement, and is there.
-    fn hand_over_once(&mut self, member: QueueIndex, entry: Entry, options: SubscribeOptions) {
-        let Some(queue) = self.queue_mut(member) else { return };
-        match queue.consumer {
-            Some(consumer) if !consumer.blocked => {
-                self.counters.delivered += 1;
-                self.events.push_back(Event::Deliver(Delivery {
-                    client: consumer.connection.into(),
-                    queue: member,
-                    tag: 0,
-                    consumer: 0,
-                    returns: 0,
-                    retained: options.retain_as_published && entry.held.message.retain,
-                    held: Rc::clone(&entry.held),
-                    assurance: Assurance::AtMostOnce,
-                    identifier: options.identifier,
-                    expires_at: entry.expires_at,
-                    redelivered: false,
-                }));
-            }
-            Some(_) | None => {
-                queue.dropped += 1;
-                self.counters.dropped_output_full += 1;
-            }
-        }
     }
 }
 

@@ -2,18 +2,16 @@
 //!
 //! Owns the account of chunks. Which rows become one is decided in `cooling`, reading them back in `warming`.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use super::QueueIndex;
-use super::cold::{Cold, Run};
-use crate::broker::ledger::held::{Held, Taker};
-use crate::broker::ledger::rows::{put_taker_set, read_taker_set};
+use crate::broker::ledger::held::Held;
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::terms::queue::QueueIndex;
 use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
-use crate::message::record::{Reader, put_integer, put_optional, read_optional};
+use crate::message::record::{Reader, put_integer};
 use crate::store::chunk::{BacklogChange, ChunkRead};
-use crate::time::{Mono, Now, Wall};
+use crate::time::Mono;
 
 /// What is asked of the store beside batches. One change and one read at a time.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,70 +20,6 @@ pub enum BacklogRequest {
     Change(BacklogChange),
     /// Answer with [`Broker::backlog_read`](crate::broker::Broker::backlog_read).
     Read(ChunkRead),
-}
-
-/// A chunk as the broker knows it: all its rows have the same takers and the same priority.
-#[derive(Debug)]
-pub(crate) struct Chunk {
-    pub number: ChunkNumber,
-    /// What it takes of the backlog's quota.
-    pub charge: u64,
-    pub first: RowKey,
-    pub last: RowKey,
-    pub messages: u32,
-    /// What its messages are charged in a queue.
-    pub bytes: u64,
-    pub priority: u8,
-    pub first_received_at: Wall,
-    pub last_received_at: Wall,
-    /// The first was received by a clock that was trusted.
-    pub trusted: bool,
-    /// The shortest time to live among its messages.
-    pub time_to_live_ms: Option<u64>,
-    /// When it moved, or the start that found it.
-    pub known_since: Now,
-    /// Who is still owed something of it.
-    pub takers: RefCell<Vec<Taker>>,
-}
-
-// Summary: version (byte), priority (byte), trusted (byte); messages, bytes, first and last key, first and last time (integers);
-// shortest time to live (optional integer); then the takers as a taker set.
-
-const SUMMARY_VERSION: u8 = 1;
-
-impl Chunk {
-    pub fn summary(&self) -> Vec<u8> {
-        let mut out = vec![SUMMARY_VERSION, self.priority, u8::from(self.trusted)];
-        let (first, last) = (self.first_received_at.0, self.last_received_at.0);
-        for value in [u64::from(self.messages), self.bytes, self.first.0, self.last.0, first, last] {
-            put_integer(&mut out, value);
-        }
-        put_optional(&mut out, self.time_to_live_ms);
-        put_taker_set(&mut out, &self.takers.borrow());
-        out
-    }
-
-    pub fn read(now: Now, number: ChunkNumber, charge: u64, summary: &[u8]) -> Option<Self> {
-        let mut reader = Reader::new(summary);
-        if reader.byte()? != SUMMARY_VERSION {
-            return None;
-        }
-        Some(Self {
-            number,
-            charge,
-            priority: reader.byte()?,
-            trusted: reader.byte()? == 1,
-            messages: reader.integer32()?,
-            bytes: reader.integer()?,
-            first: RowKey(reader.integer()?),
-            last: RowKey(reader.integer()?),
-            first_received_at: Wall(reader.integer()?),
-            last_received_at: Wall(reader.integer()?),
-            time_to_live_ms: read_optional(&mut reader)?,
-            known_since: now,
-            takers: RefCell::new(read_taker_set(reader.remaining())?),
-        })
-    }
 }
 
 /// Rows on their way into a chunk. They stay what they are until the chunk is on flash.
@@ -281,30 +215,4 @@ impl Adopted {
         }
         reader.is_empty().then_some(Self { adopted, lowest, void })
     }
-}
-
-// Record of what a queue has in the backlog: messages, bytes, time of the first and the last (integers).
-
-/// `None` when there is nothing.
-pub(crate) fn put_held(cold: &Cold) -> Option<Vec<u8>> {
-    let parts = || cold.chunks().map(|part| &part.chunk);
-    let open = || cold.open.values().map(|open| &open.chunk);
-    let first = parts().chain(open()).map(|chunk| chunk.first_received_at.0).min()?;
-    let last = parts().chain(open()).map(|chunk| chunk.last_received_at.0).max()?;
-    let in_memory = cold.open.values();
-    let (messages, bytes) =
-        in_memory.fold((0, 0), |sum, open| (sum.0 + u64::from(open.messages), sum.1 + open.bytes));
-    let mut out = Vec::new();
-    for value in [messages + u64::from(cold.messages()), bytes + cold.bytes(), first, last] {
-        put_integer(&mut out, value);
-    }
-    Some(out)
-}
-
-/// What a queue should find in the backlog, as far as the window knows.
-pub(crate) fn read_held(content: &[u8]) -> Option<Run> {
-    let mut reader = Reader::new(content);
-    let (messages, bytes) = (reader.integer()?, reader.integer()?);
-    let (first, last) = (Wall(reader.integer()?), Wall(reader.integer()?));
-    Some(Run { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) })
 }

@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::QueueIndex;
 use crate::broker::terms::client::Settlement;
+use crate::broker::terms::queue::QueueIndex;
 use crate::time::Mono;
 
 /// At most one settlement for each delivery in flight.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Deferred {
+pub(crate) struct Deferred {
     by_tag: BTreeMap<u64, (Mono, QueueIndex, Settlement)>,
     by_time: BTreeSet<(Mono, u64)>,
 }

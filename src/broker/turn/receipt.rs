@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::QueueKind;
-use super::cold::Run;
 use crate::broker::ledger::rows::RecordKey;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::QueueKind;
 use crate::ids::RowKey;
 use crate::message::Message;
 use crate::message::record::{Reader, put_bytes, put_integer};
@@ -12,73 +12,6 @@ use crate::time::Wall;
 
 /// Receipts kept; when there are more, the oldest are folded into one under the name `*`.
 const RECEIPTS_MAX: usize = 512;
-
-/// Why messages were dropped.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum LossReason {
-    /// The queue reached its bound in messages or bytes.
-    QueueBound,
-    /// The file reached its quota and this queue had the highest charge.
-    FlashQuota,
-    /// Memory reached `memory_max` and this queue had the highest charge.
-    MemoryBound,
-    /// The session was away longer than sessions are kept.
-    SessionExpired,
-    /// The flash lost it.
-    Damage,
-    /// Its time to live was over.
-    Expired,
-    /// It was handed out and came back too often.
-    DeliveryLimit,
-    /// It was larger than its client takes.
-    PacketTooLarge,
-    /// It was delayed or dead, and no queue wanted it where it went then.
-    Unrouted,
-}
-
-impl LossReason {
-    pub const ALL: [Self; 9] = [
-        Self::QueueBound,
-        Self::FlashQuota,
-        Self::MemoryBound,
-        Self::SessionExpired,
-        Self::Damage,
-        Self::Expired,
-        Self::DeliveryLimit,
-        Self::PacketTooLarge,
-        Self::Unrouted,
-    ];
-
-    /// The name in `status`, metrics and receipts.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::QueueBound => "queue_bound",
-            Self::FlashQuota => "flash_quota",
-            Self::MemoryBound => "memory_bound",
-            Self::SessionExpired => "session_expired",
-            Self::Damage => "damage",
-            Self::Expired => "expired",
-            Self::DeliveryLimit => "delivery_limit",
-            Self::PacketTooLarge => "packet_too_large",
-            Self::Unrouted => "unrouted",
-        }
-    }
-
-    const fn code(self) -> u8 {
-        match self {
-            Self::QueueBound => 0,
-            Self::FlashQuota => 1,
-            Self::MemoryBound => 2,
-            Self::SessionExpired => 3,
-            Self::Damage => 4,
-            Self::Expired => 5,
-            Self::DeliveryLimit => 6,
-            Self::PacketTooLarge => 7,
-            Self::Unrouted => 8,
-        }
-    }
-}
 
 /// One queue's losses for one reason.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,9 +49,7 @@ impl Losses {
         message: &Message,
         key: RowKey,
     ) -> Vec<RecordKey> {
-        let at = (key, message.received_at);
-        let bytes = message.charge() as u64;
-        self.add_run(queue, reason, Run { messages: 1, bytes, first: at, last: at })
+        self.add_run(queue, reason, Run::of(message, key))
     }
 
     /// Counts messages that were lost together; answers the records that changed.
@@ -235,5 +166,22 @@ impl Losses {
             receipt.last_received_at = receipt.last_received_at.max(old.last_received_at);
         }
         vec![RecordKey::Loss(number), RecordKey::Loss(rest)]
+    }
+}
+
+/// A run of messages that left their queue unread.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Run {
+    pub messages: u64,
+    pub bytes: u64,
+    pub first: (RowKey, Wall),
+    pub last: (RowKey, Wall),
+}
+
+impl Run {
+    /// One message, whose row has this key.
+    pub fn of(message: &Message, key: RowKey) -> Self {
+        let at = (key, message.received_at);
+        Self { messages: 1, bytes: message.charge() as u64, first: at, last: at }
     }
 }

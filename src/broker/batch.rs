@@ -1,0 +1,111 @@
+//! The rooms as the ledger sees them when it closes a batch: each record is encoded by the room that owns it.
+
+use super::ledger::ground::{Ground, Settler};
+use super::ledger::rows::RecordKey;
+use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord, RecordedTarget};
+use super::queue::cold::put_held;
+use super::queue::table::Queues;
+use super::routing::Routing;
+use super::routing::exchange::{ExchangeIndex, Exchanges, Target};
+use super::session::records::{SessionRecord, put_will};
+use super::session::wills::Wills;
+use super::terms::queue::QueueIndex;
+use super::turn::chunks::{Backlog, put_adopted};
+use super::turn::receipt::Losses;
+use crate::ids::{ChunkNumber, QueueId};
+
+pub(crate) struct View<'a> {
+    pub queues: &'a Queues,
+    pub routing: &'a Routing,
+    pub wills: &'a Wills,
+    pub backlog: &'a Backlog,
+    pub losses: &'a Losses,
+}
+
+impl Ground for View<'_> {
+    fn queue(&self, index: QueueIndex) -> Option<&impl Settler> {
+        self.queues.get(index)
+    }
+
+    fn durable_queues(&self) -> Vec<QueueIndex> {
+        self.queues.durable.values().copied().collect()
+    }
+
+    fn record(&self, key: RecordKey) -> Option<Vec<u8>> {
+        match key {
+            RecordKey::Session(id) => {
+                let queue = self.queues.by_id(id)?;
+                if let Some(session) = queue.session() {
+                    session.window_dirty.set(false);
+                }
+                let mut out = Vec::new();
+                SessionRecord::of(queue).put(&mut out);
+                Some(out)
+            }
+            RecordKey::Will(number) => {
+                let mut out = Vec::new();
+                put_will(&mut out, self.wills.by_number.get(&number)?);
+                Some(out)
+            }
+            RecordKey::Loss(number) => self.losses.record(number),
+            RecordKey::Queue(id) => {
+                let queue = self.queues.by_id(id)?;
+                let named = queue.named()?;
+                let delays = named.delays.and_then(|exchange| self.routing.exchanges.get(exchange));
+                let mut out = Vec::new();
+                let (delays, returned) = (delays.map(|e| e.number), queue.returned());
+                QueueRecord::put(&mut out, &queue.name, named, delays, &returned);
+                Some(out)
+            }
+            RecordKey::Exchange(number) => {
+                let index = self.routing.exchanges.by_number(number)?;
+                let mut out = Vec::new();
+                ExchangeRecord::put(&mut out, self.routing.exchanges.get(index)?);
+                Some(out)
+            }
+            RecordKey::Binding(number) => {
+                let place = self.routing.recorded_bindings.get(&number)?;
+                let mut out = Vec::new();
+                binding_record(self.queues, &self.routing.exchanges, place, number)?.put(&mut out);
+                Some(out)
+            }
+            RecordKey::Backlog => {
+                let mut out = Vec::new();
+                put_adopted(&mut out, self.backlog);
+                Some(out)
+            }
+            RecordKey::Cold(id) => {
+                let queue = self.queues.by_id(id)?;
+                put_held(queue.cold.as_ref()?)
+            }
+        }
+    }
+
+    fn done_with_chunks(&self) -> Vec<(QueueId, ChunkNumber)> {
+        let done = self.backlog.done.iter();
+        done.flat_map(|(number, queues)| queues.iter().map(|queue| (*queue, *number))).collect()
+    }
+}
+
+/// What is recorded about a binding.
+fn binding_record(
+    queues: &Queues,
+    exchanges: &Exchanges,
+    place: &(ExchangeIndex, Target, Box<str>),
+    number: u64,
+) -> Option<BindingRecord> {
+    let (source, target, key) = place;
+    let exchange = exchanges.get(*source)?;
+    let alike = exchange.bindings.get(&(*target, key.clone()))?;
+    let binding = alike.iter().find(|binding| binding.number == number)?;
+    let target = match target {
+        Target::Queue(index) => RecordedTarget::Queue(queues.get(*index)?.id.0),
+        Target::Exchange(index) => RecordedTarget::Exchange(exchanges.get(*index)?.number),
+    };
+    Some(BindingRecord {
+        source: exchange.number,
+        target,
+        key: key.clone(),
+        arguments: binding.arguments.clone(),
+    })
+}

@@ -1,0 +1,237 @@
+//! The calls of those who look on: status, traces, taps and the figures under `$SYS`.
+
+use super::figures::WantedFigures;
+use super::status::{BrokerStatus, QueueStatus};
+use super::taps::Seen;
+use super::trace::{TraceStep, Watch};
+use crate::broker::Broker;
+use crate::broker::ledger::held::Held;
+use crate::broker::queue::Queue;
+use crate::broker::queue::named::Named;
+use crate::broker::routing::Envelope;
+use crate::broker::session::retained::matches;
+use crate::broker::terms::queue::{QueueIndex, QueueKind};
+use crate::broker::turn::event::{Delivery, Event};
+use crate::broker::turn::receipt::LossReceipt;
+use crate::message::Message;
+use crate::time::{Now, Wall};
+
+/// New subscriptions that may wait for their first figures, and bytes of their filters. Those beyond wait for the next
+/// figures of all.
+const WANTED_MAX: usize = 256;
+const WANTED_BYTES_MAX: usize = 64 * 1024;
+
+impl Broker {
+    /// Watches an address from now on, for [`WATCHED_FOR`] after the last call; answers what was seen of it.
+    pub fn watch(&mut self, now: Now, address: &str) -> &Watch {
+        self.insight.traces.watch(now, address)
+    }
+
+    /// True while some address is watched.
+    #[must_use]
+    pub const fn is_tracing(&self) -> bool {
+        self.insight.traces.is_active()
+    }
+
+    /// The addresses that are watched.
+    #[must_use]
+    pub fn watched(&self) -> Vec<Box<str>> {
+        self.insight.traces.addresses()
+    }
+
+    /// A message came to a step that only the caller sees. `name` is the queue or client, `why` what more is to be said.
+    pub fn note_step(&mut self, now: Now, step: TraceStep, message: &Message, (name, why): (&str, &str)) {
+        self.insight.traces.note(now, step, message, (name, why));
+    }
+
+    /// Says who published what was received last: the broker knows connections only.
+    #[cold]
+    pub fn name_publisher(
+        &mut self,
+        now: Now,
+        protocol: &'static str,
+        user_name: Option<&str>,
+        client_identifier: &str,
+    ) {
+        self.insight.traces.name_publisher(now, protocol, user_name, client_identifier);
+    }
+
+    /// Lets somebody look at the messages of topics from now on; `filter` is an MQTT topic filter that was checked.
+    pub fn look_on(&mut self, filter: &str) -> u32 {
+        self.insight.taps.look_on(filter)
+    }
+
+    /// Ends that.
+    pub fn look_away(&mut self, tap: u32) {
+        self.insight.taps.look_away(tap);
+    }
+
+    /// The next message that somebody looks at.
+    pub fn poll_seen(&mut self) -> Option<Seen> {
+        self.insight.taps.poll_seen()
+    }
+
+    /// True when somebody wants the gateway's own figures.
+    #[must_use]
+    pub const fn has_system_subscriptions(&self) -> bool {
+        self.insight.system_subscriptions > 0
+    }
+
+    /// True while a new subscription waits for its first figures.
+    #[must_use]
+    pub const fn wants_figures(&self) -> bool {
+        !self.insight.wanted_figures.is_empty()
+    }
+
+    /// The new subscriptions that wait for their first figures, to be given to [`Broker::replay_figure`].
+    pub fn take_wanted_figures(&mut self) -> Vec<WantedFigures> {
+        std::mem::take(&mut self.insight.wanted_figures)
+    }
+
+    /// Gives one of the gateway's own figures to a new subscription, if it matches: its client gets it as a last known
+    /// value. False when the client takes no more now.
+    pub fn replay_figure(&mut self, wanted: &WantedFigures, figure: Message) -> bool {
+        let Some(queue) = self.queue(wanted.queue).filter(|queue| queue.id == wanted.id) else {
+            return false;
+        };
+        let (Some(consumer), Some(options)) = (queue.consumer(), queue.subscriptions().get(&wanted.filter))
+        else {
+            return false;
+        };
+        if consumer.blocked {
+            return false;
+        }
+        if !matches(&wanted.filter, &figure.address) {
+            return true;
+        }
+        let identifier = options.identifier;
+        self.counters.delivered += 1;
+        self.events.push_back(Event::Deliver(Delivery {
+            retained: true,
+            identifier,
+            ..Delivery::new(consumer.connection.into(), wanted.queue, Held::new(figure, &self.memory))
+        }));
+        true
+    }
+
+    /// Routes one of the gateway's own figures, which are no traffic.
+    pub fn publish_uncounted(&mut self, now: Now, figure: Message) {
+        self.routing.exchanges.is_own = true;
+        self.route(now, &Held::new(figure, &self.memory), &Envelope::default(), &[]);
+        self.routing.exchanges.is_own = false;
+        self.bury_dead(now);
+    }
+
+    /// A subscription to figures was made that gets what is known at once.
+    pub(crate) fn want_figures(&mut self, index: QueueIndex, filter: &str) {
+        let bytes: usize = self.insight.wanted_figures.iter().map(|wanted| wanted.filter.len()).sum();
+        if self.insight.wanted_figures.len() >= WANTED_MAX || bytes + filter.len() > WANTED_BYTES_MAX {
+            return;
+        }
+        let Some(id) = self.queue(index).map(|queue| queue.id) else { return };
+        let waits = |wanted: &WantedFigures| wanted.id == id && *wanted.filter == *filter;
+        if !self.insight.wanted_figures.iter().any(waits) {
+            self.insight.wanted_figures.push(WantedFigures { queue: index, id, filter: filter.into() });
+        }
+    }
+
+    /// Figures of the whole broker.
+    #[must_use]
+    pub fn status(&self) -> BrokerStatus {
+        let queues = || self.queues.iter();
+        BrokerStatus {
+            counters: self.counters,
+            sessions: self.queues.sessions.len(),
+            named_queues: self.queues.named.len(),
+            exchanges: self.routing.exchanges.len(),
+            sessions_connected: queues().filter(|queue| queue.owner().is_some()).count(),
+            subscriptions: queues().map(|queue| queue.subscriptions().len()).sum(),
+            retained: self.retained.len(),
+            retained_bytes: self.retained.bytes(),
+            queued: queues().map(Queue::owed_copies).sum(),
+            memory_bytes: self.memory.get(),
+            persisted: self.ledger.persisted(),
+            commits: self.ledger.commits,
+            elided: self.ledger.elided,
+            flash_bytes_written: self.ledger.budget().written,
+            flash_bytes_live: self.ledger.live_bytes(),
+            flash_quota_bytes: self.policy.flash_quota_bytes,
+            flash_overspent: self.ledger.budget().is_overspent(),
+            lost: self.losses.totals.iter().map(|((reason, kind), count)| (*reason, *kind, *count)).collect(),
+        }
+    }
+
+    /// Figures of each queue.
+    pub fn queue_status(&self) -> impl Iterator<Item = QueueStatus> {
+        self.queues.iter().map(status_of)
+    }
+
+    /// Figures of one queue.
+    #[must_use]
+    pub fn status_of_queue(&self, index: QueueIndex) -> Option<QueueStatus> {
+        self.queue(index).map(status_of)
+    }
+
+    /// The queue or session of this name; of both, the queue unless `kind` says otherwise.
+    #[must_use]
+    pub fn find_queue(&self, name: &str, kind: Option<QueueKind>) -> Option<QueueIndex> {
+        let named = self.queues.named.get(name).filter(|_| kind.is_none_or(|kind| kind == QueueKind::Named));
+        let session =
+            self.queues.sessions.get(name).filter(|_| kind.is_none_or(|kind| kind == QueueKind::Session));
+        named.or(session).copied()
+    }
+
+    /// The messages of a queue, those in flight first, then in the order in which they leave; with what says whether
+    /// each is in flight and may have been sent before.
+    pub fn peek(&self, index: QueueIndex) -> impl Iterator<Item = (&Held, bool, bool)> {
+        let queue = self.queue(index);
+        let in_flight = queue.map_or(0, |queue| queue.in_flight.len());
+        let entries = queue.into_iter().flat_map(Queue::entries).enumerate();
+        entries.map(move |(at, entry)| (&**entry.held, at < in_flight, entry.redelivered))
+    }
+
+    /// What was lost, queue by queue.
+    pub fn loss_receipts(&self) -> impl Iterator<Item = &LossReceipt> {
+        self.losses.receipts()
+    }
+
+    /// True once after receipts changed.
+    pub const fn take_untold_losses(&mut self) -> bool {
+        std::mem::replace(&mut self.losses.untold, false)
+    }
+}
+
+/// A queue with priorities is asked for the front of its highest one.
+fn oldest(queue: &Queue) -> Option<Wall> {
+    let front = match queue.named() {
+        Some(named) => Named::front(named, &queue.ready),
+        None => queue.ready.front(),
+    };
+    let oldest = queue.session().and_then(|_| queue.in_flight.front()).map(|flight| &flight.entry).or(front);
+    oldest.map(|entry| entry.held.message.received_at)
+}
+
+fn status_of(queue: &Queue) -> QueueStatus {
+    QueueStatus {
+        name: queue.name.clone(),
+        kind: queue.kind(),
+        durable: queue.durable,
+        connected: queue.owner().is_some() || queue.named().is_some_and(|named| !named.consumers.is_empty()),
+        consumers: queue
+            .named()
+            .map_or_else(|| usize::from(queue.consumer().is_some()), |named| named.consumers.len()),
+        subscriptions: queue
+            .collection()
+            .map_or_else(|| queue.subscriptions().len(), |collection| collection.filters.len()),
+        ready: queue.ready_len() + queue.replays().len(),
+        in_flight: queue.in_flight.len(),
+        messages: queue.messages,
+        bytes: queue.bytes,
+        messages_max: queue.bounds.messages_max,
+        bytes_max: queue.bounds.bytes_max,
+        overflow: queue.bounds.overflow,
+        oldest_received_at: oldest(queue),
+        dropped: queue.dropped,
+        entered: queue.entered,
+    }
+}

@@ -1,0 +1,73 @@
+//! The summary of a chunk of the backlog: all that memory holds of its rows.
+
+use std::cell::RefCell;
+
+use super::held::Taker;
+use super::rows::{put_taker_set, read_taker_set};
+use crate::ids::{ChunkNumber, RowKey};
+use crate::message::record::{Reader, put_integer, put_optional, read_optional};
+use crate::time::{Now, Wall};
+
+/// A chunk as the broker knows it: all its rows have the same takers and the same priority.
+#[derive(Debug)]
+pub(crate) struct Chunk {
+    pub number: ChunkNumber,
+    /// What it takes of the backlog's quota.
+    pub charge: u64,
+    pub first: RowKey,
+    pub last: RowKey,
+    pub messages: u32,
+    /// What its messages are charged in a queue.
+    pub bytes: u64,
+    pub priority: u8,
+    pub first_received_at: Wall,
+    pub last_received_at: Wall,
+    /// The first was received by a clock that was trusted.
+    pub trusted: bool,
+    /// The shortest time to live among its messages.
+    pub time_to_live_ms: Option<u64>,
+    /// When it moved, or the start that found it.
+    pub known_since: Now,
+    /// Who is still owed something of it.
+    pub takers: RefCell<Vec<Taker>>,
+}
+
+// Summary: version (byte), priority (byte), trusted (byte); messages, bytes, first and last key, first and last time (integers);
+// shortest time to live (optional integer); then the takers as a taker set.
+
+const SUMMARY_VERSION: u8 = 1;
+
+impl Chunk {
+    pub fn summary(&self) -> Vec<u8> {
+        let mut out = vec![SUMMARY_VERSION, self.priority, u8::from(self.trusted)];
+        let (first, last) = (self.first_received_at.0, self.last_received_at.0);
+        for value in [u64::from(self.messages), self.bytes, self.first.0, self.last.0, first, last] {
+            put_integer(&mut out, value);
+        }
+        put_optional(&mut out, self.time_to_live_ms);
+        put_taker_set(&mut out, &self.takers.borrow());
+        out
+    }
+
+    pub fn read(now: Now, number: ChunkNumber, charge: u64, summary: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(summary);
+        if reader.byte()? != SUMMARY_VERSION {
+            return None;
+        }
+        Some(Self {
+            number,
+            charge,
+            priority: reader.byte()?,
+            trusted: reader.byte()? == 1,
+            messages: reader.integer32()?,
+            bytes: reader.integer()?,
+            first: RowKey(reader.integer()?),
+            last: RowKey(reader.integer()?),
+            first_received_at: Wall(reader.integer()?),
+            last_received_at: Wall(reader.integer()?),
+            time_to_live_ms: read_optional(&mut reader)?,
+            known_since: now,
+            takers: RefCell::new(read_taker_set(reader.remaining())?),
+        })
+    }
+}

@@ -1,0 +1,255 @@
+//! A named queue at work: it takes messages, hands each to one of its consumers, and acts on their settlements.
+
+use std::rc::Rc;
+
+use crate::broker::insight::trace::TraceStep;
+use crate::broker::ledger::held::{Held, TAKER_CONNECTED};
+use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::queue::entry::{Entry, Flight, InFlight};
+use crate::broker::queue::named::ReadyOverflow;
+use crate::broker::queue::{Offered, Queue};
+use crate::broker::terms::client::Settlement;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::Overflow;
+use crate::broker::turn::Turn;
+use crate::broker::turn::event::{Delivery, Event, Got};
+use crate::broker::turn::receipt::Run;
+use crate::invariant::Sure;
+use crate::limits;
+use crate::message::{Assurance, DeathReason};
+
+/// What a delivery takes beside its message, roughly.
+const DELIVERY_OVERHEAD: i64 = 64;
+
+impl Queue {
+    /// Takes one copy, or hands it straight to a consumer. `None` when the message is not for named queues. `crowded`:
+    /// the queues that reject hold as much as they may.
+    pub fn offer_named(&mut self, turn: &mut Turn<'_>, held: &Rc<Held>, crowded: bool) -> Option<Offered> {
+        let is_spooled = || held.message.annotations.as_ref().is_some_and(|notes| notes.serial.is_some());
+        if held.message.address.len() > limits::SHARED_ADDRESS_BYTES_MAX && !is_spooled() {
+            turn.counters.address_too_long += 1;
+            turn.trace(TraceStep::Dropped, &self.name, held, "address_too_long");
+            return None;
+        }
+        // A copy is as sure as the publisher asked, but named queues promise at most at-least-once.
+        let mut entry = Entry::new(Rc::clone(held), held.message.assurance.min(Assurance::AtLeastOnce));
+        if self.bounds.overflow == Overflow::Reject && (crowded || self.would_overflow(entry.charge())) {
+            self.refuse(turn, &entry);
+            return Some(Offered::Refused);
+        }
+        entry.expires_at = self.expiry_of(turn.now.mono, &held.message);
+        let (durable, connected) = (entry.is_durable(self.durable), self.has_taker());
+        if durable {
+            let flags = entry.assurance.code() | if connected { TAKER_CONNECTED } else { 0 };
+            turn.ledger.add_taker(held, self.id, flags);
+        }
+        self.push_named(entry);
+        turn.counters.queued += 1;
+        self.entered = self.entered.wrapping_add(1);
+        turn.trace(TraceStep::Queued, &self.name, held, "");
+        self.dispatch_named(turn);
+        self.expire_heads(turn, true);
+        self.trim(turn);
+        if !durable || is_made(Mutation::ForgetQueuesInGate) {
+            return Some(Offered::Taken);
+        }
+        let fast = self.settle_us < turn.policy.elision_window_us();
+        Some(Offered::TakenDurably { likely: connected && fast && self.ready_len() == 0 })
+    }
+
+    #[inline]
+    fn push_named(&mut self, entry: Entry) {
+        let priority = entry.held.message.priority;
+        self.charge(&entry);
+        let Some(named) = self.role.sure_named() else { return };
+        if named.delays.is_some() {
+            named.push_by_time(&mut self.ready, entry);
+        } else {
+            named.push(&mut self.ready, entry);
+        }
+        if self.cold.is_some() {
+            self.settle_newcomer(priority);
+        }
+    }
+
+    fn would_overflow(&self, charge: u64) -> bool {
+        self.messages >= self.bounds.messages_max
+            || self.bytes + charge > self.bounds.bytes_max
+            || self.named().is_some_and(|named| named.would_overflow(self.ready_len() as u64, charge))
+    }
+
+    /// Refuses a newcomer. It counts as lost when no publisher can be told.
+    fn refuse(&mut self, turn: &mut Turn<'_>, entry: &Entry) {
+        turn.counters.refused += 1;
+        turn.trace(TraceStep::Refused, &self.name, &entry.held, "");
+        let overflow = self.named().and_then(|named| named.settings().overflow);
+        let goes_on = overflow == Some(ReadyOverflow::RejectDeadLetter)
+            && self.dead_letter(turn, entry, DeathReason::QueueFull);
+        if !goes_on && let Some(key) = turn.agenda.passing {
+            self.count_lost(turn, LossReason::QueueBound, Run::of(&entry.held.message, key));
+        }
+    }
+
+    /// Applies all bounds after messages came or came back, and sets the timer for the front.
+    pub fn trim(&mut self, turn: &mut Turn<'_>) {
+        self.keep_ready_bounds(turn);
+        if self.keep_bounds(turn) {
+            self.dispatch_named(turn);
+        }
+        self.arm(turn.now.mono, turn.agenda);
+    }
+
+    /// Hands over what credit, output and bounds allow.
+    pub fn dispatch_named(&mut self, turn: &mut Turn<'_>) {
+        self.expire_heads(turn, false);
+        let mut handed_over = false;
+        while self.in_flight_bytes < self.bounds.bytes_max
+            && !(self.cold.is_some() && self.awaits_rows())
+            && let Some(named) = self.role.sure_named()
+            && !named.consumers.is_empty()
+            && let Some(front) = named.front(&self.ready)
+        {
+            if front.expires_at < turn.now.mono {
+                // It stood behind one that lasts longer.
+                self.expire_heads(turn, false);
+            } else if let Some(at) = named.next_consumer() {
+                self.hand_front_to(turn, at);
+                handed_over = true;
+            } else {
+                turn.counters.credit_stalls += u64::from(handed_over);
+                break;
+            }
+        }
+        if handed_over && self.messages as usize > self.in_flight.len() {
+            self.arm(turn.now.mono, turn.agenda);
+        }
+        if self.cold.is_some() {
+            self.want_rows(turn.backlog, turn.is_memory_short());
+        }
+    }
+
+    /// Delivers the front message to the consumer at this position.
+    #[inline]
+    fn hand_front_to(&mut self, turn: &mut Turn<'_>, at: usize) -> Option<()> {
+        let named = self.role.sure_named()?;
+        let entry = named.pop(&mut self.ready).sure("the caller saw a front")?;
+        let returns = named.told_returns(&entry);
+        let consumer = named.consumers.get_mut(at).sure("the caller chose the consumer")?;
+        consumer.spend_credit(entry.charge().cast_signed() + DELIVERY_OVERHEAD);
+        let (serial, settled) = (consumer.serial, consumer.subscriber.settled);
+        let mut delivery = entry.delivery(consumer.subscriber.client, self.index, 0);
+        delivery.consumer = consumer.subscriber.handle;
+        delivery.returns = returns;
+        delivery.failures = entry.returns;
+        delivery.tag = self.send_off(turn, entry, serial, settled);
+        if is_made(Mutation::DeliverTwice)
+            && let Some(other) = self.named()?.consumers.iter().find(|other| other.serial != serial)
+        {
+            let (client, consumer) = (other.subscriber.client, other.subscriber.handle);
+            turn.events.push_back(Event::Deliver(Delivery { client, consumer, ..delivery.clone() }));
+        }
+        turn.deliver(delivery);
+        Some(())
+    }
+
+    /// Puts an entry in flight and answers its tag, or settles it at once and answers 0.
+    #[inline]
+    fn send_off(&mut self, turn: &mut Turn<'_>, entry: Entry, consumer: u64, settled: bool) -> u64 {
+        if settled {
+            turn.counters.settled += 1;
+            turn.trace(TraceStep::Acknowledged, &self.name, &entry.held, "it asked not to be waited for");
+            self.discharge(&entry);
+            self.settle(turn, &entry);
+            return 0;
+        }
+        turn.agenda.next_delivery += 1;
+        let tag = turn.agenda.next_delivery;
+        self.in_flight_bytes += entry.charge();
+        self.in_flight.push_back(InFlight { tag, entry, flight: Flight::Sent(turn.now.mono), consumer });
+        tag
+    }
+
+    /// Takes the front message for a client that asks for one.
+    pub fn fetch(&mut self, turn: &mut Turn<'_>, settled: bool) -> Option<Got> {
+        let named = self.role.sure_named()?;
+        named.used_at = turn.now.mono;
+        let entry = named.pop(&mut self.ready)?;
+        let (held, redelivered, returns) =
+            (Rc::clone(&entry.held), entry.redelivered, named.told_returns(&entry));
+        let failures = entry.returns;
+        let number = self.send_off(turn, entry, 0, settled);
+        turn.counters.delivered += 1;
+        turn.counters.fetched += 1;
+        turn.trace(TraceStep::Delivered, &self.name, &held, "asked for");
+        self.need_rows(turn.backlog, turn.is_memory_short());
+        self.arm(turn.now.mono, turn.agenda);
+        Some(Got { number, held, redelivered, returns, failures, ready: self.ready_len() })
+    }
+
+    /// Position of a named queue's delivery in flight.
+    pub fn find_unsettled(&self, tag: u64) -> Option<usize> {
+        self.named()?;
+        if self.in_flight.front()?.tag == tag {
+            return Some(0);
+        }
+        self.in_flight.binary_search_by_key(&tag, |in_flight| in_flight.tag).ok()
+    }
+
+    /// Takes a delivery out of its consumer's window, and answers its position in flight.
+    pub fn leave_window(&mut self, tag: u64) -> Option<usize> {
+        let at = self.find_unsettled(tag)?;
+        self.role.sure_named()?.leave_window(std::mem::take(&mut self.in_flight[at].consumer));
+        Some(at)
+    }
+
+    /// Acts on a consumer's settlement. The delivery may be gone.
+    pub fn settle_delivery(&mut self, turn: &mut Turn<'_>, tag: u64, settlement: Settlement) {
+        let Some(InFlight { mut entry, flight, .. }) =
+            self.leave_window(tag).and_then(|at| self.take_in_flight(at))
+        else {
+            return;
+        };
+        turn.agenda.deferred.remove(tag);
+        match settlement {
+            Settlement::Accept => {
+                if let Flight::Sent(at) = flight {
+                    self.settled_after(at, turn.now.mono);
+                }
+                turn.counters.settled += 1;
+                turn.trace(TraceStep::Acknowledged, &self.name, &entry.held, "");
+                self.settle(turn, &entry);
+            }
+            Settlement::Requeue | Settlement::Return => {
+                turn.trace(TraceStep::Returned, &self.name, &entry.held, "given back");
+                entry.redelivered = !is_made(Mutation::ForgetReturned);
+                entry.returns = entry.returns.saturating_add(u16::from(settlement == Settlement::Requeue));
+                self.put_back(turn, entry);
+            }
+            Settlement::Release => self.put_back(turn, entry),
+            Settlement::Discard => {
+                turn.trace(TraceStep::Returned, &self.name, &entry.held, "refused");
+                self.die(turn, &entry, DeathReason::Rejected);
+            }
+            Settlement::Withhold => {
+                turn.trace(TraceStep::Withheld, &self.name, &entry.held, "not allowed");
+                turn.counters.discarded += 1;
+                self.settle(turn, &entry);
+            }
+        }
+    }
+
+    /// Returns an entry to its place, unless it came back too often.
+    fn put_back(&mut self, turn: &mut Turn<'_>, entry: Entry) {
+        let returns_max = self.named().and_then(|named| named.settings().returns_max);
+        if returns_max.is_some_and(|max| u32::from(entry.returns) > max) {
+            return self.die(turn, &entry, DeathReason::DeliveryLimit);
+        }
+        if returns_max.is_some() && entry.returns > 0 && entry.is_durable(self.durable) {
+            turn.ledger.touch_soon(turn.now.mono, self.record_key());
+        }
+        self.charge(&entry);
+        if let Some(named) = self.role.sure_named() {
+            named.put_back(&mut self.ready, entry);
+        }
+    }
+}

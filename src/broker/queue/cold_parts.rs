@@ -1,0 +1,150 @@
+//! How a queue's parts of chunks change: it asks for rows, settles them, or loses them unread.
+
+use std::rc::Rc;
+
+use super::Queue;
+use super::cold::ChunkRef;
+use crate::broker::ledger::held::Held;
+use crate::broker::ledger::rows::RecordKey;
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::turn::Turn;
+use crate::broker::turn::chunks::Backlog;
+
+impl Queue {
+    /// Puts the queue in line for rows, if it runs low and somebody wants them. `short`: memory is short.
+    pub fn want_rows(&mut self, backlog: &mut Backlog, short: bool) {
+        if self.cold.as_ref().is_none_or(|cold| cold.queued) {
+            return;
+        }
+        let takes = self.named().map_or_else(
+            || self.consumer().is_some_and(|consumer| !consumer.blocked) && (!short || self.credit() > 0),
+            |named| !named.consumers.is_empty(),
+        );
+        let wanted =
+            self.cold.as_ref().is_some_and(|cold| cold.needed) || takes && (!short || self.awaits_rows());
+        let sifts = self.cold.as_ref().is_some_and(|cold| cold.expiring || cold.lending);
+        if !sifts && (!wanted || self.level_running_low().is_none()) {
+            return;
+        }
+        if let Some(cold) = &mut self.cold {
+            cold.queued = true;
+        }
+        backlog.wanted.push_back((self.index, self.id));
+    }
+
+    /// Moves what comes next in a level to what is ready.
+    pub fn advance(&mut self, level: u8) {
+        let Some(mut region) = self.cold.as_mut().and_then(|cold| cold.regions.remove(&level)) else {
+            return;
+        };
+        let Some(list) = self.level_mut(level) else { return };
+        let over = region.advance(list);
+        let Some(cold) = &mut self.cold else { return };
+        if !over {
+            cold.regions.insert(level, region);
+        }
+        if cold.is_over() {
+            self.cold = None;
+        }
+    }
+
+    /// A message that was read back is settled.
+    pub fn settle_cold(&mut self, turn: &mut Turn<'_>, held: &Held) {
+        let Some(chunk) = held.chunk() else { return };
+        if let Some(cold) = &mut self.cold
+            && let Some(open) = cold.open.get_mut(&chunk.number)
+        {
+            open.messages = open.messages.saturating_sub(1);
+            open.bytes = open.bytes.saturating_sub(held.message.charge() as u64);
+            if open.messages == 0 {
+                cold.open.remove(&chunk.number);
+            }
+        }
+        self.part_changed(turn, &chunk);
+    }
+
+    /// The queue has less of a chunk than before, maybe nothing.
+    pub fn part_changed(&mut self, turn: &mut Turn<'_>, chunk: &Rc<Chunk>) {
+        turn.ledger.touch_part(turn.now.mono, self.index, chunk.number);
+        let by = turn.ledger.open_batch();
+        if self.cold.as_ref().is_none_or(|cold| cold.is_done_with(chunk.number)) {
+            turn.backlog.settle(chunk, self.id, by);
+        }
+        let Some(cold) = &self.cold else { return };
+        if cold.open.is_empty() && cold.messages() == 0 {
+            turn.ledger.touch_soon(turn.now.mono, RecordKey::Cold(self.id));
+        }
+        if cold.is_over() {
+            self.cold = None;
+        }
+    }
+
+    /// The messages of a part leave the queue's account unread.
+    pub fn discharge_part(&mut self, part: &ChunkRef) {
+        self.messages = self.messages.saturating_sub(part.messages);
+        self.bytes = self.bytes.saturating_sub(part.bytes);
+        if let Some(named) = self.role.named_mut() {
+            named.ready_bytes = named.ready_bytes.saturating_sub(part.bytes);
+        }
+    }
+
+    /// A part that was taken out is lost.
+    pub fn lose_part(&mut self, turn: &mut Turn<'_>, part: &ChunkRef, reason: LossReason) {
+        self.discharge_part(part);
+        self.count_lost(turn, reason, part.run());
+        self.part_changed(turn, &part.chunk);
+    }
+
+    /// The level whose first chunk is the oldest.
+    pub fn oldest_level(&self) -> Option<u8> {
+        let cold = self.cold.as_ref()?;
+        let fronts = cold.regions.iter().filter_map(|(level, region)| Some((region.front()?.next(), *level)));
+        fronts.min().map(|(_, level)| level)
+    }
+
+    /// Loses the oldest chunk of the queue, unread. False when there is none.
+    pub fn lose_front(&mut self, turn: &mut Turn<'_>, reason: LossReason) -> bool {
+        let Some(level) = self.oldest_level() else { return false };
+        let part = self.cold.as_mut().and_then(|cold| cold.pop_chunk(level));
+        let Some(part) = part else { return false };
+        self.lose_part(turn, &part, reason);
+        self.advance(level);
+        true
+    }
+
+    /// The queue is over its bounds and what is oldest is cold: loses a chunk if that much is too much, else has rows read
+    /// back so that as many go as have to. True when something was lost.
+    pub fn shed(&mut self, turn: &mut Turn<'_>) -> bool {
+        let Some(level) = self.oldest_level() else { return false };
+        let front = self.cold.as_ref().and_then(|cold| cold.regions.get(&level)?.front());
+        let Some(front) = front else { return false };
+        let over = self.messages.saturating_sub(self.bounds.messages_max);
+        let over_bytes = self.bytes.saturating_sub(self.bounds.bytes_max);
+        if over >= front.messages || over_bytes >= front.bytes {
+            return self.lose_front(turn, LossReason::QueueBound);
+        }
+        self.need_rows(turn.backlog, turn.is_memory_short());
+        false
+    }
+
+    /// The queue has ended: nobody is owed its part of any chunk.
+    pub fn forget_cold(&self, turn: &mut Turn<'_>) {
+        let Some(cold) = &self.cold else { return };
+        turn.ledger.touch_soon(turn.now.mono, RecordKey::Cold(self.id));
+        let by = turn.ledger.open_batch();
+        let open = cold.open.values().map(|open| &open.chunk);
+        let chunks: Vec<_> = cold.chunks().map(|part| &part.chunk).chain(open).map(Rc::clone).collect();
+        for chunk in chunks {
+            turn.backlog.settle(&chunk, self.id, by);
+        }
+    }
+
+    /// Rows are needed though no consumer is there.
+    pub fn need_rows(&mut self, backlog: &mut Backlog, short: bool) {
+        if let Some(cold) = &mut self.cold {
+            cold.needed = true;
+            self.want_rows(backlog, short);
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! A message's place in one queue: waiting, or in flight to a consumer.
+
+use std::ops::Deref;
+use std::rc::Rc;
+
+use crate::broker::ledger::held::{
+    Held, Stage, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED,
+};
+use crate::broker::terms::client::Client;
+use crate::broker::terms::queue::{NEVER, QueueIndex};
+use crate::broker::turn::event::Delivery;
+use crate::ids::BatchNumber;
+use crate::message::Assurance;
+use crate::time::{Mono, Now, Wall};
+
+/// What a queue takes for each message that it has in memory.
+pub(crate) const ENTRY_BYTES: u64 = size_of::<Entry>() as u64;
+
+/// A message in a queue.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub held: Hold,
+    pub assurance: Assurance,
+    /// A last known value: delivered with the retain mark.
+    pub retained: bool,
+    /// May have been sent before.
+    pub redelivered: bool,
+    /// The queue became a taker after the message was written, so the message's own taker set does not name it.
+    pub joined: bool,
+    /// The queue held the same message already when this copy joined. Flash knows one claim of a queue on a row, so
+    /// this copy waits until the other is settled: two tags for one row could not be told apart after a restart.
+    pub twin: bool,
+    /// It is handed over with its publisher's retain mark.
+    pub as_published: bool,
+    /// Times that it was handed out and came back.
+    pub returns: u16,
+    /// The subscription that brought it: its identifier, 0 for none, or [`SEVERAL_IDENTIFIERS`] and above.
+    pub identifier: u32,
+    /// The shared subscription that brought it, which has other members; 0 for none.
+    pub share: u32,
+    /// Its place among the messages of a queue, which it keeps when it comes back; in a session's the number of the
+    /// publish that brought it. Of a value that is replayed: which subscription asked for it.
+    pub order: u64,
+    /// When it is worth nothing any more, or when it is due in a queue that delays. The end of time: never.
+    pub expires_at: Mono,
+}
+
+impl Entry {
+    /// An entry of a session's queue.
+    pub fn new(held: Rc<Held>, assurance: Assurance) -> Self {
+        Self {
+            held: Hold::new(held),
+            assurance,
+            retained: false,
+            redelivered: false,
+            joined: false,
+            twin: false,
+            as_published: false,
+            returns: 0,
+            identifier: 0,
+            share: 0,
+            order: 0,
+            expires_at: NEVER,
+        }
+    }
+
+    /// True when the queue is a durable taker of this message, `queue_durable` being the queue's own nature.
+    pub fn is_durable(&self, queue_durable: bool) -> bool {
+        queue_durable && self.assurance != Assurance::AtMostOnce
+    }
+
+    /// The flags under which the queue's claim is stored.
+    pub fn taker_flags(&self) -> u8 {
+        let mut flags = self.assurance.code();
+        if self.retained {
+            flags |= TAKER_RETAIN;
+        }
+        if self.redelivered {
+            flags |= TAKER_CONNECTED;
+        }
+        if self.as_published {
+            flags |= TAKER_AS_PUBLISHED;
+        }
+        if self.share != 0 {
+            flags |= TAKER_SHARED;
+        }
+        flags
+    }
+
+    pub fn charge(&self) -> u64 {
+        self.held.message.charge() as u64
+    }
+
+    /// Its row is not in the window.
+    pub fn is_cold(&self) -> bool {
+        self.held.stage.get() == Stage::Cold
+    }
+
+    /// Its delivery to a session; `tag` is 0 when no settlement is expected.
+    #[inline]
+    pub fn delivery(&self, client: Client, queue: QueueIndex, tag: u64) -> Delivery {
+        let mut delivery = Delivery::new(client, queue, Rc::clone(&self.held));
+        delivery.tag = tag;
+        delivery.assurance = self.assurance;
+        delivery.retained = self.retained || self.as_published && self.held.message.retain;
+        delivery.identifier = self.identifier;
+        delivery.expires_at = self.expires_at;
+        delivery.redelivered = self.redelivered;
+        delivery
+    }
+}
+
+/// When a message that lasts `lasts_ms` from `now` on expires.
+pub(crate) fn expiry(now: Mono, lasts_ms: Option<u64>) -> Mono {
+    lasts_ms.map_or(NEVER, |ms| Mono(now.0.saturating_add(ms.saturating_mul(1000)).min(NEVER.0 - 1)))
+}
+
+/// How far an in-flight delivery is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Flight {
+    /// Its identifier must be on flash first. [MQTT-4.3.3]
+    AwaitBatch(BatchNumber),
+    /// Ready to be sent, or to be sent again, once the consumer is attached.
+    Unsent,
+    Sent(Mono),
+}
+
+/// A delivery that is not settled.
+#[derive(Clone, Debug)]
+pub(crate) struct InFlight {
+    /// A session's tags have 16 bits and wrap. Those of named queues ascend over the whole broker and never repeat.
+    pub tag: u64,
+    pub entry: Entry,
+    pub flight: Flight,
+    /// Serial number of the named queue's consumer in whose window it counts; 0 for none.
+    pub consumer: u64,
+}
+
+impl InFlight {
+    #[expect(clippy::cast_possible_truncation, reason = "a session's tags have 16 bits")]
+    pub const fn session_tag(&self) -> u32 {
+        self.tag as u32
+    }
+}
+
+/// A queue's hold on a message: while it lasts its entry is counted with the memory that messages take. A small message
+/// for many queues takes little, its entries much.
+#[derive(Debug)]
+pub(crate) struct Hold(Rc<Held>);
+
+impl Hold {
+    pub fn new(held: Rc<Held>) -> Self {
+        held.memory.set(held.memory.get() + ENTRY_BYTES);
+        Self(held)
+    }
+}
+
+impl Clone for Hold {
+    fn clone(&self) -> Self {
+        Self::new(Rc::clone(&self.0))
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let memory = &self.0.memory;
+        memory.set(memory.get().saturating_sub(ENTRY_BYTES));
+    }
+}
+
+impl Deref for Hold {
+    type Target = Rc<Held>;
+
+    fn deref(&self) -> &Rc<Held> {
+        &self.0
+    }
+}
+
+/// Takes the time that surely passed since the message came off its time to live: only a difference of the wall clock
+/// that is plausible counts, so that nothing expires early.
+pub(crate) fn remaining(now: Now, expires_at: Mono, held: &Held) -> Mono {
+    remaining_of(now, expires_at, held.message.received_at, held.message.received_trusted)
+}
+
+/// The same for a message that was received then.
+pub(crate) fn remaining_of(now: Now, expires_at: Mono, received_at: Wall, trusted: bool) -> Mono {
+    if expires_at == NEVER || !now.wall_trusted || !trusted {
+        return expires_at;
+    }
+    match now.wall.0.checked_sub(received_at.0) {
+        Some(passed_ms) if passed_ms <= PLAUSIBLE_MS => {
+            Mono(expires_at.0.saturating_sub(passed_ms.saturating_mul(1000)).max(now.mono.0))
+        }
+        _ => expires_at,
+    }
+}
+
+/// A gap of the wall clock that is believed: 30 days.
+const PLAUSIBLE_MS: u64 = 30 * 24 * 3600 * 1000;

@@ -1,0 +1,244 @@
+//! How a message leaves a queue: settled, dropped for a bound, expired, or dead-lettered. Every loss gets a receipt.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::entry::Entry;
+use super::{Queue, Role};
+use crate::broker::insight::trace::TraceStep;
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::held::{Held, Stage};
+use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{NEVER, Overflow, QueueKind};
+use crate::broker::turn::Turn;
+use crate::broker::turn::agenda::{Agenda, Dead, Origin};
+use crate::broker::turn::event::Event;
+use crate::broker::turn::receipt::Run;
+use crate::ids::BatchNumber;
+use crate::message::{Death, DeathReason, SHARED_EXCHANGE};
+use crate::time::Mono;
+
+/// Queues are looked at this long after something in them has come due, so that many cost one wake-up.
+const PRECISION: Duration = Duration::from_millis(5);
+
+/// Sessions are looked over for expired messages this long after one has, so that many cost one look.
+const SESSION_PRECISION: Duration = Duration::from_secs(1);
+
+/// Expired messages that one look takes out; the next look follows at once.
+pub(crate) const EXPIRED_MAX: usize = 1000;
+
+impl Queue {
+    /// The queue is done with an entry that has left it. A publisher that waited for the last taker is told.
+    #[inline]
+    pub fn settle(&mut self, turn: &mut Turn<'_>, entry: &Entry) {
+        if entry.is_durable(self.durable) {
+            self.settle_durable(turn, &entry.held);
+        }
+    }
+
+    /// The same for an entry that no consumer acknowledged: its publisher waits for the batch that says so.
+    pub fn abandon(&mut self, turn: &mut Turn<'_>, entry: &Entry) {
+        if entry.is_durable(self.durable) {
+            turn.ledger.dropped(&entry.held);
+            self.settle_durable(turn, &entry.held);
+        }
+    }
+
+    /// A durable taker settled; a publisher that waited for the last one is told.
+    pub fn settle_durable(&mut self, turn: &mut Turn<'_>, held: &Rc<Held>) {
+        if held.stage.get() == Stage::Cold {
+            self.settle_cold(turn, held);
+        }
+        if turn.ledger.settle(turn.now.mono, self.index, held)
+            && let Some(client) = held.waiter.get()
+        {
+            turn.events.push_back(Event::GatesMayBeDue { client });
+        }
+    }
+
+    /// Counts a message that left the queue undelivered, and keeps the receipt.
+    pub fn lose(&mut self, turn: &mut Turn<'_>, entry: &Entry, reason: LossReason) {
+        turn.trace(TraceStep::Dropped, &self.name, &entry.held, reason.name());
+        if self.kind() == QueueKind::Collection {
+            self.record_batch = turn.ledger.open_batch();
+        }
+        self.count_lost(turn, reason, Run::of(&entry.held.message, entry.held.key()));
+        self.abandon(turn, entry);
+    }
+
+    pub fn count_lost(&mut self, turn: &mut Turn<'_>, reason: LossReason, run: Run) {
+        self.dropped += run.messages;
+        turn.count_lost(&self.name, self.kind(), reason, run);
+    }
+
+    /// An entry has left the queue and is dead: it goes to the dead-letter exchange, or is gone.
+    pub fn die(&mut self, turn: &mut Turn<'_>, entry: &Entry, reason: DeathReason) {
+        if self.dead_letter(turn, entry, reason) {
+            turn.trace(TraceStep::Dropped, &self.name, &entry.held, "dead_lettered");
+            self.abandon(turn, entry);
+            return;
+        }
+        match reason {
+            DeathReason::Rejected => {
+                turn.counters.discarded += 1;
+                self.settle(turn, entry);
+            }
+            DeathReason::Expired => self.lose(turn, entry, LossReason::Expired),
+            DeathReason::QueueFull => self.lose(turn, entry, LossReason::QueueBound),
+            DeathReason::DeliveryLimit => self.lose(turn, entry, LossReason::DeliveryLimit),
+        }
+    }
+
+    /// Puts a copy on its way to the dead-letter exchange. False when the queue has no dead-letter exchange.
+    pub fn dead_letter(&self, turn: &mut Turn<'_>, entry: &Entry, reason: DeathReason) -> bool {
+        let Some(named) = self.named() else { return false };
+        let Some(target) = named.settings().dead_letter.clone() else { return false };
+        let mut message = entry.held.message.clone();
+        let mut annotations = message.annotations.take().unwrap_or_default();
+        if annotations.is_full() && reason != DeathReason::Rejected {
+            // A way that long is a circle through more queues than are remembered.
+            return false;
+        }
+        let mut addresses = vec![message.address.clone()];
+        addresses.extend_from_slice(&annotations.also);
+        annotations.delay_ms = None;
+        annotations.add_death(Death {
+            queue: self.name.clone(),
+            reason,
+            count: 1,
+            died_at: turn.now.wall,
+            exchange: message.exchange.as_deref().unwrap_or(SHARED_EXCHANGE).into(),
+            addresses,
+            time_to_live_ms: message.time_to_live_ms.take(),
+        });
+        let from = Origin { queue: self.name.clone(), key: entry.held.place.get().key };
+        // As RabbitMQ has it: the way back to a queue is a circle when nobody rejected the message since it died there.
+        let since_rejected =
+            annotations.deaths.iter().take_while(|death| death.reason != DeathReason::Rejected);
+        let avoid = since_rejected.map(|death| death.queue.clone()).collect();
+        if let Some(left) = &mut turn.agenda.dying_again {
+            match left.checked_sub(1) {
+                Some(fewer) => *left = fewer,
+                None => return false,
+            }
+        }
+        message.retain = false;
+        if let Some(address) = target.address {
+            // It takes the place of all that the publisher gave, as in RabbitMQ.
+            message.address = address;
+            annotations.also.clear();
+            annotations.hidden.clear();
+        }
+        message.annotations = Some(annotations);
+        turn.agenda.dead.push_back(Dead { message, exchange: target.exchange, from, avoid });
+        turn.counters.dead_lettered += 1;
+        true
+    }
+
+    /// Drops the oldest ready messages while the queue is over its bounds. One that rejects keeps what it took: it is
+    /// over only when they were lowered since. True when a chunk was lost, so that the messages behind it may be ready.
+    #[inline]
+    pub fn keep_bounds(&mut self, turn: &mut Turn<'_>) -> bool {
+        self.is_over() && self.bounds.overflow == Overflow::DropOldest && self.drop_excess(turn)
+    }
+
+    fn drop_excess(&mut self, turn: &mut Turn<'_>) -> bool {
+        let newest = is_made(Mutation::DropNewest);
+        let mut shed = false;
+        while self.is_over() {
+            match if newest { self.pop_newest() } else { self.pop_oldest() } {
+                Some(entry) => self.die(turn, &entry, DeathReason::QueueFull),
+                None if !newest && self.shed(turn) => shed = true,
+                None => break,
+            }
+        }
+        self.arm(turn.now.mono, turn.agenda);
+        shed
+    }
+
+    /// Drops the oldest ready messages while there are more than a named queue's own settings allow. A queue that refuses
+    /// newcomers keeps what it took, also when what comes back makes it longer than that.
+    pub fn keep_ready_bounds(&mut self, turn: &mut Turn<'_>) {
+        while self.bounds.overflow == Overflow::DropOldest
+            && self.named().is_some_and(|named| named.is_overflowing(self.ready_len() as u64))
+        {
+            let Some(entry) = self.pop_oldest() else {
+                return self.need_rows(turn.backlog, turn.is_memory_short());
+            };
+            self.die(turn, &entry, DeathReason::QueueFull);
+        }
+    }
+
+    /// Takes the expired messages from the front of a named queue. With `inclusive` also those that expire at this
+    /// moment, for which no consumer was free.
+    pub fn expire_heads(&mut self, turn: &mut Turn<'_>, inclusive: bool) {
+        let now = turn.now.mono;
+        let (mut left, until) =
+            if inclusive { (EXPIRED_MAX, now) } else { (usize::MAX, Mono(now.0.saturating_sub(1))) };
+        while left > 0
+            && let Role::Named(named) = &mut self.role
+            && named.delays.is_none()
+            && let Some(entry) = named.pop_expired(&mut self.ready, until)
+        {
+            left -= 1;
+            self.discharge(&entry);
+            self.die(turn, &entry, DeathReason::Expired);
+        }
+    }
+
+    /// Takes the messages out of a session that have expired and were not sent. [MQTT-3.3.2-5]
+    pub fn expire_waiting(&mut self, turn: &mut Turn<'_>) {
+        let now = turn.now.mono;
+        for entry in self.take_waiting(|entry| entry.expires_at <= now) {
+            self.die(turn, &entry, DeathReason::Expired);
+        }
+        let next = self.waiting().map(|entry| entry.expires_at).min();
+        self.look_later(now, turn.agenda, next.unwrap_or(NEVER));
+    }
+
+    /// Sets a named queue's timer for its front message and its own expiry. Needed whenever the front changes.
+    pub fn arm(&mut self, now: Mono, agenda: &mut Agenda) {
+        if let Some(named) = self.named() {
+            let front =
+                named.next_expiry(&self.ready).unwrap_or(NEVER).min(self.cold_expiry().unwrap_or(NEVER));
+            let at = front.min(named.unused_until());
+            if at != NEVER {
+                self.look_by(at.max(now) + PRECISION, agenda);
+            }
+        }
+    }
+
+    /// Sets a session's timer for a message that waits in it.
+    #[inline]
+    pub fn look_later(&mut self, now: Mono, agenda: &mut Agenda, expires_at: Mono) {
+        if expires_at != NEVER {
+            self.look_by(expires_at.max(now) + SESSION_PRECISION, agenda);
+        }
+    }
+
+    fn look_by(&mut self, at: Mono, agenda: &mut Agenda) {
+        if self.look_at.is_none_or(|old| at < old) {
+            if let Some(old) = self.look_at.replace(at) {
+                agenda.timers.remove(&(old, self.index));
+            }
+            agenda.timers.insert((at, self.index));
+        }
+    }
+
+    /// The queue has left the table: flash forgets it and its messages. Answers the batch that says so.
+    pub fn end(&self, turn: &mut Turn<'_>, urgency: Urgency) -> Option<BatchNumber> {
+        if let Some(at) = self.look_at {
+            turn.agenda.timers.remove(&(at, self.index));
+        }
+        if !self.durable {
+            return None;
+        }
+        turn.ledger.forget_queue(self.index, self.id);
+        for entry in self.entries().filter(|entry| entry.is_durable(true)) {
+            turn.ledger.forget(&entry.held);
+        }
+        self.forget_cold(turn);
+        Some(turn.ledger.touch(turn.now.mono, self.record_key(), urgency))
+    }
+}

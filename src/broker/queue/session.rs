@@ -1,0 +1,115 @@
+//! What an MQTT session has beside the common parts of a queue. Plain data; the room `session` acts on it.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::entry::{Entry, InFlight};
+use crate::broker::ledger::held::Held;
+use crate::broker::terms::subscription::SubscribeOptions;
+use crate::ids::{BatchNumber, ConnectionId, RowKey};
+use crate::time::Stamp;
+
+/// A tag whose delivery the consumer has received, until it confirms the release.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Releasing {
+    pub tag: u32,
+    /// The batch that keeps the receipt: the release may not leave before it is on flash. [MQTT-4.3.3-1]
+    pub kept_by: BatchNumber,
+}
+
+/// The consumer that is attached to a queue.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attached {
+    pub connection: ConnectionId,
+    /// Deliveries that may be unsettled at once.
+    pub credit_max: u32,
+    /// Its output is full: nothing is handed over until it drains.
+    pub blocked: bool,
+}
+
+/// Tags are handed out from 1 to this: MQTT's packet identifiers have 16 bits.
+pub(crate) const TAG_MAX: u32 = 65_535;
+
+/// What the subscriptions of a session take.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Kept {
+    /// Bytes of the filters.
+    pub bytes: usize,
+    /// Levels of the filters: each may be a node of the topic index.
+    pub levels: usize,
+}
+
+impl Kept {
+    pub fn of(filter: &str) -> Self {
+        Self { bytes: filter.len(), levels: filter.split('/').count() }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Session {
+    /// The connection that opened the session; it attaches as consumer once its CONNACK may leave.
+    pub owner: Option<ConnectionId>,
+    pub consumer: Option<Attached>,
+    /// Last known values that a new subscription asked for, delivered before `ready`. They share the retained
+    /// values' memory and are bounded by their number, so they are charged only once they are in flight.
+    pub replay: VecDeque<Entry>,
+    /// Tags whose receipt is acknowledged and whose release is owed, in order.
+    pub releasing: VecDeque<Releasing>,
+    /// Identifiers of exactly-once publishes that were routed and are not released yet.
+    pub publisher_window: BTreeSet<u16>,
+    /// The batch that keeps the newest change of the publisher window.
+    pub window_batch: BatchNumber,
+    pub subscriptions: BTreeMap<Box<str>, SubscribeOptions>,
+    /// What a session's subscriptions take.
+    pub kept: Kept,
+    next_tag: u32,
+    /// The session's publisher window or in-flight tags changed since its record was written.
+    pub window_dirty: Cell<bool>,
+    /// When the session lost its connection.
+    pub detached: Option<Stamp>,
+    /// Seconds for which the session waits for its client; [`EXPIRY_NEVER`] as long as the operator allows.
+    pub expiry_s: u32,
+    /// What was in flight to the last connection may not all have been sent again.
+    pub resending: bool,
+    /// It was connected when the gateway last stopped without saying so.
+    pub was_connected: bool,
+    /// At-least-once messages up to this key may have been sent to the session's client. Its record says so, as a row
+    /// only knows who was connected when it was routed.
+    pub sent_up_to: RowKey,
+    /// Shared subscriptions of which more waits for members that are away.
+    pub share_waits: BTreeSet<u32>,
+    /// Settlements until it may take some of that over.
+    pub share_after: u32,
+}
+
+impl Session {
+    pub fn new(expiry_s: u32) -> Box<Self> {
+        Box::new(Self { expiry_s, next_tag: 1, ..Self::default() })
+    }
+
+    /// A tag that no delivery in flight or in release uses. Ascends and wraps, so a late acknowledgement of an old
+    /// delivery does not meet a new one.
+    pub fn take_tag(&mut self, in_flight: &VecDeque<InFlight>) -> u32 {
+        loop {
+            let tag = self.next_tag;
+            self.tags_continue_after(tag);
+            if in_flight.iter().all(|f| f.tag != u64::from(tag))
+                && self.releasing.iter().all(|r| r.tag != tag)
+            {
+                return tag;
+            }
+        }
+    }
+
+    /// An at-least-once message is sent while this batch is open.
+    pub fn note_sent(&mut self, held: &Held, open: BatchNumber) {
+        let key = held.place.get().key;
+        let key = if key == RowKey(0) { RowKey::last_of(open) } else { key };
+        self.sent_up_to = self.sent_up_to.max(key);
+    }
+
+    /// Makes the next tag follow `tag`, after a restart.
+    pub const fn tags_continue_after(&mut self, tag: u32) {
+        self.next_tag = if tag >= TAG_MAX { 1 } else { tag + 1 };
+    }
+}

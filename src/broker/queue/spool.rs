@@ -1,0 +1,81 @@
+//! What the head of an uplink's spool has beside the parts of a named queue. Plain data; `named/spool.rs` acts on it.
+
+use std::time::Duration;
+
+use crate::broker::terms::queue::{QueueBounds, QueueIndex};
+use crate::time::Wall;
+
+/// Starts the name of every queue of a spool. Clients cannot declare such names.
+pub(crate) const SPOOL_PREFIX: &str = "amq.uplink.";
+
+/// A spool, by the position of its head.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SpoolIndex(pub(crate) QueueIndex);
+
+/// What the configuration says about a spool.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SpoolPlan {
+    pub filters: Vec<Box<str>>,
+    pub bounds: QueueBounds,
+    pub age_max: Option<Duration>,
+    /// Messages reach flash within this, and no acknowledgement waits for them. `None`: acknowledgements wait.
+    pub flush_interval: Option<Duration>,
+}
+
+/// The queues of a spool.
+#[derive(Clone, Debug)]
+pub struct SpoolQueues {
+    pub receipts: QueueIndex,
+    /// Oldest first; never empty.
+    pub segments: Vec<QueueIndex>,
+    pub replay: QueueIndex,
+}
+
+impl SpoolQueues {
+    /// The segment that takes newcomers.
+    #[must_use]
+    pub fn live(&self) -> QueueIndex {
+        *self.segments.last().expect("a spool has a segment")
+    }
+
+    /// Every queue.
+    pub fn all(&self) -> impl Iterator<Item = QueueIndex> {
+        self.segments.iter().copied().chain([self.receipts, self.replay])
+    }
+}
+
+/// Where in a spool a message goes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SpoolLane {
+    Receipts,
+    Live,
+    Replay,
+}
+
+/// A spool's account since the start. What was found on flash counts as entered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct SpoolAccount {
+    pub entered: u64,
+    pub dropped: u64,
+    /// Messages in flight included.
+    pub waiting: u64,
+    pub waiting_bytes: u64,
+    pub oldest_received_at: Option<Wall>,
+}
+
+/// What the head of a spool has beside the parts of a named queue.
+#[derive(Debug)]
+pub(crate) struct Spool {
+    /// `None` until the configuration gives one: nothing enters, and no bound drops anything.
+    pub plan: Option<SpoolPlan>,
+    pub queues: SpoolQueues,
+    pub next_serial: u64,
+    /// The record allows serial numbers below this.
+    pub reserved: u64,
+    /// The uplink's part of the record.
+    pub memo: Vec<u8>,
+    /// The message being routed came from this spool's own far end.
+    pub muted: bool,
+    pub entered: u64,
+    pub dropped_by_ended: u64,
+}

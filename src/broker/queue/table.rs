@@ -1,0 +1,139 @@
+//! The table of all queues, found by position, by name and by the identifier that they have on flash.
+
+use std::collections::BTreeMap;
+
+use super::session::Session;
+use super::{Queue, Role};
+use crate::broker::terms::policy::Policy;
+use crate::broker::terms::queue::{Overflow, QueueIndex};
+use crate::collections;
+use crate::collections::Map;
+use crate::ids::QueueId;
+use crate::invariant::Sure;
+
+#[derive(Debug)]
+pub(crate) struct Queues {
+    slots: Vec<Option<Queue>>,
+    free: Vec<QueueIndex>,
+    pub sessions: Map<Box<str>, QueueIndex>,
+    pub named: Map<Box<str>, QueueIndex>,
+    pub collections: BTreeMap<Box<str>, QueueIndex>,
+    pub durable: BTreeMap<QueueId, QueueIndex>,
+}
+
+impl Queues {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            slots: Vec::new(),
+            free: Vec::new(),
+            sessions: collections::map(seed),
+            named: collections::map(seed ^ 3),
+            collections: BTreeMap::new(),
+            durable: BTreeMap::new(),
+        }
+    }
+
+    /// A queue that may be gone.
+    #[inline]
+    pub fn get(&self, index: QueueIndex) -> Option<&Queue> {
+        self.slots.get(index.0 as usize)?.as_ref()
+    }
+
+    #[inline]
+    pub fn get_mut(&mut self, index: QueueIndex) -> Option<&mut Queue> {
+        self.slots.get_mut(index.0 as usize)?.as_mut()
+    }
+
+    /// A queue that cannot be gone: `None` is a broken invariant.
+    #[inline]
+    #[track_caller]
+    pub fn live(&self, index: QueueIndex) -> Option<&Queue> {
+        self.get(index).sure("the queue exists")
+    }
+
+    #[inline]
+    #[track_caller]
+    pub fn live_mut(&mut self, index: QueueIndex) -> Option<&mut Queue> {
+        self.get_mut(index).sure("the queue exists")
+    }
+
+    /// A session that cannot be gone.
+    #[track_caller]
+    pub fn live_session(&mut self, index: QueueIndex) -> Option<&mut Session> {
+        self.live_mut(index)?.role.sure_session()
+    }
+
+    /// The durable queue with this identifier.
+    pub fn by_id(&self, id: QueueId) -> Option<&Queue> {
+        self.live(*self.durable.get(&id)?)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Queue> {
+        self.slots.iter().flatten()
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Queue> {
+        self.slots.iter_mut().flatten()
+    }
+
+    pub fn insert(&mut self, mut queue: Queue) -> &mut Queue {
+        let index = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            QueueIndex(
+                u32::try_from(self.slots.len() - 1).expect("sessions_max and queues_max bound the queues"),
+            )
+        });
+        queue.index = index;
+        let name = queue.name.clone();
+        match &queue.role {
+            Role::Session(_) => self.sessions.insert(name, index),
+            Role::Collection(_) => self.collections.insert(name, index),
+            // The queue of an exchange that delays is not found by name.
+            Role::Named(named) if named.delays.is_some() => None,
+            Role::Named(_) => self.named.insert(name, index),
+        };
+        if queue.durable {
+            self.durable.insert(queue.id, index);
+        }
+        self.slots[index.0 as usize].insert(queue)
+    }
+
+    /// Takes a queue out. The next queue may get its position.
+    pub fn remove(&mut self, index: QueueIndex) -> Option<Queue> {
+        let queue = self.slots.get_mut(index.0 as usize)?.take()?;
+        match &queue.role {
+            Role::Session(_) => self.sessions.remove(&queue.name),
+            Role::Collection(_) => self.collections.remove(&queue.name),
+            Role::Named(named) if named.delays.is_some() => None,
+            Role::Named(_) => self.named.remove(&queue.name),
+        };
+        self.durable.remove(&queue.id);
+        self.free.push(index);
+        Some(queue)
+    }
+
+    /// True when the queue rejects and has no room for `charge` more: queues that reject lose nothing to make room for
+    /// others, so together they may hold half.
+    pub(crate) fn rejecting_are_crowded(
+        &self,
+        index: QueueIndex,
+        charge: u64,
+        policy: &Policy,
+        memory_bytes: u64,
+    ) -> bool {
+        let rejects = |queue: &&Queue| queue.bounds.overflow == Overflow::Reject;
+        let Some(queue) = self.get(index).filter(rejects) else { return false };
+        let flash_half = if queue.durable { policy.flash_quota_bytes / 2 } else { u64::MAX };
+        let memory_half = policy.memory_max / 2;
+        // Counted only when so much is there at all.
+        if memory_bytes + charge <= flash_half.min(memory_half) {
+            return false;
+        }
+        let (mut bytes, mut memory) = (charge, charge);
+        for queue in self.iter().filter(rejects) {
+            bytes += queue.in_memory().1;
+            memory += queue.memory_bytes();
+        }
+        bytes > flash_half || memory > memory_half
+    }
+}

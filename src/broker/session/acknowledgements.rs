@@ -1,0 +1,149 @@
+//! The calls of a session's client about single messages: acknowledgements, and the steps of QoS 2 in both directions.
+
+use std::rc::Rc;
+
+use crate::broker::Broker;
+use crate::broker::ledger::gate::Gate;
+use crate::broker::ledger::rows::WindowChange;
+use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::queue::Queue;
+use crate::broker::queue::entry::Entry;
+use crate::broker::routing::Envelope;
+use crate::broker::terms::client::Client;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{QueueIndex, QueueKind};
+use crate::broker::terms::subscription::is_system;
+use crate::broker::turn::Turn;
+use crate::broker::turn::event::{Delivery, Routed};
+use crate::message::{Assurance, Message};
+use crate::time::Now;
+
+impl Broker {
+    /// The consumer has taken an at-least-once delivery over (MQTT: PUBACK). An unknown tag is ignored.
+    pub fn accept(&mut self, now: Now, index: QueueIndex, tag: u32) {
+        self.finish(now, index, |queue, turn| queue.acknowledge(turn, tag, Assurance::AtLeastOnce));
+    }
+
+    /// The consumer has an exactly-once delivery (MQTT: PUBREC). The message is settled; its tag stays in use until
+    /// the release is confirmed. The release leaves with the gate, also for a repeated or unknown tag, which may have
+    /// been settled before a restart. [MQTT-4.3.3-1] False when the tag is unknown.
+    pub fn receive(&mut self, now: Now, index: QueueIndex, tag: u32) -> (Gate, bool) {
+        self.with_queue(now, index, |queue, turn| queue.receive(turn, tag))
+            .flatten()
+            .unwrap_or((Gate::Open, false))
+    }
+
+    /// The consumer confirmed the release (MQTT: PUBCOMP): the tag is free.
+    pub fn complete(&mut self, now: Now, index: QueueIndex, tag: u32) {
+        self.finish(now, index, |queue, turn| queue.complete(turn, tag));
+    }
+
+    /// The delivery may not reach its consumer (a right is missing): it counts as settled.
+    pub fn withdraw(&mut self, now: Now, index: QueueIndex, tag: u64) {
+        self.finish(now, index, |queue, turn| queue.withdraw(turn, tag));
+    }
+
+    /// The delivery is larger than its consumer takes: it is over, as if it had been sent, and counts as lost.
+    /// [MQTT-3.1.2-25]
+    pub fn lose_too_large(&mut self, now: Now, delivery: &Delivery) {
+        if is_system(&delivery.held.message.address) {
+            // The gateway's own figures are no traffic; a receipt among them would be lost in turn, for ever.
+            return self.withdraw(now, delivery.queue, delivery.tag);
+        }
+        self.finish(now, delivery.queue, |queue, turn| {
+            let entry = match delivery.tag {
+                0 => Entry::new(Rc::clone(&delivery.held), Assurance::AtMostOnce),
+                tag => queue.take_sent(turn, tag, None)?,
+            };
+            queue.lose(turn, &entry, LossReason::PacketTooLarge);
+            Some(())
+        });
+    }
+
+    /// Ends a delivery by `end`, which answers `None` when there is none, and uses the credit that this frees. The session
+    /// may have ended while the delivery was on its way.
+    #[inline]
+    fn finish(
+        &mut self,
+        now: Now,
+        index: QueueIndex,
+        end: impl FnOnce(&mut Queue, &mut Turn<'_>) -> Option<()>,
+    ) {
+        let (queues, mut turn) = self.turn(now);
+        if let Some(queue) = queues.get_mut(index).filter(|queue| queue.kind() == QueueKind::Session)
+            && end(queue, &mut turn).is_some()
+        {
+            queue.dispatch_session(&mut turn);
+            if queue.session().is_some_and(|session| !session.share_waits.is_empty()) {
+                self.share_goes_on(now, index);
+            }
+        }
+    }
+
+    /// The consumer's output is full, or has room again.
+    pub fn set_blocked(&mut self, now: Now, index: QueueIndex, blocked: bool) {
+        if let Some(consumer) =
+            self.queue_mut(index).and_then(|queue| queue.role.session_mut()?.consumer.as_mut())
+        {
+            consumer.blocked = blocked;
+            if !blocked {
+                self.dispatch(now, index);
+            }
+        }
+    }
+
+    /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.
+    ///
+    /// The identifier is kept with the message, so that a repeat is known after a restart. [MQTT-4.3.3-2]
+    pub fn publish_once(
+        &mut self,
+        now: Now,
+        session: QueueIndex,
+        identifier: u16,
+        message: Message,
+        waiter: Client,
+    ) -> Routed {
+        let Some(window) = self.queues.live_session(session).map(|session| &mut session.publisher_window)
+        else {
+            return Routed::nowhere();
+        };
+        if !window.insert(identifier) {
+            // Its takers got it the first time.
+            return Routed { gate: self.window_gate(session), queues: 1, ..Routed::nowhere() };
+        }
+        let held = window.len();
+        self.keeps_identifier(held);
+        let envelope = Envelope { session: Some(session), ..Envelope::default().awaited_by(waiter) };
+        let mut routed = self.publish(now, message, envelope);
+        let kept_by = self.with_queue(now, session, |queue, turn| {
+            queue.keep_step(turn, WindowChange::Published(queue.id, identifier))
+        });
+        if let Some(batch) = kept_by.flatten() {
+            routed.gate = Gate::Batch(batch);
+        }
+        routed
+    }
+
+    /// The publisher releases the identifier of an exactly-once publish; the answer waits for the gate.
+    /// An identifier that is not known is answered all the same, and told by false. [MQTT-4.3.3-2]
+    pub fn release_publish(&mut self, now: Now, session: QueueIndex, identifier: u16) -> (Gate, bool) {
+        let Some(window) = self.queues.live_session(session).map(|session| &mut session.publisher_window)
+        else {
+            return (Gate::Open, false);
+        };
+        let held = window.len();
+        let known = window.remove(&identifier);
+        if known {
+            self.drops_identifier(held);
+            self.with_queue(now, session, |queue, turn| {
+                queue.keep_step(turn, WindowChange::PublishReleased(queue.id, identifier))
+            });
+        }
+        // A repeat waits too: the release itself may still be on its way to flash.
+        (if is_made(Mutation::CompleteBeforeKept) { Gate::Open } else { self.window_gate(session) }, known)
+    }
+
+    fn window_gate(&self, session: QueueIndex) -> Gate {
+        self.queues.live(session).map_or(Gate::Open, Queue::window_gate)
+    }
+}

@@ -1,0 +1,71 @@
+//! The table of shared subscriptions and their members. MQTT 5 section 4.8.2.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use super::retained::matches;
+use crate::broker::queue::Queue;
+use crate::broker::routing::exchange::SHARE_MAX;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::{SHARE_PREFIX, SubscribeOptions, shared_filter};
+
+#[derive(Debug)]
+pub(crate) struct Share {
+    pub name: Box<str>,
+    pub members: Vec<(QueueIndex, SubscribeOptions)>,
+    /// Whose turn it is.
+    pub turn: usize,
+    /// The publish that reached it last.
+    pub visit: u64,
+}
+
+/// All shared subscriptions that have a member.
+#[derive(Debug, Default)]
+pub(crate) struct Shares {
+    pub numbers: BTreeMap<Box<str>, u32>,
+    pub shares: BTreeMap<u32, Share>,
+    pub last: u32,
+}
+
+impl Shares {
+    pub fn number(&mut self, name: &str) -> u32 {
+        if let Some(number) = self.numbers.get(name) {
+            return *number;
+        }
+        loop {
+            self.last = if self.last >= SHARE_MAX { 1 } else { self.last + 1 };
+            if !self.shares.contains_key(&self.last) {
+                break;
+            }
+        }
+        self.numbers.insert(name.into(), self.last);
+        self.shares.insert(self.last, Share { name: name.into(), members: Vec::new(), turn: 0, visit: 0 });
+        self.last
+    }
+
+    /// Which of these shares brings messages of this address; 0 for none.
+    pub(crate) fn bringing(&self, numbers: &[u32], address: &str) -> u32 {
+        let brings = |number: &&u32| {
+            let name = self.shares.get(number).map(|share| &*share.name);
+            let filter = name.and_then(shared_filter);
+            filter.is_some_and(|filter| matches(filter, address))
+        };
+        numbers.iter().find(brings).copied().unwrap_or(0)
+    }
+
+    /// True when a publish reaches the share for the first time.
+    pub(crate) fn is_reached_by(&mut self, number: u32, publish_number: u64) -> bool {
+        let share = self.shares.get_mut(&number);
+        share.is_some_and(|share| std::mem::replace(&mut share.visit, publish_number) != publish_number)
+    }
+
+    /// Numbers of the shares that a queue is a member of.
+    pub(crate) fn of(&self, queue: &Queue) -> Vec<u32> {
+        let names = queue
+            .subscriptions()
+            .range::<str, _>((Bound::Included(SHARE_PREFIX), Bound::Unbounded))
+            .map(|(filter, _)| filter);
+        let names = names.take_while(|filter| filter.starts_with(SHARE_PREFIX));
+        names.filter_map(|filter| self.numbers.get(filter).copied()).collect()
+    }
+}

@@ -1,0 +1,31 @@
+//! The table of wills: those of connected clients, and those that wait for their delay.
+
+use std::collections::BTreeMap;
+
+use crate::message::Message;
+use crate::time::{Mono, Stamp};
+
+/// The will of a client that is connected, or was until a short while ago.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Will {
+    /// The client identifier that registered it.
+    pub client: Box<str>,
+    /// The name under which that client had logged in.
+    pub user: Option<Box<str>>,
+    pub message: Message,
+    /// How long it waits for its client to come back, seconds.
+    pub delay_s: u32,
+    /// Since when it waits.
+    pub waits_since: Option<Stamp>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Wills {
+    pub by_number: BTreeMap<u64, Will>,
+    /// Wills that wait for their delay, by client identifier.
+    pub delayed: BTreeMap<Box<str>, u64>,
+    /// When the next of them may be due.
+    pub due_at: Option<Mono>,
+    /// The highest number that was given out.
+    pub last: u64,
+}

@@ -1,0 +1,92 @@
+//! The bounds that the operator sets for the broker.
+
+use std::time::Duration;
+
+use super::queue::QueueBounds;
+
+/// What the operator set.
+#[derive(Clone, Debug)]
+pub struct Policy {
+    /// Bounds of a session's queue: by the first pattern that its name matches, or the default.
+    pub session_bounds: QueueBounds,
+    pub named_bounds: Vec<(Box<str>, QueueBounds)>,
+    /// Bounds of a named queue, unless a pattern matches its name.
+    pub queue_bounds: QueueBounds,
+    pub sessions_max: usize,
+    /// Named queues.
+    pub queues_max: usize,
+    /// A session without a connection ends after this. `None` = never.
+    pub session_expiry_max: Option<Duration>,
+    pub retained_max: usize,
+    pub retained_bytes_max: u64,
+    /// How long a batch may wait for the consumers' acknowledgements; zero = not at all.
+    pub elision_window: Duration,
+    /// Bytes of live rows that the file may hold.
+    pub flash_quota_bytes: u64,
+    /// Bytes that chunks of the backlog may take; 0: no row leaves the window.
+    pub backlog_quota_bytes: u64,
+    pub flash_bytes_per_day: Option<u64>,
+    /// Bytes of messages in memory.
+    pub memory_max: u64,
+}
+
+impl Policy {
+    /// True when rows are to be read back sparingly.
+    pub(crate) const fn is_memory_short(&self, memory_bytes: u64) -> bool {
+        memory_bytes > self.memory_max / 2
+    }
+
+    pub(crate) fn bounds_of(&self, name: &str) -> QueueBounds {
+        let named = self.named_bounds.iter().find(|(pattern, _)| name_matches(pattern, name));
+        named.map_or(self.session_bounds, |(_, bounds)| *bounds)
+    }
+
+    pub(crate) fn named_bounds_of(&self, name: &str) -> QueueBounds {
+        let named = self.named_bounds.iter().find(|(pattern, _)| name_matches(pattern, name));
+        named.map_or(self.queue_bounds, |(_, bounds)| *bounds)
+    }
+
+    pub(crate) fn elision_window_us(&self) -> u64 {
+        u64::try_from(self.elision_window.as_micros()).unwrap_or(u64::MAX)
+    }
+}
+
+/// `*` in a pattern stands for any characters.
+fn name_matches(pattern: &str, name: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let first = parts.next().unwrap_or_default();
+    let Some(mut rest) = name.strip_prefix(first) else { return false };
+    let mut parts = parts.peekable();
+    if parts.peek().is_none() {
+        return rest.is_empty();
+    }
+    while let Some(part) = parts.next() {
+        if parts.peek().is_none() {
+            return rest.ends_with(part);
+        }
+        let Some(at) = rest.find(part) else { return false };
+        rest = rest.get(at + part.len()..).unwrap_or_default();
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::name_matches;
+
+    #[test]
+    fn star_stands_for_any_characters() {
+        for (pattern, name, expected) in [
+            ("big*", "big-1", true),
+            ("big*", "abig", false),
+            ("*big", "abig", true),
+            ("a*b*c", "a-b-b-c", true),
+            ("a*b*c", "a-c", false),
+            ("exact", "exact", true),
+            ("exact", "exactly", false),
+            ("*", "", true),
+        ] {
+            assert_eq!(name_matches(pattern, name), expected, "{pattern} {name}");
+        }
+    }
+}

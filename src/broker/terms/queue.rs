@@ -1,0 +1,130 @@
+//! How callers name a queue, its kinds and its bounds.
+
+use std::fmt;
+
+use crate::ids::RowKey;
+use crate::limits;
+use crate::time::Mono;
+
+/// Position of a queue in the broker's table. Reused after the queue is gone; every binding goes with it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct QueueIndex(pub u32);
+
+/// What to do with a message that does not fit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Overflow {
+    /// The oldest ready message makes room.
+    #[default]
+    DropOldest,
+    /// The newcomer is refused.
+    Reject,
+}
+
+/// Bounds of one queue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct QueueBounds {
+    pub messages_max: u32,
+    pub bytes_max: u64,
+    pub overflow: Overflow,
+}
+
+/// What a queue is for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub enum QueueKind {
+    /// An MQTT session: one consumer, its connection.
+    #[default]
+    Session,
+    /// Shared under its name by several consumers, each message going to one of them.
+    Named,
+    /// A collection of readings: taken out by `gateway`, in order, and settled once they are in `series.redb`.
+    Collection,
+}
+
+impl QueueKind {
+    pub const ALL: [Self; 3] = [Self::Session, Self::Named, Self::Collection];
+
+    /// The name in `status` and metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Session => "session",
+            Self::Named => "queue",
+            Self::Collection => "collection",
+        }
+    }
+
+    /// The byte that stands for it on flash.
+    pub(crate) const fn code(self) -> u8 {
+        match self {
+            Self::Session => 0,
+            Self::Collection => 1,
+            // Has a record of its own.
+            Self::Named => 2,
+        }
+    }
+
+    pub(crate) const fn from_code(code: u8) -> Option<Self> {
+        match code {
+            0 => Some(Self::Session),
+            1 => Some(Self::Collection),
+            _ => None,
+        }
+    }
+}
+
+/// An entry that never expires.
+pub(crate) const NEVER: Mono = Mono(u64::MAX);
+
+/// Why something is not created or ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TopologyRefused {
+    /// There are as many as the operator allows.
+    TooMany,
+    /// Its arguments are larger than [`limits::ARGUMENTS_BYTES_MAX`].
+    TooLarge,
+    /// What clients have declared, with their subscriptions and wills, takes as much as it may.
+    Crowded,
+    /// Somebody uses it.
+    InUse,
+    /// It holds messages.
+    NotEmpty,
+    /// It does not exist.
+    Missing,
+}
+
+impl fmt::Display for TopologyRefused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::TooMany => "the limit is reached",
+            Self::TooLarge => {
+                return write!(f, "its arguments are larger than {} bytes", limits::ARGUMENTS_BYTES_MAX);
+            }
+            Self::Crowded => "there is no room for more names, keys and arguments",
+            Self::InUse => "in use",
+            Self::NotEmpty => "not empty",
+            Self::Missing => "not found",
+        })
+    }
+}
+
+/// Until the configuration is known nothing of a recovered collection is dropped.
+pub(crate) const UNBOUNDED: QueueBounds =
+    QueueBounds { messages_max: u32::MAX, bytes_max: u64::MAX, overflow: Overflow::DropOldest };
+
+/// A collection as the configuration wants it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CollectionPlan {
+    pub name: Box<str>,
+    /// Topic filters, and whether a reading that one brings must be on flash before it is acknowledged.
+    pub filters: Vec<(Box<str>, bool)>,
+    pub bounds: QueueBounds,
+}
+
+/// How far a collection may be stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Flushable {
+    /// The last reading whose row is on flash, or that needs none.
+    pub through: u64,
+    /// The highest row key up to there; 0 when no reading up to there has a row.
+    pub row_key: RowKey,
+}

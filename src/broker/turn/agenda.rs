@@ -1,0 +1,65 @@
+//! Work that a queue leaves for later: for the end of the call, for a time, or for a batch to reach flash.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::deferred::Deferred;
+use crate::broker::terms::client::Client;
+use crate::broker::terms::queue::QueueIndex;
+use crate::ids::{BatchNumber, RowKey};
+use crate::message::Message;
+use crate::time::Mono;
+
+#[derive(Debug, Default)]
+pub(crate) struct Agenda {
+    /// When queues are to be looked at: the `look_at` of each queue that has one.
+    pub timers: BTreeSet<(Mono, QueueIndex)>,
+    /// Number of the newest delivery from a named queue.
+    pub next_delivery: u64,
+    pub deferred: Deferred,
+    pub dead: VecDeque<Dead>,
+    /// While they are routed: how many more may die again.
+    pub dying_again: Option<u32>,
+    /// A message is being routed that no publisher waits for, and this was its row.
+    pub passing: Option<RowKey>,
+    /// Steps of exactly-once deliveries that are on their way to flash and hold a packet back, in order of batches.
+    pub awaiting: VecDeque<(BatchNumber, QueueIndex, u32)>,
+    /// Connections whose replies wait for a batch, in order of batches.
+    pub waiting: VecDeque<(BatchNumber, Client)>,
+    /// A collection has readings that were not handed over.
+    pub has_readings: bool,
+}
+
+impl Agenda {
+    /// The first timer or deferred settlement.
+    pub fn deadline(&self) -> Option<Mono> {
+        let timer = self.timers.first().map(|(at, _)| *at);
+        match (timer, self.deferred.deadline()) {
+            (Some(a), Some(b)) => Some(a.min(b)),
+            (a, b) => a.or(b),
+        }
+    }
+
+    /// A queue whose timer is due.
+    pub fn pop_timer(&mut self, now: Mono) -> Option<QueueIndex> {
+        self.timers.first().filter(|(at, _)| *at <= now)?;
+        self.timers.pop_first().map(|(_, index)| index)
+    }
+}
+
+/// A message on its way from the queue in which it died.
+#[derive(Debug)]
+pub(crate) struct Dead {
+    pub message: Message,
+    pub exchange: Box<str>,
+    pub from: Origin,
+    /// Queues that it must not reach again: it would go in circles for ever.
+    pub avoid: Vec<Box<str>>,
+}
+
+/// Where a message was before it is routed once more, for the receipt if nobody takes it.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    pub queue: Box<str>,
+    /// Its row there; 0 when it had none.
+    pub key: RowKey,
+}

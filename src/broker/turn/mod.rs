@@ -1,0 +1,64 @@
+//! A turn: the parts of the broker that a queue borrows while it acts.
+//!
+//! A turn holds no queue, so one queue cannot reach another. What concerns others goes on the `agenda`.
+
+pub(crate) mod agenda;
+pub(crate) mod chunks;
+pub(crate) mod deferred;
+pub(crate) mod event;
+pub(crate) mod receipt;
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+
+use super::insight::trace::{TraceStep, Traces};
+use super::ledger::Ledger;
+use super::ledger::held::Held;
+use super::terms::counters::{Counters, LossReason};
+use super::terms::policy::Policy;
+use super::terms::queue::QueueKind;
+use crate::time::Now;
+use agenda::Agenda;
+use chunks::Backlog;
+use event::{Delivery, Event};
+use receipt::{Losses, Run};
+
+pub(crate) struct Turn<'a> {
+    pub now: Now,
+    pub policy: &'a Policy,
+    /// Bytes that messages take in memory.
+    pub memory: &'a Cell<u64>,
+    pub ledger: &'a mut Ledger,
+    pub backlog: &'a mut Backlog,
+    pub losses: &'a mut Losses,
+    pub counters: &'a mut Counters,
+    pub events: &'a mut VecDeque<Event>,
+    pub agenda: &'a mut Agenda,
+    pub traces: &'a mut Traces,
+}
+
+impl Turn<'_> {
+    #[inline]
+    pub fn deliver(&mut self, delivery: Delivery) {
+        self.counters.delivered += 1;
+        self.events.push_back(Event::Deliver(delivery));
+    }
+
+    /// A message came to a step in the queue of this name.
+    #[inline]
+    pub fn trace(&mut self, step: TraceStep, queue: &str, held: &Held, why: &str) {
+        self.traces.step(self.now, step, held, (queue, why));
+    }
+
+    /// Counts lost messages and has their receipt written.
+    pub fn count_lost(&mut self, queue: &str, kind: QueueKind, reason: LossReason, run: Run) {
+        self.counters.lost += run.messages;
+        for record in self.losses.add_run((queue, Some(kind)), reason, run) {
+            self.ledger.touch_soon(self.now.mono, record);
+        }
+    }
+
+    pub const fn is_memory_short(&self) -> bool {
+        self.policy.is_memory_short(self.memory.get())
+    }
+}
