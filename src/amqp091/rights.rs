@@ -8,12 +8,13 @@
 use super::consumer::REPLY_TO;
 use super::fault::Fault;
 use super::link::{Context, Link};
-use crate::auth::{Acl, Denied, Resource, Right};
+use crate::auth::{Acl, DEFAULT_EXCHANGE, Denied, Resource, Right, Rights};
 use crate::broker::{ExchangeIndex, QueueSettings};
 use crate::message::{Message, is_reserved, swap_separators};
 
-/// What RabbitMQ calls the default exchange where its name would be empty.
-const DEFAULT_EXCHANGE: &str = "amq.default";
+fn rights<'a>(link: &'a Link, context: &'a Context<'_>) -> Rights<'a> {
+    Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client: link.identity() }
+}
 
 /// Refuses with 403 what the rules do not give.
 pub(super) fn may_use(
@@ -27,14 +28,23 @@ pub(super) fn may_use(
     let may = match right {
         Right::Read if is_shared(resource, name) => true,
         // No rule speaks of what another exchange or a queue will hand on to it under whatever key.
-        Right::Write if is_shared(resource, name) => acl.may_publish_everything(link.identity()),
-        Right::Configure | Right::Read | Right::Write => acl.may_use(link.identity(), resource, right, name),
+        Right::Write if is_shared(resource, name) => {
+            let may = acl.may_publish_everything(link.identity());
+            if !may {
+                context.denials.report(Denied::Publish.name(), link.identity(), "#");
+            }
+            may
+        }
+        Right::Configure | Right::Read | Right::Write => {
+            rights(link, context).resource(resource, right, name)
+        }
     };
-    if may {
-        return Ok(());
-    }
+    if may { Ok(()) } else { Err(resource_refused(link, resource, right, name)) }
+}
+
+fn resource_refused(link: &Link, resource: Resource, right: Right, name: &str) -> Fault {
     let (right, what, user) = (right.name(), resource.name(), link.user.as_deref().unwrap_or(""));
-    Err(Fault::refused(format!("{right} access to {what} '{name}' in vhost '/' refused for user '{user}'")))
+    Fault::refused(format!("{right} access to {what} '{name}' in vhost '/' refused for user '{user}'"))
 }
 
 const SHARED_EXCHANGE: &str = "amq.topic";
@@ -56,7 +66,9 @@ pub(super) fn may_dead_letter(
     match (&*dead_letter.exchange, dead_letter.address.as_deref()) {
         (SHARED_EXCHANGE, Some(address)) => may_publish(link, context, ExchangeIndex::SHARED, address),
         ("", Some(address)) => may_publish(link, context, ExchangeIndex::DEFAULT, address),
-        ("", None) => Ok(()),
+        // Dead letters keep the key that their publisher chose, and that key can name any queue.
+        ("", None) if rights(link, context).send_to_any_queue() => Ok(()),
+        ("", None) => Err(resource_refused(link, Resource::Exchange, Right::Write, DEFAULT_EXCHANGE)),
         (exchange, _) => may_use(link, context, Resource::Exchange, Right::Write, exchange),
     }
 }
@@ -83,12 +95,10 @@ pub(super) fn may_publish(
         return may_use(link, context, Resource::Exchange, Right::Write, name);
     }
     let queue = swap_separators(address);
-    if queue.starts_with(REPLY_TO)
-        || may_use(link, context, Resource::Exchange, Right::Write, DEFAULT_EXCHANGE).is_ok()
-    {
+    if queue.starts_with(REPLY_TO) || rights(link, context).send_to_queue(&queue) {
         return Ok(());
     }
-    may_use(link, context, Resource::Queue, Right::Write, &queue)
+    Err(resource_refused(link, Resource::Queue, Right::Write, &queue))
 }
 
 /// Binding to an exchange reads from it. To the shared one it is subscribing: the same rules about topics hold. A pattern

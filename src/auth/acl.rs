@@ -157,6 +157,13 @@ impl Acl {
         rules.of_user(client).is_some_and(|own| own.resources.allow(resource, right, name))
     }
 
+    /// Whether the rules let `client` write every queue, whatever its name.
+    #[must_use]
+    pub fn may_write_every_queue(&self, client: Identity<'_>) -> bool {
+        let Some(rules) = &self.rules else { return true };
+        rules.of_user(client).is_some_and(|own| own.resources.allow_every(Resource::Queue, Right::Write))
+    }
+
     /// Whether a subscription of `client` to `filter` could ever be given a message. Not a filter: false.
     #[must_use]
     pub fn may_subscribe(&self, client: Identity<'_>, filter: &str) -> bool {

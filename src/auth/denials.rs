@@ -9,6 +9,8 @@ use crate::time::Wall;
 
 /// Different denials that are remembered; the oldest make room.
 const REMEMBERED_MAX: usize = 64;
+/// Reports that wait for the audit log; more are only counted.
+const REPORTS_MAX: usize = 16;
 /// Characters of a name that are remembered: they are the client's choice.
 const NAME_CHARS_MAX: usize = 200;
 
@@ -61,11 +63,24 @@ pub struct Denial {
     pub last_at: Wall,
 }
 
+/// A refused right, on its way to the audit log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Report {
+    pub right: &'static str,
+    pub user_name: Option<Box<str>>,
+    pub client_identifier: Box<str>,
+    /// The topic, filter, queue or exchange.
+    pub what: Box<str>,
+}
+
 /// See the file's head. Noted through a shared reference: whoever asks for a right only looks.
 #[derive(Debug, Default)]
 pub struct Denials {
     counts: [Cell<u64>; 4],
     remembered: RefCell<VecDeque<Denial>>,
+    reports: RefCell<Vec<Report>>,
+    /// Refusals since the reports were last taken, with those that found no room.
+    reported: Cell<u64>,
 }
 
 impl Denials {
@@ -73,6 +88,10 @@ impl Denials {
     pub fn note(&self, at: Wall, denied: Denied, client: Identity<'_>, what: &str) {
         if let Some(count) = self.counts.get(denied.index()) {
             count.set(count.get() + 1);
+        }
+        // A refused login is logged when its connection ends.
+        if denied != Denied::Login {
+            self.report(denied.name(), client, what);
         }
         let what = shortened(what);
         let mut remembered = self.remembered.borrow_mut();
@@ -101,6 +120,33 @@ impl Denials {
         denial.count += 1;
         denial.last_at = at;
         remembered.push_back(denial);
+    }
+
+    /// Hands a refused right to the audit log.
+    pub fn report(&self, right: &'static str, client: Identity<'_>, what: &str) {
+        self.reported.set(self.reported.get() + 1);
+        let mut reports = self.reports.borrow_mut();
+        if reports.len() < REPORTS_MAX {
+            reports.push(Report {
+                right,
+                user_name: client.username.map(|name| shortened(name).into()),
+                client_identifier: shortened(client.client_identifier).into(),
+                what: shortened(what).into(),
+            });
+        }
+    }
+
+    /// Whether [`Self::take_reports`] has something.
+    #[must_use]
+    pub const fn has_reports(&self) -> bool {
+        self.reported.get() > 0
+    }
+
+    /// The reports since the last call, and how many more were only counted.
+    pub fn take_reports(&self) -> (Vec<Report>, u64) {
+        let reports = self.reports.take();
+        let left_out = self.reported.take() - reports.len() as u64;
+        (reports, left_out)
     }
 
     /// How many there were of a kind.

@@ -9,16 +9,20 @@ mod denials;
 mod password_file;
 mod password_hash;
 mod resource;
+mod rights;
+mod role;
 mod rule;
 mod users;
 
 use std::fmt;
 
 pub use acl::{Acl, AclLine, Identity, Whose};
-pub use denials::{Denial, Denials, Denied};
+pub use denials::{Denial, Denials, Denied, Report};
 pub use password_file::{PasswordFile, check_user_name, replace_private};
 pub use password_hash::{ITERATIONS_DEFAULT, PasswordHash, SALT_BYTES, hash_password};
 pub use resource::{Resource, Right};
+pub use rights::{DEFAULT_EXCHANGE, Rights};
+pub use role::Role;
 pub use users::{Challenge, Users};
 
 /// A line of a password or ACL file that is wrong. Lines and columns (characters) count from 1.

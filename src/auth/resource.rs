@@ -99,6 +99,13 @@ impl ResourceRules {
         self.0.iter().map(|rule| (rule.number, rule.met.is_noted()))
     }
 
+    /// Whether a rule for `*` gives the right and no rule denies a name.
+    pub fn allow_every(&self, resource: Resource, right: Right) -> bool {
+        let rules = || self.0.iter().filter(|rule| rule.resource == resource);
+        rules().all(|rule| rule.rights & DENY == 0)
+            && rules().any(|rule| &*rule.name == "*" && rule.rights & right as u8 != 0)
+    }
+
     /// Whether the right is given.
     pub fn allow(&self, resource: Resource, right: Right, name: &str) -> bool {
         let mut allowed = false;

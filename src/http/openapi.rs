@@ -95,11 +95,10 @@ fn operation(route: &Route) -> Value {
     }
     let who = match route.access {
         Access::Public => "",
-        Access::User => {
-            "Users; without users, callers on this machine, and everybody at a listener beyond loopback with \
-             allow_anonymous = true."
-        }
-        Access::Operator => "Callers of the control socket; without users, callers on this machine.",
+        Access::User => "Every user, under the rules of the ACL file.",
+        Access::Viewer => "Needs the role viewer.",
+        Access::Operator => "Needs the role operator.",
+        Access::Admin => "Needs the role admin.",
     };
     let mut shown = json!({
         "operationId": route.name,

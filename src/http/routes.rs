@@ -3,6 +3,7 @@
 
 use super::query_string::encoded;
 pub use super::request::{Call, call, find};
+use crate::auth::Role;
 use crate::documents::{self, Document, Shape};
 
 /// What a request asks for.
@@ -39,11 +40,27 @@ pub enum Operation {
 pub enum Access {
     /// Everybody.
     Public,
-    /// Users; without users, callers on this machine, and everybody where a listener beyond loopback has
-    /// `allow_anonymous = true`.
+    /// Whoever is let in, with or without a role: messages and readings, under the ACL file.
     User,
-    /// Callers of the control socket; without users, callers on this machine.
+    /// The role `viewer` or a higher one.
+    Viewer,
+    /// The role `operator` or `admin`.
     Operator,
+    /// The role `admin`.
+    Admin,
+}
+
+impl Access {
+    /// The least role that may ask.
+    #[must_use]
+    pub const fn role(self) -> Option<Role> {
+        match self {
+            Self::Public | Self::User => None,
+            Self::Viewer => Some(Role::Viewer),
+            Self::Operator => Some(Role::Operator),
+            Self::Admin => Some(Role::Admin),
+        }
+    }
 }
 
 /// What a parameter takes.
@@ -122,7 +139,7 @@ pub(super) const PLAIN: Route = Route {
     operation: Operation::Status,
     method: "GET",
     path: "",
-    access: Access::User,
+    access: Access::Viewer,
     name: "",
     summary: "",
     parameters: &[],
@@ -295,7 +312,7 @@ static ROUTES: &[Route] = &[
         operation: Operation::Reload,
         method: "POST",
         path: "/api/v1/reload",
-        access: Access::Operator,
+        access: Access::Admin,
         name: "reload",
         summary: "Reads the configuration and its files anew and takes them over, as a whole or not at all",
         answer: Answer::Json(documents::Reloaded::SHAPE),
@@ -305,7 +322,7 @@ static ROUTES: &[Route] = &[
     Route {
         operation: Operation::Backup,
         path: "/api/v1/backup",
-        access: Access::Operator,
+        access: Access::Admin,
         name: "backup",
         summary: "Everything that the gateway keeps, as one file: all that was acknowledged before the request is in it",
         answer: Answer::Archive,
@@ -316,6 +333,7 @@ static ROUTES: &[Route] = &[
         operation: Operation::Publish,
         method: "POST",
         path: "/api/v1/publish",
+        access: Access::User,
         name: "publish",
         summary: "Publishes the body. 200 means what PUBACK means: it is on flash, or no durable queue wants it",
         parameters: &[
@@ -346,7 +364,6 @@ static ROUTES: &[Route] = &[
             (413, "The payload is larger than limits.message_bytes_max"),
             (503, "It is not kept: a queue that rejects is full, or the flash does not take it; try again"),
         ],
-        ..PLAIN
     },
     json::<Vec<documents::Collection>>(
         Operation::Collections,
@@ -366,6 +383,7 @@ static ROUTES: &[Route] = &[
     Route {
         operation: Operation::QueryCollection,
         path: "/api/v1/collections/{collection}/query",
+        access: Access::User,
         name: "queryCollection",
         summary: "Readings, or what is made of them",
         parameters: &[
@@ -397,6 +415,7 @@ static ROUTES: &[Route] = &[
     Route {
         operation: Operation::TailCollection,
         path: "/api/v1/collections/{collection}/tail",
+        access: Access::User,
         name: "tailCollection",
         summary: "Readings as they come, a line of JSON each; the answer does not end by itself",
         parameters: &[TOPIC, WHERE],
@@ -407,6 +426,7 @@ static ROUTES: &[Route] = &[
     Route {
         operation: Operation::TailTopic,
         path: "/api/v1/tail",
+        access: Access::User,
         name: "tailTopic",
         summary: "Messages as they are published, a line of JSON each; the answer does not end by itself",
         parameters: &[Parameter {
@@ -423,7 +443,7 @@ static ROUTES: &[Route] = &[
         operation: Operation::DeleteReadings,
         method: "DELETE",
         path: "/api/v1/collections/{collection}/readings",
-        access: Access::Operator,
+        access: Access::Admin,
         name: "deleteReadings",
         summary: "Deletes readings by time or topic",
         parameters: &[

@@ -13,6 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::body::AnswerBody;
+use crate::auth::Role;
 use crate::documents::{self, Collection, Document};
 use crate::gateway::{self, DirectPublish, PublishRefused};
 use crate::http::routes::{Call, Operation};
@@ -34,6 +35,9 @@ pub(crate) struct Caller {
     /// Through the control socket.
     pub from_control: bool,
     pub user: Option<String>,
+    pub role: Option<Role>,
+    /// Whose share of the places it uses: the user, or without one the address.
+    pub holder: Box<str>,
     /// The topics that may be read; `None`: all.
     pub allowed: Option<Allowed>,
 }
@@ -98,7 +102,7 @@ fn kick(core: &Core, call: &Call) -> Response {
 }
 
 fn tail_topic(core: &Rc<Core>, call: &Call, caller: Caller) -> hyper::Response<AnswerBody> {
-    let Some(place) = core.rooms.place(caller.from_control, true) else { return too_many() };
+    let Some(place) = core.rooms.place(&caller, true) else { return too_many() };
     let filter = call.parameter("topic").unwrap_or_default();
     match core.followers.follow(&core.gateway, filter, caller.allowed) {
         Ok(pieces) => stream(pieces, Format::JsonLines.media_type(), None, place),
@@ -107,7 +111,7 @@ fn tail_topic(core: &Rc<Core>, call: &Call, caller: Caller) -> hyper::Response<A
 }
 
 async fn take_backup(core: &Rc<Core>, caller: &Caller) -> hyper::Response<AnswerBody> {
-    let Some(place) = core.rooms.place(caller.from_control, false) else { return too_many() };
+    let Some(place) = core.rooms.place(caller, false) else { return too_many() };
     match backup::start(core) {
         Ok(pieces) => found(pieces, backup::MEDIA_TYPE, place).await,
         Err(refusal) => whole(refusal),
@@ -283,7 +287,7 @@ async fn query(
 ) -> Result<hyper::Response<AnswerBody>, Response> {
     let (query, format) =
         collections::query(core.clock.get().now(), call).map_err(|why| Response::error(400, &why))?;
-    let Some(place) = core.rooms.place(caller.from_control, false) else { return Ok(too_many()) };
+    let Some(place) = core.rooms.place(&caller, false) else { return Ok(too_many()) };
     let pieces = core.series.query(Query { allowed: caller.allowed, ..query }, format);
     let pieces = pieces.map_err(|error| Response::error(503, &error.to_string()))?;
     let answer = found(pieces, format.media_type(), place).await;
@@ -292,7 +296,7 @@ async fn query(
 
 async fn tail(core: &Rc<Core>, call: &Call, caller: Caller) -> Result<hyper::Response<AnswerBody>, Response> {
     let (query, _) = query_of(core, call).await?;
-    let Some(place) = core.rooms.place(caller.from_control, true) else { return Ok(too_many()) };
+    let Some(place) = core.rooms.place(&caller, true) else { return Ok(too_many()) };
     let pieces = core.series.follow(Query { allowed: caller.allowed, ..query });
     Ok(stream(pieces, Format::JsonLines.media_type(), None, place))
 }

@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{spawn_blocking, spawn_local};
 
 use super::core::Core;
-use crate::auth::Identity;
+use crate::auth::{Identity, Role};
 use crate::gateway::LoginCheck;
 use crate::http::routes::Access;
 use crate::http::{self, Response};
@@ -94,9 +94,10 @@ async fn answer(core: &Rc<Core>, door: &Door, request: Request<Incoming>) -> hyp
         Ok(found) => found,
         Err(refusal) => return api::whole(refusal),
     };
-    let user = match (door, route.access) {
-        (Door::Control, _) | (Door::Tcp(_), Access::Public) => None,
-        (Door::Tcp(visitor), access) => match authorize(core, visitor, request.headers(), access).await {
+    let (user, role) = match (door, route.access) {
+        (Door::Control, _) => (None, Some(Role::Admin)),
+        (Door::Tcp(_), Access::Public) => (None, None),
+        (Door::Tcp(visitor), _) => match authorize(core, visitor, request.headers()).await {
             Ok(user) => user,
             Err(refusal) => return api::whole(refusal),
         },
@@ -105,7 +106,13 @@ async fn answer(core: &Rc<Core>, door: &Door, request: Request<Incoming>) -> hyp
         Ok(call) => {
             let from_control = matches!(door, Door::Control);
             let allowed = if from_control { None } else { allowed(core, user.clone()) };
-            api::answer(core, &call, Caller { from_control, user, allowed }, request).await
+            let holder = user.as_deref().unwrap_or_default().into();
+            let caller = Caller { from_control, user, role, holder, allowed };
+            if caller.role < route.access.role() {
+                let why = "this is for the control socket: use gatewayd on the gateway itself";
+                return api::whole(Response::error(403, why));
+            }
+            api::answer(core, &call, caller, request).await
         }
         Err(refusal) => api::whole(refusal),
     }
@@ -124,14 +131,13 @@ async fn authorize(
     core: &Rc<Core>,
     visitor: &Visitor,
     headers: &HeaderMap,
-    access: Access,
-) -> Result<Option<String>, Response> {
+) -> Result<(Option<String>, Option<Role>), Response> {
     let has_users = core.gateway.borrow().users().is_some();
     let name = match &visitor.user {
         Some(name) => Some(name.clone()),
         None if has_users => Some(log_in(core, visitor, headers).await?),
         None => match standing(visitor, headers) {
-            Standing::Operator => return Ok(None),
+            Standing::Operator => return Ok((None, Some(Role::Admin))),
             Standing::User => None,
             Standing::Nobody => {
                 return Err(Response::error(
@@ -142,13 +148,7 @@ async fn authorize(
             }
         },
     };
-    if access == Access::Operator {
-        return Err(Response::error(
-            403,
-            "this is for the control socket: use gatewayd on the gateway itself",
-        ));
-    }
-    Ok(name)
+    Ok((name, Some(Role::Viewer)))
 }
 
 /// What a visitor without a name may do while there are no users.

@@ -1,47 +1,83 @@
-//! How many queries and followers there are at once. Followers stay as long as they like, and callers of listeners are
-//! many: neither takes the places of queries, nor anybody those of the control socket.
+//! How many queries and followers run at once, and each caller's share of them.
+//!
+//! Followers stay as long as they like, so they never take the places of queries. The control socket has places of its own.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Queries by listeners, with those of the page.
-const QUERIES_MAX: usize = 8;
-/// Followers by listeners.
-const FOLLOWERS_MAX: usize = 8;
-/// Queries and backups by the control socket.
-const CONTROL_QUERIES_MAX: usize = 4;
-/// Followers by the control socket. With the queries they leave connections for what is answered at once.
-const CONTROL_FOLLOWERS_MAX: usize = 8;
+use super::api::Caller;
 
-/// See the module's head.
+/// The places of each kind.
 #[derive(Debug)]
-pub(crate) struct Rooms {
-    queries: Arc<Semaphore>,
-    followers: Arc<Semaphore>,
-    control_queries: Arc<Semaphore>,
-    control_followers: Arc<Semaphore>,
+pub(in crate::net) struct Rooms {
+    queries: Room,
+    followers: Room,
+    control_queries: Room,
+    control_followers: Room,
+}
+
+#[derive(Debug)]
+struct Room {
+    /// The most that one holder has.
+    share: usize,
+    /// Places that anybody may take.
+    common: usize,
+    /// Further places, for holders who have none yet.
+    reserved: usize,
+    holders: RefCell<BTreeMap<Box<str>, Arc<Semaphore>>>,
 }
 
 impl Rooms {
     pub fn new() -> Self {
-        let room = |places| Arc::new(Semaphore::new(places));
         Self {
-            queries: room(QUERIES_MAX),
-            followers: room(FOLLOWERS_MAX),
-            control_queries: room(CONTROL_QUERIES_MAX),
-            control_followers: room(CONTROL_FOLLOWERS_MAX),
+            queries: Room { share: 8, common: 8, reserved: 2, holders: RefCell::default() },
+            followers: Room { share: 8, common: 24, reserved: 8, holders: RefCell::default() },
+            control_queries: Room { share: 4, common: 4, reserved: 0, holders: RefCell::default() },
+            control_followers: Room { share: 8, common: 8, reserved: 0, holders: RefCell::default() },
         }
     }
 
-    /// A place for as long as it is held; `None` when all are taken.
-    pub fn place(&self, from_control: bool, follows: bool) -> Option<OwnedSemaphorePermit> {
-        let room = match (from_control, follows) {
+    /// A place for as long as it is held; `None` when the caller has had its share.
+    pub fn place(&self, caller: &Caller, follows: bool) -> Option<OwnedSemaphorePermit> {
+        let room = match (caller.from_control, follows) {
             (false, false) => &self.queries,
             (false, true) => &self.followers,
             (true, false) => &self.control_queries,
             (true, true) => &self.control_followers,
         };
-        Arc::clone(room).try_acquire_owned().ok()
+        room.place(&caller.holder)
+    }
+}
+
+impl Room {
+    fn place(&self, holder: &str) -> Option<OwnedSemaphorePermit> {
+        let mut holders = self.holders.borrow_mut();
+        holders.retain(|_, share| share.available_permits() < self.share);
+        let taken: usize = holders.values().map(|share| self.share - share.available_permits()).sum();
+        let places = if holders.contains_key(holder) { self.common } else { self.common + self.reserved };
+        if taken >= places {
+            return None;
+        }
+        let share = holders.entry(holder.into()).or_insert_with(|| Arc::new(Semaphore::new(self.share)));
+        Arc::clone(share).try_acquire_owned().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn greedy_holders_leave_places_for_newcomers() {
+        let room = Room { share: 3, common: 5, reserved: 2, holders: RefCell::default() };
+        let take_all = |holder| std::iter::from_fn(|| room.place(holder)).collect::<Vec<_>>();
+        let held = ["a", "b", "c", "d", "e"].map(take_all);
+        assert_eq!(held.each_ref().map(Vec::len), [3, 2, 1, 1, 0]);
+        drop(held);
+        assert_eq!(take_all("e").len(), 3);
+        assert_eq!(room.holders.borrow().len(), 1);
     }
 }

@@ -1,0 +1,95 @@
+//! The questions that every protocol asks before it acts for a client. Each refusal is noted for the audit log.
+
+use super::{Acl, Denials, Denied, Identity, Resource, Right};
+use crate::time::Wall;
+
+/// RabbitMQ's name for the default exchange in permissions. The right to write it opens every queue.
+pub const DEFAULT_EXCHANGE: &str = "amq.default";
+
+/// One client's rights under the current rules. Make one for each question: a reload replaces the rules.
+#[derive(Clone, Copy, Debug)]
+pub struct Rights<'a> {
+    /// `None` allows everything.
+    pub acl: Option<&'a Acl>,
+    pub denials: &'a Denials,
+    pub at: Wall,
+    pub client: Identity<'a>,
+}
+
+impl Rights<'_> {
+    /// Whether the client may publish to `topic`. The caller keeps clients out of `$SYS`.
+    #[must_use]
+    pub fn publish(&self, topic: &str) -> bool {
+        self.on_topic(Denied::Publish, topic, Acl::may_publish)
+    }
+
+    /// Whether the client may subscribe with an MQTT filter.
+    #[must_use]
+    pub fn subscribe(&self, filter: &str) -> bool {
+        self.on_topic(Denied::Subscribe, filter, Acl::may_subscribe)
+    }
+
+    /// Whether the client may have a message that has passed under these topics.
+    #[must_use]
+    pub fn receive<'t>(&self, mut topics: impl Iterator<Item = &'t str>) -> bool {
+        self.acl.is_none() || topics.all(|topic| self.on_topic(Denied::Deliver, topic, Acl::may_read))
+    }
+
+    /// Whether the client may put a message straight into the queue `name`.
+    #[must_use]
+    pub fn send_to_queue(&self, name: &str) -> bool {
+        self.has(Resource::Exchange, Right::Write, DEFAULT_EXCHANGE)
+            || self.resource(Resource::Queue, Right::Write, name)
+    }
+
+    /// Whether the client may put messages into queues whose names are not known yet.
+    #[must_use]
+    pub fn send_to_any_queue(&self) -> bool {
+        self.acl.is_none_or(|acl| acl.may_write_every_queue(self.client))
+            || self.resource(Resource::Exchange, Right::Write, DEFAULT_EXCHANGE)
+    }
+
+    /// Whether the client has a right on a queue or an exchange. `amq.topic` is under the topic rules instead.
+    #[must_use]
+    pub fn resource(&self, resource: Resource, right: Right, name: &str) -> bool {
+        let allowed = self.has(resource, right, name);
+        if !allowed {
+            self.denials.report(right.name(), self.client, &format!("{} {name}", resource.name()));
+        }
+        allowed
+    }
+
+    fn has(&self, resource: Resource, right: Right, name: &str) -> bool {
+        self.acl.is_none_or(|acl| acl.may_use(self.client, resource, right, name))
+    }
+
+    fn on_topic(&self, denied: Denied, topic: &str, may: impl Fn(&Acl, Identity<'_>, &str) -> bool) -> bool {
+        let allowed = self.acl.is_none_or(|acl| may(acl, self.client, topic));
+        if !allowed {
+            self.denials.note(self.at, denied, self.client, topic);
+        }
+        allowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_queue_needs_a_rule_for_all_queues_or_the_default_exchange() {
+        for (rules, allowed) in [
+            ("queue write *", true),
+            ("exchange write amq.default", true),
+            ("queue own.*\nexchange own.*", false),
+            ("queue read *", false),
+            ("queue *\nqueue deny payroll", false),
+        ] {
+            let (acl, denials) = (Acl::parse(rules.as_bytes()).unwrap(), Denials::default());
+            let client = Identity { username: None, client_identifier: "" };
+            let rights = Rights { acl: Some(&acl), denials: &denials, at: Wall(0), client };
+            assert_eq!(rights.send_to_any_queue(), allowed, "{rules}");
+            assert_eq!(denials.has_reports(), !allowed, "{rules}");
+        }
+    }
+}
