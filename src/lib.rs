@@ -3,7 +3,9 @@
 //! Everything but `net` and `cli` is deterministic: time, randomness and disk come in as arguments, so a seed
 //! replays any run. `cargo check --lib --no-default-features` builds that part without a runtime.
 
+pub mod amqp;
 pub mod amqp091;
+pub mod amqp10;
 pub mod auth;
 #[cfg(feature = "net")]
 pub mod backup;
@@ -13,6 +15,7 @@ pub mod cli;
 pub mod collections;
 pub mod config;
 pub mod documents;
+pub mod endpoint;
 pub mod gateway;
 pub mod http;
 pub mod ids;

@@ -16,7 +16,7 @@ const LEAVES: [&str; 8] =
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.
-const EDGES: [(&str, &[&str]); 18] = [
+const EDGES: [(&str, &[&str]); 21] = [
     ("message", &[]),
     ("store", &[]),
     ("series", &["message", "store"]),
@@ -28,11 +28,17 @@ const EDGES: [(&str, &[&str]); 18] = [
     ("tls", &["config"]),
     ("settings", &["auth", "config", "store", "tls"]),
     ("broker", &["message", "store::batch", "store::chunk", "store::Salvaged", "store::stored_bytes"]),
-    ("mqtt", &["auth", "broker", "message"]),
-    ("amqp091", &["auth", "broker", "message"]),
+    ("endpoint", &["auth"]),
+    ("mqtt", &["auth", "endpoint", "broker", "message"]),
+    ("amqp", &["auth", "broker", "endpoint", "message"]),
+    ("amqp10", &["amqp", "auth", "broker", "endpoint", "message"]),
+    ("amqp091", &["amqp", "endpoint", "auth", "broker", "message"]),
     (
         "gateway",
         &[
+            "amqp",
+            "amqp10",
+            "endpoint",
             "amqp091",
             "auth",
             "broker",

@@ -7,8 +7,9 @@ use super::codec::method::{exchange, queue};
 use super::consumer::is_of_replies;
 use super::declaration::{default_exchange, exchange_for_binding};
 use super::fault::Fault;
-use super::link::{Context, Link};
-use super::rights::{may_bind, may_use};
+use super::link::Link;
+use crate::amqp::Context;
+use crate::amqp::rights::{may_bind, may_use};
 use crate::auth::{Resource, Right};
 use crate::broker::{ExchangeKind, Gate, Target};
 use crate::limits::TOPIC_LEVELS_MAX;
@@ -22,7 +23,7 @@ impl Channel {
         bind: &queue::Bind<'_>,
     ) -> Result<(), Fault> {
         let target = Target::Queue(self.queue_for_use(link, context, bind.queue)?);
-        may_use(link, context, Resource::Queue, Right::Write, self.queue_name(bind.queue)?)?;
+        may_use(&link.peer, context, Resource::Queue, Right::Write, self.queue_name(bind.queue)?)?;
         let key = self.binding_key(bind.queue, bind.routing_key)?;
         let gate = bind_to(link, context, bind.exchange, target, key, bind.arguments)?;
         if !bind.no_wait {
@@ -45,8 +46,8 @@ impl Channel {
         let name = self.queue_name(unbind.queue)?;
         if !is_of_replies(name) && context.broker.named_queue(name).is_some() {
             let target = Target::Queue(self.queue_for_use(link, context, unbind.queue)?);
-            may_use(link, context, Resource::Queue, Right::Write, self.queue_name(unbind.queue)?)?;
-            may_use(link, context, Resource::Exchange, Right::Read, unbind.exchange)?;
+            may_use(&link.peer, context, Resource::Queue, Right::Write, self.queue_name(unbind.queue)?)?;
+            may_use(&link.peer, context, Resource::Exchange, Right::Read, unbind.exchange)?;
             gate = unbind_from(context, unbind.exchange, target, &key, unbind.arguments);
         }
         link.reply(context.broker, gate, self.number, &queue::UnbindOk {});
@@ -60,7 +61,7 @@ impl Channel {
         bind: &exchange::Bind<'_>,
     ) -> Result<(), Fault> {
         let target = Target::Exchange(exchange_for_binding(context, bind.destination)?);
-        may_use(link, context, Resource::Exchange, Right::Write, bind.destination)?;
+        may_use(&link.peer, context, Resource::Exchange, Right::Write, bind.destination)?;
         let gate = bind_to(link, context, bind.source, target, bind.routing_key, bind.arguments)?;
         if !bind.no_wait {
             link.reply(context.broker, gate, self.number, &exchange::BindOk {});
@@ -79,8 +80,8 @@ impl Channel {
         }
         let mut gate = Gate::Open;
         if let Some(target) = context.broker.exchange(unbind.destination) {
-            may_use(link, context, Resource::Exchange, Right::Write, unbind.destination)?;
-            may_use(link, context, Resource::Exchange, Right::Read, unbind.source)?;
+            may_use(&link.peer, context, Resource::Exchange, Right::Write, unbind.destination)?;
+            may_use(&link.peer, context, Resource::Exchange, Right::Read, unbind.source)?;
             let target = Target::Exchange(target);
             gate = unbind_from(context, unbind.source, target, unbind.routing_key, unbind.arguments);
         }
@@ -113,7 +114,7 @@ fn bind_to(
         return Err(Fault::precondition(format!("binding key has more than {TOPIC_LEVELS_MAX} words")));
     }
     let key = swap_separators(key);
-    may_bind(link, context, source_index, source, &key)?;
+    may_bind(&link.peer, context, source_index, source, &key)?;
     let arguments = arguments::binding_arguments(arguments, kind == Some(ExchangeKind::Headers))?;
     let bound = context.broker.bind(context.now, source_index, target, &key, arguments);
     bound.map_err(|refused| Fault::precondition(format!("cannot bind to exchange '{source}': {refused}")))

@@ -10,9 +10,10 @@ use super::codec::method::{basic, channel, confirm, queue, tx};
 use super::codec::{Arguments, Frame, FrameType, Method, MethodId, ReplyCode};
 use super::consumer::Consumer;
 use super::fault::Fault;
-use super::link::{Context, Link};
+use super::link::Link;
 use super::publish::{Content, Pending};
 use super::settlement::{Settling, Unsettled};
+use crate::amqp::Context;
 use crate::broker::{CreditPool, Gate, QueueIndex, Settlement};
 use crate::time::Now;
 
@@ -146,12 +147,12 @@ impl Channel {
         let (ending, staying): (Vec<_>, Vec<_>) =
             consumers.into_values().partition(|consumer| auto_delete(consumer.queue, context));
         for consumer in staying {
-            context.broker.cancel(context.now, consumer.queue, link.id, consumer.handle);
+            context.broker.cancel(context.now, consumer.queue, link.peer.id, consumer.handle);
         }
         let back = back.iter().map(|unsettled| (unsettled.queue, unsettled.number));
         context.broker.settle_deliveries(context.now, back, Settlement::Requeue);
         for consumer in ending {
-            context.broker.cancel(context.now, consumer.queue, link.id, consumer.handle);
+            context.broker.cancel(context.now, consumer.queue, link.peer.id, consumer.handle);
         }
         if let Some(queue) = self.reply_name(context.broker).and_then(|name| context.broker.named_queue(name))
         {
@@ -211,7 +212,7 @@ impl Channel {
         }
     }
 
-    fn handle_queue(
+    pub(super) fn handle_queue(
         &mut self,
         link: &mut Link,
         context: &mut Context<'_>,

@@ -9,7 +9,6 @@
 //! `channel`. Leaves waiting for the flash to `gateway`, which calls again when a gate opens.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use super::channel::Channel;
@@ -19,94 +18,12 @@ use super::codec::{
     ReplyCode, encode_heartbeat,
 };
 use super::fault::Fault;
-pub use super::link::Context;
 use super::link::Link;
-use super::rights::may_receive;
-use crate::auth::{Acl, Challenge};
+use crate::amqp::{Context, End, Next};
 use crate::broker::{Broker, Delivery};
-use crate::ids::ConnectionId;
+use crate::endpoint::Peer;
 use crate::limits;
-use crate::message::Message;
-use crate::output::OutputBuffer;
 use crate::time::{Mono, Now};
-
-/// Why a connection ends.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum End {
-    /// The client took leave.
-    Closed,
-    PeerClosed,
-    /// The gateway closed it with this code and text.
-    Fault(ReplyCode, String),
-    LoginRefused,
-    /// It does not speak this protocol.
-    Foreign,
-    /// Nothing came for two heartbeat intervals.
-    HeartbeatTimeout,
-    HandshakeTimeout,
-    /// It sent the beginning of a large frame while memory was short.
-    OutOfMemory,
-    /// The operator ended it.
-    Kicked,
-    Shutdown,
-}
-
-impl End {
-    /// The reason's name in counters.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Closed => "closed",
-            Self::PeerClosed => "peer_closed",
-            Self::Fault(..) => "fault",
-            Self::LoginRefused => "login_refused",
-            Self::Foreign => "foreign",
-            Self::HeartbeatTimeout => "heartbeat_timeout",
-            Self::HandshakeTimeout => "handshake_timeout",
-            Self::OutOfMemory => "out_of_memory",
-            Self::Kicked => "kicked",
-            Self::Shutdown => "shutdown",
-        }
-    }
-}
-
-impl fmt::Display for End {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Closed => f.write_str("client closed the connection"),
-            Self::PeerClosed => f.write_str("peer closed the connection"),
-            Self::Fault(_, text) => write!(f, "closed: {text}"),
-            Self::LoginRefused => f.write_str("login refused"),
-            Self::Foreign => f.write_str("protocol header is not that of AMQP 0-9-1"),
-            Self::HeartbeatTimeout => f.write_str("missed heartbeats"),
-            Self::HandshakeTimeout => f.write_str("did not open the connection in time"),
-            Self::OutOfMemory => f.write_str("memory_max is reached"),
-            Self::Kicked => f.write_str("ended by the operator"),
-            Self::Shutdown => f.write_str("the gateway stops"),
-        }
-    }
-}
-
-/// What handling input asks of the caller.
-#[derive(Debug)]
-pub enum Next {
-    Continue,
-    /// The peer was told of a fault of its own that ends the connection.
-    Faulted,
-    /// The connection has just been opened.
-    Joined,
-    /// Have this password checked; nothing is handled until [`Connection::verified`].
-    Verify {
-        challenge: Challenge,
-        password: Box<[u8]>,
-    },
-    /// The store must catch up before the next frame may be handled.
-    Congested,
-    /// Rows that the next frame asks for must be read before it may be handled.
-    AwaitRows,
-    /// The connection is over once its output has left.
-    End(End),
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum State {
@@ -131,19 +48,16 @@ pub(super) enum State {
 pub struct Connection {
     pub(super) state: State,
     pub(super) link: Link,
-    pub(super) allow_anonymous: bool,
     /// The user that the client's certificate proves it to be, for SASL EXTERNAL.
     pub(super) certified_user: Option<Box<str>>,
     pub(super) failure_close: bool,
     pub(super) blocked_notify: bool,
     /// The client was told that its publishes are not taken.
     told_blocked: bool,
-    pub(super) client: Box<str>,
     pub(super) mechanism: Box<str>,
     pub(super) channel_max: u16,
     pub(super) heartbeat_s: u16,
     channels: BTreeMap<u16, Box<Channel>>,
-    last_received: Mono,
     last_sent: Mono,
     end: Option<End>,
 }
@@ -158,44 +72,24 @@ const OWED_MAX: usize = 20_000;
 const FRAME_BYTES_BEFORE_LOGIN: usize = 16 * 1024;
 
 impl Connection {
-    /// A connection that was just accepted on a listener where `allow_anonymous` clients may enter.
+    /// A connection whose protocol header is not handled yet.
     #[must_use]
-    pub fn new(id: ConnectionId, now: Mono, allow_anonymous: bool) -> Self {
+    pub fn new(mut peer: Peer) -> Self {
+        let (now, certified_user) = (peer.last_received, peer.take_certified_user());
         Self {
             state: State::AwaitHeader,
-            link: Link::new(id),
-            allow_anonymous,
-            certified_user: None,
+            link: Link::new(peer),
+            certified_user,
             failure_close: false,
             blocked_notify: false,
             told_blocked: false,
-            client: Box::default(),
             mechanism: Box::default(),
             channel_max: super::handshake::CHANNEL_MAX,
             heartbeat_s: 0,
             channels: BTreeMap::new(),
-            last_received: now,
             last_sent: now,
             end: None,
         }
-    }
-
-    /// The client's certificate proves that it is `user`: SASL EXTERNAL lets it in as that.
-    pub fn vouch_for(&mut self, user: Box<str>) {
-        self.certified_user = Some(user);
-    }
-
-    /// Whether a certificate proves the user name that it logged in with.
-    #[must_use]
-    pub fn is_vouched_for(&self) -> bool {
-        self.certified_user.is_some()
-            && self.certified_user.as_deref() == self.user()
-            && &*self.mechanism == "EXTERNAL"
-    }
-
-    /// Whether a client without a name may enter, from now on.
-    pub const fn set_allow_anonymous(&mut self, allow_anonymous: bool) {
-        self.allow_anonymous = allow_anonymous;
     }
 
     /// Handles the frame at the front of `bytes`: answers how many bytes it took, how many a frame that is not whole
@@ -221,7 +115,7 @@ impl Connection {
                 if self.needs_rows(context, frame) {
                     return (0, consumed, Next::AwaitRows);
                 }
-                self.last_received = context.now.mono;
+                self.link.peer.last_received = context.now.mono;
                 let next = self.handle_frame(context, frame);
                 (consumed, 0, next)
             }
@@ -264,12 +158,6 @@ impl Connection {
         }
     }
 
-    /// Whether the rules let this client have a message.
-    #[must_use]
-    pub fn may_receive(&self, acl: Option<&Acl>, message: &Message) -> bool {
-        may_receive(&self.link, acl, message)
-    }
-
     /// The queue of a consumer is gone.
     pub fn consumer_ended(&mut self, consumer: u64) {
         let Ok(number) = u16::try_from(consumer >> 48) else { return };
@@ -281,7 +169,7 @@ impl Connection {
     /// The driver has sent some of the output: deliveries that waited for room may go on.
     pub fn sent(&mut self, now: Now, broker: &mut Broker) {
         self.last_sent = now.mono;
-        let waiting = self.link.output.len();
+        let waiting = self.link.peer.output.len();
         let outlet = &self.link.outlet;
         outlet.room.set(limits::OUTPUT_BYTES_HIGH as i64 - i64::try_from(waiting).unwrap_or(i64::MAX));
         if waiting <= limits::OUTPUT_BYTES_LOW && outlet.starved.replace(false) {
@@ -336,7 +224,7 @@ impl Connection {
         for channel in std::mem::take(&mut self.channels).into_values() {
             channel.close(&self.link, context);
         }
-        context.broker.end_connection(context.now, self.link.id);
+        context.broker.end_connection(context.now, self.link.peer.id);
     }
 
     /// When the connection must be looked at if nothing comes.
@@ -345,10 +233,10 @@ impl Connection {
         match self.state {
             State::Open if self.heartbeat_s > 0 => {
                 let interval = Duration::from_secs(u64::from(self.heartbeat_s));
-                Some((self.last_received + interval * 2).min(self.last_sent + interval / 2))
+                Some((self.link.peer.last_received + interval * 2).min(self.last_sent + interval / 2))
             }
             State::Open | State::Ended => None,
-            _ => Some(self.last_received + HANDSHAKE_TIMEOUT),
+            _ => Some(self.link.peer.last_received + HANDSHAKE_TIMEOUT),
         }
     }
 
@@ -363,15 +251,15 @@ impl Connection {
         }
         let interval = Duration::from_secs(u64::from(self.heartbeat_s));
         if waits {
-            self.last_received = now;
+            self.link.peer.last_received = now;
         }
-        if self.last_received + interval * 2 <= now {
+        if self.link.peer.last_received + interval * 2 <= now {
             return Some(End::HeartbeatTimeout);
         }
         if self.last_sent + interval / 2 <= now {
             self.last_sent = now;
-            if self.link.output.is_empty() {
-                self.link.output.append(encode_heartbeat);
+            if self.link.peer.output.is_empty() {
+                self.link.peer.output.append(encode_heartbeat);
             }
         }
         None
@@ -391,52 +279,33 @@ impl Connection {
         self.link.owed() > OWED_MAX
     }
 
-    /// Its silence until now is not its own doing.
-    pub const fn excuse(&mut self, now: Mono) {
-        self.last_received = now;
-    }
-
     /// True once the connection is open.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.state == State::Open
     }
 
-    /// What waits to be sent.
-    pub const fn output(&mut self) -> &mut OutputBuffer {
-        &mut self.link.output
+    #[must_use]
+    pub const fn peer(&self) -> &Peer {
+        &self.link.peer
     }
 
-    /// Bytes that wait to be sent.
-    #[must_use]
-    pub const fn output_bytes(&self) -> usize {
-        self.link.output.len()
-    }
-
-    /// What the client calls itself.
-    #[must_use]
-    pub fn client(&self) -> &str {
-        &self.client
-    }
-
-    /// The user who logged in.
-    #[must_use]
-    pub fn user(&self) -> Option<&str> {
-        self.link.user.as_deref()
+    pub const fn peer_mut(&mut self) -> &mut Peer {
+        &mut self.link.peer
     }
 
     fn handle_header(&mut self, context: &Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
         match ProtocolHeader::decode(bytes) {
             None => (0, PROTOCOL_HEADER.len(), Next::Continue),
             Some(ProtocolHeader::Amqp091) => {
-                self.last_received = context.now.mono;
+                self.link.peer.last_received = context.now.mono;
                 self.state = State::AwaitStartOk;
                 self.send_start();
                 (PROTOCOL_HEADER.len(), 0, Next::Continue)
             }
             Some(ProtocolHeader::Amqp10 { .. } | ProtocolHeader::Foreign) => {
                 // What the gateway speaks instead. Section 4.2.2.
-                self.link.output.append(|out| out.extend_from_slice(&PROTOCOL_HEADER));
+                self.link.peer.output.append(|out| out.extend_from_slice(&PROTOCOL_HEADER));
                 self.state = State::Ended;
                 (bytes.len(), 0, Next::End(End::Foreign))
             }
@@ -630,7 +499,7 @@ impl Connection {
         self.leave(context);
         self.send_close(fault);
         self.state = if fault.code == ReplyCode::FrameError { State::Deaf } else { State::Closing };
-        self.end = Some(End::Fault(fault.code, fault.text()));
+        self.end = Some(End::Fault(fault.text()));
         Next::Faulted
     }
 

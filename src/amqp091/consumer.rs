@@ -7,14 +7,12 @@ use super::channel::Channel;
 use super::codec::ReplyCode;
 use super::codec::method::basic;
 use super::fault::Fault;
-use super::link::{Context, Link};
-use super::rights::{may_receive, may_use};
+use super::link::Link;
 use super::settlement::Unsettled;
+use crate::amqp::rights::{may_receive, may_use};
+use crate::amqp::{Context, REPLY_TO};
 use crate::auth::{Resource, Right};
 use crate::broker::{Broker, ConsumeRefused, Credit, QueueIndex, QueueOptions, Settlement, Subscriber};
-
-/// Direct replies are consumed from this; behind it is a queue that lives as long as the channel.
-pub(super) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// Consumers of one channel: a peer must not fill memory with them.
 const CONSUMERS_MAX: usize = 10_000;
@@ -49,13 +47,13 @@ impl Channel {
         let queue = if replies {
             self.reply_queue(link, context, consume.no_ack)?
         } else {
-            may_use(link, context, Resource::Queue, Right::Read, self.queue_name(consume.queue)?)?;
+            may_use(&link.peer, context, Resource::Queue, Right::Read, self.queue_name(consume.queue)?)?;
             self.queue_for_use(link, context, consume.queue)?
         };
         let priority = arguments::consumer_priority(consume.arguments)?;
         self.last_handle += 1;
         let subscriber = Subscriber {
-            client: link.id.into(),
+            client: link.peer.id.into(),
             handle: self.last_handle,
             settled: consume.no_ack,
             exclusive: consume.exclusive,
@@ -89,7 +87,7 @@ impl Channel {
     ) {
         if let Some(consumer) = self.consumers.remove(cancel.consumer_tag) {
             self.handles.remove(&consumer.handle);
-            context.broker.cancel(context.now, consumer.queue, link.id, consumer.handle);
+            context.broker.cancel(context.now, consumer.queue, link.peer.id, consumer.handle);
         }
         if !cancel.no_wait {
             link.send(self.number, &basic::CancelOk { consumer_tag: cancel.consumer_tag });
@@ -102,7 +100,7 @@ impl Channel {
         context: &mut Context<'_>,
         get: basic::Get<'_>,
     ) -> Result<(), Fault> {
-        may_use(link, context, Resource::Queue, Right::Read, self.queue_name(get.queue)?)?;
+        may_use(&link.peer, context, Resource::Queue, Right::Read, self.queue_name(get.queue)?)?;
         let queue = self.queue_for_use(link, context, get.queue)?;
         let single = |facts: &crate::broker::QueueFacts<'_>| facts.options.settings.single_active;
         if context.broker.queue_facts(queue).as_ref().is_some_and(single) {
@@ -114,7 +112,7 @@ impl Channel {
                 link.send(self.number, &basic::GetEmpty {});
                 return Ok(());
             };
-            if may_receive(link, context.acl, &got.held.message) {
+            if may_receive(&link.peer, context.acl, &got.held.message) {
                 break got;
             }
             let withheld = std::iter::once((queue, got.number)).filter(|(_, number)| *number != 0);
@@ -150,7 +148,7 @@ impl Channel {
         let there = if is_of_replies(name) { None } else { context.broker.named_queue(name) };
         let index = there.ok_or_else(|| Fault::not_found("queue", name))?;
         let owner = context.broker.queue_facts(index).and_then(|facts| facts.owner);
-        if owner.is_some_and(|owner| owner != link.id.into()) {
+        if owner.is_some_and(|owner| owner != link.peer.id.into()) {
             return Err(locked(name));
         }
         Ok(index)
@@ -184,9 +182,9 @@ impl Channel {
             return Err(Fault::precondition("reply consumer already set"));
         }
         let name =
-            format!("{REPLY_TO}.{:016x}{:x}", context.random, link.id.0 ^ u64::from(self.number) << 24);
+            format!("{REPLY_TO}.{:016x}{:x}", context.random, link.peer.id.0 ^ u64::from(self.number) << 24);
         let options = QueueOptions { exclusive: false, auto_delete: true, ..QueueOptions::default() };
-        let created = context.broker.create_queue(context.now, &name, options, link.id);
+        let created = context.broker.create_queue(context.now, &name, options, link.peer.id);
         let (queue, _) = created.map_err(|refused| {
             Fault::new(ReplyCode::NotAllowed, format!("cannot make a reply queue: {refused}"))
         })?;

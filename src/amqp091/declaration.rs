@@ -6,16 +6,16 @@ use super::arguments;
 use super::channel::Channel;
 use super::codec::ReplyCode;
 use super::codec::method::{exchange, queue};
-use super::consumer::{REPLY_TO, is_of_replies, locked};
+use super::consumer::{is_of_replies, locked};
 use super::fault::Fault;
-use super::link::{Context, Link};
-use super::rights::{may_dead_letter, may_use};
+use super::link::Link;
+use crate::amqp::rights::{may_dead_letter, may_use};
+use crate::amqp::{Context, GENERATED, REPLY_TO};
 use crate::auth::{Resource, Right};
 use crate::broker::{Broker, ExchangeIndex, QueueIndex, QueueOptions, TopologyRefused};
 
 /// Names that begin so are the gateway's.
 const RESERVED: &str = "amq.";
-const GENERATED: &str = "amq.gen-";
 
 impl Channel {
     pub(super) fn handle_queue_declare(
@@ -36,11 +36,11 @@ impl Channel {
         }
         // The name that the gateway will give begins so.
         let ruled = if name.is_empty() { GENERATED } else { &name };
-        may_use(link, context, Resource::Queue, Right::Configure, ruled)?;
+        may_use(&link.peer, context, Resource::Queue, Right::Configure, ruled)?;
         if let Some(index) = context.broker.named_queue(&name) {
             let options = self.options(&name, declare)?;
             let Some(facts) = context.broker.queue_facts(index) else { return Ok(()) };
-            let owned = facts.owner.is_some_and(|owner| owner == link.id.into());
+            let owned = facts.owner.is_some_and(|owner| owner == link.peer.id.into());
             if facts.owner.is_some() != options.exclusive || facts.owner.is_some() && !owned {
                 return Err(locked(&name));
             }
@@ -52,14 +52,14 @@ impl Channel {
             return Err(reserved("queue", &name));
         }
         let options = self.options(&name, declare)?;
-        may_dead_letter(link, context, ruled, &options.settings)?;
+        may_dead_letter(&link.peer, context, ruled, &options.settings)?;
         let name = if name.is_empty() {
             let mark = context.random ^ link.take_serial().rotate_left(32);
             format!("{GENERATED}{mark:016x}")
         } else {
             name
         };
-        let created = context.broker.create_queue(context.now, &name, options, link.id);
+        let created = context.broker.create_queue(context.now, &name, options, link.peer.id);
         let (index, _) = created.map_err(|refused| cannot_declare("queue", &name, refused))?;
         self.declared(link, context, index, &name, declare.no_wait);
         Ok(())
@@ -71,7 +71,7 @@ impl Channel {
         context: &mut Context<'_>,
         purge: &queue::Purge<'_>,
     ) -> Result<(), Fault> {
-        may_use(link, context, Resource::Queue, Right::Read, self.queue_name(purge.queue)?)?;
+        may_use(&link.peer, context, Resource::Queue, Right::Read, self.queue_name(purge.queue)?)?;
         let index = self.queue_for_use(link, context, purge.queue)?;
         let (count, gate) = context.broker.purge_queue(context.now, index);
         if !purge.no_wait {
@@ -88,7 +88,7 @@ impl Channel {
         delete: &queue::Delete<'_>,
     ) -> Result<(), Fault> {
         let name = self.queue_name(delete.queue)?.to_owned();
-        may_use(link, context, Resource::Queue, Right::Configure, &name)?;
+        may_use(&link.peer, context, Resource::Queue, Right::Configure, &name)?;
         let mut deleted = (0, crate::broker::Gate::Open);
         if !is_of_replies(&name) && context.broker.named_queue(&name).is_some() {
             let index = self.queue_for_use(link, context, &name)?;
@@ -147,7 +147,7 @@ impl Channel {
             return Err(default_exchange());
         }
         if !declare.passive {
-            may_use(link, context, Resource::Exchange, Right::Configure, &name)?;
+            may_use(&link.peer, context, Resource::Exchange, Right::Configure, &name)?;
         }
         let there = context.broker.exchange(&name);
         let gate = match there {
@@ -173,8 +173,8 @@ impl Channel {
                 options.auto_delete = declare.auto_delete;
                 options.internal = declare.internal;
                 if let Some(alternate) = &options.alternate {
-                    may_use(link, context, Resource::Exchange, Right::Read, &name)?;
-                    may_use(link, context, Resource::Exchange, Right::Write, alternate)?;
+                    may_use(&link.peer, context, Resource::Exchange, Right::Read, &name)?;
+                    may_use(&link.peer, context, Resource::Exchange, Right::Write, alternate)?;
                 }
                 let created = context.broker.create_exchange(context.now, &name, options);
                 created.map_err(|refused| cannot_declare("exchange", &name, refused))?
@@ -196,7 +196,7 @@ impl Channel {
         if delete.exchange.is_empty() {
             return Err(default_exchange());
         }
-        may_use(link, context, Resource::Exchange, Right::Configure, delete.exchange)?;
+        may_use(&link.peer, context, Resource::Exchange, Right::Configure, delete.exchange)?;
         if let Some(index) = context.broker.exchange(delete.exchange) {
             if Broker::is_predeclared(index) {
                 let text =

@@ -7,10 +7,11 @@ use super::codec::{
     FieldTableBuilder, FieldValue, ReplyCode, ShortString, encode_body_frame, encode_body_frame_head,
     encode_content_header, encode_method, encode_properties,
 };
-use super::link::{Link, PropertiesOf};
+use super::link::Link;
 use super::settlement::Unsettled;
+use crate::amqp::PropertiesOf;
 use crate::broker::{Delivery, Got};
-use crate::message::{Annotations, Death, DeathReason, Message, swap_separators};
+use crate::message::{Annotations, Death, Message, swap_separators};
 use crate::output::SHARED_BYTES_MIN;
 
 impl Channel {
@@ -95,7 +96,7 @@ fn send_content(
     } else {
         properties
     };
-    link.output.append(|out| {
+    link.peer.output.append(|out| {
         let _fits = encode_method(out, channel, method);
         let _fits = encode_content_header(out, channel, body.len() as u64, properties, frame_bytes_max);
         if body.len() < SHARED_BYTES_MIN {
@@ -112,9 +113,9 @@ fn send_content(
         let end = body.len().min(at + piece_bytes);
         let piece = body.slice(at..end);
         let piece_len = u32::try_from(piece.len()).unwrap_or(u32::MAX);
-        link.output.append(|out| encode_body_frame_head(out, channel, piece_len));
-        link.output.append_shared(piece);
-        link.output.append(|out| out.push(FRAME_END));
+        link.peer.output.append(|out| encode_body_frame_head(out, channel, piece_len));
+        link.peer.output.append_shared(piece);
+        link.peer.output.append(|out| out.push(FRAME_END));
         at = end;
     }
 }
@@ -170,7 +171,7 @@ pub fn dead_letter_headers(properties: &[u8], annotations: &Annotations) -> Opti
     let first = annotations.deaths.iter().min_by_key(|death| death.died_at)?;
     let last = annotations.deaths.first()?;
     for (names, death) in [(&DEATH_HEADERS[1..4], first), (&DEATH_HEADERS[4..7], last)] {
-        let values = [&*death.exchange, &*death.queue, reason(death.reason)];
+        let values = [&*death.exchange, &*death.queue, death.reason.name()];
         for (name, value) in names.iter().zip(values) {
             headers.push(name, FieldValue::LongString(value.as_bytes())).ok()?;
         }
@@ -201,7 +202,7 @@ fn death_table(death: &Death) -> Option<FieldTableBuilder> {
     let count = i64::try_from(death.count).unwrap_or(i64::MAX);
     let mut table = FieldTableBuilder::new();
     table.push("count", FieldValue::LongLongInt(count)).ok()?;
-    table.push("reason", FieldValue::LongString(reason(death.reason).as_bytes())).ok()?;
+    table.push("reason", FieldValue::LongString(death.reason.name().as_bytes())).ok()?;
     table.push("queue", FieldValue::LongString(death.queue.as_bytes())).ok()?;
     table.push("time", FieldValue::Timestamp(death.died_at.0 / 1000)).ok()?;
     table.push("exchange", FieldValue::LongString(death.exchange.as_bytes())).ok()?;
@@ -210,15 +211,6 @@ fn death_table(death: &Death) -> Option<FieldTableBuilder> {
         table.push("original-expiration", FieldValue::LongString(ms.to_string().as_bytes())).ok()?;
     }
     Some(table)
-}
-
-const fn reason(reason: DeathReason) -> &'static str {
-    match reason {
-        DeathReason::Rejected => "rejected",
-        DeathReason::Expired => "expired",
-        DeathReason::QueueFull => "maxlen",
-        DeathReason::DeliveryLimit => "delivery_limit",
-    }
 }
 
 /// Copies headers but those `without`.

@@ -1,6 +1,7 @@
 //! Why a channel or a connection is closed: a reply code, a text that clients match on, the method at fault.
 
 use super::codec::{MethodId, ProtocolError, ReplyCode};
+use crate::amqp::rights::Refused;
 
 /// The content of a channel.close or connection.close.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,5 +43,11 @@ impl Fault {
 impl From<ProtocolError> for Fault {
     fn from(error: ProtocolError) -> Self {
         Self { code: error.reply_code, explanation: error.detail.into(), method: error.method }
+    }
+}
+
+impl From<Refused> for Fault {
+    fn from(refused: Refused) -> Self {
+        Self::refused(refused.0)
     }
 }

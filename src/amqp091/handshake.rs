@@ -4,9 +4,10 @@
 
 use super::codec::method::connection;
 use super::codec::{Arguments, FieldTable, FieldTableBuilder, FieldValue, LongString, ReplyCode};
-use super::connection::{Connection, End, Next, State};
+use super::connection::{Connection, State};
 use super::fault::Fault;
-use super::link::{Context, FRAME_MAX_BYTES};
+use super::link::FRAME_MAX_BYTES;
+use crate::amqp::{Context, End, Next};
 
 pub(super) const CHANNEL_MAX: u16 = 2047;
 const HEARTBEAT_S: u16 = 60;
@@ -75,7 +76,7 @@ impl Connection {
         self.failure_close = capable("authentication_failure_close");
         self.blocked_notify = capable("connection.blocked");
         self.link.cancel_notify = capable("consumer_cancel_notify");
-        self.client = client_name(start_ok.client_properties);
+        self.link.peer.client_identifier = client_name(start_ok.client_properties);
         self.mechanism = start_ok.mechanism.into();
         let response = start_ok.response.0;
         let credentials = match start_ok.mechanism {
@@ -83,10 +84,10 @@ impl Connection {
             "AMQPLAIN" => amqplain(response)?,
             "ANONYMOUS" => {
                 // With users it needs the listener's consent, as in MQTT.
-                if !self.allow_anonymous {
+                if !self.link.peer.allow_anonymous {
                     return Ok(self.refuse_login());
                 }
-                self.link.user = None;
+                self.link.peer.user = None;
                 return Ok(self.send_tune());
             }
             "EXTERNAL" if self.certified_user.is_some() => {
@@ -95,7 +96,8 @@ impl Connection {
                 if !response.is_empty() && response != user.as_bytes() {
                     return Ok(self.refuse_login());
                 }
-                self.link.user = Some(user.into());
+                self.link.peer.user = Some(user.into());
+                self.link.peer.is_vouched_for = true;
                 return Ok(self.send_tune());
             }
             other => {
@@ -106,14 +108,17 @@ impl Connection {
             }
         };
         let Some(users) = context.users else {
-            if self.allow_anonymous && credentials.name == "guest" && &*credentials.password == b"guest" {
-                self.link.user = Some("guest".into());
+            if self.link.peer.allow_anonymous
+                && credentials.name == "guest"
+                && &*credentials.password == b"guest"
+            {
+                self.link.peer.user = Some("guest".into());
                 return Ok(self.send_tune());
             }
             return Ok(self.refuse_login());
         };
         let known = (context.verified)(&credentials.name, &credentials.password);
-        self.link.user = Some(credentials.name.as_str().into());
+        self.link.peer.user = Some(credentials.name.as_str().into());
         if known {
             return Ok(self.send_tune());
         }
@@ -145,7 +150,7 @@ impl Connection {
         context: &mut Context<'_>,
         secret: &[u8],
     ) -> Result<Next, Fault> {
-        let (Some(users), Some(name)) = (context.users, self.link.user.as_deref()) else {
+        let (Some(users), Some(name)) = (context.users, self.link.peer.user.as_deref()) else {
             return Ok(self.secret_renewed());
         };
         if (context.verified)(name, secret) {

@@ -1,41 +1,15 @@
 //! What the channels of one connection share: its output, who it is, the replies that it owes.
 
-use std::borrow::Cow;
-use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::codec::method::basic;
 use super::codec::{Arguments, encode_method};
-use crate::auth::{Acl, Denials, Identity, Users};
+use crate::amqp::Reserve;
 use crate::broker::{Broker, Gate, Outlet};
-use crate::ids::{BatchNumber, ConnectionId};
+use crate::endpoint::Peer;
+use crate::ids::BatchNumber;
 use crate::limits;
-use crate::message::Message;
-use crate::output::OutputBuffer;
-use crate::time::Now;
-
-/// What a connection may use while it handles an input.
-pub struct Context<'a> {
-    pub now: Now,
-    pub broker: &'a mut Broker,
-    /// The users, when there is a password file.
-    pub users: Option<&'a Users>,
-    /// The rules, when there is an ACL file.
-    pub acl: Option<&'a Acl>,
-    /// Takes note of what was not allowed.
-    pub denials: &'a Denials,
-    pub message_bytes_max: u64,
-    /// A random number, for names that the gateway chooses.
-    pub random: u64,
-    /// A name and password that were verified a short while ago.
-    pub verified: &'a dyn Fn(&str, &[u8]) -> bool,
-    /// A message's properties in this protocol's form, whatever protocol it came by.
-    pub properties: PropertiesOf,
-}
-
-/// Flags and properties of class basic for a message.
-pub type PropertiesOf = fn(&Message) -> Cow<'_, [u8]>;
 
 /// An answer to a publish that waits for its gate.
 #[derive(Debug)]
@@ -51,16 +25,14 @@ struct Confirm {
 /// See the module's head.
 #[derive(Debug)]
 pub(super) struct Link {
-    pub id: ConnectionId,
-    pub output: OutputBuffer,
+    pub peer: Peer,
     /// How much more deliveries may add to the output.
     pub outlet: Rc<Outlet>,
-    pub user: Option<Box<str>>,
     /// Octets of the largest frame, overhead included.
     pub frame_bytes_max: usize,
     pub cancel_notify: bool,
     /// Bytes of contents that are not whole yet, and of what waits for a commit.
-    pub assembling: Rc<Cell<usize>>,
+    pub assembling: Reserve,
     confirms: VecDeque<Confirm>,
     /// A reply that waits for the flash. Nothing that comes after its request is handled before it has left.
     held_reply: Option<(Gate, Vec<u8>)>,
@@ -68,17 +40,15 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub fn new(id: ConnectionId) -> Self {
+    pub fn new(peer: Peer) -> Self {
         let outlet = Outlet::default();
         outlet.room.set(limits::OUTPUT_BYTES_HIGH as i64);
         Self {
-            id,
-            output: OutputBuffer::default(),
+            peer,
             outlet: Rc::new(outlet),
-            user: None,
             frame_bytes_max: FRAME_MAX_BYTES,
             cancel_notify: false,
-            assembling: Rc::default(),
+            assembling: Reserve::default(),
             confirms: VecDeque::new(),
             held_reply: None,
             next_serial: 0,
@@ -91,14 +61,14 @@ impl Link {
         self.next_serial
     }
 
-    /// Who the rules are asked about.
-    pub fn identity(&self) -> Identity<'_> {
-        Identity { username: self.user.as_deref(), client_identifier: "" }
+    /// Forgets the reply that waits, and answers its gate.
+    pub fn take_reply_gate(&mut self) -> Gate {
+        self.held_reply.take().map_or(Gate::Open, |(gate, _)| gate)
     }
 
     /// Sends a method. What the gateway says itself fits a frame.
     pub fn send(&mut self, channel: u16, arguments: &impl Arguments) {
-        let _fits = self.output.append(|out| encode_method(out, channel, arguments));
+        let _fits = self.peer.output.append(|out| encode_method(out, channel, arguments));
     }
 
     /// Sends a method, but behind the reply that waits.
@@ -118,7 +88,7 @@ impl Link {
             return;
         }
         if let Some(batch) = gate.batch() {
-            broker.await_batch(batch, self.id);
+            broker.await_batch(batch, self.peer.id);
         }
         let mut reply = Vec::new();
         if encode_method(&mut reply, channel, arguments).is_ok() {
@@ -141,7 +111,7 @@ impl Link {
         if let Some(batch) = gate.batch()
             && !gate.is_due(broker.persisted_batch())
         {
-            broker.await_batch(batch, self.id);
+            broker.await_batch(batch, self.peer.id);
         }
         let (channel, serial) = of;
         self.confirms.push_back(Confirm { gate, channel, serial, tag, refused });
@@ -179,7 +149,7 @@ impl Link {
     /// Sends the reply that waited, if it is due.
     pub fn send_held_reply(&mut self, persisted: BatchNumber) {
         if let Some((_, reply)) = self.held_reply.take_if(|(gate, _)| gate.is_due(persisted)) {
-            self.output.append(|out| out.extend_from_slice(&reply));
+            self.peer.output.append(|out| out.extend_from_slice(&reply));
         }
     }
 
@@ -193,32 +163,6 @@ impl Link {
         if let Some((channel, delivery_tag, multiple)) = run {
             self.send(channel, &basic::Ack { delivery_tag, multiple });
         }
-    }
-}
-
-/// Bytes that one connection may have in memory before anything of it is routed.
-const ASSEMBLING_BYTES_MAX: usize = 32 * 1024 * 1024;
-
-/// A share of what a connection may have in memory; given back when it is dropped.
-#[derive(Debug)]
-pub(super) struct Reserved {
-    bytes: usize,
-    total: Rc<Cell<usize>>,
-}
-
-impl Reserved {
-    /// `None` when the connection has taken its share.
-    pub fn new(link: &Link, bytes: usize) -> Option<Self> {
-        let total =
-            link.assembling.get().checked_add(bytes).filter(|total| *total <= ASSEMBLING_BYTES_MAX)?;
-        link.assembling.set(total);
-        Some(Self { bytes, total: Rc::clone(&link.assembling) })
-    }
-}
-
-impl Drop for Reserved {
-    fn drop(&mut self) {
-        self.total.set(self.total.get().saturating_sub(self.bytes));
     }
 }
 

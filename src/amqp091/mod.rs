@@ -18,9 +18,10 @@ mod fault;
 mod handshake;
 mod link;
 mod publish;
-mod rights;
 mod settlement;
+mod topology;
 
 pub use arguments::neutral;
 pub use delivery::dead_letter_headers;
 pub use fault::Fault;
+pub use topology::Topology;

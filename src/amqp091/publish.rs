@@ -9,11 +9,11 @@ use super::codec::method::basic;
 use super::codec::{
     BasicProperties, FieldTableBuilder, FieldValue, Frame, ReplyCode, ShortString, encode_properties,
 };
-use super::consumer::REPLY_TO;
 use super::delivery::{copy_headers, send_return};
 use super::fault::Fault;
-use super::link::{Context, Link, Reserved};
-use super::rights::may_publish;
+use super::link::Link;
+use crate::amqp::rights::may_publish;
+use crate::amqp::{ALSO_MAX, Context, REPLY_TO, Reserved};
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Envelope, ExchangeIndex, Routed};
 use crate::message::{Annotations, Assurance, Message, PROPERTIES_AMQP091, swap_separators};
@@ -57,9 +57,6 @@ pub(super) struct Pending {
     reserved: Option<Reserved>,
 }
 
-/// Further addresses that one message may have.
-const ALSO_MAX: usize = 1000;
-
 /// The longest time to live of messages and queues, as in RabbitMQ: ten years of 365 days.
 pub(super) const MILLISECONDS_MAX: u64 = 315_360_000_000;
 
@@ -91,7 +88,7 @@ impl Channel {
             return Err(Fault::refused(text));
         }
         let address = swap_separators(&routing_key).into_boxed_str();
-        may_publish(link, context, exchange, &address)?;
+        may_publish(&link.peer, context, exchange, &address)?;
         self.content = Some(Content {
             exchange,
             address,
@@ -127,7 +124,7 @@ impl Channel {
         properties.push(PROPERTIES_AMQP091);
         properties.extend_from_slice(header.encoded_properties);
         let body_bytes = usize::try_from(header.body_bytes).unwrap_or(usize::MAX);
-        content.reserved = Some(Reserved::new(link, body_bytes).ok_or_else(too_much)?);
+        content.reserved = Some(link.assembling.take(body_bytes).ok_or_else(too_much)?);
         content.header = Some(Header { body_bytes, properties: properties.into() });
         if body_bytes == 0 {
             return self.finish(link, context, Bytes::new());
@@ -181,12 +178,12 @@ impl Channel {
         };
         let also = self.read_properties(link, context, &mut message)?;
         for address in &also {
-            may_publish(link, context, exchange, address)?;
+            may_publish(&link.peer, context, exchange, address)?;
         }
         let mut pending = Pending { exchange, message, also, mandatory, reserved: None };
         if let Some(transaction) = &mut self.transaction {
             let bytes = pending.message.charge() + TRANSACTION_OVERHEAD;
-            pending.reserved = Some(Reserved::new(link, bytes).ok_or_else(too_much)?);
+            pending.reserved = Some(link.assembling.take(bytes).ok_or_else(too_much)?);
             transaction.published.push(pending);
             return Ok(());
         }
@@ -207,7 +204,7 @@ impl Channel {
         let Pending { exchange, message, also, mandatory, reserved } = pending;
         drop(reserved);
         let returned = mandatory.then(|| message.clone());
-        let waiter = self.confirm.is_some().then(|| link.id.into());
+        let waiter = self.confirm.is_some().then(|| link.peer.id.into());
         let envelope = Envelope { exchange, also: &also, waiter, session: None };
         let routed = context.broker.publish(context.now, message, envelope);
         if routed.queues == 0
@@ -235,9 +232,9 @@ impl Channel {
             message.time_to_live_ms = Some(milliseconds(expiration)?);
         }
         if let Some(user_id) = properties.user_id
-            && Some(user_id.as_bytes()) != link.user.as_deref().map(str::as_bytes)
+            && Some(user_id.as_bytes()) != link.peer.user.as_deref().map(str::as_bytes)
         {
-            let user = link.user.as_deref().unwrap_or("");
+            let user = link.peer.user.as_deref().unwrap_or("");
             let text = format!("user_id property set to '{user_id}' but authenticated user was '{user}'");
             return Err(Fault::precondition(text));
         }

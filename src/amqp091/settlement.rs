@@ -3,7 +3,8 @@
 use super::channel::Channel;
 use super::codec::method::basic;
 use super::fault::Fault;
-use super::link::{Context, Link};
+use super::link::Link;
+use crate::amqp::Context;
 use crate::broker::{Broker, Credit, QueueIndex, Settlement};
 use crate::time::Now;
 
@@ -80,7 +81,7 @@ impl Channel {
             self.prefetch = qos.prefetch_count;
             for consumer in self.consumers.values() {
                 let credit = Credit::Window(u32::from(qos.prefetch_count));
-                context.broker.set_credit(context.now, consumer.queue, link.id, consumer.handle, credit);
+                context.broker.set_credit(context.now, consumer.queue, link.peer.id, consumer.handle, credit);
             }
         }
         link.send(self.number, &basic::QosOk {});

@@ -30,13 +30,14 @@ impl Gateway {
     /// A look at the window may have found that nothing in it can move: then nobody waits for that any more, and no answer
     /// of the store will say so.
     pub(super) fn resume_held_back(&mut self, now: Now) {
-        if !self.congested.is_empty() || !self.awaiting_rows.is_empty() {
+        if !self.congested.is_empty() || !self.awaiting_rows.is_empty() || !self.awaiting_store.is_empty() {
             self.resume_congested(now);
         }
     }
 
     /// Lets connections go on whose next packet had to wait for the store.
     pub(super) fn resume_congested(&mut self, now: Now) {
+        self.resume_links(now);
         for id in std::mem::take(&mut self.awaiting_rows) {
             // Where the rows are still not there it asks again.
             self.end_pause(now, id, Pause::Reading);
@@ -57,7 +58,7 @@ impl Gateway {
         endpoint.pause = Pause::None;
         endpoint.protocol.excuse(now.mono);
         if pause == Pause::Congested
-            && let Some(connection) = endpoint.protocol.as_amqp091_mut()
+            && let Some(connection) = endpoint.protocol.as_amqp_mut()
             && self.store.condition == StoreCondition::Working
         {
             connection.set_blocked(false);

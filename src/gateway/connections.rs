@@ -1,6 +1,7 @@
 //! The table of connections: an id finds its endpoint in constant time, and is never given to a second connection.
 
 use super::endpoint::ProtocolEndpoint;
+use crate::endpoint::Peer;
 use crate::ids::ConnectionId;
 use crate::time::Mono;
 
@@ -21,7 +22,10 @@ pub struct Accept {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
     Mqtt,
-    Amqp091,
+    /// 0-9-1 or 1.0, as each client's first bytes say.
+    Amqp,
+    /// The same, and 1.0 gives RabbitMQ's name and version.
+    AmqpAsRabbitMq,
 }
 
 /// Why a connection's input waits.
@@ -104,7 +108,10 @@ impl Connections {
         *generation = generation.wrapping_add(1);
         let id = ConnectionId(u64::from(*generation) << 32 | u64::from(slot));
         *place = Some(Box::new(Endpoint {
-            protocol: ProtocolEndpoint::new(protocol, id, now, accept.allow_anonymous, accept.user),
+            protocol: ProtocolEndpoint::new(
+                protocol,
+                Peer::new(id, now, accept.allow_anonymous, accept.user),
+            ),
             peer: accept.peer,
             listener: accept.listener,
             input: Vec::new(),

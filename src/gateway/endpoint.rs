@@ -1,20 +1,24 @@
 //! The endpoint of a connection, whatever protocol it speaks: what all have in common.
 
 use std::fmt;
+use std::time::Duration;
 
 use super::connections::Protocol;
+use super::protocols::versions::Amqp;
+use crate::amqp10::Product;
+use crate::amqp091::codec::ProtocolHeader;
 use crate::auth::Identity;
-use crate::ids::ConnectionId;
+use crate::endpoint::Peer;
 use crate::mqtt::codec::{ConnectReturnCode, ReasonCode};
 use crate::output::OutputBuffer;
 use crate::time::Mono;
-use crate::{amqp091, mqtt};
+use crate::{amqp, mqtt};
 
 /// Why a connection ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
     Mqtt(mqtt::connection::End),
-    Amqp091(amqp091::connection::End),
+    Amqp(amqp::End),
 }
 
 impl End {
@@ -23,7 +27,7 @@ impl End {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Mqtt(end) => end.name(),
-            Self::Amqp091(end) => end.name(),
+            Self::Amqp(end) => end.name(),
         }
     }
 
@@ -38,18 +42,14 @@ impl End {
                 ) | mqtt::connection::End::RefusedFor(
                     ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized
                 )
-            ) | Self::Amqp091(amqp091::connection::End::LoginRefused)
+            ) | Self::Amqp(amqp::End::LoginRefused)
         )
     }
 
     /// Nothing can be sent to it any more.
     #[must_use]
     pub const fn is_peer_closed(&self) -> bool {
-        matches!(
-            self,
-            Self::Mqtt(mqtt::connection::End::PeerClosed)
-                | Self::Amqp091(amqp091::connection::End::PeerClosed)
-        )
+        matches!(self, Self::Mqtt(mqtt::connection::End::PeerClosed) | Self::Amqp(amqp::End::PeerClosed))
     }
 
     /// The client took leave, or is gone: it is told nothing that it could miss.
@@ -62,8 +62,8 @@ impl End {
                     | mqtt::connection::End::DisconnectWithWill(_)
                     | mqtt::connection::End::PeerClosed
             ),
-            Self::Amqp091(end) => {
-                matches!(end, amqp091::connection::End::Closed | amqp091::connection::End::PeerClosed)
+            Self::Amqp(end) => {
+                matches!(end, amqp::End::Closed | amqp::End::PeerClosed)
             }
         }
     }
@@ -73,100 +73,124 @@ impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Mqtt(end) => end.fmt(f),
-            Self::Amqp091(end) => end.fmt(f),
+            Self::Amqp(end) => end.fmt(f),
         }
     }
 }
+
+/// Time for the first bytes to arrive.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection's state in its protocol.
 #[derive(Debug)]
 pub(super) enum ProtocolEndpoint {
     Mqtt(mqtt::connection::Connection),
-    Amqp091(Box<amqp091::connection::Connection>),
+    /// On a listener for AMQP, before the first bytes have told the version.
+    Undecided(Box<Peer>, Product),
+    Amqp(Amqp),
 }
 
 impl ProtocolEndpoint {
-    pub fn new(
-        protocol: Protocol,
-        id: ConnectionId,
-        now: Mono,
-        allow_anonymous: bool,
-        user: Option<Box<str>>,
-    ) -> Self {
+    pub fn new(protocol: Protocol, peer: Peer) -> Self {
         match protocol {
-            Protocol::Mqtt => {
-                let mut connection = mqtt::connection::Connection::new(id, now, allow_anonymous);
-                if let Some(user) = user {
-                    connection.vouch_for(user);
-                }
-                Self::Mqtt(connection)
-            }
-            Protocol::Amqp091 => {
-                let mut connection = amqp091::connection::Connection::new(id, now, allow_anonymous);
-                if let Some(user) = user {
-                    connection.vouch_for(user);
-                }
-                Self::Amqp091(Box::new(connection))
-            }
+            Protocol::Mqtt => Self::Mqtt(mqtt::connection::Connection::new(peer)),
+            Protocol::Amqp => Self::Undecided(Box::new(peer), Product::Gatewayd),
+            Protocol::AmqpAsRabbitMq => Self::Undecided(Box::new(peer), Product::RabbitMq),
+        }
+    }
+
+    /// Becomes the endpoint that the first bytes ask for, once there are enough of them.
+    pub fn decide(&mut self, first_bytes: &[u8], is_flash_failing: bool) {
+        if let Self::Undecided(peer, product) = self
+            && let Some(header) = ProtocolHeader::decode(first_bytes)
+        {
+            let peer =
+                Peer::new(peer.id, peer.last_received, peer.allow_anonymous, peer.take_certified_user());
+            let mut connection = Amqp::new(header, peer, *product);
+            connection.set_blocked(is_flash_failing);
+            *self = Self::Amqp(connection);
+        }
+    }
+
+    pub fn peer(&self) -> &Peer {
+        match self {
+            Self::Mqtt(connection) => &connection.peer,
+            Self::Undecided(peer, _) => peer,
+            Self::Amqp(connection) => connection.peer(),
+        }
+    }
+
+    pub fn peer_mut(&mut self) -> &mut Peer {
+        match self {
+            Self::Mqtt(connection) => &mut connection.peer,
+            Self::Undecided(peer, _) => peer,
+            Self::Amqp(connection) => connection.peer_mut(),
+        }
+    }
+
+    /// Its deadline may have passed. The silence of a connection that is `held_back` is the gateway's doing.
+    pub fn handle_timeout(&mut self, now: Mono, held_back: bool) -> Option<End> {
+        if let Self::Mqtt(connection) = self {
+            connection.shrink();
+        }
+        if held_back {
+            self.excuse(now);
+        }
+        self.deadline().filter(|at| *at <= now)?;
+        match self {
+            Self::Mqtt(connection) => Some(End::Mqtt(connection.timeout())),
+            Self::Undecided(..) => Some(End::Amqp(amqp::End::HandshakeTimeout)),
+            Self::Amqp(connection) => connection.handle_timeout(now, held_back).map(End::Amqp),
         }
     }
 
     pub const fn as_mqtt(&self) -> Option<&mqtt::connection::Connection> {
         match self {
             Self::Mqtt(connection) => Some(connection),
-            Self::Amqp091(_) => None,
+            Self::Undecided(..) | Self::Amqp(_) => None,
         }
     }
 
     pub const fn as_mqtt_mut(&mut self) -> Option<&mut mqtt::connection::Connection> {
         match self {
             Self::Mqtt(connection) => Some(connection),
-            Self::Amqp091(_) => None,
+            Self::Undecided(..) | Self::Amqp(_) => None,
         }
     }
 
-    pub fn as_amqp091_mut(&mut self) -> Option<&mut amqp091::connection::Connection> {
+    pub fn as_amqp_mut(&mut self) -> Option<&mut Amqp> {
         match self {
-            Self::Mqtt(_) => None,
-            Self::Amqp091(connection) => Some(connection),
+            Self::Mqtt(_) | Self::Undecided(..) => None,
+            Self::Amqp(connection) => Some(connection),
         }
     }
 
     pub fn output(&mut self) -> &mut OutputBuffer {
-        match self {
-            Self::Mqtt(connection) => &mut connection.output,
-            Self::Amqp091(connection) => connection.output(),
-        }
+        &mut self.peer_mut().output
     }
 
     pub fn output_bytes(&self) -> usize {
-        match self {
-            Self::Mqtt(connection) => connection.output.len(),
-            Self::Amqp091(connection) => connection.output_bytes(),
-        }
+        self.peer().output.len()
     }
 
     /// True once the client has joined.
     pub fn is_joined(&self) -> bool {
         match self {
             Self::Mqtt(connection) => connection.queue().is_some(),
-            Self::Amqp091(connection) => connection.is_open(),
+            Self::Undecided(..) => false,
+            Self::Amqp(connection) => connection.is_open(),
         }
     }
 
     pub fn identity(&self) -> Identity<'_> {
-        match self {
-            Self::Mqtt(connection) => connection.identity(),
-            Self::Amqp091(connection) => {
-                Identity { username: connection.user(), client_identifier: connection.client() }
-            }
-        }
+        self.peer().identity()
     }
 
     pub fn deadline(&self) -> Option<Mono> {
         match self {
             Self::Mqtt(connection) => connection.deadline(),
-            Self::Amqp091(connection) => connection.deadline(),
+            Self::Undecided(peer, _) => Some(peer.last_received + HEADER_TIMEOUT),
+            Self::Amqp(connection) => connection.deadline(),
         }
     }
 
@@ -174,23 +198,21 @@ impl ProtocolEndpoint {
     pub fn owes_too_much(&self) -> bool {
         match self {
             Self::Mqtt(connection) => connection.owes_too_much(),
-            Self::Amqp091(connection) => connection.owes_too_much(),
+            Self::Undecided(..) => false,
+            Self::Amqp(connection) => connection.owes_too_much(),
         }
     }
 
     /// Its silence until now is not its own doing.
     pub fn excuse(&mut self, now: Mono) {
-        match self {
-            Self::Mqtt(connection) => connection.excuse(now),
-            Self::Amqp091(connection) => connection.excuse(now),
-        }
+        self.peer_mut().last_received = now;
     }
 
     /// The end of a connection whose peer is gone.
     pub const fn peer_closed(&self) -> End {
         match self {
             Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::PeerClosed),
-            Self::Amqp091(_) => End::Amqp091(amqp091::connection::End::PeerClosed),
+            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::PeerClosed),
         }
     }
 
@@ -198,31 +220,25 @@ impl ProtocolEndpoint {
     pub const fn out_of_memory(&self) -> End {
         match self {
             Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::OutOfMemory),
-            Self::Amqp091(_) => End::Amqp091(amqp091::connection::End::OutOfMemory),
+            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::OutOfMemory),
         }
     }
 
     /// Whether a client without a name may enter, from now on.
-    pub const fn set_allow_anonymous(&mut self, allow_anonymous: bool) {
-        match self {
-            Self::Mqtt(connection) => connection.set_allow_anonymous(allow_anonymous),
-            Self::Amqp091(connection) => connection.set_allow_anonymous(allow_anonymous),
-        }
+    pub fn set_allow_anonymous(&mut self, allow_anonymous: bool) {
+        self.peer_mut().allow_anonymous = allow_anonymous;
     }
 
     /// True when its certificate proves its user name.
     pub fn is_vouched_for(&self) -> bool {
-        match self {
-            Self::Mqtt(connection) => connection.is_vouched_for(),
-            Self::Amqp091(connection) => connection.is_vouched_for(),
-        }
+        self.peer().is_vouched_for
     }
 
     /// The end of a connection that the operator ends.
     pub const fn kicked(&self) -> End {
         match self {
             Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Kicked),
-            Self::Amqp091(_) => End::Amqp091(amqp091::connection::End::Kicked),
+            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::Kicked),
         }
     }
 
@@ -230,7 +246,7 @@ impl ProtocolEndpoint {
     pub const fn shutdown(&self) -> End {
         match self {
             Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Shutdown),
-            Self::Amqp091(_) => End::Amqp091(amqp091::connection::End::Shutdown),
+            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::Shutdown),
         }
     }
 }

@@ -18,7 +18,7 @@ mod readings;
 mod reconfigure;
 mod services;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 pub use connections::{Accept, ConnectionStatus, Protocol};
 use connections::{Connections, Endpoint, Pause};
@@ -102,6 +102,8 @@ pub struct Gateway {
     congested: Vec<ConnectionId>,
     /// Those whose next frame asks for rows that are being read.
     awaiting_rows: Vec<ConnectionId>,
+    /// AMQP 1.0 connections whose credit or drain waits for an answer of a store.
+    awaiting_store: BTreeSet<ConnectionId>,
     /// Connections whose reply has left and whose kept input may be handled.
     replied: Vec<ConnectionId>,
     logins: Logins,
@@ -147,6 +149,7 @@ impl Gateway {
             dirty: Vec::new(),
             congested: Vec::new(),
             awaiting_rows: Vec::new(),
+            awaiting_store: BTreeSet::new(),
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
             load: Load::new(now.mono),
@@ -232,11 +235,12 @@ impl Gateway {
         match &mut endpoint.protocol {
             ProtocolEndpoint::Mqtt(connection) if endpoint.blocked && count > 0 => {
                 // It is not read meanwhile, and it takes what it is sent: it lives.
-                connection.excuse(now.mono);
+                connection.peer.last_received = now.mono;
             }
-            ProtocolEndpoint::Mqtt(_) => {}
-            ProtocolEndpoint::Amqp091(connection) => connection.sent(now, &mut self.broker),
+            ProtocolEndpoint::Mqtt(_) | ProtocolEndpoint::Undecided(..) => {}
+            ProtocolEndpoint::Amqp(_) => self.sent_frames(now, id),
         }
+        let Some(endpoint) = self.connections.get_mut(id) else { return };
         if endpoint.blocked && endpoint.protocol.output_bytes() <= limits::OUTPUT_BYTES_LOW {
             endpoint.blocked = false;
             if let Some(queue) = endpoint.protocol.as_mqtt().and_then(|connection| connection.queue()) {
@@ -266,9 +270,9 @@ impl Gateway {
         self.store.condition = condition;
         for id in self.connections.ids() {
             let Some(endpoint) = self.connections.get_mut(id) else { continue };
-            if let Some(connection) = endpoint.protocol.as_amqp091_mut() {
+            if let Some(connection) = endpoint.protocol.as_amqp_mut() {
                 connection.set_blocked(blocked);
-                if connection.output_bytes() > 0 && !std::mem::replace(&mut endpoint.dirty, true) {
+                if !connection.peer().output.is_empty() && !std::mem::replace(&mut endpoint.dirty, true) {
                     self.dirty.push(id);
                 }
             }
@@ -291,22 +295,7 @@ impl Gateway {
             }
             endpoint.check_at = None;
             let held_back = endpoint.is_held_back();
-            let end = match &mut endpoint.protocol {
-                ProtocolEndpoint::Mqtt(connection) => {
-                    connection.shrink();
-                    if held_back {
-                        // What it sent meanwhile was not read: its silence is the gateway's.
-                        connection.excuse(now.mono);
-                    }
-                    let due = connection.deadline().is_some_and(|at| at <= now.mono);
-                    due.then(|| End::Mqtt(connection.timeout()))
-                }
-                ProtocolEndpoint::Amqp091(connection) => {
-                    let due = connection.deadline().is_some_and(|at| at <= now.mono);
-                    let end = if due { connection.handle_timeout(now.mono, held_back) } else { None };
-                    end.map(End::Amqp091)
-                }
-            };
+            let end = endpoint.protocol.handle_timeout(now.mono, held_back);
             if let Some(end) = end {
                 self.end(now, id, end);
             } else {
@@ -613,7 +602,7 @@ impl Gateway {
             End::Mqtt(end) => {
                 self.with_context(now, id, |connection, context| connection.end(context, end));
             }
-            End::Amqp091(end) => {
+            End::Amqp(end) => {
                 self.with_frames(now, id, |connection, context| connection.end(context, end));
             }
         }

@@ -53,6 +53,17 @@ pub enum DeathReason {
 impl DeathReason {
     const ALL: [Self; 4] = [Self::Rejected, Self::Expired, Self::QueueFull, Self::DeliveryLimit];
 
+    /// The name that both versions of AMQP show.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Rejected => "rejected",
+            Self::Expired => "expired",
+            Self::QueueFull => "maxlen",
+            Self::DeliveryLimit => "delivery_limit",
+        }
+    }
+
     const fn code(self) -> u8 {
         match self {
             Self::Rejected => 0,

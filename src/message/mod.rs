@@ -100,6 +100,9 @@ pub const PROPERTIES_MQTT5: u8 = 1;
 /// First byte of [`Message::properties`]: AMQP 0-9-1, property flags and properties of class basic.
 pub const PROPERTIES_AMQP091: u8 = 2;
 
+/// First byte of [`Message::properties`]: AMQP 1.0, the sections around the payload.
+pub const PROPERTIES_AMQP10: u8 = 3;
+
 /// Name of the exchange that all protocols share, in a [`Death`].
 pub const SHARED_EXCHANGE: &str = "amq.topic";
 

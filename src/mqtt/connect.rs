@@ -99,7 +99,7 @@ impl Connection {
         self.version = connect.version;
         self.bridge = connect.bridge;
         self.keep_alive_s = connect.keep_alive_s;
-        self.client_identifier = connect.client_identifier.into();
+        self.peer.client_identifier = connect.client_identifier.into();
         let mut terms = SessionTerms::clean(connect.clean_session);
         if connect.version == ProtocolVersion::V5 {
             let version5 = Version5::of(connect);
@@ -116,23 +116,23 @@ impl Connection {
             return self.refuse(&WILL_TOO_LARGE);
         }
         let will = will(context, connect);
-        if self.is_vouched_for {
+        if self.peer.is_vouched_for {
             return self.join(context, terms, will);
         }
         let Some(users) = context.users else {
             // Nobody vouches for a name, so none is taken.
-            if !self.allow_anonymous {
+            if !self.peer.allow_anonymous {
                 return self.refuse(&NO_NAME);
             }
             return self.join(context, terms, will);
         };
         let Some(name) = connect.user_name else {
-            if !self.allow_anonymous {
+            if !self.peer.allow_anonymous {
                 return self.refuse(&NO_NAME);
             }
             return self.join(context, terms, will);
         };
-        self.user_name = Some(name.into());
+        self.peer.user = Some(name.into());
         let password = connect.password.unwrap_or_default();
         if (context.verified)(name, password) {
             return self.join(context, terms, will);
@@ -165,7 +165,7 @@ impl Connection {
                 let (reason, text) = (error.fault.reason_code(), error.detail);
                 let reason =
                     if reason.fits(PacketType::ConnAck) { reason } else { ReasonCode::ProtocolError };
-                put_refusal(&mut self.output, reason, text, usize::MAX);
+                put_refusal(&mut self.peer.output, reason, text, usize::MAX);
                 if error.fault == Fault::UnacceptableProtocolVersion {
                     return End::RefusedFor(reason);
                 }
@@ -175,7 +175,7 @@ impl Connection {
             {
                 // [MQTT-3.1.2-2]
                 let code = ConnectReturnCode::UnacceptableProtocolVersion;
-                self.output.append(|out| encode_connack(out, false, code, ProtocolVersion::V311));
+                self.peer.output.append(|out| encode_connack(out, false, code, ProtocolVersion::V311));
                 return End::Refused(code);
             }
             ProtocolVersion::V31 | ProtocolVersion::V311 | ProtocolVersion::V5 => {}
@@ -213,9 +213,9 @@ impl Connection {
                 }
                 None => {}
             }
-            self.client_identifier = format!("auto-{:016X}", context.random).into();
+            self.peer.client_identifier = format!("auto-{:016X}", context.random).into();
         }
-        if self.client_identifier.len() > limits::CLIENT_IDENTIFIER_BYTES_MAX {
+        if self.peer.client_identifier.len() > limits::CLIENT_IDENTIFIER_BYTES_MAX {
             return Err(IDENTIFIER_REJECTED);
         }
         Ok(())
@@ -245,11 +245,12 @@ impl Connection {
             // [MQTT-3.1.2-24]: what it says may not be left out.
             return self.refuse(&CONNACK_TOO_LARGE);
         }
-        let opened = context.broker.open_session(context.now, &self.client_identifier, terms, self.id);
+        let opened =
+            context.broker.open_session(context.now, &self.peer.client_identifier, terms, self.peer.id);
         let Ok(opened) = opened else { return self.refuse(&TOO_MANY_SESSIONS) };
         self.queue = Some(opened.queue);
         self.will = will.map(|(will, delay_s)| {
-            let (client, user) = (self.client_identifier.clone(), self.user_name.clone());
+            let (client, user) = (self.peer.client_identifier.clone(), self.peer.user.clone());
             let will = Will { client, user, message: will, delay_s, waits_since: None };
             context.broker.set_will(context.now, will)
         });
@@ -258,7 +259,7 @@ impl Connection {
             version5.session = opened.id;
         }
         if let Some(batch) = opened.gate.batch() {
-            context.broker.await_batch(batch, self.id);
+            context.broker.await_batch(batch, self.peer.id);
         }
         self.owed.push(opened.gate, Reply::ConnAck { session_present: opened.present, properties });
         Next::Continue
@@ -281,7 +282,7 @@ impl Connection {
         let packet_bytes_max = u32::try_from(context.policy.packet_bytes_max).unwrap_or(u32::MAX);
         list.number(PropertyId::MaximumPacketSize, packet_bytes_max);
         if version5.identifier_assigned {
-            list.text(PropertyId::AssignedClientIdentifier, &self.client_identifier);
+            list.text(PropertyId::AssignedClientIdentifier, &self.peer.client_identifier);
         }
         list.number(PropertyId::TopicAliasMaximum, u32::from(limits::TOPIC_ALIASES_MAX));
         if version5.keep_alive_chosen {
@@ -304,7 +305,7 @@ impl Connection {
 
     /// Topics under this are the client's for the responses to its requests, unless the access rules say otherwise.
     fn response_information(&self, context: &Context<'_>) -> Option<String> {
-        let name = &*self.client_identifier;
+        let name = &*self.peer.client_identifier;
         if name.contains(['/', '+', '#']) {
             return None;
         }
@@ -318,11 +319,11 @@ impl Connection {
     fn refuse(&mut self, refusal: &Refusal) -> Next {
         let version = self.version;
         let Some(version5) = &self.version5 else {
-            self.output.append(|out| encode_connack(out, false, refusal.code, version));
+            self.peer.output.append(|out| encode_connack(out, false, refusal.code, version));
             return Next::End(End::Refused(refusal.code));
         };
         let packet_bytes_max = version5.packet_bytes_max;
-        put_refusal(&mut self.output, refusal.reason, refusal.text, packet_bytes_max);
+        put_refusal(&mut self.peer.output, refusal.reason, refusal.text, packet_bytes_max);
         Next::End(End::RefusedFor(refusal.reason))
     }
 }

@@ -23,9 +23,9 @@ use super::owed::{OwedReplies, Reply};
 use super::version5::Version5;
 use crate::auth::{Acl, Challenge, Denials, Identity, Users};
 use crate::broker::{Broker, Gate, QueueIndex, WillNumber};
-use crate::ids::{ConnectionId, QueueId};
+use crate::endpoint::Peer;
+use crate::ids::QueueId;
 use crate::message::Assurance;
-use crate::output::OutputBuffer;
 use crate::time::{Mono, Now};
 
 /// What the operator set for all connections.
@@ -179,24 +179,16 @@ pub(super) enum State {
 /// See the module's head.
 #[derive(Debug)]
 pub struct Connection {
-    pub(super) id: ConnectionId,
+    pub peer: Peer,
     pub(super) state: State,
     pub(super) version: ProtocolVersion,
     pub(super) version5: Option<Box<Version5>>,
-    pub(super) allow_anonymous: bool,
-    /// A certificate proves the user name.
-    pub(super) is_vouched_for: bool,
     /// The peer is a bridge: what it publishes is not sent back to it.
     pub(super) bridge: bool,
-    pub(super) client_identifier: Box<str>,
-    pub(super) user_name: Option<Box<str>>,
     pub(super) queue: Option<QueueIndex>,
     pub(super) will: Option<WillNumber>,
     pub(super) keep_alive_s: u16,
-    /// When the last packet came; before CONNECT, when the connection was accepted.
-    last_received: Mono,
     pub(super) owed: OwedReplies,
-    pub output: OutputBuffer,
 }
 
 /// Time for a CONNECT to arrive.
@@ -206,48 +198,25 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Connection {
-    /// A connection that was just accepted on a listener where `allow_anonymous` clients may enter.
+    /// A connection that was just accepted.
     #[must_use]
-    pub fn new(id: ConnectionId, now: Mono, allow_anonymous: bool) -> Self {
+    pub fn new(peer: Peer) -> Self {
         Self {
-            id,
+            peer,
             state: State::AwaitConnect,
             version: ProtocolVersion::V311,
             version5: None,
-            allow_anonymous,
-            is_vouched_for: false,
             bridge: false,
-            client_identifier: Box::default(),
-            user_name: None,
             queue: None,
             will: None,
             keep_alive_s: 0,
-            last_received: now,
             owed: OwedReplies::default(),
-            output: OutputBuffer::default(),
         }
-    }
-
-    /// The client's certificate proves that it is `user`: what CONNECT says of names and passwords does not count.
-    pub fn vouch_for(&mut self, user: Box<str>) {
-        self.user_name = Some(user);
-        self.is_vouched_for = true;
-    }
-
-    /// Whether a certificate proves the user name.
-    #[must_use]
-    pub const fn is_vouched_for(&self) -> bool {
-        self.is_vouched_for
-    }
-
-    /// Whether a client without a name may enter, from now on.
-    pub const fn set_allow_anonymous(&mut self, allow_anonymous: bool) {
-        self.allow_anonymous = allow_anonymous;
     }
 
     /// Handles one packet.
     pub fn handle(&mut self, context: &mut Context<'_>, packet: ControlPacket<'_>) -> Next {
-        self.last_received = context.now.mono;
+        self.peer.last_received = context.now.mono;
         match packet {
             ControlPacket::Connect(connect) => return self.handle_connect(context, &connect),
             ControlPacket::Publish(publish) => return self.handle_publish(context, &publish),
@@ -261,7 +230,7 @@ impl Connection {
             ControlPacket::PingReq if matches!(self.state, State::Joining) => {
                 self.owed.push(Gate::Open, Reply::PingResp);
             }
-            ControlPacket::PingReq => self.output.append(encode_pingresp),
+            ControlPacket::PingReq => self.peer.output.append(encode_pingresp),
             ControlPacket::Disconnect(disconnect) => {
                 return Next::End(self.handle_disconnect(context, &disconnect));
             }
@@ -273,7 +242,7 @@ impl Connection {
     /// True when no reply is owed and no output waits.
     #[must_use]
     pub fn has_nothing_to_send(&self) -> bool {
-        self.owed.is_empty() && self.output.is_empty()
+        self.owed.is_empty() && self.peer.output.is_empty()
     }
 
     /// Replies whose gates are due leave for the output. True when the connection has just joined its session:
@@ -299,7 +268,7 @@ impl Connection {
         // What becomes due from now on comes too late. [MQTT-3.14.4-1]
         self.owed = OwedReplies::default();
         if let Some(queue) = self.queue.take() {
-            context.broker.detach(context.now, queue, self.id);
+            context.broker.detach(context.now, queue, self.peer.id);
         }
         if let Some(will) = self.will.take() {
             let session = self.version5.as_ref().map_or(QueueId(0), |version5| version5.session);
@@ -326,7 +295,7 @@ impl Connection {
         list.text(PropertyId::ReasonString, text);
         let packet_bytes_max =
             self.version5.as_ref().map_or(usize::MAX, |version5| version5.packet_bytes_max);
-        self.output.append(|out| {
+        self.peer.output.append(|out| {
             let start = out.len();
             // A reason string is a short text of ours.
             let _fits =
@@ -358,11 +327,11 @@ impl Connection {
     #[must_use]
     pub fn deadline(&self) -> Option<Mono> {
         match self.state {
-            State::AwaitConnect => Some(self.last_received + CONNECT_TIMEOUT),
-            State::Verifying(_) => Some(self.last_received + VERIFY_TIMEOUT),
+            State::AwaitConnect => Some(self.peer.last_received + CONNECT_TIMEOUT),
+            State::Verifying(_) => Some(self.peer.last_received + VERIFY_TIMEOUT),
             State::Joining | State::Joined if self.keep_alive_s > 0 => {
                 // [MQTT-3.1.2-24]
-                Some(self.last_received + Duration::from_millis(u64::from(self.keep_alive_s) * 1500))
+                Some(self.peer.last_received + Duration::from_millis(u64::from(self.keep_alive_s) * 1500))
             }
             State::Joining | State::Joined | State::Ended => None,
         }
@@ -398,11 +367,6 @@ impl Connection {
         self.owed.is_full()
     }
 
-    /// The peer may have spoken, but was not listened to: its keep-alive begins anew.
-    pub const fn excuse(&mut self, now: Mono) {
-        self.last_received = now;
-    }
-
     /// The session, once CONNECT opened it.
     #[must_use]
     pub const fn queue(&self) -> Option<QueueIndex> {
@@ -412,7 +376,7 @@ impl Connection {
     /// Who the client is.
     #[must_use]
     pub fn identity(&self) -> Identity<'_> {
-        Identity { username: self.user_name.as_deref(), client_identifier: &self.client_identifier }
+        self.peer.identity()
     }
 
     /// Gives back memory that an idle connection does not need.
@@ -427,7 +391,7 @@ impl Connection {
             return;
         }
         if let Some(batch) = gate.batch() {
-            broker.await_batch(batch, self.id);
+            broker.await_batch(batch, self.peer.id);
         }
         self.owed.push(gate, reply);
     }
@@ -440,7 +404,7 @@ impl Connection {
             version5.finish();
         }
         let version5 = self.version5.as_deref();
-        self.output.append(|out| reply.encode(out, version, version5));
+        self.peer.output.append(|out| reply.encode(out, version, version5));
     }
 }
 

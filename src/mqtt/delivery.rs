@@ -120,9 +120,9 @@ impl Connection {
         // The message came in through a packet of the same form, so it fits one.
         let body = &delivery.held.message.body;
         if body.len() < SHARED_BYTES_MIN {
-            let _fits = self.output.append(|out| encode_publish(out, publish));
-        } else if self.output.append(|out| encode_publish_head(out, publish)).is_ok() {
-            self.output.append_shared(body.clone());
+            let _fits = self.peer.output.append(|out| encode_publish(out, publish));
+        } else if self.peer.output.append(|out| encode_publish_head(out, publish)).is_ok() {
+            self.peer.output.append_shared(body.clone());
         }
     }
 

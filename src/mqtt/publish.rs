@@ -48,7 +48,7 @@ impl Connection {
     fn route(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>, message: Message) -> Next {
         let Some(queue) = self.queue else { return Next::Continue };
         let allowed = self.may_publish(context, &message.address);
-        let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.id) };
+        let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.peer.id) };
         let Some(identifier) = publish.packet_identifier else {
             if allowed {
                 context.broker.publish(context.now, message, envelope);
@@ -63,7 +63,7 @@ impl Connection {
                     return Next::End(End::Protocol(NEVER_RELEASED));
                 }
                 let routed = if allowed {
-                    context.broker.publish_once(context.now, queue, number, message, self.id.into())
+                    context.broker.publish_once(context.now, queue, number, message, self.peer.id.into())
                 } else {
                     Routed::nowhere()
                 };

@@ -77,7 +77,7 @@ impl World {
     pub fn open(&mut self, party: Party) -> bool {
         let protocol = match party {
             Party::Mqtt(_) => Protocol::Mqtt,
-            Party::Amqp(_) => Protocol::Amqp091,
+            Party::Amqp(_) => Protocol::Amqp,
         };
         let accept = Accept {
             allow_anonymous: true,

@@ -40,7 +40,7 @@ impl Tally {
     pub(crate) fn count_closed(&mut self, end: &End) {
         let protocol = match end {
             End::Mqtt(_) => "mqtt",
-            End::Amqp091(_) => "amqp",
+            End::Amqp(_) => "amqp",
         };
         *self.closed.entry((protocol, end.name())).or_default() += 1;
     }

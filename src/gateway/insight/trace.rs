@@ -158,7 +158,7 @@ impl Gateway {
         let Some(endpoint) = self.connections.get(id) else { return };
         let protocol = match &endpoint.protocol {
             ProtocolEndpoint::Mqtt(_) => Tally::MQTT,
-            ProtocolEndpoint::Amqp091(_) => Tally::AMQP,
+            ProtocolEndpoint::Undecided(..) | ProtocolEndpoint::Amqp(_) => Tally::AMQP,
         };
         let identity = endpoint.protocol.identity();
         let protocol = PROTOCOLS.get(protocol).copied().unwrap_or_default();

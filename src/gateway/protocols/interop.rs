@@ -1,4 +1,4 @@
-//! Messages of one protocol as another shows them: the only place where two protocols meet.
+//! Messages of one protocol as another shows them. What involves AMQP 1.0 is in `containers`.
 //!
 //! A message keeps its publisher's encoding; it is converted when another protocol takes it. Addresses need no
 //! conversion: they are lists of levels, and each endpoint joins them in its own way. Names and rules between MQTT 5 and
@@ -16,6 +16,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use super::containers;
+use crate::amqp10::container::Container;
 use crate::amqp091::codec::{BasicProperties, FieldTableBuilder, FieldValue, ShortString, encode_properties};
 use crate::amqp091::{dead_letter_headers, neutral};
 use crate::broker::MessageReader;
@@ -31,14 +33,17 @@ const CORRELATION_HEADER: &str = "x-correlation-id";
 /// Where the answer to a request of MQTT is published.
 const RESPONSE_HEADER: &str = "x-reply-to-topic";
 /// Names of AMQP's header fields have no more.
-const HEADER_NAME_BYTES_MAX: usize = 128;
+pub(super) const HEADER_NAME_BYTES_MAX: usize = 128;
 
 /// Flags and properties of AMQP's class basic for a message of any protocol. A message of AMQP has them as they came,
 /// byte for byte, unless it died on its way.
 pub(crate) fn amqp091_properties(message: &Message) -> Cow<'_, [u8]> {
     let own = match message.properties.split_first() {
         Some((&PROPERTIES_AMQP091, properties)) => Cow::Borrowed(properties),
-        _ => Cow::Owned(to_amqp091(message)),
+        _ => Cow::Owned(match Container::read(&message.properties) {
+            Some(container) => containers::to_amqp091(&container, message),
+            None => to_amqp091(message),
+        }),
     };
     match &message.annotations {
         Some(annotations) if !annotations.deaths.is_empty() => {
@@ -53,7 +58,9 @@ pub(crate) fn mqtt5_properties(message: &Message) -> Cow<'_, [u8]> {
     match message.properties.split_first() {
         Some((&PROPERTIES_MQTT5, properties)) => Cow::Borrowed(properties),
         Some((&PROPERTIES_AMQP091, properties)) => Cow::Owned(to_mqtt5(properties)),
-        _ => Cow::Borrowed(&[]),
+        _ => Container::read(&message.properties)
+            .map(|container| containers::to_mqtt5(&container, message).into())
+            .unwrap_or_default(),
     }
 }
 
@@ -159,6 +166,9 @@ fn text(value: Option<ShortString<'_>>) -> Option<&str> {
 }
 
 fn header(message: &Message, name: &str) -> Option<Value> {
+    if let Some(container) = Container::read(&message.properties) {
+        return containers::header(&container, name);
+    }
     if let Some(properties) = mqtt5_of(message) {
         let found = properties.user_properties().filter(|(found, _)| *found == name).last();
         return found.map(|(_, value)| Value::Bytes(value.as_bytes().into()));
@@ -168,6 +178,9 @@ fn header(message: &Message, name: &str) -> Option<Value> {
 }
 
 fn property(message: &Message, name: &str) -> Option<Value> {
+    if let Some(container) = Container::read(&message.properties) {
+        return containers::property(&container, name);
+    }
     if let Some(properties) = mqtt5_of(message) {
         return match name {
             "correlation_id" => {
@@ -186,14 +199,14 @@ fn property(message: &Message, name: &str) -> Option<Value> {
     Some(Value::Bytes(text.as_bytes().into()))
 }
 
-fn amqp091_of(message: &Message) -> Option<BasicProperties<'_>> {
+pub(super) fn amqp091_of(message: &Message) -> Option<BasicProperties<'_>> {
     match message.properties.split_first() {
         Some((&PROPERTIES_AMQP091, properties)) => BasicProperties::decode(properties).ok(),
         _ => None,
     }
 }
 
-fn mqtt5_of(message: &Message) -> Option<Properties<'_>> {
+pub(super) fn mqtt5_of(message: &Message) -> Option<Properties<'_>> {
     match message.properties.split_first() {
         Some((&PROPERTIES_MQTT5, properties)) => Some(Properties::from_checked(properties)),
         _ => None,

@@ -507,7 +507,7 @@ fn welcome(
         }
         return;
     }
-    let protocol = if listener.kind == ListenerKind::Amqp { Protocol::Amqp091 } else { Protocol::Mqtt };
+    let protocol = if listener.kind == ListenerKind::Amqp { Protocol::Amqp } else { Protocol::Mqtt };
     let only_local_pages =
         listener.allow_anonymous && matches!(listener.bind, Bind::Tcp(_)) && listener.is_local();
     let rules = (listener.kind == ListenerKind::Ws).then_some(Rules { only_local_pages });

@@ -5,46 +5,49 @@
 //! are not known beforehand (bindings, alternate exchanges, dead letters that keep their key) is for those who may publish
 //! everything. A message to the default exchange needs the right to write its queue, or to write `amq.default`.
 
-use super::consumer::REPLY_TO;
-use super::fault::Fault;
-use super::link::{Context, Link};
+use super::{Context, REPLY_TO};
 use crate::auth::{Acl, DEFAULT_EXCHANGE, Denied, Resource, Right, Rights};
 use crate::broker::{ExchangeIndex, QueueSettings};
+use crate::endpoint::Peer;
 use crate::message::{Message, is_reserved, swap_separators};
 
-fn rights<'a>(link: &'a Link, context: &'a Context<'_>) -> Rights<'a> {
-    Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client: link.identity() }
+/// Why a client may not do something, in the words that RabbitMQ uses.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refused(pub String);
+
+fn rights<'a>(peer: &'a Peer, context: &'a Context<'_>) -> Rights<'a> {
+    Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client: peer.account() }
 }
 
-/// Refuses with 403 what the rules do not give.
-pub(super) fn may_use(
-    link: &Link,
+/// Refuses what the rules do not give.
+pub fn may_use(
+    peer: &Peer,
     context: &Context<'_>,
     resource: Resource,
     right: Right,
     name: &str,
-) -> Result<(), Fault> {
+) -> Result<(), Refused> {
     let Some(acl) = context.acl else { return Ok(()) };
     let may = match right {
         Right::Read if is_shared(resource, name) => true,
         // No rule speaks of what another exchange or a queue will hand on to it under whatever key.
         Right::Write if is_shared(resource, name) => {
-            let may = acl.may_publish_everything(link.identity());
+            let may = acl.may_publish_everything(peer.account());
             if !may {
-                context.denials.report(Denied::Publish.name(), link.identity(), "#");
+                context.denials.report(Denied::Publish.name(), peer.account(), "#");
             }
             may
         }
         Right::Configure | Right::Read | Right::Write => {
-            rights(link, context).resource(resource, right, name)
+            rights(peer, context).resource(resource, right, name)
         }
     };
-    if may { Ok(()) } else { Err(resource_refused(link, resource, right, name)) }
+    if may { Ok(()) } else { Err(resource_refused(peer, resource, right, name)) }
 }
 
-fn resource_refused(link: &Link, resource: Resource, right: Right, name: &str) -> Fault {
-    let (right, what, user) = (right.name(), resource.name(), link.user.as_deref().unwrap_or(""));
-    Fault::refused(format!("{right} access to {what} '{name}' in vhost '/' refused for user '{user}'"))
+fn resource_refused(peer: &Peer, resource: Resource, right: Right, name: &str) -> Refused {
+    let (right, what, user) = (right.name(), resource.name(), peer.user.as_deref().unwrap_or(""));
+    Refused(format!("{right} access to {what} '{name}' in vhost '/' refused for user '{user}'"))
 }
 
 const SHARED_EXCHANGE: &str = "amq.topic";
@@ -55,35 +58,35 @@ fn is_shared(resource: Resource, name: &str) -> bool {
 
 /// A queue that hands its dead on reads itself, and writes to where they go. A key of its own for them is all that they
 /// come under, so that it can be judged.
-pub(super) fn may_dead_letter(
-    link: &Link,
+pub fn may_dead_letter(
+    peer: &Peer,
     context: &Context<'_>,
     queue: &str,
     settings: &QueueSettings,
-) -> Result<(), Fault> {
+) -> Result<(), Refused> {
     let Some(dead_letter) = &settings.dead_letter else { return Ok(()) };
-    may_use(link, context, Resource::Queue, Right::Read, queue)?;
+    may_use(peer, context, Resource::Queue, Right::Read, queue)?;
     match (&*dead_letter.exchange, dead_letter.address.as_deref()) {
-        (SHARED_EXCHANGE, Some(address)) => may_publish(link, context, ExchangeIndex::SHARED, address),
-        ("", Some(address)) => may_publish(link, context, ExchangeIndex::DEFAULT, address),
+        (SHARED_EXCHANGE, Some(address)) => may_publish(peer, context, ExchangeIndex::SHARED, address),
+        ("", Some(address)) => may_publish(peer, context, ExchangeIndex::DEFAULT, address),
         // Dead letters keep the key that their publisher chose, and that key can name any queue.
-        ("", None) if rights(link, context).send_to_any_queue() => Ok(()),
-        ("", None) => Err(resource_refused(link, Resource::Exchange, Right::Write, DEFAULT_EXCHANGE)),
-        (exchange, _) => may_use(link, context, Resource::Exchange, Right::Write, exchange),
+        ("", None) if rights(peer, context).send_to_any_queue() => Ok(()),
+        ("", None) => Err(resource_refused(peer, Resource::Exchange, Right::Write, DEFAULT_EXCHANGE)),
+        (exchange, _) => may_use(peer, context, Resource::Exchange, Right::Write, exchange),
     }
 }
 
 /// Publishing. What belongs to the gateway is not published by clients.
-pub(super) fn may_publish(
-    link: &Link,
+pub fn may_publish(
+    peer: &Peer,
     context: &Context<'_>,
     exchange: ExchangeIndex,
     address: &str,
-) -> Result<(), Fault> {
+) -> Result<(), Refused> {
     if exchange == ExchangeIndex::SHARED {
-        if is_reserved(address) || context.acl.is_some_and(|acl| !acl.may_publish(link.identity(), address)) {
-            context.denials.note(context.now.wall, Denied::Publish, link.identity(), address);
-            return Err(topic_refused(link, Right::Write, address));
+        if is_reserved(address) || context.acl.is_some_and(|acl| !acl.may_publish(peer.account(), address)) {
+            context.denials.note(context.now.wall, Denied::Publish, peer.account(), address);
+            return Err(topic_refused(peer, Right::Write, address));
         }
         return Ok(());
     }
@@ -92,27 +95,27 @@ pub(super) fn may_publish(
     }
     if exchange != ExchangeIndex::DEFAULT {
         let name = context.broker.exchange_name(exchange).map_or("", |name| name);
-        return may_use(link, context, Resource::Exchange, Right::Write, name);
+        return may_use(peer, context, Resource::Exchange, Right::Write, name);
     }
     let queue = swap_separators(address);
-    if queue.starts_with(REPLY_TO) || rights(link, context).send_to_queue(&queue) {
+    if queue.starts_with(REPLY_TO) || rights(peer, context).send_to_queue(&queue) {
         return Ok(());
     }
-    Err(resource_refused(link, Resource::Queue, Right::Write, &queue))
+    Err(resource_refused(peer, Resource::Queue, Right::Write, &queue))
 }
 
 /// Binding to an exchange reads from it. To the shared one it is subscribing: the same rules about topics hold. A pattern
 /// that they have no word for counts as everything below the level before it.
-pub(super) fn may_bind(
-    link: &Link,
+pub fn may_bind(
+    peer: &Peer,
     context: &Context<'_>,
     source: ExchangeIndex,
     name: &str,
     key: &str,
-) -> Result<(), Fault> {
+) -> Result<(), Refused> {
     let Some(acl) = context.acl else { return Ok(()) };
     if source != ExchangeIndex::SHARED {
-        return may_use(link, context, Resource::Exchange, Right::Read, name);
+        return may_use(peer, context, Resource::Exchange, Right::Read, name);
     }
     let mut filter = String::new();
     for (at, level) in key.split('/').enumerate() {
@@ -129,22 +132,22 @@ pub(super) fn may_bind(
             literal => filter.push_str(literal),
         }
     }
-    if filter.is_empty() || acl.may_subscribe(link.identity(), &filter) {
+    if filter.is_empty() || acl.may_subscribe(peer.account(), &filter) {
         return Ok(());
     }
-    context.denials.note(context.now.wall, Denied::Subscribe, link.identity(), &filter);
-    Err(topic_refused(link, Right::Read, key))
+    context.denials.note(context.now.wall, Denied::Subscribe, peer.account(), &filter);
+    Err(topic_refused(peer, Right::Read, key))
 }
 
 /// Whether a message may be given to this client: what came over the shared exchange is under the rules about topics,
 /// which may be narrower than the binding, or newer. It stays so after it has died in a queue.
-pub(super) fn may_receive(link: &Link, acl: Option<&Acl>, message: &Message) -> bool {
-    acl.is_none_or(|acl| message.shared_addresses().all(|address| acl.may_read(link.identity(), address)))
+pub fn may_receive(peer: &Peer, acl: Option<&Acl>, message: &Message) -> bool {
+    acl.is_none_or(|acl| message.shared_addresses().all(|address| acl.may_read(peer.account(), address)))
 }
 
-fn topic_refused(link: &Link, right: Right, address: &str) -> Fault {
-    let (right, key, user) = (right.name(), swap_separators(address), link.user.as_deref().unwrap_or(""));
-    Fault::refused(format!(
+fn topic_refused(peer: &Peer, right: Right, address: &str) -> Refused {
+    let (right, key, user) = (right.name(), swap_separators(address), peer.user.as_deref().unwrap_or(""));
+    Refused(format!(
         "{right} access to topic '{key}' in exchange 'amq.topic' in vhost '/' refused for user '{user}'"
     ))
 }

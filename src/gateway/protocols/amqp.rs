@@ -1,24 +1,29 @@
-//! AMQP connections in the gateway: their frames, their deliveries, their replies.
+//! AMQP connections of both versions in the gateway: their frames, their deliveries, their replies.
 
 use super::interop;
-use crate::amqp091::connection::{Connection, Context, Next};
+use super::versions::Amqp;
+use crate::amqp::rights::may_receive;
+use crate::amqp::{Context, Next};
 use crate::auth::Denied;
 use crate::broker::{Delivery, Settlement};
 use crate::gateway::connections::Pause;
 use crate::gateway::endpoint::End;
 use crate::gateway::{Gateway, Output, Tally};
 use crate::ids::ConnectionId;
-use crate::message::PROPERTIES_AMQP091;
 use crate::time::Now;
 
 impl Gateway {
     /// Handles the whole frames at the front of `bytes`; answers how many bytes they took. Replies of the whole run
     /// leave at its end, so that the answers to many publishes are one.
     pub(crate) fn handle_frames(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
+        let is_flash_failing = !self.is_healthy();
+        if let Some(endpoint) = self.connections.get_mut(id) {
+            endpoint.protocol.decide(bytes, is_flash_failing);
+        }
         let mut taken = 0;
         while let Some(rest) = bytes.get(taken..).filter(|rest| !rest.is_empty()) {
             let Some(endpoint) = self.connections.get_mut(id) else { return bytes.len() };
-            let Some(connection) = endpoint.protocol.as_amqp091_mut() else { return bytes.len() };
+            let Some(connection) = endpoint.protocol.as_amqp_mut() else { return 0 };
             if endpoint.pause == Pause::None && !connection.is_ready() {
                 endpoint.pause = Pause::Replying;
             }
@@ -42,6 +47,7 @@ impl Gateway {
             }
         }
         self.release_frames(now, id);
+        self.drain(now);
         taken
     }
 
@@ -66,7 +72,7 @@ impl Gateway {
                 self.congested.push(id);
                 if let Some(endpoint) = self.connections.get_mut(id) {
                     endpoint.pause = Pause::Congested;
-                    if let Some(connection) = endpoint.protocol.as_amqp091_mut() {
+                    if let Some(Amqp::V091(connection)) = endpoint.protocol.as_amqp_mut() {
                         connection.tell_blocked();
                     }
                 }
@@ -78,7 +84,7 @@ impl Gateway {
                 }
             }
             Next::End(end) => {
-                self.end(now, id, End::Amqp091(end));
+                self.end(now, id, End::Amqp(end));
                 return true;
             }
         }
@@ -92,14 +98,20 @@ impl Gateway {
             self.go_on_frames(now, id, next);
         }
         self.release_frames(now, id);
+        self.drain(now);
     }
 
     /// Sends what is due; a connection whose reply has left goes on with its input.
     pub(crate) fn release_frames(&mut self, now: Now, id: ConnectionId) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
-        let Some(connection) = endpoint.protocol.as_amqp091_mut() else { return };
+        let Some(connection) = endpoint.protocol.as_amqp_mut() else { return };
         let owed_too_much = connection.owes_too_much();
-        connection.release_replies(&self.broker);
+        match connection {
+            Amqp::V091(connection) => connection.release_replies(&self.broker),
+            Amqp::V10(_) => self.advance_links(now, id),
+        }
+        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(connection) = endpoint.protocol.as_amqp_mut() else { return };
         let waited = endpoint.pause == Pause::Replying;
         if connection.is_ready() && (waited || owed_too_much) {
             if waited {
@@ -124,8 +136,8 @@ impl Gateway {
     pub(crate) fn deliver_frames(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         let message = &delivery.held.message;
         if let Some(endpoint) = self.connections.get_mut(id)
-            && let Some(connection) = endpoint.protocol.as_amqp091_mut()
-            && !connection.may_receive(self.acl.as_ref(), message)
+            && let Some(connection) = endpoint.protocol.as_amqp_mut()
+            && !may_receive(connection.peer(), self.acl.as_ref(), message)
         {
             let identity = endpoint.protocol.identity();
             self.tally.denials.note(now.wall, Denied::Deliver, identity, &message.address);
@@ -135,11 +147,8 @@ impl Gateway {
             return;
         }
         let delivered = match self.connections.get_mut(id) {
-            Some(endpoint) if !endpoint.ended => match endpoint.protocol.as_amqp091_mut() {
-                Some(connection) => {
-                    let properties = delivery.held.converted(PROPERTIES_AMQP091, interop::amqp091_properties);
-                    connection.deliver(delivery, &properties)
-                }
+            Some(endpoint) if !endpoint.ended => match endpoint.protocol.as_amqp_mut() {
+                Some(connection) => connection.deliver(delivery),
                 None => false,
             },
             _ => false,
@@ -159,17 +168,53 @@ impl Gateway {
     fn give_back_credit(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         if delivery.tag != 0
             && let Some(endpoint) = self.connections.get_mut(id)
-            && let Some(connection) = endpoint.protocol.as_amqp091_mut()
+            && let Some(connection) = endpoint.protocol.as_amqp_mut()
         {
             connection.give_back_credit(now, &mut self.broker, delivery.consumer);
+            self.release_frames(now, id);
         }
     }
 
     pub(crate) fn consumer_ended(&mut self, now: Now, id: ConnectionId, consumer: u64) {
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
-        if let Some(connection) = endpoint.protocol.as_amqp091_mut() {
-            connection.consumer_ended(consumer);
-            self.mark_dirty(now, id);
+        self.with_frames(now, id, |connection, context| connection.consumer_ended(context, consumer));
+        self.mark_dirty(now, id);
+    }
+
+    /// Some of the output has left: what waited for room may go on.
+    pub(crate) fn sent_frames(&mut self, now: Now, id: ConnectionId) {
+        match self.connections.get_mut(id).and_then(|endpoint| endpoint.protocol.as_amqp_mut()) {
+            Some(Amqp::V091(connection)) => connection.sent(now, &mut self.broker),
+            Some(Amqp::V10(connection)) => {
+                connection.sent(now);
+                let unsent_bytes = connection.peer().output.len();
+                self.advance_links(now, id);
+                if self.output(id).is_some_and(|output| output.len() > unsent_bytes) {
+                    self.mark_dirty(now, id);
+                }
+            }
+            None => {}
+        }
+    }
+
+    fn advance_links(&mut self, now: Now, id: ConnectionId) {
+        let awaits_store = self.with_frames(now, id, |connection, context| {
+            let Amqp::V10(connection) = connection else { return false };
+            connection.advance(context);
+            connection.awaits_store()
+        });
+        if awaits_store == Some(true) {
+            self.awaiting_store.insert(id);
+        }
+    }
+
+    /// A store has answered: AMQP 1.0 links whose credit or drain waited for that go on.
+    pub(crate) fn resume_links(&mut self, now: Now) {
+        if self.awaiting_store.is_empty() {
+            return;
+        }
+        for id in std::mem::take(&mut self.awaiting_store) {
+            self.release_frames(now, id);
+            self.drain(now);
         }
     }
 
@@ -177,11 +222,11 @@ impl Gateway {
         &mut self,
         now: Now,
         id: ConnectionId,
-        act: impl FnOnce(&mut Connection, &mut Context<'_>) -> T,
+        act: impl FnOnce(&mut Amqp, &mut Context<'_>) -> T,
     ) -> Option<T> {
         let endpoint = self.connections.get_mut(id)?;
         let peer = &*endpoint.peer;
-        let connection = endpoint.protocol.as_amqp091_mut()?;
+        let connection = endpoint.protocol.as_amqp_mut()?;
         let verified = |name: &str, password: &[u8]| self.logins.believes(now.mono, (name, peer), password);
         let mut context = Context {
             now,

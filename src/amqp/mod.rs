@@ -1,0 +1,19 @@
+//! What the endpoints of AMQP 0-9-1 and 1.0 share: how the gateway drives them, access rights, and a memory budget.
+
+mod context;
+mod end;
+mod reserve;
+pub mod rights;
+
+pub use context::{Context, PropertiesOf};
+pub use end::{End, Next};
+pub use reserve::{Reserve, Reserved};
+
+/// The names of the queues for direct replies begin with this.
+pub const REPLY_TO: &str = "amq.rabbitmq.reply-to";
+
+/// The queue names that the gateway chooses begin with this.
+pub const GENERATED: &str = "amq.gen-";
+
+/// Further routing keys that one message may have.
+pub const ALSO_MAX: usize = 1000;

@@ -1,0 +1,56 @@
+//! Why the gateway rejects a message, or ends a link, a session or a connection.
+
+use super::codec::{Encoded, Error, Value, condition};
+use crate::amqp::rights::Refused;
+
+/// Keeps a frame with an error below the 512 bytes that every peer accepts.
+const DESCRIPTION_BYTES_MAX: usize = 320;
+
+/// An [`Error`] that owns its parts.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Fault {
+    pub condition: &'static str,
+    pub description: String,
+    pub info: Encoded,
+}
+
+impl Fault {
+    #[cold]
+    pub fn new(condition: &'static str, description: impl Into<String>) -> Self {
+        let mut description: String = description.into();
+        description.truncate(description.floor_char_boundary(DESCRIPTION_BYTES_MAX));
+        description.shrink_to_fit();
+        Self { condition, description, info: Encoded::default() }
+    }
+
+    pub fn not_found(what: &str, name: &str) -> Self {
+        Self::new(condition::NOT_FOUND, format!("no {what} '{name}' in vhost '/'"))
+    }
+
+    pub fn not_implemented(what: &str) -> Self {
+        Self::new(condition::NOT_IMPLEMENTED, format!("{what} are not supported"))
+    }
+
+    pub fn queue_deleted() -> Self {
+        Self::new(condition::RESOURCE_DELETED, "the queue was deleted")
+    }
+
+    pub fn out_of_memory() -> Self {
+        let text = "the connection holds too many bytes of incomplete messages or unread responses";
+        Self::new(condition::RESOURCE_LIMIT_EXCEEDED, text)
+    }
+
+    pub fn error(&self) -> Error<'_> {
+        Error {
+            condition: Value::symbol(self.condition),
+            description: Some(&self.description),
+            info: self.info.value(),
+        }
+    }
+}
+
+impl From<Refused> for Fault {
+    fn from(refused: Refused) -> Self {
+        Self::new(condition::UNAUTHORIZED_ACCESS, refused.0)
+    }
+}

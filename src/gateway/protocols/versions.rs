@@ -1,0 +1,109 @@
+//! An AMQP connection of either version. Both share a port; the client's first eight bytes choose.
+
+use super::{containers, interop, management};
+use crate::amqp::{Context, End, Next};
+use crate::amqp10::{self, Product};
+use crate::amqp091;
+use crate::amqp091::codec::ProtocolHeader;
+use crate::broker::{Broker, Delivery};
+use crate::endpoint::Peer;
+use crate::message::{PROPERTIES_AMQP10, PROPERTIES_AMQP091};
+use crate::time::{Mono, Now};
+
+#[derive(Debug)]
+pub(crate) enum Amqp {
+    V091(Box<amqp091::connection::Connection>),
+    V10(Box<amqp10::Connection>),
+}
+
+/// Calls a method that the endpoints of both versions have.
+macro_rules! either {
+    ($amqp:ident.$($call:tt)*) => {
+        match $amqp {
+            Amqp::V091(connection) => connection.$($call)*,
+            Amqp::V10(connection) => connection.$($call)*,
+        }
+    };
+}
+
+impl Amqp {
+    /// A peer that speaks neither version is told so by 0-9-1.
+    pub fn new(header: ProtocolHeader, peer: Peer, product: Product) -> Self {
+        match header {
+            ProtocolHeader::Amqp10 { .. } => {
+                Self::V10(Box::new(amqp10::Connection::new(peer, product, management::manage)))
+            }
+            ProtocolHeader::Amqp091 | ProtocolHeader::Foreign => {
+                Self::V091(Box::new(amqp091::connection::Connection::new(peer)))
+            }
+        }
+    }
+
+    /// Sends a delivery with its properties in this version's form. False when its consumer is gone.
+    pub fn deliver(&mut self, delivery: &Delivery) -> bool {
+        let held = &delivery.held;
+        match self {
+            Self::V091(connection) => {
+                connection.deliver(delivery, &held.converted(PROPERTIES_AMQP091, interop::amqp091_properties))
+            }
+            Self::V10(connection) => {
+                connection.deliver(delivery, &held.converted(PROPERTIES_AMQP10, containers::amqp10_container))
+            }
+        }
+    }
+
+    pub fn consumer_ended(&mut self, context: &mut Context<'_>, consumer: u64) {
+        match self {
+            Self::V091(connection) => connection.consumer_ended(consumer),
+            Self::V10(connection) => connection.consumer_ended(context, consumer),
+        }
+    }
+
+    pub fn peer(&self) -> &Peer {
+        either!(self.peer())
+    }
+
+    pub fn peer_mut(&mut self) -> &mut Peer {
+        either!(self.peer_mut())
+    }
+
+    pub fn handle(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
+        either!(self.handle(context, bytes))
+    }
+
+    pub fn verified(&mut self, context: &mut Context<'_>, genuine: bool) -> Next {
+        either!(self.verified(context, genuine))
+    }
+
+    pub fn give_back_credit(&mut self, now: Now, broker: &mut Broker, consumer: u64) {
+        either!(self.give_back_credit(now, broker, consumer));
+    }
+
+    pub fn set_blocked(&mut self, blocked: bool) {
+        either!(self.set_blocked(blocked));
+    }
+
+    pub fn end(&mut self, context: &mut Context<'_>, end: &End) {
+        either!(self.end(context, end));
+    }
+
+    pub fn deadline(&self) -> Option<Mono> {
+        either!(self.deadline())
+    }
+
+    pub fn handle_timeout(&mut self, now: Mono, waits: bool) -> Option<End> {
+        either!(self.handle_timeout(now, waits))
+    }
+
+    pub fn is_ready(&self) -> bool {
+        either!(self.is_ready())
+    }
+
+    pub fn owes_too_much(&self) -> bool {
+        either!(self.owes_too_much())
+    }
+
+    pub fn is_open(&self) -> bool {
+        either!(self.is_open())
+    }
+}
