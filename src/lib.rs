@@ -17,6 +17,7 @@ pub mod config;
 pub mod documents;
 pub mod endpoint;
 pub mod gateway;
+pub mod glob;
 pub mod http;
 pub mod ids;
 pub mod ingest;
@@ -32,7 +33,10 @@ pub mod series;
 #[cfg(feature = "net")]
 pub mod settings;
 pub mod store;
+pub mod text;
 pub mod time;
 #[cfg(feature = "net")]
 pub mod tls;
+pub mod topic;
+pub mod units;
 pub mod websocket;

@@ -10,9 +10,21 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Modules that everybody may use and that use nobody.
-const LEAVES: [&str; 8] =
-    ["collections", "documents", "ids", "invariant", "limits", "output", "random", "time"];
+/// Modules that everybody may use and that use only each other.
+const LEAVES: [&str; 12] = [
+    "collections",
+    "documents",
+    "glob",
+    "ids",
+    "invariant",
+    "limits",
+    "output",
+    "random",
+    "text",
+    "time",
+    "topic",
+    "units",
+];
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.
@@ -434,7 +446,7 @@ fn module_of(path: &str) -> String {
 
 fn allowed(module: &str) -> Option<Vec<&'static str>> {
     if LEAVES.contains(&module) {
-        return Some(Vec::new());
+        return Some(LEAVES.to_vec());
     }
     let (_, uses) = EDGES.iter().find(|(name, _)| *name == module)?;
     Some(uses.iter().chain(&LEAVES).copied().collect())

@@ -14,6 +14,7 @@
 use super::LineProblem;
 use super::acl::{BLANKS, take_word};
 use super::rule::Met;
+use crate::glob::matches;
 
 /// What a rule is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -133,18 +134,6 @@ fn rights(word: &str) -> Option<u8> {
                 },
         )
     })
-}
-
-/// `*` stands for any text, the empty one included.
-fn matches(pattern: &str, name: &str) -> bool {
-    let mut pieces = pattern.split('*');
-    let Some(mut rest) = name.strip_prefix(pieces.next().unwrap_or_default()) else { return false };
-    let Some(last) = pieces.next_back() else { return rest.is_empty() };
-    for piece in pieces {
-        let Some((_, behind)) = rest.split_once(piece) else { return false };
-        rest = behind;
-    }
-    rest.ends_with(last)
 }
 
 #[cfg(test)]

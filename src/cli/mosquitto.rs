@@ -262,7 +262,7 @@ impl Import {
     /// Sizes; a queue holds the largest message at least.
     fn set_sizes(&mut self) {
         if let Some(bytes) = self.message_bytes {
-            let used = bytes.clamp(*MESSAGE_BYTES.start(), LARGEST_MESSAGE);
+            let used = bytes.clamp(MESSAGE_BYTES.0, LARGEST_MESSAGE);
             if used != bytes {
                 self.notes.push(format!("a largest message of {bytes}: {} is used", show_bytes(used)));
             }
@@ -294,7 +294,7 @@ impl Import {
         let Some(hours) = digits.parse::<u64>().ok().and_then(|count| count.checked_mul(hours)) else {
             return false;
         };
-        let longest = EXPIRIES.end().as_secs() / 3600;
+        let longest = EXPIRIES.1.as_secs() / 3600;
         if hours > longest {
             self.notes.push(format!(
                 "persistent_client_expiration {value}: {longest}h is used, which is the longest"

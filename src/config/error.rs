@@ -13,7 +13,7 @@ pub struct ConfigError {
 }
 
 /// A spot in a file; lines and columns (characters) count from 1, line 0 is the file as a whole.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Place {
     pub file: PathBuf,
     pub line: usize,
@@ -37,14 +37,8 @@ pub enum Problem {
     },
     /// Another type of value is wanted.
     WrongType { wants: String, found: String },
-    /// The type is right and the value is not.
+    /// The value is wrong, missing, or does not go with another.
     BadValue(String),
-    /// Agreed, and not in this version.
-    NotAvailable(String),
-    /// A key that has no default is not there.
-    Missing(String),
-    /// Each value is right and together they are not.
-    Contradiction(String),
 }
 
 impl fmt::Display for ConfigError {
@@ -84,8 +78,7 @@ impl fmt::Display for Problem {
                 Ok(())
             }
             Self::WrongType { wants, found } => write!(f, "wants {wants}, found {found}"),
-            Self::BadValue(text) | Self::Missing(text) | Self::Contradiction(text) => f.write_str(text),
-            Self::NotAvailable(what) => write!(f, "{what} is not available in this version"),
+            Self::BadValue(text) => f.write_str(text),
         }
     }
 }

@@ -1,188 +1,275 @@
-//! The listeners and their TLS tables, held against the rest: who may connect where, what TLS lacks, two on one
-//! address. Each check stays silent about keys that are wrong already.
+//! `[listener.NAME]` and `[tls.NAME]`, and their checks: who may connect where, what TLS lacks, two on one address.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use super::checked::contradict;
-use super::error::{Place, Problem};
-use super::model::{Bind, ClientCert, Listener, TlsFiles, UsernameFromCert};
-use super::raw::{Raw, RawListener, RawTls};
-use super::schema::{LISTENER_DEFAULTS, ListenerDefault};
-use super::section::{Findings, join};
+use super::Config;
+use super::address::Bind;
+use super::findings::{Findings, join};
+use super::form::{FilePath, Flag, List, NAME, OrEmpty, Required, TEXT, Text, Words, check_name};
+use super::reader::Reader;
+use super::table::{Shape, table};
 
-/// The listeners, written and built in, in the order of their names.
-pub(super) fn listeners(raw: &Raw, found: &mut Findings) -> Vec<Listener> {
-    let has_users = raw.auth.password_file.is_some();
-    let mut listeners: Vec<Listener> =
-        raw.listeners.iter().filter_map(|(name, written)| listener(name, written, raw, found)).collect();
-    for row in &LISTENER_DEFAULTS {
-        if !raw.listeners.contains_key(row.name) {
-            listeners.push(Listener::built_in(row, !has_users));
-        }
+const AN_ADDRESS: &str = "an address and a port such as \"127.0.0.1:1883\"";
+
+/// The listeners that exist without being written, on loopback. Each has the name of its kind.
+const BUILT_IN: [(ListenerKind, u16); 3] =
+    [(ListenerKind::Amqp, 5672), (ListenerKind::Http, 8380), (ListenerKind::Mqtt, 1883)];
+
+table! {
+    /// `[listener.NAME]`: one address that is served.
+    pub struct Listener(name) {
+        /// Whether the listener is served.
+        enabled: bool = true, Flag;
+        /// The protocol: MQTT 3.1, 3.1.1 and 5; MQTT over WebSocket at `/mqtt`; AMQP; the HTTP API.
+        kind: ListenerKind = ListenerKind::Mqtt, Required(Words(&KINDS), "\"mqtt\" or another kind");
+        /// `"[::]:1883"` is every address of the machine, `"unix:/path"` a Unix socket. Beyond loopback
+        /// clients must log in, unless `allow_anonymous = true` is written.
+        bind: Bind = Bind::loopback(0), Required(Text(AN_ADDRESS, Bind::parse, Bind::to_string), AN_ADDRESS);
+        /// Whether clients without a user name get in. If not written, it is true on loopback while there is no
+        /// `password_file`, else false.
+        allow_anonymous: bool = false, Flag;
+        /// The `[tls.NAME]` table with the listener's certificate.
+        tls: Option<String> = None, OrEmpty(NAME, "no TLS");
+        /// Whether clients show a certificate that the table's `client_ca` has signed.
+        client_cert: ClientCert = ClientCert::None, Words(&CLIENT_CERTS);
+        /// The name in a client's certificate that is its user name, in place of a password. `cn` is the subject's
+        /// common name, `san` the first DNS name, e-mail address or URI of the alternative names.
+        username_from_cert: UsernameFromCert = UsernameFromCert::Cn, Words(&USERNAMES_FROM_CERT);
+        /// Permissions of a Unix socket.
+        mode: u32 = 0o660, Text("octal digits such as \"0660\"", parse_mode, |mode| format!("{mode:04o}"));
+        /// The group of a Unix socket.
+        group: Option<String> = None, OrEmpty(TEXT, "the gateway's own");
+        /// Web pages that may use an `http` or `ws` listener.
+        origins: Vec<String> = Vec::new(), List(Text("\"https://HOST[:PORT]\" or \"*\"", parse_origin, String::clone));
     }
-    listeners.sort_by(|a, b| a.name.cmp(&b.name));
-    check_shared_addresses(&listeners, found);
-    listeners
 }
 
-fn listener(name: &str, written: &RawListener, raw: &Raw, found: &mut Findings) -> Option<Listener> {
-    let path = join("listener", name);
-    let default = LISTENER_DEFAULTS.iter().find(|row| row.name == name);
-    let enabled = written.enabled.unwrap_or(true);
-    let kind = written.kind.or_else(|| default.map(|row| row.kind));
-    let built_in = |row: &ListenerDefault| Bind::Tcp(SocketAddr::new(row.address, row.port));
-    let bind = written.bind.clone().or_else(|| default.map(built_in));
-    for (key, absent, wants) in [
-        ("kind", kind.is_none(), "\"mqtt\" or another kind"),
-        ("bind", bind.is_none(), "an address and a port such as \"127.0.0.1:1883\""),
-    ] {
-        let key = join(&path, key);
-        if absent && found.is_sound(&key) {
-            let problem = Problem::Missing(format!("is missing: it wants {wants}"));
-            found.report(written.place.clone(), &key, problem);
-        }
+table! {
+    /// `[tls.NAME]`: PEM files.
+    pub struct TlsFiles {
+        /// The gateway's certificate, with those between it and the root. A table with `ca` that no listener
+        /// names may leave out `cert` and `key`.
+        cert: PathBuf = PathBuf::new(), FilePath;
+        /// Its private key: RSA, ECDSA or Ed25519. Only owner and group may read the file (`chmod 640`).
+        key: PathBuf = PathBuf::new(), FilePath;
+        /// The authorities that sign clients' certificates.
+        client_ca: Option<PathBuf> = None, OrEmpty(FilePath, "none");
+        /// Revocation lists of these authorities.
+        crl: Option<PathBuf> = None, OrEmpty(FilePath, "none");
+        /// The authorities that sign the certificate of an uplink's or a bridge's far end.
+        ca: Option<PathBuf> = None, OrEmpty(FilePath, "those of the system");
     }
-    let (kind, bind) = (kind?, bind?);
-    let is_open = !bind.is_local();
-    let has_users = raw.auth.password_file.is_some();
-    let listener = Listener {
-        name: name.to_owned(),
-        enabled,
-        kind,
-        bind,
-        allow_anonymous: written.allow_anonymous.unwrap_or(enabled && !is_open && !has_users),
-        tls: written.tls.clone().flatten(),
-        client_cert: written.client_cert.unwrap_or(ClientCert::None),
-        username_from_cert: written.username_from_cert.unwrap_or(UsernameFromCert::Cn),
-    };
-    if enabled && found.is_sound(&join(&path, "enabled")) {
-        check_tls(&listener, raw, &path, &written.place, found);
-        let logs_in = has_users || names_its_clients(&listener);
-        if is_open && !logs_in && written.allow_anonymous != Some(true) {
-            check_login(&listener, &path, &written.place, found);
-        }
-    }
-    Some(listener)
 }
 
-/// Whether each client of `listener` has a name from its certificate.
-fn names_its_clients(listener: &Listener) -> bool {
-    listener.client_cert == ClientCert::Required && listener.username_from_cert != UsernameFromCert::None
+/// What a listener speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListenerKind {
+    /// MQTT over TCP.
+    Mqtt,
+    /// MQTT over WebSocket.
+    Ws,
+    /// AMQP 0-9-1.
+    Amqp,
+    /// The HTTP API.
+    Http,
+}
+
+const KINDS: [(&str, ListenerKind); 4] = [
+    ("mqtt", ListenerKind::Mqtt),
+    ("ws", ListenerKind::Ws),
+    ("amqp", ListenerKind::Amqp),
+    ("http", ListenerKind::Http),
+];
+
+impl ListenerKind {
+    /// The word in the configuration file.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        KINDS.iter().find(|row| row.1 == self).map_or("", |row| row.0)
+    }
+}
+
+/// Whether a client must show a certificate, which one of `client_ca` must have signed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientCert {
+    /// It is not asked.
+    None,
+    /// It may; without one it logs in by password.
+    Optional,
+    /// It must.
+    Required,
+}
+
+const CLIENT_CERTS: [(&str, ClientCert); 3] =
+    [("none", ClientCert::None), ("optional", ClientCert::Optional), ("required", ClientCert::Required)];
+
+/// Which name of a client's certificate is its user name, in place of a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UsernameFromCert {
+    /// None: the certificate opens the connection and the login is as without it.
+    None,
+    /// The common name of the subject.
+    Cn,
+    /// The first DNS name, e-mail address or URI of the alternative names.
+    San,
+}
+
+const USERNAMES_FROM_CERT: [(&str, UsernameFromCert); 3] =
+    [("none", UsernameFromCert::None), ("cn", UsernameFromCert::Cn), ("san", UsernameFromCert::San)];
+
+impl TlsFiles {
+    /// Whether it names a certificate and key of the gateway's own.
+    #[must_use]
+    pub fn has_identity(&self) -> bool {
+        !self.cert.as_os_str().is_empty() || !self.key.as_os_str().is_empty()
+    }
+}
+
+impl Listener {
+    /// Whether only this machine can reach it.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        self.bind.is_local()
+    }
+
+    /// Whether each of its clients has a name from its certificate.
+    pub(super) fn names_its_clients(&self) -> bool {
+        self.client_cert == ClientCert::Required && self.username_from_cert != UsernameFromCert::None
+    }
+
+    fn key(&self, name: &str) -> String {
+        join(&join("listener", &self.name), name)
+    }
+}
+
+/// In the order of their names; those with `enabled = false` too.
+impl Shape for Vec<Listener> {
+    type Table = Listener;
+    const IS_NAMED: bool = true;
+
+    fn read(reader: &mut Reader<'_>) -> Self {
+        let mut names = reader.names(check_name);
+        names.extend(BUILT_IN.map(|(kind, _)| kind.name().to_owned()));
+        let read = |name: &String| {
+            let listener = Listener { name: name.clone(), ..Listener::default() };
+            match BUILT_IN.into_iter().find(|(kind, _)| kind.name() == name) {
+                Some((kind, port)) => {
+                    reader.built_in(name, Listener { kind, bind: Bind::loopback(port), ..listener })
+                }
+                None => reader.named(name, listener),
+            }
+        };
+        names.iter().map(read).collect()
+    }
+
+    fn tables(&self) -> Vec<(&str, &Listener)> {
+        self.iter().map(|listener| (listener.name.as_str(), listener)).collect()
+    }
+}
+
+/// Decides `allow_anonymous` where it is not written, and checks the listeners that are served.
+pub(super) fn check(config: &mut Config, found: &mut Findings) {
+    let has_users = config.auth.password_file.is_some();
+    for listener in &mut config.listeners {
+        if !found.is_written(&listener.key("allow_anonymous")) {
+            listener.allow_anonymous = listener.enabled && listener.is_local() && !has_users;
+        }
+        if listener.enabled && found.is_sound(&listener.key("enabled")) {
+            check_tls(listener, &config.tls, found);
+            if !(listener.is_local() || has_users || listener.names_its_clients() || listener.allow_anonymous)
+            {
+                refuse_open(listener, found);
+            }
+        }
+    }
+    check_shared_addresses(&config.enabled_listeners().collect::<Vec<_>>(), found);
+    for (name, files) in &config.tls {
+        let is_served = config.enabled_listeners().any(|listener| listener.tls.as_ref() == Some(name));
+        check_files(&join("tls", name), files, is_served, found);
+    }
+}
+
+fn check_files(path: &str, files: &TlsFiles, is_served: bool, found: &mut Findings) {
+    let needs_pair = is_served || files.ca.is_none() || files.has_identity();
+    for (key, file, what) in
+        [("cert", &files.cert, "the gateway's certificate"), ("key", &files.key, "its private key")]
+    {
+        if needs_pair && file.as_os_str().is_empty() {
+            found.refuse(&join(path, key), format!("is missing: it wants the PEM file of {what}"));
+        }
+    }
+    if files.crl.is_some() && files.client_ca.is_none() && found.is_sound(&join(path, "client_ca")) {
+        found.refuse(&join(path, "crl"), format!("revokes clients' certificates: set {path}.client_ca"));
+    }
+}
+
+fn parse_mode(text: &str) -> Result<u32, String> {
+    let mode = u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777 && text.len() >= 3);
+    mode.ok_or_else(|| "is not three octal digits such as \"0660\"".to_owned())
+}
+
+/// An origin as browsers send it: in lower case, without a path and without the scheme's usual port.
+fn parse_origin(text: &str) -> Result<String, String> {
+    let origin = text.trim().trim_end_matches('/').to_ascii_lowercase();
+    match origin.split_once("://") {
+        Some((scheme, host)) if !host.contains(['/', '*', ' ', '@']) => Ok(origin
+            .strip_suffix(if scheme == "https" { ":443" } else { ":80" })
+            .unwrap_or(&origin)
+            .to_owned()),
+        _ if origin == "*" => Ok(origin),
+        _ => Err("is not \"*\" or a scheme and a host such as \"https://panel.example:8443\"".to_owned()),
+    }
 }
 
 /// A listener that other machines reach and that lets everybody in must say so.
-fn check_login(listener: &Listener, path: &str, place: &Place, found: &mut Findings) {
-    let judged = ["allow_anonymous", "bind", "tls", "client_cert", "username_from_cert"];
-    let may_judge = judged.iter().all(|key| found.is_sound(&join(path, key)));
-    if may_judge && found.is_sound("auth.password_file") {
-        let key = join(path, "bind");
-        let problem = Problem::Contradiction(format!(
+fn refuse_open(listener: &Listener, found: &mut Findings) {
+    let judged = ["allow_anonymous", "tls", "client_cert", "username_from_cert"];
+    if judged.iter().all(|key| found.is_sound(&listener.key(key))) && found.is_sound("auth.password_file") {
+        let text = format!(
             "{} is open to other machines and nobody has to log in: set auth.password_file, or allow_anonymous = \
              true on this listener",
             listener.bind
-        ));
-        found.report(origin(found, &key, place), &key, problem);
+        );
+        found.refuse(&listener.key("bind"), text);
     }
 }
 
 /// The table that `tls` names must exist, and have a `client_ca` when clients are to show certificates.
-fn check_tls(listener: &Listener, raw: &Raw, path: &str, place: &Place, found: &mut Findings) {
-    let key = join(path, "tls");
+fn check_tls(listener: &Listener, tables: &BTreeMap<String, TlsFiles>, found: &mut Findings) {
     let asks = listener.client_cert != ClientCert::None;
-    let asks_key = join(path, "client_cert");
-    let Some(table) = &listener.tls else {
-        if asks && found.is_sound(&key) && found.is_sound(&asks_key) {
-            let text = "wants TLS: name a [tls.*] table by tls = \"...\" on this listener".to_owned();
-            found.report(origin(found, &asks_key, place), &asks_key, Problem::Contradiction(text));
+    let Some(name) = &listener.tls else {
+        if asks && found.is_sound(&listener.key("tls")) {
+            let text = "wants TLS: name a [tls.*] table by tls = \"...\" on this listener";
+            found.refuse(&listener.key("client_cert"), text);
         }
         return;
     };
-    let Some(written) = raw.tls.get(table) else {
-        let known: Vec<&str> = raw.tls.keys().map(String::as_str).collect();
-        let header = join("tls", table);
+    let header = join("tls", name);
+    let Some(files) = tables.get(name) else {
+        let known: Vec<&str> = tables.keys().map(String::as_str).collect();
         let text = match known.as_slice() {
             [] => format!("there is no [{header}]: add it, with cert and key"),
             known => format!("there is no [{header}]; there is [tls.{}]", known.join("], [tls.")),
         };
-        if found.is_sound(&key) {
-            found.report(origin(found, &key, place), &key, Problem::BadValue(text));
-        }
-        return;
+        return found.refuse(&listener.key("tls"), text);
     };
-    let ca_key = join(&join("tls", table), "client_ca");
-    let has_ca = written.client_ca.as_ref().is_some_and(Option::is_some);
-    if asks && !has_ca && found.is_sound(&ca_key) && found.is_sound(&asks_key) {
+    let ca_key = join(&header, "client_ca");
+    if asks && files.client_ca.is_none() && found.is_sound(&ca_key) {
         let text = format!("wants to know who signs clients' certificates: set {ca_key}");
-        found.report(origin(found, &asks_key, place), &asks_key, Problem::Contradiction(text));
+        found.refuse(&listener.key("client_cert"), text);
     }
 }
 
-/// The TLS tables. Both files must be named.
-pub(super) fn tls(raw: &Raw, found: &mut Findings) -> BTreeMap<String, TlsFiles> {
-    let table = |(name, written): (&String, &RawTls)| {
-        let path = join("tls", name);
-        let mut file = |key: &str, value: &Option<Option<PathBuf>>, wants: &str| {
-            let key = join(&path, key);
-            let value = value.clone().flatten();
-            if value.is_none() && found.is_sound(&key) {
-                let place = origin(found, &key, &written.place);
-                found.report(place, &key, Problem::Missing(format!("is missing: it wants {wants}")));
-            }
-            value
-        };
-        let cert = file("cert", &written.cert, "the PEM file of the gateway's certificate");
-        let key = file("key", &written.key, "the PEM file of its private key");
-        Some((
-            name.clone(),
-            TlsFiles { cert: cert?, key: key?, client_ca: written.client_ca.clone().flatten() },
-        ))
-    };
-    raw.tls.iter().filter_map(table).collect()
-}
-
-fn origin(found: &Findings, key: &str, otherwise: &Place) -> Place {
-    found.origin(key).unwrap_or(otherwise).clone()
-}
-
-/// Two enabled listeners that ask for the same port of the same address.
-fn check_shared_addresses(listeners: &[Listener], found: &mut Findings) {
-    let enabled: Vec<&Listener> = listeners.iter().filter(|listener| listener.enabled).collect();
-    for (at, second) in enabled.iter().enumerate() {
-        let Some(first) = enabled.iter().take(at).find(|first| overlap(&first.bind, &second.bind)) else {
-            continue;
-        };
-        let [first_key, second_key] =
-            [first, second].map(|listener| join(&join("listener", &listener.name), "bind"));
-        // Blame the one that was written; of two written ones, the second by name.
-        let (keys, own, other) = if found.origin(&second_key).is_some() {
-            ([second_key.as_str(), first_key.as_str()], second, first)
-        } else {
-            ([first_key.as_str(), second_key.as_str()], first, second)
-        };
-        contradict(found, keys, || {
-            format!("{} is taken by listener {}, which binds {}", own.bind, other.name, other.bind)
-        });
+fn check_shared_addresses(listeners: &[&Listener], found: &mut Findings) {
+    for (at, second) in listeners.iter().enumerate() {
+        if let Some(first) = listeners.iter().take(at).find(|first| first.bind.overlaps(&second.bind)) {
+            // Blame the one that was written; of two written ones, the second by name.
+            let (own, other) =
+                if found.is_written(&second.key("bind")) { (second, first) } else { (first, second) };
+            let text =
+                format!("{} is taken by listener {}, which binds {}", own.bind, other.name, other.bind);
+            found.contradict([&own.key("bind"), &other.key("bind")], text);
+        }
     }
-}
-
-/// Whether one socket bound to `a` keeps another from `b`.
-fn overlap(a: &Bind, b: &Bind) -> bool {
-    match (a, b) {
-        (Bind::Tcp(a), Bind::Tcp(b)) => addresses_overlap(*a, *b),
-        (Bind::Unix(a), Bind::Unix(b)) => a == b,
-        (Bind::Tcp(_), Bind::Unix(_)) | (Bind::Unix(_), Bind::Tcp(_)) => false,
-    }
-}
-
-/// An unspecified IPv6 address takes IPv4 too, as Linux binds it by default.
-fn addresses_overlap(a: SocketAddr, b: SocketAddr) -> bool {
-    if a.port() != b.port() || a.port() == 0 {
-        return false;
-    }
-    let takes_all = |ip: std::net::IpAddr, other: std::net::IpAddr| {
-        ip.is_unspecified() && (ip.is_ipv6() || other.to_canonical().is_ipv4())
-    };
-    a.ip().to_canonical() == b.ip().to_canonical() || takes_all(a.ip(), b.ip()) || takes_all(b.ip(), a.ip())
 }

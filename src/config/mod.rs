@@ -1,46 +1,46 @@
 //! Configuration: from `/etc/gateway.toml` and its drop-ins to plain checked data, or to the list of everything
 //! that is wrong. Owns the schema of the file; who reads it when, and what becomes of it, is for `main` and `cli`.
 //!
-//! `source` reads, `section` and `value` know types of values, `schema` the names, `raw` lays the files over each
-//! other, `checked` and `listeners` hold the whole against itself, `model` is the result and `effective` prints it.
+//! Each key is one row of a `table!` (see `table`), in `model` or in the file of its section. `source` and `syntax` make
+//! documents of the files, `reader` lays them over each other, `form` reads the values, and `reference` prints.
 
-mod checked;
-mod effective;
+mod address;
 mod error;
-mod keys;
+mod findings;
+pub mod form;
+mod ingest;
 mod listeners;
 mod model;
-mod raw;
-mod schema;
+mod queues;
+mod reader;
+pub mod reference;
 mod secret;
-mod section;
 mod source;
-mod value;
+mod spelling;
+mod syntax;
+pub mod table;
 
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use toml::de::DeTable;
-
+pub use address::Bind;
 pub use error::{ConfigError, Place, Problem};
-pub use keys::{Form, KEYS, Key};
+pub use findings::Places;
+pub use ingest::Collection;
+pub use listeners::{ClientCert, Listener, ListenerKind, TlsFiles, UsernameFromCert};
 pub use model::{
-    Auth, Bind, ClientCert, Collection, Config, GatewayId, Identity, Limits, Listener, Log, LogFormat,
-    LogLevel, OnCorrupt, Overflow, QueueBounds, QueueClasses, STATE_PATH, Storage, TlsFiles,
-    UsernameFromCert,
+    Auth, Config, DefaultRole, EXPIRIES, GatewayId, Identity, Limits, Log, LogFormat, LogLevel,
+    LoopbackAdmin, MESSAGE_BYTES, OnCorrupt, SECTIONS, STATE_PATH, Storage,
 };
-pub use schema::ListenerKind;
-pub use secret::{Secret, SecretError};
+pub use queues::{Overflow, QueueBounds, QueueClasses};
+pub use reader::{Reader, Written};
+pub use secret::{Secret, SecretError, SecretPlace};
 pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
-pub use value::{show_bytes, show_duration};
 
-#[cfg(feature = "net")]
-pub(crate) use raw::{EXPIRIES, MESSAGE_BYTES};
+pub use crate::units::{show_bytes, show_duration};
 
-use raw::Raw;
-use section::Findings;
+use findings::Findings;
 use source::SourceFile;
 
 /// The file that is read when none is named; it need not exist.
@@ -65,42 +65,35 @@ impl Config {
         source: &dyn ConfigSource,
     ) -> Result<(Self, Places), Vec<ConfigError>> {
         let mut found = Findings::default();
-        let mut raw = Raw::new(Storage { path: source.state_path(), ..Storage::default() });
         let main = path.unwrap_or_else(|| Path::new(DEFAULT_PATH));
-        let mut files = vec![main.to_owned()];
-        files.extend(drop_ins(main, source, &mut found));
-        for file in &files {
-            let is_optional = path.is_none() && file == main;
-            let Some(file) = read(file, is_optional, source, &mut found) else { continue };
-            let (root, errors) = DeTable::parse_recoverable(&file.text);
-            if errors.is_empty() {
-                raw.apply(&file, root.get_ref(), &mut found);
-            } else {
-                report_syntax(&file, &errors, &mut found);
-            }
+        let paths = [vec![main.to_owned()], drop_ins(main, source, &mut found)].concat();
+        let read = |file: &PathBuf| read(file, path.is_none() && file == main, source, &mut found);
+        let files: Vec<SourceFile> = paths.iter().filter_map(read).collect();
+        let documents: Vec<_> = files.iter().filter_map(|file| syntax::parse(file, &mut found)).collect();
+        found.is_partial = !found.errors.is_empty();
+        let mut config = Self::from_documents(&documents, &mut found);
+        if !found.is_written("storage.path") {
+            config.storage.path = source.state_path();
         }
-        // A file that was not understood may hold what seems to be missing, so nothing is concluded.
-        let is_whole = !found
-            .errors
-            .iter()
-            .any(|error| matches!(error.problem, Problem::Syntax(_) | Problem::Unreadable(_)));
-        let config = is_whole.then(|| checked::check(raw, &mut found));
-        match config {
-            Some(config) if found.errors.is_empty() => Ok((config, Places(found.origins))),
-            _ => Err(sorted(found.errors, &files)),
+        if found.errors.is_empty() { Ok((config, found.places)) } else { Err(sorted(found.errors, &paths)) }
+    }
+
+    fn from_documents(documents: &[reader::Document<'_>], found: &mut Findings) -> Self {
+        for document in documents {
+            document.check_sections(found);
         }
+        let mut config = Self::read(documents, found);
+        for check in model::CHECKS {
+            check(&mut config, found);
+        }
+        config
     }
 }
 
-/// Where each key was last set, by its path such as `listener.mqtt.bind`.
-#[derive(Clone, Debug, Default)]
-pub struct Places(BTreeMap<String, Place>);
-
-impl Places {
-    /// `FILE:LINE:COLUMN: KEY`, or the key alone when no file sets it.
-    #[must_use]
-    pub fn show(&self, key: &str) -> String {
-        self.0.get(key).map_or_else(|| key.to_owned(), |place| format!("{place}: {key}"))
+impl Default for Config {
+    /// What holds with no configuration file.
+    fn default() -> Self {
+        Self::from_documents(&[], &mut Findings::default())
     }
 }
 
@@ -141,22 +134,11 @@ fn read(
     source: &dyn ConfigSource,
     found: &mut Findings,
 ) -> Option<SourceFile> {
-    let bytes = match source.read(path) {
-        Ok(bytes) => bytes,
-        Err(error) if is_optional && error.kind() == io::ErrorKind::NotFound => return None,
+    match source.read(path) {
+        Ok(bytes) => syntax::decode(path, &bytes, found),
+        Err(error) if is_optional && error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => {
             report_unreadable(path, error.to_string(), found);
-            return None;
-        }
-    };
-    match String::from_utf8(bytes) {
-        Ok(text) => Some(SourceFile { path: path.to_owned(), text }),
-        Err(error) => {
-            let valid = error.utf8_error().valid_up_to();
-            let text =
-                String::from_utf8_lossy(error.as_bytes().get(..valid).unwrap_or_default()).into_owned();
-            let place = SourceFile { path: path.to_owned(), text }.place(valid);
-            found.report(place, "", Problem::Syntax("the text is not UTF-8".to_owned()));
             None
         }
     }
@@ -165,25 +147,6 @@ fn read(
 fn report_unreadable(path: &Path, reason: String, found: &mut Findings) {
     let place = Place { file: path.to_owned(), line: 0, column: 0 };
     found.report(place, "", Problem::Unreadable(reason));
-}
-
-/// The parser's errors, the first of each line: what follows on a line mostly follows from it.
-fn report_syntax(file: &SourceFile, errors: &[toml::de::Error], found: &mut Findings) {
-    let mut line = 0;
-    for error in errors {
-        let span = error.span().unwrap_or(0..0);
-        let place = file.place(span.start);
-        if place.line == line {
-            continue;
-        }
-        line = place.line;
-        let (key, reason) = if error.message().starts_with("duplicate key") {
-            (file.key_at(span), "it stands here a second time; keep one")
-        } else {
-            (String::new(), error.message())
-        };
-        found.report(place, &key, Problem::Syntax(reason.to_owned()));
-    }
 }
 
 fn sorted(mut errors: Vec<ConfigError>, paths: &[PathBuf]) -> Vec<ConfigError> {
@@ -310,7 +273,7 @@ mod tests {
             "[queue.default]\nmessages_max = 5\noverflow = 'reject'\n[queue.'big*']\nbytes_max = '2 GiB'",
         )])
         .unwrap();
-        let big = config.queues.bounds_of("bigger");
+        let big = config.queues.named["big*"];
         assert_eq!((big.messages_max, big.bytes_max, big.overflow), (5, 2 << 30, Overflow::Reject));
         let session = config.queues.session;
         assert_eq!(
@@ -340,10 +303,10 @@ mod tests {
     /// A key that nobody reads would be accepted and do nothing: each key refuses a date.
     #[test]
     fn every_key_of_the_schema_is_read() {
-        for section in &schema::SECTIONS {
-            for key in section.keys {
+        for section in SECTIONS {
+            for table::Entry { name: key, .. } in (section.keys)() {
                 let table =
-                    if section.named { format!("{}.x", section.name) } else { section.name.to_owned() };
+                    if section.is_named { format!("{}.x", section.name) } else { section.name.to_owned() };
                 let text: &'static str = format!("[{table}]\n{key} = 2020-02-02").leak();
                 let errors = load(&[("/etc/gateway.toml", text)]).unwrap_err();
                 let is_refused = |error: &ConfigError| {

@@ -1,44 +1,174 @@
-//! The checked configuration: plain typed data with the built-in defaults. Owns what each setting is; reading it
-//! from files is `raw`, holding it against the rest is `checked`, printing it is `effective`.
+//! The sections of the configuration, and the keys of those that are one plain table. A comment on a row is the text
+//! of the manuals.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::schema::{LISTENER_DEFAULTS, ListenerDefault, ListenerKind};
-use crate::ingest::route::{Durability, Filter, Route};
+use super::findings::Findings;
+use super::form::{Count, FilePath, Flag, Labels, List, OrEmpty, Size, TEXT, Text, Time, Words, check_name};
+use super::ingest::Collection;
+use super::listeners::{Listener, TlsFiles};
+use super::queues::QueueClasses;
+use super::reader::{Document, Reader};
+use super::table::{Section, Shape, entries, sections, table};
+use crate::ingest::route::Route;
+use crate::limits::UNPERSISTED_BYTES_MAX;
+use crate::units::{DAY, GIB, KIB, MIB, MINUTE, SECOND, TIB, show_bytes};
 
-const KIB: u64 = 1024;
-const MIB: u64 = 1024 * KIB;
-const GIB: u64 = 1024 * MIB;
+/// State folder of a daemon that runs as root or under its own user.
+pub const STATE_PATH: &str = "/var/lib/gatewayd";
 
-/// Everything that an operator may set, checked as a whole.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Config {
-    pub gateway: Identity,
-    /// In the order of their names; those with `enabled = false` too.
-    pub listeners: Vec<Listener>,
-    /// `[tls.NAME]`: certificates that listeners name.
-    pub tls: BTreeMap<String, TlsFiles>,
-    pub auth: Auth,
-    pub limits: Limits,
-    pub queues: QueueClasses,
-    pub storage: Storage,
-    /// `[ingest.NAME]`, in the order of their names.
-    pub routes: Vec<Route>,
-    /// `[collection.NAME]`: those that are written, and those that a route names.
-    pub collections: BTreeMap<String, Collection>,
-    pub log: Log,
+/// Up to the largest payload that fits an MQTT packet with its topic: Remaining Length ends at 268 435 455.
+pub const MESSAGE_BYTES: Size = Size(KIB, 256_000_000);
+
+/// MQTT 5's Session Expiry Interval has 32 bits of seconds; 49 710 days is the most in whole days.
+pub const EXPIRIES: Time = Time(Duration::ZERO, DAY.saturating_mul(49_710));
+
+sections! {
+    /// Everything that an operator may set, checked as a whole.
+    pub struct Config {
+        /// The identity of this gateway.
+        gateway as "gateway": Identity;
+        /// A table for each address that is served. The listeners `mqtt` (127.0.0.1:1883), `amqp` (127.0.0.1:5672) and
+        /// `http` (127.0.0.1:8380) exist unless they say `enabled = false`. Any other needs `kind` and `bind`.
+        listeners as "listener": Vec<Listener>;
+        /// Certificates, in PEM files that are read again when they change. `tls = "NAME"` refers to a table.
+        tls as "tls": BTreeMap<String, TlsFiles>;
+        /// Users and their rights.
+        auth as "auth": Auth;
+        /// Bounds of the whole gateway.
+        limits as "limits": Limits;
+        /// Bounds of queues, in memory and on flash alike. `[queue.default]` is for all queues, `[queue.session]` for
+        /// MQTT sessions (4096 messages, 16MiB), `[queue.alarms]` for one queue or client, `[queue."big*"]` for a
+        /// pattern. A table takes the keys that it leaves out from `[queue.default]`.
+        queues as "queue": QueueClasses;
+        /// Where state lives and what it may cost.
+        storage as "storage": Storage;
+        /// Routes turn messages into readings of a collection. A JSON object becomes the reading's fields, any other
+        /// body its field `payload`. The route `readings` takes `sensors/#`; it exists while no route is written, or
+        /// while its header is. `gatewayd ingest test` tries a route.
+        routes as "ingest": Vec<Route>;
+        /// How long and how much of a collection is kept. The oldest readings go first.
+        collections as "collection": BTreeMap<String, Collection>;
+        /// The log, on standard error.
+        log as "log": Log;
+    }
 }
 
-/// `[gateway]`: who this gateway is.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Identity {
-    pub id: GatewayId,
-    /// Text by name, for what is forwarded; nothing forwards yet.
-    pub labels: BTreeMap<String, String>,
+/// Run after all sections are read: each fills in the defaults that depend on other keys, and reports contradictions.
+pub(super) const CHECKS: &[fn(&mut Config, &mut Findings)] = &[
+    // In the order of the sections.
+    super::listeners::check,
+    super::queues::check,
+    check_storage,
+    super::ingest::check,
+];
+
+table! {
+    /// `[gateway]`.
+    pub struct Identity {
+        /// The name in `gatewayd status`, `$SYS/gateway/id` and metrics. `"auto"` is derived from the machine
+        /// identifier, so a new host name changes nothing.
+        id: GatewayId = GatewayId::Auto, Text("\"auto\" or a name", GatewayId::parse, GatewayId::show);
+        /// Your own words about the site.
+        labels: BTreeMap<String, String> = BTreeMap::from([("site".to_owned(), String::new())]), Labels;
+    }
+}
+
+table! {
+    /// `[auth]`.
+    pub struct Auth {
+        /// A password file in Mosquitto's format. `gatewayd user add NAME` writes it.
+        password_file: Option<PathBuf> = None, OrEmpty(FilePath, "no users");
+        /// An ACL file in Mosquitto's format, with `queue` and `exchange` lines for AMQP. An empty file allows nothing.
+        acl_file: Option<PathBuf> = None, OrEmpty(FilePath, "everything is allowed");
+        /// A wrong password is answered after this time.
+        failed_delay: Duration = SECOND, Time(Duration::ZERO, 5 * SECOND);
+        /// After so many wrong passwords a user name is locked out for the address that they came from. 0: never.
+        lockout_failures: u32 = 10, Count(0, 1_000_000);
+        /// How long a lockout lasts.
+        lockout_for: Duration = 5 * MINUTE, Time(SECOND, DAY);
+        /// Users with the role of an administrator over HTTP.
+        admins: Vec<String> = Vec::new(), List(TEXT);
+        /// Users with the role of an operator over HTTP.
+        operators: Vec<String> = Vec::new(), List(TEXT);
+        /// Users with the role of a viewer over HTTP.
+        viewers: Vec<String> = Vec::new(), List(TEXT);
+        /// The role of users who are in none of these lists.
+        default_role: DefaultRole = DefaultRole::Viewer,
+            Words(&[("viewer", DefaultRole::Viewer), ("none", DefaultRole::None)]);
+        /// Whether HTTP callers on this machine may administer while there are no users.
+        loopback_admin: LoopbackAdmin = LoopbackAdmin::Warn,
+            Words(&[("warn", LoopbackAdmin::Warn), ("allow", LoopbackAdmin::Allow), ("deny", LoopbackAdmin::Deny)]);
+        /// A retained message is delivered only while its publisher may still write its topic.
+        check_retain_source: bool = true, Flag;
+    }
+}
+
+table! {
+    /// `[limits]`.
+    pub struct Limits {
+        /// Largest body of one message. A larger one closes the MQTT connection or the AMQP channel; HTTP answers 413.
+        message_bytes_max: u64 = 2 * MIB, MESSAGE_BYTES;
+        /// Connections of MQTT and AMQP clients.
+        connections_max: u32 = 4096, Count(1, 1_000_000);
+        /// MQTT sessions, connected or not. One more is refused; none is dropped.
+        sessions_max: u32 = 4096, Count(1, 1_000_000);
+        /// Queues beside the sessions.
+        queues_max: u32 = 10_000, Count(1, 1_000_000);
+        /// A session whose client stays away for longer is removed with its messages. `"0s"`: no bound.
+        session_expiry_max: Duration = 7 * DAY, EXPIRIES;
+        /// Messages of QoS 1 and 2 sent to one MQTT client and not yet acknowledged.
+        inflight_max: u16 = 20, Count(1, 65_535);
+        /// An MQTT 5 client that asks for a longer keep-alive, or for none, gets this one. `"0s"`: no bound.
+        keep_alive_max: Duration = Duration::ZERO, Time(Duration::ZERO, 65_535 * SECOND);
+        /// Retained messages.
+        retained_max: u32 = 10_000, Count(0, 10_000_000);
+        /// Bytes of all retained messages.
+        retained_bytes_max: u64 = 8 * MIB, Size(0, GIB);
+        /// Memory for messages, their places in queues, and buffers, by the gateway's own account.
+        memory_max: u64 = 128 * MIB, Size(MIB, 64 * GIB);
+    }
+}
+
+table! {
+    /// `[storage]`.
+    pub struct Storage {
+        /// The only folder that holds state. If not written, it is systemd's `StateDirectory`, else this folder for
+        /// root, else `$XDG_STATE_HOME/gatewayd`.
+        path: PathBuf = PathBuf::from(STATE_PATH), FilePath;
+        // From the smallest size at which redb's file can grow, to where 32 bits no longer address its pages.
+        /// Cap of gateway.journal and gateway.redb, which hold acknowledged messages. The space is reserved at once, so
+        /// a full disk cannot stop them.
+        gateway_bytes_max: u64 = 72 * MIB, Size(17 * MIB, 2 * GIB);
+        /// Cap of backlog.redb, which holds messages that wait long.
+        backlog_bytes_max: u64 = 512 * MIB, Size(MIB, TIB);
+        /// Cap of series.redb, which holds readings.
+        series_bytes_max: u64 = GIB, Size(16 * MIB, TIB);
+        /// Free space of the file system that is left to others.
+        reserve_free: u64 = 64 * MIB, Size(0, TIB);
+        /// Spares the flash: when more is written, commits widen to at most a second.
+        bytes_per_day_budget: Option<u64> = Some(8 * GIB), OrEmpty(Size(MIB, TIB), "no budget");
+        /// A message that all durable subscribers acknowledge within this time is never written. `"0s"`: write at once.
+        elision_window: Duration = Duration::from_millis(10), Time(Duration::ZERO, SECOND);
+        /// `quarantine` sets a damaged file aside, keeps its whole rows and starts. `stop` refuses to start.
+        on_corrupt: OnCorrupt = OnCorrupt::Quarantine,
+            Words(&[("quarantine", OnCorrupt::Quarantine), ("stop", OnCorrupt::Stop)]);
+    }
+}
+
+table! {
+    /// `[log]`.
+    #[derive(Copy)]
+    pub struct Log {
+        /// The least severe lines that are written.
+        level: LogLevel = LogLevel::Info, Words(&LOG_LEVELS);
+        /// `auto` is `journal` under systemd, else `text`.
+        format: LogFormat = LogFormat::Auto, Words(&LOG_FORMATS);
+        /// Whether clients that connect and disconnect are logged.
+        connections: bool = true, Flag;
+    }
 }
 
 /// Name of the gateway, as `status` and the metrics show it.
@@ -50,157 +180,34 @@ pub enum GatewayId {
     Fixed(String),
 }
 
-/// `[listener.NAME]`: one address that is served.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listener {
-    pub name: String,
-    pub enabled: bool,
-    pub kind: ListenerKind,
-    pub bind: Bind,
-    /// Whether a client without a user name gets in. Unset it follows the address: true on loopback while there
-    /// is no password file, false otherwise.
-    pub allow_anonymous: bool,
-    /// The `[tls.*]` table whose certificate it shows; `None` for no TLS.
-    pub tls: Option<String>,
-    pub client_cert: ClientCert,
-    pub username_from_cert: UsernameFromCert,
-}
+impl GatewayId {
+    fn parse(text: &str) -> Result<Self, String> {
+        check_name(text).map_err(|_| "is not \"auto\" or 1 to 64 of the characters a-z A-Z 0-9 - _ .")?;
+        Ok(if text == "auto" { Self::Auto } else { Self::Fixed(text.to_owned()) })
+    }
 
-/// Where a listener listens.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Bind {
-    /// Port 0 lets the system choose.
-    Tcp(SocketAddr),
-    /// A socket in the file system, mode 0660. Shown as `unix:/path`.
-    Unix(PathBuf),
-}
-
-/// Whether a client must show a certificate, which one of `client_ca` must have signed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientCert {
-    /// It is not asked.
-    None,
-    /// It may; without one it logs in by password.
-    Optional,
-    /// It must.
-    Required,
-}
-
-/// Which name of a client's certificate is its user name, in place of a password.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UsernameFromCert {
-    /// None: the certificate opens the connection and the login is as without it.
-    None,
-    /// The common name of the subject.
-    Cn,
-    /// The first DNS name, e-mail address or URI of the alternative names.
-    San,
-}
-
-/// `[tls.NAME]`: PEM files.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    /// The gateway's certificate, followed by those between it and the root.
-    pub cert: PathBuf,
-    /// Its private key.
-    pub key: PathBuf,
-    /// Certificates that clients' certificates must be signed by.
-    pub client_ca: Option<PathBuf>,
-}
-
-/// `[auth]`: files that say who may do what, and what guessing costs. `None` where the setting is empty.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Auth {
-    /// Mosquitto's password file: `$6$`, `$7$`, `$argon2id$`.
-    pub password_file: Option<PathBuf>,
-    /// Mosquitto's ACL file.
-    pub acl_file: Option<PathBuf>,
-    /// A wrong password is answered after this time.
-    pub failed_delay: Duration,
-    /// Wrong passwords for one user name from one address until that pair is locked out; 0 is never.
-    pub lockout_failures: u32,
-    /// How long it is.
-    pub lockout_for: Duration,
-}
-
-impl Default for Auth {
-    fn default() -> Self {
-        Self {
-            password_file: None,
-            acl_file: None,
-            failed_delay: Duration::from_secs(1),
-            lockout_failures: 10,
-            lockout_for: Duration::from_secs(300),
+    fn show(&self) -> String {
+        match self {
+            Self::Auto => "auto".to_owned(),
+            Self::Fixed(id) => id.clone(),
         }
     }
 }
 
-/// `[limits]`: bounds of the whole gateway.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// Largest body of one message.
-    pub message_bytes_max: u64,
-    /// Connections of all listeners together.
-    pub connections_max: u32,
-    /// Sessions, connected or not.
-    pub sessions_max: u32,
-    /// Queues beside the sessions.
-    pub queues_max: u32,
-    /// Longest life of a session without its client.
-    pub session_expiry_max: Duration,
-    /// Unacknowledged QoS 1 and 2 messages sent to one client, at least 1.
-    pub inflight_max: u16,
-    /// Longest keep-alive that a client of MQTT 5 may choose; zero is no bound.
-    pub keep_alive_max: Duration,
-    pub retained_max: u32,
-    pub retained_bytes_max: u64,
-    /// Messages in memory and their places in queues, and buffers, by the gateway's own account.
-    pub memory_max: u64,
-}
-
-/// `[queue.*]`: bounds by class and by name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QueueClasses {
-    /// `[queue.default]`: every queue that nothing else names.
-    pub default: QueueBounds,
-    /// `[queue.session]`: the queue of an MQTT session.
-    pub session: QueueBounds,
-    /// The other tables: a name, or a pattern in which `*` stands for any run of characters.
-    pub named: BTreeMap<String, QueueBounds>,
-}
-
-/// Bounds of one queue, in memory and on flash alike.
+/// The role of a user who is in no list of `[auth]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QueueBounds {
-    pub messages_max: u64,
-    pub bytes_max: u64,
-    pub overflow: Overflow,
+pub enum DefaultRole {
+    Viewer,
+    None,
 }
 
-/// What happens to a message that finds its queue full.
+/// Whether HTTP callers on this machine may administer a gateway without users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Overflow {
-    /// It is taken and the oldest ready one goes, with a loss receipt.
-    DropOldest,
-    /// It is refused: an AMQP publisher is told, MQTT 3 has no way to tell its own.
-    Reject,
-}
-
-/// `[storage]`: where state lives and what it may cost.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Storage {
-    pub path: PathBuf,
-    /// Cap of `gateway.redb`, preallocated; the store rounds it down to a size that its file can reach.
-    pub gateway_bytes_max: u64,
-    pub backlog_bytes_max: u64,
-    pub series_bytes_max: u64,
-    /// Free space of the file system that is never used.
-    pub reserve_free: u64,
-    /// Bytes handed to the disk in a day before commits widen; `None` for no budget.
-    pub bytes_per_day_budget: Option<u64>,
-    /// How long a batch waits for its takers to settle it instead of being written; zero is off.
-    pub elision_window: Duration,
-    pub on_corrupt: OnCorrupt,
+pub enum LoopbackAdmin {
+    /// They may, with a warning.
+    Warn,
+    Allow,
+    Deny,
 }
 
 /// What a damaged store file does to the start.
@@ -210,24 +217,6 @@ pub enum OnCorrupt {
     Quarantine,
     /// The gateway does not start.
     Stop,
-}
-
-/// `[collection.NAME]`: how long and how much of it is kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Collection {
-    /// `None`: for ever.
-    pub retention: Option<Duration>,
-    /// Bytes of packed readings.
-    pub bytes_max: u64,
-    /// Series of their own; readings beyond share one.
-    pub series_max: u32,
-}
-
-/// `[log]`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Log {
-    pub level: LogLevel,
-    pub format: LogFormat,
 }
 
 /// Least severe line that is written.
@@ -240,6 +229,14 @@ pub enum LogLevel {
     Trace,
 }
 
+const LOG_LEVELS: [(&str, LogLevel); 5] = [
+    ("error", LogLevel::Error),
+    ("warn", LogLevel::Warn),
+    ("info", LogLevel::Info),
+    ("debug", LogLevel::Debug),
+    ("trace", LogLevel::Trace),
+];
+
 /// Form of a log line on stderr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
@@ -251,138 +248,12 @@ pub enum LogFormat {
     Text,
 }
 
-/// State folder of a daemon that runs as root or under its own user.
-pub const STATE_PATH: &str = "/var/lib/gatewayd";
-
-impl Default for Config {
-    /// What holds with no configuration file.
-    fn default() -> Self {
-        Self {
-            gateway: Identity {
-                id: GatewayId::Auto,
-                labels: BTreeMap::from([("site".to_owned(), String::new())]),
-            },
-            listeners: LISTENER_DEFAULTS.iter().map(|row| Listener::built_in(row, true)).collect(),
-            tls: BTreeMap::new(),
-            auth: Auth::default(),
-            limits: Limits::default(),
-            queues: QueueClasses::default(),
-            storage: Storage::default(),
-            routes: vec![default_route()],
-            collections: BTreeMap::from([(DEFAULT_ROUTE.to_owned(), Collection::default())]),
-            log: Log { level: LogLevel::Info, format: LogFormat::Auto },
-        }
-    }
-}
-
-/// Name of the route that exists while none is written, and of its collection.
-pub(super) const DEFAULT_ROUTE: &str = "readings";
-/// What it takes.
-pub(super) const DEFAULT_TOPIC: &str = "sensors/#";
-
-/// The route that exists while none is written.
-pub(super) fn default_route() -> Route {
-    Route {
-        name: DEFAULT_ROUTE.to_owned(),
-        filters: Filter::parse(DEFAULT_TOPIC).into_iter().collect(),
-        collection: DEFAULT_ROUTE.to_owned(),
-        tags: BTreeMap::new(),
-        topic_regex: None,
-        durability: Durability::Ack,
-    }
-}
-
-impl Default for Collection {
-    fn default() -> Self {
-        Self { retention: Some(Duration::from_secs(30 * 24 * 3600)), bytes_max: 256 * MIB, series_max: 2000 }
-    }
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            message_bytes_max: 2 * MIB,
-            connections_max: 4096,
-            sessions_max: 4096,
-            queues_max: 10_000,
-            session_expiry_max: Duration::from_secs(7 * 24 * 3600),
-            inflight_max: 20,
-            keep_alive_max: Duration::ZERO,
-            retained_max: 10_000,
-            retained_bytes_max: 8 * MIB,
-            memory_max: 128 * MIB,
-        }
-    }
-}
-
-impl Default for QueueClasses {
-    fn default() -> Self {
-        let default =
-            QueueBounds { messages_max: 100_000, bytes_max: 64 * MIB, overflow: Overflow::DropOldest };
-        Self {
-            default,
-            session: QueueBounds { messages_max: 4096, bytes_max: 16 * MIB, ..default },
-            named: BTreeMap::new(),
-        }
-    }
-}
-
-impl Default for Storage {
-    fn default() -> Self {
-        Self {
-            path: PathBuf::from(STATE_PATH),
-            gateway_bytes_max: 72 * MIB,
-            backlog_bytes_max: 512 * MIB,
-            series_bytes_max: GIB,
-            reserve_free: 64 * MIB,
-            bytes_per_day_budget: Some(8 * GIB),
-            elision_window: Duration::from_millis(10),
-            on_corrupt: OnCorrupt::Quarantine,
-        }
-    }
-}
-
-impl Listener {
-    /// Whether only this machine can reach it.
-    #[must_use]
-    pub fn is_local(&self) -> bool {
-        self.bind.is_local()
-    }
-
-    /// A listener that exists without being written.
-    pub(super) fn built_in(row: &ListenerDefault, allow_anonymous: bool) -> Self {
-        Self {
-            name: row.name.to_owned(),
-            enabled: true,
-            kind: row.kind,
-            bind: Bind::Tcp(SocketAddr::new(row.address, row.port)),
-            allow_anonymous,
-            tls: None,
-            client_cert: ClientCert::None,
-            username_from_cert: UsernameFromCert::Cn,
-        }
-    }
-}
-
-impl Bind {
-    /// Whether only this machine can reach it, seen through an IPv4-mapped IPv6 address too.
-    #[must_use]
-    pub fn is_local(&self) -> bool {
-        match self {
-            Self::Tcp(address) => is_loopback(address.ip()),
-            Self::Unix(_) => true,
-        }
-    }
-}
-
-impl fmt::Display for Bind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tcp(address) => address.fmt(f),
-            Self::Unix(path) => write!(f, "unix:{}", path.display()),
-        }
-    }
-}
+const LOG_FORMATS: [(&str, LogFormat); 4] = [
+    ("auto", LogFormat::Auto),
+    ("journal", LogFormat::Journal),
+    ("json", LogFormat::Json),
+    ("text", LogFormat::Text),
+];
 
 impl Config {
     /// The listeners that are served.
@@ -401,91 +272,28 @@ impl Config {
     }
 }
 
-impl QueueClasses {
-    /// Bounds of the queue called `name`: the table of that very name, else the matching pattern with the most
-    /// literal characters (of two alike, the first by name), else `default`.
-    #[must_use]
-    pub fn bounds_of(&self, name: &str) -> &QueueBounds {
-        if let Some(exact) = self.named.get(name) {
-            return exact;
-        }
-        let mut best: Option<(usize, &QueueBounds)> = None;
-        for (pattern, bounds) in &self.named {
-            let literals = pattern.chars().filter(|&c| c != '*').count();
-            if matches_glob(pattern, name) && best.is_none_or(|(most, _)| literals > most) {
-                best = Some((literals, bounds));
-            }
-        }
-        best.map_or(&self.default, |(_, bounds)| bounds)
+fn check_storage(Config { limits, storage, .. }: &mut Config, found: &mut Findings) {
+    if storage.path.as_os_str().is_empty() {
+        found.refuse("storage.path", "\"\" is empty: leave the key out for the default");
     }
-}
-
-/// Whether `ip` is loopback, seen through an IPv4-mapped IPv6 address too.
-fn is_loopback(ip: IpAddr) -> bool {
-    ip.to_canonical().is_loopback()
-}
-
-/// Whether `name` fits `pattern`, in which `*` stands for any run of characters. Linear in the product of both
-/// lengths: only the last `*` is tried again.
-fn matches_glob(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let Some(mut rest) = parts.next().and_then(|first| name.strip_prefix(first)) else {
-        return false;
-    };
-    let mut parts = parts.peekable();
-    if parts.peek().is_none() {
-        return rest.is_empty();
+    let waiting = UNPERSISTED_BYTES_MAX as u64;
+    let [message, file] = [limits.message_bytes_max, storage.gateway_bytes_max].map(show_bytes);
+    if limits.memory_max < limits.message_bytes_max + waiting {
+        let [memory, least, waiting] =
+            [limits.memory_max, limits.message_bytes_max + waiting, waiting].map(show_bytes);
+        let text = format!(
+            "{memory} is less than {least}: one message of limits.message_bytes_max, {message}, and {waiting} of \
+             messages that wait for the flash"
+        );
+        found.contradict(["limits.memory_max", "limits.message_bytes_max"], text);
     }
-    while let Some(part) = parts.next() {
-        if parts.peek().is_none() {
-            return rest.ends_with(part);
-        }
-        match rest.split_once(part) {
-            Some((_, after)) => rest = after,
-            None => return false,
-        }
+    if storage.gateway_bytes_max / 8 < limits.message_bytes_max {
+        let text = format!("{file} is less than eight messages of limits.message_bytes_max, {message}");
+        found.contradict(["storage.gateway_bytes_max", "limits.message_bytes_max"], text);
     }
-    true
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_glob_matches_as_by_trying_every_split() {
-        fn slow(pattern: &[u8], name: &[u8]) -> bool {
-            match pattern.split_first() {
-                None => name.is_empty(),
-                Some((b'*', rest)) => (0..=name.len()).any(|skip| slow(rest, &name[skip..])),
-                Some((c, rest)) => name.first() == Some(c) && slow(rest, &name[1..]),
-            }
-        }
-        let words: Vec<String> = (0..3_usize.pow(5))
-            .map(|n| (0..5).map(|i| ['a', 'b', '*'][n / 3_usize.pow(i) % 3]).collect())
-            .collect();
-        for pattern in &words {
-            for name in ["", "a", "ab", "ba", "aab", "abab", "abbab", "aaaaaa", "abaabb", "babab"] {
-                for cut in 0..=pattern.len() {
-                    let pattern = &pattern.as_bytes()[..cut];
-                    let text = std::str::from_utf8(pattern).unwrap();
-                    assert_eq!(matches_glob(text, name), slow(pattern, name.as_bytes()), "{text} {name}");
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn the_closest_table_bounds_a_queue() {
-        let mut queues = QueueClasses::default();
-        for (messages_max, name) in [(1, "big*"), (2, "big-red*"), (3, "big-red-one"), (4, "*")] {
-            queues.named.insert(name.to_owned(), QueueBounds { messages_max, ..queues.default });
-        }
-        let bound = |name| queues.bounds_of(name).messages_max;
-        assert_eq!(bound("big"), 1);
-        assert_eq!(bound("big-red-two"), 2);
-        assert_eq!(bound("big-red-one"), 3);
-        assert_eq!(bound("small"), 4);
-        assert_eq!(QueueClasses::default().bounds_of("small").messages_max, 100_000);
+    if limits.retained_bytes_max > storage.gateway_bytes_max / 4 {
+        let retained = show_bytes(limits.retained_bytes_max);
+        let text = format!("{retained} is more than a quarter of storage.gateway_bytes_max, {file}");
+        found.contradict(["limits.retained_bytes_max", "storage.gateway_bytes_max"], text);
     }
 }

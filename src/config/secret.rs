@@ -4,6 +4,10 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use super::error::Problem;
+use super::form::{Description, FilePath, Form, quoted};
+use super::reader::Written;
+
 /// Where a secret is kept: `{ file = "..." }`, `{ credential = "..." }` or `{ env = "..." }`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Secret {
@@ -32,7 +36,7 @@ impl Secret {
         read: &dyn Fn(&Self) -> Result<Vec<u8>, std::io::Error>,
     ) -> Result<Vec<u8>, SecretError> {
         let failed = |reason| SecretError { secret: self.clone(), reason };
-        let mut bytes = read(self).map_err(failed)?;
+        let mut bytes = crate::text::normalize(&read(self).map_err(failed)?).into_owned();
         if bytes.last() == Some(&b'\n') {
             bytes.pop();
             if bytes.last() == Some(&b'\r') {
@@ -43,6 +47,38 @@ impl Secret {
             return Err(failed(std::io::Error::new(std::io::ErrorKind::InvalidData, "it is empty")));
         }
         Ok(bytes)
+    }
+}
+
+/// The form of a [`Secret`]. What stands there instead may be the secret itself, so no message repeats it.
+pub struct SecretPlace;
+
+impl Form<Secret> for SecretPlace {
+    fn read(&self, written: &mut Written<'_>) -> Option<Secret> {
+        if let [(name, value)] = written.members().collect::<Vec<_>>()[..]
+            && let Some(text) = value.get_ref().as_str().filter(|text| !text.is_empty())
+        {
+            match name.get_ref().as_ref() {
+                "file" => return FilePath.read(&mut written.item(value)).map(Secret::File),
+                "credential" if !text.contains('/') => return Some(Secret::Credential(text.to_owned())),
+                "env" => return Some(Secret::Env(text.to_owned())),
+                _ => {}
+            }
+        }
+        let found = if written.value().is_table() { "another table" } else { "a plain value" };
+        written.report(Problem::WrongType { wants: self.describe().takes, found: found.to_owned() })
+    }
+
+    fn show(&self, secret: &Secret) -> Option<String> {
+        Some(match secret {
+            Secret::File(path) => format!("{{ file = {} }}", FilePath.show(path)?),
+            Secret::Credential(name) => format!("{{ credential = {} }}", quoted(name)),
+            Secret::Env(name) => format!("{{ env = {} }}", quoted(name)),
+        })
+    }
+
+    fn describe(&self) -> Description {
+        Description::of("{ file = \"PATH\" }, { credential = \"NAME\" } or { env = \"NAME\" }")
     }
 }
 

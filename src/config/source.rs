@@ -110,13 +110,9 @@ impl SourceFile {
         Place { file: self.path.clone(), line, column }
     }
 
-    /// What is written at `span`: its first line, cut short.
+    /// What is written at `span`, as a message may repeat it.
     pub fn snippet(&self, span: Range<usize>) -> String {
-        let line = self.text.get(span).unwrap_or("").lines().next().unwrap_or("");
-        if line.chars().count() <= 48 {
-            return line.to_owned();
-        }
-        line.chars().take(45).chain("...".chars()).collect()
+        crate::text::excerpt(self.text.get(span).unwrap_or(""))
     }
 
     /// The key at `span` with the table that it stands in, which may be a table itself.

@@ -1,6 +1,5 @@
 //! What the configuration means to the machine.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -48,13 +47,8 @@ impl GatewayPolicy {
 /// The broker's part of the configuration. The quotas are what the store grants.
 #[must_use]
 pub fn broker_policy(config: &Config, flash_quota_bytes: u64, backlog_quota_bytes: u64) -> broker::Policy {
-    // The broker takes the first that matches, so the closest comes first: a name by itself, then the pattern with the
-    // most literal characters.
-    let mut named: Vec<_> = config.queues.named.iter().collect();
-    named.sort_by_key(|(pattern, _)| {
-        let literals = pattern.chars().filter(|c| *c != '*').count();
-        (pattern.contains('*'), Reverse(literals))
-    });
+    // The broker takes the first that matches.
+    let named = config.queues.closest_first();
     broker::Policy {
         session_bounds: bounds(&config.queues.session),
         named_bounds: named.into_iter().map(|(pattern, b)| (pattern.as_str().into(), bounds(b))).collect(),

@@ -137,3 +137,16 @@ impl Message {
         self.address.len() + self.body.len() + self.properties.len() + annotations
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::swap_separators;
+
+    #[test]
+    fn swapping_separators_twice_is_the_identity() {
+        assert_eq!(swap_separators("a.b/c//ü."), "a/b.c..ü/");
+        for text in ["", "a", "/", ".", "sensors/room.1/temp", "ü.é/😀"] {
+            assert_eq!(swap_separators(&swap_separators(text)), text);
+        }
+    }
+}

@@ -1,6 +1,6 @@
 //! MQTT 3.1, 3.1.1 and 5.0.
 //!
-//! Owns the wire form of the packets (`codec`), the rules of topic names and filters (`topic`), and the endpoint of
+//! Owns the wire form of the packets (`codec`) and the endpoint of
 //! one connection (`connection`): a machine without I/O that turns packets into calls of the broker and deliveries
 //! into packets. Leaves queues, retained values and delivery to `broker`, sockets to `net`.
 
@@ -11,5 +11,6 @@ pub mod delivery;
 mod owed;
 mod publish;
 mod subscription;
-pub mod topic;
 mod version5;
+
+pub use crate::topic;

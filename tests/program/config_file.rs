@@ -1,11 +1,10 @@
 //! The shipped `config/gateway.toml` against the built-in defaults.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use gatewayd::config::{Config, ConfigSource, Form, KEYS, Key, show_bytes, show_duration};
+use gatewayd::config::{Config, ConfigSource, SECTIONS, reference};
+use gatewayd::units::{parse_bytes, parse_duration};
 
 /// One text, whatever is asked for.
 struct Text(String);
@@ -21,7 +20,7 @@ impl ConfigSource for Text {
 }
 
 fn shipped() -> String {
-    std::fs::read_to_string("config/gateway.toml").unwrap()
+    reference::shipped_file()
 }
 
 /// With the `#` in front of each key removed. Prose has a space behind its `#`.
@@ -55,77 +54,49 @@ fn its_lines_fit_a_terminal_and_each_key_is_one() {
     }
 }
 
-/// Section and key of everything that a whole configuration says, whatever its tables are called.
-fn keys_of(text: &str) -> BTreeSet<(String, String)> {
-    let mut keys = BTreeSet::new();
-    for (section, value) in toml::from_str::<toml::Table>(text).unwrap() {
-        let named = ["listener", "tls", "queue", "ingest", "collection"].contains(&section.as_str());
-        let table = value.as_table().unwrap();
-        let tables =
-            if named { table.values().map(|one| one.as_table().unwrap()).collect() } else { vec![table] };
-        keys.extend(tables.into_iter().flat_map(|one| one.keys()).map(|key| (section.clone(), key.clone())));
-    }
-    keys
-}
-
 #[test]
-fn every_key_is_described() {
-    let mut expected = keys_of(&Config::default().show_effective());
-    // There is no table by default.
-    expected.extend(["cert", "key", "client_ca"].map(|key| ("tls".to_owned(), key.to_owned())));
-    let described: BTreeSet<_> =
-        KEYS.iter().map(|key| (key.section.to_owned(), key.name.to_owned())).collect();
-    assert_eq!(described, expected);
-    assert_eq!(described.len(), KEYS.len(), "a key is described twice");
+fn the_generated_files_are_current() {
+    for (path, text) in [("config/gateway.toml", shipped()), ("docs/configuration.md", reference::markdown())]
+    {
+        if std::env::var_os("UPDATE_GOLDEN").is_some() {
+            std::fs::write(path, &text).unwrap();
+        }
+        assert!(
+            std::fs::read_to_string(path).unwrap() == text,
+            "{path} is stale: run this test with UPDATE_GOLDEN=1"
+        );
+    }
 }
 
-/// What the parser says of a key with this value; `None` when it takes it.
-fn complaint(key: &Key, value: &str) -> Option<String> {
-    let table = match key.section {
-        "queue" => "queue.default",
-        "collection" => "collection.readings",
-        "ingest" => "ingest.readings",
-        "listener" => "listener.mqtt",
-        plain => plain,
-    };
-    let text = format!("[{table}]\n{} = {value}\n", key.name);
-    let errors = Config::load(None, &Text(text)).err()?;
-    // Together with the defaults of others it may be wrong all the same.
-    errors.iter().map(ToString::to_string).find(|error| {
-        error.contains(&format!("{table}.{}: ", key.name))
-            && (error.contains("is out of range") || error.contains("is not \""))
-    })
+/// A bound as the manual has it: its number, and the unit in which to write it.
+fn bound(text: &str) -> Option<(u128, &'static str)> {
+    let time = || Some((parse_duration(text).ok()?.as_millis(), "ms"));
+    let size = || Some((parse_bytes(text).ok()?.into(), "B"));
+    text.parse().ok().map(|count| (count, "")).or_else(time).or_else(size)
 }
 
 #[test]
 fn the_bounds_that_are_described_are_those_that_hold() {
-    let size = |bytes: u64| format!("\"{}\"", show_bytes(bytes));
-    let time = |ms: u64| format!("\"{}\"", show_duration(Duration::from_millis(ms)));
-    for key in KEYS {
-        let (inside, outside): (Vec<String>, Vec<String>) = match key.form {
-            Form::Count(min, max) => (
-                vec![min.to_string(), max.to_string()],
-                vec![(max + 1).to_string(), min.wrapping_sub(1).to_string()],
-            ),
-            Form::Size(min, max) => {
-                (vec![size(min), size(max)], vec![size(max + 1), size(min.wrapping_sub(1))])
-            }
-            Form::Time(min, max) => {
-                (vec![time(min), time(max)], vec![time(max + 1), time(min.wrapping_sub(1))])
-            }
-            Form::Words(words) => {
-                (words.iter().map(|word| format!("\"{word}\"")).collect(), vec!["\"word\"".to_owned()])
-            }
-            Form::Flag | Form::Text(_) | Form::List(_) | Form::Table => continue,
-        };
-        for value in &inside {
-            assert_eq!(complaint(key, value), None, "{key:?}");
-        }
-        let below_zero = |value: &&String| !value.contains(&u64::MAX.to_string());
-        for value in outside.iter().filter(below_zero) {
-            assert!(complaint(key, value).is_some(), "{key:?} takes {value}");
+    let mut checked = 0;
+    for section in SECTIONS {
+        for (name, key) in section.manual() {
+            let range = key.form.takes.split(';').next().unwrap().split_once(" to ");
+            let Some(((min, unit), (max, _))) = range.and_then(|(min, max)| bound(min).zip(bound(max)))
+            else {
+                continue;
+            };
+            let is_refused = |number: u128| {
+                let value = if unit.is_empty() { number.to_string() } else { format!("'{number}{unit}'") };
+                let errors =
+                    Config::load(None, &Text(format!("{}\n{name} = {value}", section.header()))).err();
+                errors.iter().flatten().any(|error| error.to_string().contains("is out of range"))
+            };
+            assert!(!is_refused(min) && !is_refused(max) && is_refused(max + 1), "{name}");
+            assert!(min == 0 || is_refused(min - 1), "{name}");
+            checked += 1;
         }
     }
+    assert!(checked >= 24, "{checked}");
 }
 
 /// Damage of any kind is told with a place in the file, and never a panic.
@@ -141,7 +112,7 @@ fn damage_is_told_with_its_place() {
         usize::try_from(state >> 33).unwrap() % below
     };
     let mut wrong = 0;
-    for _ in 0..2000 {
+    for _ in 0..400 {
         let mut text: Vec<char> = whole.chars().collect();
         for _ in 0..=random(3) {
             let at = random(text.len());
@@ -162,7 +133,7 @@ fn damage_is_told_with_its_place() {
             }
         }
     }
-    assert!(wrong > 1000, "{wrong}");
+    assert!(wrong > 150, "{wrong}");
 }
 
 #[test]

@@ -155,13 +155,27 @@ fn matching_overlap_and_cover_agree_with_enumeration() {
 fn a_name_is_the_filter_of_itself_alone() {
     let topic = name("$SYS/broker/load");
     assert!(matches(topic.into(), topic));
-    assert!(!TopicFilter::from(topic).has_wildcards() && filter("a/+").has_wildcards());
 }
 
 #[test]
-fn swapping_separators_twice_is_the_identity() {
-    assert_eq!(swap_separators("a.b/c//ü."), "a/b.c..ü/");
-    for text in ["", "a", "/", ".", "sensors/room.1/temp", "ü.é/😀"] {
-        assert_eq!(swap_separators(&swap_separators(text)), text);
+fn a_filter_in_another_notation_is_doubted_with_what_it_means() {
+    for typed in [
+        "a.*.b",
+        "a.+.b",
+        "a/*/b",
+        "a/x*/b",
+        " a/+/b",
+        "a/+/b\u{a0}",
+        "a/ /b",
+        "a / + / b",
+        "'a/+/b'",
+        "a\\+\\b",
+    ] {
+        let said = parse_typed(typed).err().or_else(|| doubt(typed)).unwrap();
+        assert!(said.ends_with("did you mean \"a/+/b\"?"), "{typed}: {said}");
     }
+    for usual in ["#", "/", "a", "/a/+", "spBv1.0/#", "living room/lamp", "$SYS/#"] {
+        assert_eq!((parse_typed(usual).is_ok(), doubt(usual)), (true, None), "{usual}");
+    }
+    assert!(parse_typed("a/#/b").is_err() && !matches_text("a/#/b", "a/x/b"));
 }

@@ -5,14 +5,21 @@ use super::{FilterLevel, TopicFilter, TopicName};
 /// Whether a message published to `name` is wanted by `filter`. Section 4.7.
 #[must_use]
 pub fn matches(filter: TopicFilter<'_>, name: TopicName<'_>) -> bool {
-    if name.is_reserved() && begins_with_wildcard(filter) {
+    matches_text(filter.as_str(), name.as_str())
+}
+
+/// [`matches`] for texts that were checked when they came in. A misplaced `#` matches nothing.
+#[must_use]
+pub fn matches_text(filter: &str, name: &str) -> bool {
+    if name.starts_with('$') && filter.starts_with(['+', '#']) {
         return false;
     }
     // Bytes, not text: a separator is one byte, and equal bytes are equal text.
-    let mut levels = name.as_str().as_bytes().split(|&byte| byte == b'/');
-    for wanted in filter.as_str().as_bytes().split(|&byte| byte == b'/') {
+    let mut levels = name.as_bytes().split(|&byte| byte == b'/');
+    let mut wanted_levels = filter.as_bytes().split(|&byte| byte == b'/');
+    while let Some(wanted) = wanted_levels.next() {
         match (wanted, levels.next()) {
-            (b"#", _) => return true,
+            (b"#", _) => return wanted_levels.next().is_none(),
             (b"+", Some(_)) => {}
             (text, Some(level)) if text == level => {}
             (_, _) => return false,

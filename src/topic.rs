@@ -1,10 +1,11 @@
 //! Topic names and topic filters. MQTT 3.1.1 section 4.7.
 //!
-//! Owns their rules, the reference matcher and the relations between filters that access rules need. The index
+//! Owns their rules, matching, the relations between filters, and advice for people who type them. The index
 //! that finds the subscriptions of a topic is `broker`'s.
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects, clippy::wildcard_enum_match_arm)]
 
+mod advice;
 mod relation;
 #[cfg(test)]
 #[expect(clippy::indexing_slicing, reason = "a test may panic")]
@@ -12,7 +13,8 @@ mod tests;
 
 use std::fmt;
 
-pub use relation::{covers, filters_overlap, matches};
+pub use advice::{doubt, parse_typed};
+pub use relation::{covers, filters_overlap, matches, matches_text};
 
 use crate::limits::{TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
 
@@ -119,12 +121,6 @@ impl<'a> TopicFilter<'a> {
             Some(_) | None => Err(TopicError::ShareMalformed),
         }
     }
-
-    /// Has a `+` or a `#`.
-    #[must_use]
-    pub fn has_wildcards(self) -> bool {
-        self.0.bytes().any(is_wildcard)
-    }
 }
 
 impl<'a> From<TopicName<'a>> for TopicFilter<'a> {
@@ -133,8 +129,6 @@ impl<'a> From<TopicName<'a>> for TopicFilter<'a> {
         Self(name.0)
     }
 }
-
-pub use crate::message::swap_separators;
 
 struct Scan {
     wildcards: bool,

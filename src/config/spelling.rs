@@ -1,0 +1,95 @@
+//! The word that somebody meant: after a typo, with its parts in another order, or in another broker's terms.
+
+/// Words of other brokers' files that are close to no word of ours, with the word that means it.
+const ELSEWHERE: [(&str, &str); 20] = [
+    ("drop-head", "drop_oldest"),
+    ("reject-publish", "reject"),
+    ("warning", "warn"),
+    ("port", "bind"),
+    ("address", "bind"),
+    ("host", "bind"),
+    ("addr", "bind"),
+    ("protocol", "kind"),
+    ("type", "kind"),
+    ("password", "password_file"),
+    ("certfile", "cert"),
+    ("certificate", "cert"),
+    ("keyfile", "key"),
+    ("cafile", "client_ca"),
+    ("require_certificate", "client_cert"),
+    ("use_identity_as_username", "username_from_cert"),
+    ("persistence_location", "path"),
+    ("data_dir", "path"),
+    ("max_queued_messages", "messages_max"),
+    ("persistent_client_expiration", "session_expiry_max"),
+];
+
+/// The key among `known` that `written` most likely means.
+pub(super) fn nearest<'k>(written: &str, known: &[&'k str]) -> Option<&'k str> {
+    if let Some((_, meant)) = ELSEWHERE.iter().find(|(word, _)| *word == written) {
+        return known.iter().find(|key| *key == meant).copied();
+    }
+    let words = |name: &str| {
+        let mut words: Vec<String> = name.to_lowercase().split(['_', '-']).map(str::to_owned).collect();
+        words.sort_unstable();
+        words
+    };
+    let meant = words(written);
+    if let Some(key) = known.iter().find(|key| words(key) == meant) {
+        return Some(key);
+    }
+    let within = (written.chars().count() / 3).clamp(1, 4);
+    known
+        .iter()
+        .map(|key| (distance(&written.to_lowercase(), key), *key))
+        .filter(|(distance, _)| *distance <= within)
+        .min_by_key(|(distance, _)| *distance)
+        .map(|(_, key)| key)
+}
+
+/// Edits from `a` to `b`: insert, delete, replace, or swap two neighbours (optimal string alignment).
+fn distance(a: &str, b: &str) -> usize {
+    let a: Vec<char> = a.chars().take(64).collect();
+    let b: Vec<char> = b.chars().take(64).collect();
+    let mut before: Vec<usize> = Vec::new();
+    let mut above: Vec<usize> = (0..=b.len()).collect();
+    for (i, &ca) in a.iter().enumerate() {
+        let mut row = vec![i + 1];
+        for (j, &cb) in b.iter().enumerate() {
+            let mut cost = (above[j] + usize::from(ca != cb)).min(above[j + 1] + 1).min(row[j] + 1);
+            if i > 0 && j > 0 && ca == b[j - 1] && a[i - 1] == cb {
+                cost = cost.min(before[j - 1] + 1);
+            }
+            row.push(cost);
+        }
+        before = above;
+        above = row;
+    }
+    above.last().copied().unwrap_or(a.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn distance_counts_edits() {
+        for (a, b, edits) in
+            [("", "", 0), ("", "abc", 3), ("bind", "bnid", 1), ("bind", "bond", 1), ("kind", "kinds", 1)]
+        {
+            assert_eq!(distance(a, b), edits, "{a} {b}");
+            assert_eq!(distance(b, a), edits, "{b} {a}");
+        }
+    }
+
+    #[test]
+    fn a_typo_another_order_and_another_brokers_word_find_the_key() {
+        let limits = &["inflight_max", "connections_max", "memory_max"];
+        assert_eq!(nearest("inflight_maks", limits), Some("inflight_max"));
+        assert_eq!(nearest("max_connections", limits), Some("connections_max"));
+        assert_eq!(nearest("Memory-Max", limits), Some("memory_max"));
+        assert_eq!(nearest("colour", limits), None);
+        assert_eq!(nearest("port", &["kind", "bind"]), Some("bind"));
+        assert_eq!(nearest("port", limits), None);
+    }
+}

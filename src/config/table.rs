@@ -1,0 +1,195 @@
+//! The table of keys. One row declares a key: its description, name, type, default and [`Form`](super::form::Form).
+//!
+//! ```text
+//! table! {
+//!     /// `[limits]`.
+//!     pub struct Limits {
+//!         /// Largest body of one message.
+//!         message_bytes_max: u64 = 2 * MIB, Size(KIB, 256_000_000);
+//!     }
+//! }
+//! ```
+//!
+//! The row becomes the field and its default, the parser with its messages, the line of `--show-effective`, and the
+//! entries of `config/gateway.toml`, `docs/configuration.md` and gateway.toml(5).
+
+use std::collections::BTreeMap;
+
+use super::form::Description;
+use super::reader::{Reader, Written};
+
+/// A structure that a TOML table fills. Implemented by `table!` and `keys!`.
+pub trait Table: Default + 'static {
+    const KEYS: &'static [Key<Self>];
+}
+
+/// One row.
+pub struct Key<T> {
+    pub name: &'static str,
+    pub(super) summary: &'static str,
+    pub(super) apply: fn(&mut T, &mut Written<'_>),
+    pub(super) show: fn(&T) -> Option<String>,
+    pub(super) describe: fn() -> Description,
+}
+
+/// A key with its value in some table, for everything that prints.
+pub struct Entry {
+    pub name: &'static str,
+    pub summary: &'static str,
+    /// As TOML; `None` for a key that is left out.
+    pub value: Option<String>,
+    pub form: Description,
+}
+
+/// The keys of `table` with their values.
+pub fn entries<T: Table>(table: &T) -> Vec<Entry> {
+    let entry = |key: &Key<T>| Entry {
+        name: key.name,
+        summary: key.summary.trim(),
+        value: (key.show)(table),
+        form: (key.describe)(),
+    };
+    T::KEYS.iter().map(entry).collect()
+}
+
+/// What a section becomes: one [`Table`] for `[limits]`, a map or a list of them for `[tls.NAME]`.
+pub trait Shape {
+    type Table: Table;
+    const IS_NAMED: bool;
+
+    /// The section of all files, laid over each other.
+    fn read(reader: &mut Reader<'_>) -> Self;
+
+    /// Its tables by name; the name is empty where they have none.
+    fn tables(&self) -> Vec<(&str, &Self::Table)>;
+}
+
+impl<T: Table> Shape for T {
+    type Table = T;
+    const IS_NAMED: bool = false;
+
+    fn read(reader: &mut Reader<'_>) -> Self {
+        reader.plain()
+    }
+
+    fn tables(&self) -> Vec<(&str, &T)> {
+        vec![("", self)]
+    }
+}
+
+impl<T: Table> Shape for BTreeMap<String, T> {
+    type Table = T;
+    const IS_NAMED: bool = true;
+
+    fn read(reader: &mut Reader<'_>) -> Self {
+        let names = reader.names(super::form::check_name);
+        names.into_iter().map(|name| (name.clone(), reader.named(&name, T::default()))).collect()
+    }
+
+    fn tables(&self) -> Vec<(&str, &T)> {
+        self.iter().map(|(name, table)| (name.as_str(), table)).collect()
+    }
+}
+
+/// The tables of a section by name.
+type Tables<'a> = Vec<(&'a str, Vec<Entry>)>;
+
+/// A section of the file. A plain and a named one may share their name: `[a]` beside `[a.NAME]`.
+pub struct Section {
+    pub name: &'static str,
+    pub is_named: bool,
+    pub about: &'static str,
+    /// Its keys with their defaults.
+    pub keys: fn() -> Vec<Entry>,
+    pub tables: fn(&super::Config) -> Tables<'_>,
+}
+
+impl Section {
+    /// `[limits]`, or `[listener.NAME]`.
+    #[must_use]
+    pub fn header(&self) -> String {
+        format!("[{}{}]", self.name, if self.is_named { ".NAME" } else { "" })
+    }
+
+    pub(super) fn has_key(&self, name: &str) -> bool {
+        (self.keys)().iter().any(|key| key.name == name)
+    }
+}
+
+/// Declares a structure and its keys. `pub struct Listener(name)` has a field for the table's own name too.
+macro_rules! table {
+    (
+        $(#[$meta:meta])*
+        pub struct $table:ident $(($name:ident))? {
+            $($(#[doc = $doc:literal])+ $field:ident $(as $key:literal)?: $type:ty = $default:expr, $form:expr;)+
+        }
+    ) => {
+        $(#[$meta])*
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct $table {
+            $(pub $name: String,)?
+            $($(#[doc = $doc])+ pub $field: $type,)+
+        }
+
+        $crate::config::table::keys! {
+            for $table $(($name))? { $($(#[doc = $doc])+ $field $(as $key)?: $type = $default, $form;)+ }
+        }
+    };
+}
+
+/// Declares the keys of a structure of another module. `field as "key"` is for a key that is not named as its field.
+macro_rules! keys {
+    (
+        for $table:ident $(($name:ident))? {
+            $($(#[doc = $doc:literal])+ $field:ident $(as $key:literal)?: $type:ty = $default:expr, $form:expr;)+
+        }
+    ) => {
+        impl Default for $table {
+            fn default() -> Self {
+                Self { $($name: String::new(),)? $($field: $default,)+ }
+            }
+        }
+
+        impl $crate::config::table::Table for $table {
+            const KEYS: &'static [$crate::config::table::Key<Self>] = &[$($crate::config::table::Key {
+                name: [$($key,)? stringify!($field)][0],
+                summary: concat!($($doc),+),
+                apply: |table, written| $crate::config::form::Form::<$type>::apply(&$form, &mut table.$field, written),
+                show: |table| $crate::config::form::Form::<$type>::show(&$form, &table.$field),
+                describe: || $crate::config::form::Form::<$type>::describe(&$form),
+            },)+];
+        }
+    };
+}
+
+/// Declares the whole configuration: a row for each section, with its name in the file and its [`Shape`].
+macro_rules! sections {
+    (
+        $(#[$meta:meta])*
+        pub struct $config:ident { $($(#[doc = $doc:literal])+ $field:ident as $name:literal: $type:ty;)+ }
+    ) => {
+        $(#[$meta])*
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct $config {
+            $($(#[doc = $doc])+ pub $field: $type,)+
+        }
+
+        /// Every section, in the order of the shipped file.
+        pub const SECTIONS: &[Section] = &[$(Section {
+            name: $name,
+            is_named: <$type as Shape>::IS_NAMED,
+            about: concat!($($doc),+).trim_ascii(),
+            keys: || entries(&<$type as Shape>::Table::default()),
+            tables: |config| config.$field.tables().into_iter().map(|(name, table)| (name, entries(table))).collect(),
+        },)+];
+
+        impl $config {
+            /// What `documents` say, before the sections are held against each other.
+            pub(super) fn read(documents: &[Document<'_>], found: &mut Findings) -> Self {
+                Self { $($field: Shape::read(&mut Reader::new($name, documents, found)),)+ }
+            }
+        }
+    };
+}
+
+pub(super) use {keys, sections, table};
