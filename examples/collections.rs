@@ -57,6 +57,7 @@ fn reading(sequence: u64, time: i64, topic: &str, payload: String) -> Reading {
         estimated: None,
         origin: Origin { topic: topic.into(), tags: Vec::new() },
         payload: Bytes::from(payload),
+        ..Reading::default()
     }
 }
 

@@ -17,13 +17,14 @@ use super::queue::entry::Entry;
 use super::queue::{Offered, Queue, Role};
 use super::routing::topic_index::mqtt_levels;
 use super::terms::counters::LossReason;
-use super::terms::queue::{CollectionPlan, Flushable, QueueIndex};
+use super::terms::queue::{CollectionPlan, Flushable, QueueIndex, QueueKind};
 use super::terms::subscription::SubscribeOptions;
 use super::turn::Turn;
+use super::turn::receipt::Run;
 use crate::ids::RowKey;
 use crate::invariant::Sure;
 use crate::message::Assurance;
-use crate::time::Now;
+use crate::time::{Now, Wall};
 
 impl Broker {
     /// Makes the collections those of the configuration. One that is no longer wanted takes no more, and goes when
@@ -191,6 +192,22 @@ impl Broker {
             queue.settle(&mut turn, &entry);
         }
         self.end_if_unwanted(now, index);
+    }
+
+    /// Extends a collection's receipt by stored readings that retention has removed. They were delivered long ago, so
+    /// they do not count among the messages that the broker lost.
+    pub fn report_removal(
+        &mut self,
+        now: Now,
+        name: &str,
+        reason: LossReason,
+        (messages, bytes): (u64, u64),
+        [first, last]: [Wall; 2],
+    ) {
+        let run = Run { messages, bytes, first: (RowKey(0), first), last: (RowKey(0), last) };
+        for record in self.losses.add_run((name, Some(QueueKind::Collection)), reason, run) {
+            self.ledger.touch_soon(now.mono, record);
+        }
     }
 
     /// After a start: what `series.redb` holds of a collection, all rows up to `key`, is not stored again.

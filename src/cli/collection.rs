@@ -86,7 +86,13 @@ pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> i
         }
         taken.push(&route.collection);
         let origin = origin_of(&config.routes, &route.collection, &test.topic);
-        let item = Item { time: 0, estimated: false, origin: &origin, payload: test.payload.as_bytes() };
+        let item = Item {
+            time: 0,
+            estimated: false,
+            measured: false,
+            origin: &origin,
+            payload: test.payload.as_bytes(),
+        };
         let mut text = Vec::new();
         put_json(&mut text, &item);
         let text = String::from_utf8_lossy(&text).replace("\"_received_at\": 0", "\"_received_at\": (now)");

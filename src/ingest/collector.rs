@@ -29,6 +29,8 @@ pub struct Taken {
     pub received_at: i64,
     /// The clock was not trusted.
     pub estimated: Option<EstimatedBy>,
+    /// It arrived before this start.
+    pub replayed: bool,
     pub payload: Bytes,
 }
 
@@ -87,6 +89,8 @@ impl Collector {
             sequence: taken.sequence,
             time: taken.received_at,
             estimated: taken.estimated,
+            measured_at: None,
+            replayed: taken.replayed,
             origin,
             payload: taken.payload,
         });
@@ -197,6 +201,7 @@ mod tests {
                 topic: "s/a".into(),
                 received_at: 0,
                 estimated: None,
+                replayed: false,
                 payload: Bytes::copy_from_slice(payload),
             });
         }

@@ -3,15 +3,18 @@
 #![expect(clippy::disallowed_methods, reason = "reading the clocks is what this file is for")]
 
 use std::fs;
-use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
 
+use super::time_sync;
 use crate::time::{Mono, Now, Wall};
 
 /// 2025-01-01: an earlier wall clock was never set.
 const PLAUSIBLE_SINCE_MS: u64 = 1_735_689_600_000;
+
+/// A wall clock that moves by more than this against the time since the boot was set by somebody.
+const STEP_MS_MIN: u64 = 5_000;
 
 /// Reads both clocks.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +25,8 @@ pub struct Clock {
     /// What the wall clock showed then: it goes on from there as long as it is not trusted, so that one correction
     /// holds for all its estimates.
     began_wall: Wall,
+    /// When the system booted, by the wall clock of then.
+    booted_ms: i64,
     wall_trusted: bool,
 }
 
@@ -29,9 +34,14 @@ impl Clock {
     /// Monotonic time counts from here.
     #[must_use]
     pub fn start() -> Self {
-        let began_system_ms = monotonic_ms();
-        let mut clock =
-            Self { began: Instant::now(), began_system_ms, began_wall: wall(), wall_trusted: false };
+        let began_system_ms = system_ms(ClockId::Monotonic);
+        let mut clock = Self {
+            began: Instant::now(),
+            began_system_ms,
+            began_wall: wall(),
+            booted_ms: booted_ms(),
+            wall_trusted: false,
+        };
         clock.look_for_trust();
         clock
     }
@@ -57,15 +67,16 @@ impl Clock {
         self.began + at.since(Mono(0))
     }
 
-    /// Asks the system whether the wall clock may be believed: where systemd synchronises time, its mark must be
-    /// there; elsewhere the time must be plausible. A clock that was right once goes on well enough by itself.
+    /// Asks whether the wall clock may be believed. A clock that was right once goes on well enough by itself.
     pub fn look_for_trust(&mut self) {
-        self.wall_trusted |= is_trusted(wall(), Path::new("/run/systemd/timesync"));
+        self.wall_trusted = self.wall_trusted
+            || is_trusted(wall(), booted_ms().abs_diff(self.booted_ms), time_sync::is_synchronised());
     }
 }
 
-fn is_trusted(wall: Wall, by_systemd: &Path) -> bool {
-    wall.0 >= PLAUSIBLE_SINCE_MS && (!by_systemd.exists() || by_systemd.join("synchronized").exists())
+/// The date must be plausible, and either synchronised or set while the gateway ran (by ntpdate, GPS or hand).
+const fn is_trusted(wall: Wall, step_ms: u64, is_synchronised: bool) -> bool {
+    wall.0 >= PLAUSIBLE_SINCE_MS && (is_synchronised || step_ms > STEP_MS_MIN)
 }
 
 /// Tells this boot of the system from others.
@@ -75,8 +86,12 @@ pub fn system_boot() -> u32 {
     crc32fast::hash(&identifier)
 }
 
-fn monotonic_ms() -> i64 {
-    let time = Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default();
+fn booted_ms() -> i64 {
+    wall().0.cast_signed() - system_ms(ClockId::Boottime)
+}
+
+fn system_ms(clock: ClockId) -> i64 {
+    let time = Duration::try_from(clock_gettime(clock)).unwrap_or_default();
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
@@ -91,15 +106,10 @@ mod tests {
 
     #[test]
     fn the_clock_is_trusted_when_it_is_plausible_and_synchronised() {
-        let folder = std::env::temp_dir().join(format!("gatewayd-clock-{}", std::process::id()));
         let now = Wall(PLAUSIBLE_SINCE_MS);
-        assert!(is_trusted(now, &folder), "nobody synchronises here");
-        assert!(!is_trusted(Wall(PLAUSIBLE_SINCE_MS - 1), &folder));
-        fs::create_dir_all(&folder).unwrap();
-        assert!(!is_trusted(now, &folder));
-        fs::write(folder.join("synchronized"), "").unwrap();
-        assert!(is_trusted(now, &folder));
-        fs::remove_dir_all(&folder).unwrap();
+        assert!(!is_trusted(now, 0, false), "a plausible date alone says nothing");
+        assert!(is_trusted(now, 0, true) && is_trusted(now, 60_000, false));
+        assert!(!is_trusted(Wall(PLAUSIBLE_SINCE_MS - 1), 60_000, true));
     }
 
     #[test]

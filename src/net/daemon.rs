@@ -94,7 +94,7 @@ impl RunError {
     #[must_use]
     pub const fn exit_status(&self) -> u8 {
         match self {
-            Self::TooNew(_) => 78,
+            Self::TooNew(_) | Self::Series(StoreError::TooNew { .. }) => 78,
             Self::Folder { .. }
             | Self::Open(_)
             | Self::Replay(_)
@@ -186,6 +186,7 @@ struct Started {
 /// Opens the store and makes a gateway of what is in it.
 fn start_gateway(settings: &Settings, clock: Clock, disk: Arc<dyn store::Disk>) -> Result<Started, RunError> {
     let config = &settings.config;
+    SeriesStore::check_format(&disk).map_err(RunError::Series)?;
     let began = clock.now();
     let (mut store, found) =
         Store::open(Arc::clone(&disk), store_options(config)).map_err(|error| match error {

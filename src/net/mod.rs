@@ -16,6 +16,7 @@ mod reload;
 mod socket;
 mod stores;
 mod systemd;
+mod time_sync;
 mod workers;
 
 pub use clock::Clock;

@@ -1,8 +1,11 @@
 //! Aggregates: what is made of the readings of a stretch of time.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
+use super::condition::Place;
 use super::path::Path;
+use super::value::Value;
 
 /// Values that a percentile is taken from exactly; more are counted in classes.
 const EXACT_MAX: usize = 16_384;
@@ -14,7 +17,7 @@ const CLASSES: i32 = 2_800;
 /// What is made of the values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Function {
-    /// Readings, whatever is in them.
+    /// Readings that have the field; without a field, all readings.
     Count,
     Average,
     Sum,
@@ -24,6 +27,50 @@ pub enum Function {
     Last,
     /// The value that so many percent of the values do not exceed, 1 to 99.
     Percentile(u8),
+    /// InfluxQL's percentile, in thousandths of a percent: its rank is rounded to the nearest.
+    RoundedPercentile(u32),
+    Median,
+    /// The largest value minus the smallest.
+    Spread,
+    /// The standard deviation of a sample.
+    Deviation,
+    /// What a counter has counted. One that falls has begun again at 0.
+    Increase,
+    /// The increase for each second.
+    Rate,
+    /// The different values, in the order of their first readings.
+    Distinct,
+    CountDistinct,
+}
+
+/// The functions that have a name of their own.
+const NAMES: [(&str, Function); 13] = [
+    ("count", Function::Count),
+    ("avg", Function::Average),
+    ("mean", Function::Average),
+    ("sum", Function::Sum),
+    ("min", Function::Min),
+    ("max", Function::Max),
+    ("first", Function::First),
+    ("last", Function::Last),
+    ("median", Function::Median),
+    ("spread", Function::Spread),
+    ("stddev", Function::Deviation),
+    ("increase", Function::Increase),
+    ("rate", Function::Rate),
+];
+
+impl Function {
+    /// The function of a name in small letters.
+    #[must_use]
+    pub fn of_name(name: &str) -> Option<Self> {
+        let percent = || name.strip_prefix('p')?.parse().ok().filter(|percent| (1..=99).contains(percent));
+        NAMES
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, function)| *function)
+            .or_else(|| percent().map(Self::Percentile))
+    }
 }
 
 /// A function of a field.
@@ -31,7 +78,7 @@ pub enum Function {
 pub struct Aggregate {
     pub function: Function,
     /// `None` = `value` or, where that is missing, `payload`.
-    pub field: Option<Path>,
+    pub field: Option<Place>,
 }
 
 impl Aggregate {
@@ -42,40 +89,22 @@ impl Aggregate {
             None => (text.trim(), field.cloned()),
             Some((name, rest)) => (name.trim(), Some(Path::parse(rest.strip_suffix(')')?.trim())?)),
         };
-        let function = match name.to_ascii_lowercase().as_str() {
-            "count" => Function::Count,
-            "avg" | "mean" => Function::Average,
-            "sum" => Function::Sum,
-            "min" => Function::Min,
-            "max" => Function::Max,
-            "first" => Function::First,
-            "last" => Function::Last,
-            other => {
-                let percent = other.strip_prefix('p')?.parse().ok()?;
-                Function::Percentile(Some(percent).filter(|percent| (1..=99).contains(percent))?)
-            }
-        };
-        Some(Self { function, field })
+        let function = Function::of_name(&name.to_ascii_lowercase())?;
+        Some(Self { function, field: field.map(|path| Place::Field(vec![path])) })
     }
 
-    /// True when it needs every value.
-    #[must_use]
-    pub const fn is_percentile(&self) -> bool {
-        matches!(self.function, Function::Percentile(_))
+    /// Where its values stand; `None` for the count of readings.
+    pub(super) fn place(&self) -> Option<Place> {
+        self.field.clone().or_else(|| (self.function != Function::Count).then(Place::default_field))
     }
 }
 
 impl fmt::Display for Aggregate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.function {
-            Function::Count => f.write_str("count")?,
-            Function::Average => f.write_str("avg")?,
-            Function::Sum => f.write_str("sum")?,
-            Function::Min => f.write_str("min")?,
-            Function::Max => f.write_str("max")?,
-            Function::First => f.write_str("first")?,
-            Function::Last => f.write_str("last")?,
-            Function::Percentile(percent) => write!(f, "p{percent}")?,
+        match (self.function, NAMES.iter().find(|(_, function)| *function == self.function)) {
+            (_, Some((name, _))) => f.write_str(name)?,
+            (Function::Percentile(percent), None) => write!(f, "p{percent}")?,
+            (function, None) => write!(f, "{function:?}")?,
         }
         match &self.field {
             Some(field) => write!(f, "({field})"),
@@ -84,72 +113,201 @@ impl fmt::Display for Aggregate {
     }
 }
 
-/// The values of one field in one stretch.
+/// What the cells of a field keep beyond counts, sums and extremes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Needs {
+    percentiles: bool,
+    deviation: bool,
+    distinct: bool,
+    /// The steps of counters.
+    pub steps: bool,
+}
+
+impl Needs {
+    pub const fn add(&mut self, function: Function) {
+        match function {
+            Function::Percentile(_) | Function::RoundedPercentile(_) | Function::Median => {
+                self.percentiles = true
+            }
+            Function::Deviation => self.deviation = true,
+            Function::Distinct | Function::CountDistinct => self.distinct = true,
+            Function::Increase | Function::Rate => self.steps = true,
+            _ => {}
+        }
+    }
+}
+
+/// Time and offset of a reading.
+type Moment = (i64, u64);
+
+/// The smallest or largest value so far, of its earliest reading.
+#[derive(Clone, Debug, Default)]
+struct Extreme {
+    number: f64,
+    time: i64,
+    /// Its digits, if it is beyond 2^53.
+    digits: Option<Box<str>>,
+}
+
+/// The values of one field in one window and group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cell {
+    needs: Needs,
+    /// Readings that have the field, and those where it is a number.
     values: u64,
+    numbers: u64,
     sum: f64,
     /// What rounding took from the sum.
     rest: f64,
-    min: f64,
-    max: f64,
-    first: (i64, f64),
-    last: (i64, f64),
-    percentiles: Option<Percentiles>,
+    min: Extreme,
+    max: Extreme,
+    first: (Moment, Value),
+    last: (Moment, Value),
+    /// Welford's running mean and sum of squared differences.
+    mean: f64,
+    squares: f64,
+    increase: f64,
+    /// The times between which `increase` was counted.
+    counted: Option<(i64, i64)>,
+    percentiles: Percentiles,
+    /// By JSON text.
+    distinct: BTreeMap<String, (Moment, Value)>,
+    distinct_bytes: usize,
 }
 
 impl Cell {
-    pub fn new(with_percentiles: bool) -> Self {
-        Self { percentiles: with_percentiles.then(Percentiles::default), ..Self::default() }
+    pub fn new(needs: Needs) -> Self {
+        Self { needs, ..Self::default() }
     }
 
-    /// Takes a value.
-    pub fn add(&mut self, time: i64, value: f64) {
-        if !value.is_finite() {
-            return;
+    /// About the memory that it takes.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.first.1.bytes()
+            + self.last.1.bytes()
+            + self.percentiles.bytes()
+            + self.distinct_bytes
+    }
+
+    pub fn add(&mut self, moment: Moment, value: &Value) {
+        self.values += u64::from(!matches!(value, Value::Missing | Value::Null));
+        if value.is_scalar() {
+            self.add_scalar(moment, value);
         }
-        if self.values == 0 {
-            (self.min, self.max) = (value, value);
-            (self.first, self.last) = ((time, value), (time, value));
+        match (value.number(), value) {
+            (Some(number), Value::Large(digits)) => self.add_number(moment.0, number, Some(digits)),
+            (Some(number), _) => self.add_number(moment.0, number, None),
+            (None, _) => {}
+        }
+    }
+
+    /// Takes finite numbers of consecutive readings, at least one.
+    pub fn add_numbers(&mut self, times: &[i64], offsets: &[u64], numbers: &[f64]) {
+        self.values += numbers.len() as u64;
+        // Only the two ends can be first or last.
+        let step = if self.needs.distinct { 1 } else { (numbers.len() - 1).max(1) };
+        for at in (0..numbers.len()).step_by(step) {
+            self.add_scalar((times[at], offsets[at]), &Value::Number(numbers[at]));
+        }
+        for (time, number) in times.iter().zip(numbers) {
+            self.add_number(*time, *number, None);
+        }
+    }
+
+    /// Takes a counter's step from one time and value to the next.
+    pub fn add_step(&mut self, from: (i64, f64), to: (i64, f64)) {
+        self.increase += if to.1 < from.1 { to.1 } else { to.1 - from.1 };
+        let (begin, end) = self.counted.unwrap_or((from.0, to.0));
+        self.counted = Some((begin.min(from.0), end.max(to.0)));
+    }
+
+    fn add_scalar(&mut self, moment: Moment, value: &Value) {
+        if moment < self.first.0 || self.first.1 == Value::Missing {
+            self.first = (moment, value.clone());
+        }
+        if moment > self.last.0 || self.last.1 == Value::Missing {
+            self.last = (moment, value.clone());
+        }
+        if self.needs.distinct {
+            let (earliest, _) = self.distinct.entry(value.json()).or_insert_with(|| {
+                self.distinct_bytes += 2 * (size_of::<String>() + value.bytes());
+                (moment, value.clone())
+            });
+            *earliest = moment.min(*earliest);
+        }
+    }
+
+    #[inline]
+    fn add_number(&mut self, time: i64, number: f64, digits: Option<&str>) {
+        if self.numbers == 0 || (number, time) < (self.min.number, self.min.time) {
+            self.min = Extreme { number, time, digits: digits.map(Box::from) };
+        }
+        if self.numbers == 0 || (self.max.number, time) < (number, self.max.time) {
+            self.max = Extreme { number, time, digits: digits.map(Box::from) };
+        }
+        self.numbers += 1;
+        let sum = self.sum + number;
+        self.rest += if self.sum.abs() >= number.abs() {
+            (self.sum - sum) + number
         } else {
-            self.min = self.min.min(value);
-            self.max = self.max.max(value);
-            if time < self.first.0 {
-                self.first = (time, value);
-            }
-            if time >= self.last.0 {
-                self.last = (time, value);
-            }
-        }
-        self.values += 1;
-        let sum = self.sum + value;
-        self.rest +=
-            if self.sum.abs() >= value.abs() { (self.sum - sum) + value } else { (value - sum) + self.sum };
+            (number - sum) + self.sum
+        };
         self.sum = sum;
-        if let Some(percentiles) = &mut self.percentiles {
-            percentiles.add(value);
+        if self.needs.deviation {
+            let before = number - self.mean;
+            self.mean += before / self.numbers as f64;
+            self.squares += before * (number - self.mean);
+        }
+        if self.needs.percentiles {
+            self.percentiles.add(number);
         }
     }
 
-    /// The result; `None` when there is no value. Counting readings is the caller's.
-    #[expect(
-        clippy::cast_precision_loss,
-        reason = "an average of 2^53 values is as good as one of a few more"
-    )]
-    pub fn result(&mut self, function: Function) -> Option<f64> {
-        if self.values == 0 {
-            return None;
-        }
-        Some(match function {
+    pub fn result(&mut self, function: Function) -> Value {
+        let count = self.numbers;
+        let extreme = |of: &Extreme| of.digits.clone().map_or(Value::Number(of.number), Value::Large);
+        Value::of(match function {
             Function::Count => self.values as f64,
-            Function::Average => (self.sum + self.rest) / self.values as f64,
+            Function::CountDistinct => self.distinct.len() as f64,
+            Function::Distinct => return self.distinct_values(),
+            Function::First => return self.first.1.clone(),
+            Function::Last => return self.last.1.clone(),
+            _ if count == 0 => return Value::Missing,
+            Function::Min => return extreme(&self.min),
+            Function::Max => return extreme(&self.max),
+            Function::Average => (self.sum + self.rest) / count as f64,
             Function::Sum => self.sum + self.rest,
-            Function::Min => self.min,
-            Function::Max => self.max,
-            Function::First => self.first.1,
-            Function::Last => self.last.1,
-            Function::Percentile(percent) => self.percentiles.as_mut()?.at(percent)?,
+            Function::Spread => self.max.number - self.min.number,
+            Function::Deviation => (self.squares / (count - 1) as f64).sqrt(),
+            Function::Increase => self.increase,
+            Function::Rate => {
+                self.increase * 1000.0 / self.counted.map_or(0, |(begin, end)| end.abs_diff(begin)) as f64
+            }
+            Function::Percentile(percent) => self.ranked((count * u64::from(percent)).div_ceil(100)),
+            Function::RoundedPercentile(part) => self.ranked((count * u64::from(part) + 50_000) / 100_000),
+            Function::Median => self.ranked(count.div_ceil(2)).midpoint(self.ranked(count / 2 + 1)),
         })
+    }
+
+    /// The time of the reading that a function picks, if it picks one.
+    pub const fn picked_at(&self, function: Function) -> Option<i64> {
+        match function {
+            Function::Min => Some(self.min.time),
+            Function::Max => Some(self.max.time),
+            Function::First => Some(self.first.0.0),
+            Function::Last => Some(self.last.0.0),
+            _ => None,
+        }
+    }
+
+    fn ranked(&mut self, rank: u64) -> f64 {
+        self.percentiles.at(rank).unwrap_or(f64::NAN).clamp(self.min.number, self.max.number)
+    }
+
+    fn distinct_values(&self) -> Value {
+        let mut values: Vec<_> = self.distinct.values().collect();
+        values.sort_unstable_by_key(|(moment, _)| *moment);
+        Value::List(values.into_iter().map(|(_, value)| value.clone()).collect())
     }
 }
 
@@ -189,17 +347,22 @@ impl Percentiles {
         }
     }
 
-    fn at(&mut self, percent: u8) -> Option<f64> {
-        // The nearest rank.
-        let rank = |count: u64| (count * u64::from(percent)).div_ceil(100).max(1);
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Exact(values) => values.capacity() * size_of::<f64>(),
+            Self::Classes(classes) => size_of_val(&**classes),
+        }
+    }
+
+    /// The value of a rank, counted from 1.
+    fn at(&mut self, rank: u64) -> Option<f64> {
         match self {
             Self::Exact(values) => {
                 values.sort_unstable_by(f64::total_cmp);
-                let at = usize::try_from(rank(values.len() as u64)).ok()?;
+                let at = usize::try_from(rank).ok()?;
                 values.get(at.checked_sub(1)?).copied()
             }
             Self::Classes(classes) => {
-                let rank = rank(classes.iter().sum());
                 let mut seen = 0;
                 let class = classes.iter().position(|count| {
                     seen += count;
@@ -241,9 +404,9 @@ mod tests {
 
     #[test]
     fn aggregates_are_those_of_the_values() {
-        let mut cell = Cell::new(true);
+        let mut cell = Cell::new(Needs { percentiles: true, deviation: true, ..Needs::default() });
         for (time, value) in [(3, 4.0), (1, -2.0), (2, 10.0), (9, f64::NAN)] {
-            cell.add(time, value);
+            cell.add((time, 0), &Value::of(value));
         }
         for (function, expected) in [
             (Function::Count, 3.0),
@@ -253,25 +416,29 @@ mod tests {
             (Function::Max, 10.0),
             (Function::First, -2.0),
             (Function::Last, 4.0),
+            (Function::Median, 4.0),
+            (Function::Spread, 12.0),
+            (Function::Deviation, 6.0),
+            (Function::RoundedPercentile(40_000), -2.0),
             (Function::Percentile(50), 4.0),
             (Function::Percentile(99), 10.0),
         ] {
-            assert_eq!(cell.result(function), Some(expected), "{function:?}");
+            assert_eq!(cell.result(function), Value::Number(expected), "{function:?}");
         }
-        assert_eq!(Cell::new(false).result(Function::Average), None);
+        assert_eq!(Cell::default().result(Function::Average), Value::Missing);
     }
 
     #[test]
     fn percentiles_of_many_values_are_within_a_percent() {
         let mut random = Random::new(6);
-        let mut cell = Cell::new(true);
+        let mut cell = Cell::new(Needs { percentiles: true, deviation: true, ..Needs::default() });
         let mut values: Vec<f64> =
             (0..100_000).map(|_| (random.below(2_000_000) as f64 - 500_000.0) / 1000.0).collect();
-        values.iter().for_each(|value| cell.add(0, *value));
+        values.iter().for_each(|value| cell.add((0, 0), &Value::of(*value)));
         values.sort_unstable_by(f64::total_cmp);
         for percent in [1u8, 5, 50, 95, 99] {
             let exact = values[values.len() * usize::from(percent) / 100 - 1];
-            let found = cell.result(Function::Percentile(percent)).unwrap();
+            let found = cell.result(Function::Percentile(percent)).number().unwrap();
             assert!((found - exact).abs() <= exact.abs() * 0.011, "p{percent}: {found} for {exact}");
         }
     }
@@ -281,7 +448,7 @@ mod tests {
         for text in ["count", "avg", "p95", "last(pos.speed)", "max(value)"] {
             assert_eq!(Aggregate::parse(text, None).unwrap().to_string(), text);
         }
-        for text in ["median", "p0", "p100", "avg(", "avg()", "", "p"] {
+        for text in ["middle", "p0", "p100", "avg(", "avg()", "", "p"] {
             assert_eq!(Aggregate::parse(text, None), None, "{text}");
         }
     }

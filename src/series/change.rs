@@ -5,23 +5,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::chunk::{self, Chunk, READINGS_MAX, Row, Summary};
-use super::database::{Rows, edge, has, put, remove};
+use super::database::{Rows, edge, get, put, remove};
 use super::keys;
+use super::offsets::{Marks, Offsets};
 use super::registry::{Extent, Origin, Registry, SeriesId, put_series};
-use super::store::{FILE_BYTES_MIN, FlushTo, Pending, SeriesCounters, SeriesOptions, accepts};
+use super::retention::{Cause, Removal};
+use super::store::{FILE_BYTES_MIN, FlushTo, SeriesCounters, SeriesOptions, accepts};
+use super::tail::Pending;
 use crate::ids::RowKey;
 use crate::store::StoreError;
 
 /// A chunk with fewer bytes takes more readings.
-const OPEN_BYTES_MAX: usize = 3_300;
+const OPEN_BYTES_MAX: usize = 3_650;
 /// Chunks that one transaction removes to keep the bounds, or corrects; the next goes on.
 pub(super) const REMOVALS_MAX: usize = 512;
 /// Chunks that a retention time has at least, however few readings come.
 const SPANS_KEPT: i64 = 16;
+/// A silence that is longer than this, and many times longer than its neighbours, ends a chunk.
+const GAP_MS: i64 = 3_600_000;
+const GAP_FACTOR: i64 = 16;
+/// Bytes of a newest reading that is kept with the extent.
+const NEWEST_BYTES_MAX: usize = 512;
+
 /// What holds once the transaction is synced.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    pub extents: BTreeMap<SeriesId, Extent>,
+    /// With each the newest reading.
+    pub extents: BTreeMap<SeriesId, (Extent, Option<Row>)>,
+    pub marks: BTreeMap<Box<str>, Marks>,
+    pub removals: Vec<Removal>,
     /// Series whose records were removed because they hold nothing.
     pub removed: BTreeSet<SeriesId>,
     pub counters: SeriesCounters,
@@ -33,6 +45,11 @@ pub(super) struct Change<'s> {
     pub tails: &'s BTreeMap<SeriesId, Vec<Pending>>,
     pub unwritten: &'s BTreeSet<SeriesId>,
     pub options: &'s SeriesOptions,
+    pub offsets: &'s BTreeMap<Box<str>, Offsets>,
+    /// Index entries of removed chunks. A chunk that has only grown finds its entry unchanged, which spares a page.
+    pub unindexed: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Full chunks that were packed again for late readings.
+    pub repacked: usize,
     pub outcome: Outcome,
 }
 
@@ -51,23 +68,68 @@ impl Change<'_> {
                 if self.registry.get(*id).is_none_or(|series| *series.collection != *part.collection) {
                     continue;
                 }
-                let ended = tail.iter().take_while(|pending| pending.sequence < from).count();
-                self.outcome.counters.expired += ended as u64;
-                let due = tail.iter().skip(ended).take_while(|pending| pending.sequence <= part.through);
-                let mut by_start: BTreeMap<Option<u32>, Vec<Row>> = BTreeMap::new();
-                for pending in due {
-                    by_start.entry(pending.estimated).or_default().push(pending.row.clone());
-                }
-                for (estimated, due) in by_start {
-                    self.outcome.counters.readings += due.len() as u64;
-                    self.merge(rows, *id, due, estimated)?;
-                }
+                let due = &tail[..tail.partition_point(|pending| pending.sequence <= part.through)];
+                let Some(last) = due.last() else { continue };
+                let marks = self.marks_mut(&part.collection);
+                marks.stored = marks.stored.max(last.row.offset + 1);
+                self.store_tail(rows, *id, due, from)?;
             }
             if part.row_key != RowKey(0) {
                 put(rows, &keys::watermark(&part.collection), &part.row_key.0.to_le_bytes())?;
             }
         }
         Ok(())
+    }
+
+    fn store_tail(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        due: &[Pending],
+        from: u64,
+    ) -> Result<(), StoreError> {
+        let (ended, kept) = due.split_at(due.partition_point(|pending| pending.sequence < from));
+        for Pending { row, .. } in ended {
+            let summary =
+                Summary { readings: 1, span: 0, offsets: (row.offset, row.offset), estimated: None };
+            self.note_removal(id, Cause::Room, row.time, row.payload.len(), summary);
+        }
+        let mut by_start: BTreeMap<Option<u32>, Vec<Row>> = BTreeMap::new();
+        for pending in kept {
+            by_start.entry(pending.estimated).or_default().push(pending.row.clone());
+        }
+        for (estimated, due) in by_start {
+            self.merge(rows, id, due, estimated)?;
+        }
+        self.outcome.counters.readings += kept.len() as u64;
+        let last = self.extent(id).last;
+        if let Some(Pending { row, estimated, .. }) = kept.iter().rfind(|pending| pending.row.time == last) {
+            let is_kept =
+                estimated.is_none() && row.identity.is_none() && row.payload.len() <= NEWEST_BYTES_MAX;
+            // A copy, because the payload may be a part of a large message.
+            self.state_mut(id).1 =
+                is_kept.then(|| Row { payload: bytes::Bytes::copy_from_slice(&row.payload), ..row.clone() });
+        }
+        Ok(())
+    }
+
+    /// Gives a chunk of format 1 offsets from `lowest` on. Answers how many.
+    pub fn upgrade(
+        &mut self,
+        rows: &mut Rows<'_>,
+        key: &[u8],
+        old: &[u8],
+        lowest: u64,
+    ) -> Result<u64, StoreError> {
+        let Some((id, ..)) = keys::read_chunk(key) else { return Ok(0) };
+        let Some(bytes) = chunk::upgraded(old, lowest) else {
+            return self.set_aside(rows, id, key, old).map(|()| 0);
+        };
+        let summary = chunk::peek(&bytes).expect("it was just made");
+        put(rows, key, &bytes)?;
+        self.index(rows, id, key, summary.offsets)?;
+        self.extent_mut(id).bytes += (bytes.len() - old.len()) as u64;
+        Ok(summary.readings as u64)
     }
 
     /// The sequence of the first reading of `part` that is stored.
@@ -182,6 +244,9 @@ impl Change<'_> {
                 self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
                 self.add(rows, id, &kept, summary.estimated)?;
             }
+            if self.outcome.extents.contains_key(&id) {
+                self.measure(rows, id)?;
+            }
         }
         Ok(deleted)
     }
@@ -195,8 +260,7 @@ impl Change<'_> {
             remove(rows, &key)?;
             let chunk_key = key.get(from.len()..).unwrap_or_default();
             let Some((id, start, _)) = keys::read_chunk(chunk_key) else { continue };
-            let found = edge(rows, (chunk_key, &[chunk_key, &[0]].concat()), false)?;
-            let Some((_, bytes)) = found else { continue };
+            let Some(bytes) = get(rows, chunk_key)? else { continue };
             let (Some(summary), Some(chunk)) = (chunk::summary(&bytes), Chunk::read(start, &bytes)) else {
                 continue;
             };
@@ -207,13 +271,40 @@ impl Change<'_> {
             self.remove_chunk(rows, id, chunk_key, bytes.len(), summary)?;
             self.merge(rows, id, moved, None)?;
         }
+        let changed: Vec<SeriesId> = self.outcome.extents.keys().copied().collect();
+        changed.into_iter().try_for_each(|id| self.measure(rows, id))
+    }
+
+    /// Finds the first and the last time of a series again, after readings were deleted or moved.
+    fn measure(&mut self, rows: &Rows<'_>, id: SeriesId) -> Result<(), StoreError> {
+        let (from, mut to) = (keys::chunk(id, i64::MIN, 0), keys::chunk(id, i64::MAX, u16::MAX).to_vec());
+        let (extent, newest) = self.state_mut(id);
+        *newest = None;
+        let Some((first, _)) = edge(rows, (&from, &to), false)? else { return Ok(()) };
+        (extent.first, extent.last) = (start_of(&first), start_of(&first));
+        while let Some((key, bytes)) = edge(rows, (&from, &to), true)?
+            && start_of(&key).saturating_add(extent.span_max) > extent.last
+        {
+            let span = chunk::summary(&bytes).map_or(0, |summary| summary.span);
+            extent.last = extent.last.max(start_of(&key).saturating_add(span));
+            to = key;
+        }
         Ok(())
     }
 
     /// Writes the records of the series that changed.
     pub fn finish(&mut self, rows: &mut Rows<'_>) -> Result<(), StoreError> {
+        self.unindexed.keys().try_for_each(|key| remove(rows, key))?;
+        let unknown = Offsets::default();
+        for (collection, marks) in &self.outcome.marks {
+            put(
+                rows,
+                &keys::offsets(collection),
+                &self.offsets.get(collection).unwrap_or(&unknown).record(*marks),
+            )?;
+        }
         let mut record = Vec::new();
-        for (id, extent) in &self.outcome.extents {
+        for (id, (extent, newest)) in &self.outcome.extents {
             let (name_key, extent_key) =
                 (keys::of_series(keys::SERIES, *id), keys::of_series(keys::EXTENT, *id));
             if extent.chunks == 0 {
@@ -230,13 +321,14 @@ impl Change<'_> {
                 put(rows, &name_key, &record)?;
             }
             record.clear();
-            extent.put(&mut record);
+            extent.put(&mut record, newest.as_ref());
             put(rows, &extent_key, &record)?;
         }
         Ok(())
     }
 
-    /// Puts readings into the chunk before them, if that has room, else into new ones.
+    /// Stores readings of any times. They are cut at the starts of stored chunks, so a late reading never makes a chunk
+    /// that reaches from then until now.
     fn merge(
         &mut self,
         rows: &mut Rows<'_>,
@@ -244,37 +336,72 @@ impl Change<'_> {
         mut due: Vec<Row>,
         estimated: Option<u32>,
     ) -> Result<(), StoreError> {
-        due.sort_by_key(|row| row.time);
-        let Some(first) = due.first() else { return Ok(()) };
-        let from = keys::chunk(id, i64::MIN, 0);
-        let to = keys::chunk(id, first.time, u16::MAX);
-        if let Some((key, bytes)) = edge(rows, (&from, &to), true)? {
-            let start = keys::read_chunk(&key).map_or(0, |(_, start, _)| start);
-            match (chunk::summary(&bytes), Chunk::read(start, &bytes)) {
-                (Some(summary), Some(chunk)) => {
-                    let has_room = summary.readings < READINGS_MAX
-                        && bytes.len() < OPEN_BYTES_MAX
-                        && first.time.saturating_sub(start) < self.span_max(id);
-                    if has_room && summary.estimated == estimated {
-                        self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
-                        let mut all = chunk.rows();
-                        all.append(&mut due);
-                        all.sort_by_key(|row| row.time);
-                        due = all;
-                    }
-                }
-                _ => self.set_aside(rows, id, &key, &bytes)?,
-            }
-        }
-        let span_max = self.span_max(id);
+        due.sort_by_key(|row| (row.time, row.offset));
         let mut rest = due.as_slice();
         while let Some(first) = rest.first() {
-            let near = rest.partition_point(|row| row.time.saturating_sub(first.time) < span_max);
-            let (now, later) = rest.split_at(near.max(1));
-            self.add(rows, id, now, estimated)?;
-            rest = later;
+            let later = (keys::chunk(id, first.time, u16::MAX), keys::chunk(id, i64::MAX, u16::MAX));
+            let next = if first.time < self.extent(id).last {
+                edge(rows, (&later.0, &later.1), false)?
+            } else {
+                None
+            };
+            let count = next
+                .map_or(rest.len(), |(key, _)| rest.partition_point(|row| row.time < start_of(&key)).max(1));
+            let mut all = self.take_chunk_before(rows, id, first.time, estimated)?;
+            all.extend_from_slice(&rest[..count]);
+            all.sort_by_key(|row| (row.time, row.offset));
+            for run in runs(&all, self.span_max(id)) {
+                self.add(rows, id, run, estimated)?;
+            }
+            rest = &rest[count..];
         }
         Ok(())
+    }
+
+    /// Removes the last chunk that begins by `time` and answers its readings, if it has room or reaches beyond `time`.
+    fn take_chunk_before(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        time: i64,
+        estimated: Option<u32>,
+    ) -> Result<Vec<Row>, StoreError> {
+        let found = edge(rows, (&keys::chunk(id, i64::MIN, 0), &keys::chunk(id, time, u16::MAX)), true)?;
+        let Some((key, bytes)) = found.filter(|(_, bytes)| !chunk::is_old(bytes)) else {
+            return Ok(Vec::new());
+        };
+        let (Some(summary), Some(chunk)) = (chunk::peek(&bytes), Chunk::read(start_of(&key), &bytes)) else {
+            return self.set_aside(rows, id, &key, &bytes).map(|()| Vec::new());
+        };
+        let age = time.saturating_sub(start_of(&key));
+        let has_room =
+            summary.readings < READINGS_MAX && bytes.len() < OPEN_BYTES_MAX && age < self.span_max(id);
+        // Beyond that bound late readings get chunks of their own, which overlap one stored chunk each.
+        let is_repacked = age < summary.span && self.repacked < REMOVALS_MAX;
+        if summary.estimated != estimated || !(has_room || is_repacked) {
+            return Ok(Vec::new());
+        }
+        self.repacked += usize::from(!has_room);
+        self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
+        Ok(chunk.rows())
+    }
+
+    fn index(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        chunk: &[u8],
+        offsets: (u64, u64),
+    ) -> Result<(), StoreError> {
+        let extent = self.extent_mut(id);
+        extent.offset_end = extent.offset_end.max(offsets.1 + 1);
+        extent.offset_span_max = extent.offset_span_max.max(offsets.1 - offsets.0);
+        let (key, value) = (keys::index(id, offsets.0), keys::index_value(chunk, offsets));
+        if self.unindexed.remove(&key).is_some_and(|old| old == value) {
+            Ok(())
+        } else {
+            put(rows, &key, &value)
+        }
     }
 
     /// Adds readings, which are in order, as new chunks.
@@ -286,14 +413,17 @@ impl Change<'_> {
         estimated: Option<u32>,
     ) -> Result<(), StoreError> {
         for packed in chunk::pack(due, estimated) {
-            let mut number = 0u16;
-            let key = loop {
-                let key = keys::chunk(id, packed.start, number);
-                if number == u16::MAX || !has(rows, &key)? {
-                    break key;
-                }
-                number += 1;
-            };
+            let same_start = (keys::chunk(id, packed.start, 0), keys::chunk(id, packed.start, u16::MAX));
+            let last =
+                edge(rows, (&same_start.0, &same_start.1), true)?.and_then(|(key, _)| keys::read_chunk(&key));
+            let number = last.map_or(0, |(.., number)| number + 1);
+            if number == u16::MAX {
+                // A sensor whose clock stands still has used up the keys of one millisecond.
+                self.note_removal(id, Cause::Room, packed.start, packed.bytes.len(), packed.summary);
+                continue;
+            }
+            let key = keys::chunk(id, packed.start, number);
+            self.index(rows, id, &key, packed.summary.offsets)?;
             put(rows, &key, &packed.bytes)?;
             if let Some(start) = estimated {
                 put(rows, &keys::estimated(start, &key), &[])?;
@@ -324,9 +454,9 @@ impl Change<'_> {
             *self.extent_mut(id) = Extent::default();
             return Ok(false);
         };
-        self.extent_mut(id).first = keys::read_chunk(&key).map_or(0, |(_, start, _)| start);
+        self.extent_mut(id).first = start_of(&key);
         let summary = loop {
-            let start = keys::read_chunk(&key).map_or(0, |(_, start, _)| start);
+            let start = start_of(&key);
             let Some(summary) = chunk::summary(&bytes) else {
                 self.set_aside(rows, id, &key, &bytes)?;
                 return Ok(true);
@@ -345,11 +475,30 @@ impl Change<'_> {
             }
         };
         self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
-        self.outcome.counters.expired += summary.readings as u64;
+        let cause = if cutoff.is_some() { Cause::Age } else { Cause::Room };
+        self.note_removal(id, cause, start_of(&key), bytes.len(), summary);
         if let Some((key, _)) = edge(rows, (&from, &to), false)? {
-            self.extent_mut(id).first = keys::read_chunk(&key).map_or(0, |(_, start, _)| start);
+            self.extent_mut(id).first = start_of(&key);
         }
         Ok(true)
+    }
+
+    fn note_removal(&mut self, id: SeriesId, cause: Cause, first_ms: i64, bytes: usize, summary: Summary) {
+        let Some(series) = self.registry.get(id) else { return };
+        let (readings, last_ms) = (summary.readings as u64, first_ms.saturating_add(summary.span));
+        self.outcome.counters.expired += readings;
+        self.state_mut(id).1.take_if(|newest| newest.time <= last_ms);
+        let marks = self.marks_mut(&series.collection);
+        marks.removed = marks.removed.max(summary.offsets.1 + 1);
+        Removal {
+            collection: series.collection.clone(),
+            cause,
+            readings,
+            bytes: bytes as u64,
+            first_ms,
+            last_ms,
+        }
+        .add_to(&mut self.outcome.removals);
     }
 
     fn remove_chunk(
@@ -361,6 +510,7 @@ impl Change<'_> {
         summary: Summary,
     ) -> Result<(), StoreError> {
         remove(rows, key)?;
+        self.unindexed.insert(keys::index(id, summary.offsets.0), keys::index_value(key, summary.offsets));
         if let Some(start) = summary.estimated {
             remove(rows, &keys::estimated(start, key))?;
         }
@@ -382,6 +532,7 @@ impl Change<'_> {
         remove(rows, key)?;
         put(rows, &[&[keys::DAMAGED], key].concat(), bytes)?;
         self.outcome.counters.chunks_damaged += 1;
+        self.state_mut(id).1 = None;
         let extent = self.extent_mut(id);
         extent.chunks = extent.chunks.saturating_sub(1);
         extent.bytes = extent.bytes.saturating_sub(bytes.len() as u64);
@@ -396,14 +547,45 @@ impl Change<'_> {
     }
 
     fn extent(&self, id: SeriesId) -> Extent {
-        let changed = self.outcome.extents.get(&id).copied();
+        let changed = self.outcome.extents.get(&id).map(|(extent, _)| *extent);
         changed.or_else(|| self.registry.get(id).map(|series| series.extent)).unwrap_or_default()
     }
 
     fn extent_mut(&mut self, id: SeriesId) -> &mut Extent {
-        let known = self.extent(id);
-        self.outcome.extents.entry(id).or_insert(known)
+        &mut self.state_mut(id).0
     }
+
+    fn state_mut(&mut self, id: SeriesId) -> &mut (Extent, Option<Row>) {
+        let known =
+            || self.registry.get(id).map(|series| (series.extent, series.newest.clone())).unwrap_or_default();
+        self.outcome.extents.entry(id).or_insert_with(known)
+    }
+
+    pub fn marks_mut(&mut self, collection: &str) -> &mut Marks {
+        let known = || self.offsets.get(collection).map(|offsets| offsets.marks).unwrap_or_default();
+        self.outcome.marks.entry(collection.into()).or_insert_with(known)
+    }
+}
+
+fn start_of(key: &[u8]) -> i64 {
+    keys::read_chunk(key).map_or(0, |(_, start, _)| start)
+}
+
+/// Cuts readings, which are in order, where they would span `span_max` and at unusual silences.
+fn runs(mut rows: &[Row], span_max: i64) -> impl Iterator<Item = &[Row]> {
+    std::iter::from_fn(move || {
+        let first = rows.first()?.time;
+        let gap = |at: usize| Some(rows.get(at)?.time.saturating_sub(rows.get(at.checked_sub(1)?)?.time));
+        let is_silence = |at: usize| {
+            let is_much_shorter = |other: usize| {
+                gap(other).is_some_and(|other| Some(other.saturating_mul(GAP_FACTOR)) < gap(at))
+            };
+            gap(at) > Some(GAP_MS) && (is_much_shorter(at - 1) || is_much_shorter(at + 1))
+        };
+        let end =
+            (1..rows.len()).find(|at| rows[*at].time.saturating_sub(first) >= span_max || is_silence(*at));
+        rows.split_off(..end.unwrap_or(rows.len()))
+    })
 }
 
 /// Bytes of chunks that fit a file whose cap is `bytes_max`: leaves are not full, values beyond a page take up to twice

@@ -4,7 +4,8 @@
 //! one skeleton are a column (`column`). The payloads come back byte for byte.
 //!
 //! ```text
-//! chunk: version (byte, 1), CRC-32 of what follows (4 bytes LE), flags (byte: 1 estimated, 2 identities),
+//! chunk: version (byte, 2), CRC-32 of what follows (4 bytes LE), `stamps` (not in version 1),
+//!        flags (byte: 1 estimated, 2 identities),
 //!        count (LEB128), [start of the gateway (LEB128), if estimated], last time - start (LEB128), column of times - start,
 //!        count of skeletons (LEB128), skeletons (bytes each), [column of their numbers, if more than one],
 //!        for each skeleton, for each of its values: a column, [identities: texts]
@@ -15,28 +16,33 @@
 use super::column::{Column, TEXT_BYTES_MAX, Texts};
 use super::document::{NUMBER, Payload, STRING, WHOLE, WORD, split, unescape};
 use super::integers;
-use super::path::{Found, Path, find};
+use super::path::{Found, Path};
+use super::stamps::{self, Stamps};
 use crate::collections::{self, Map};
 use crate::message::record::{Reader, put_bytes, put_integer};
 
 /// Readings in one chunk.
 pub(super) const READINGS_MAX: usize = 4096;
 /// Bytes of a chunk, unless a single reading has more: with its key it fills a page of 4 KiB.
-pub(super) const BYTES_MAX: usize = 3_700;
+pub(super) const BYTES_MAX: usize = 4_040;
 /// Skeletons of one chunk; documents beyond them are stored whole.
 const SKELETONS_MAX: usize = 64;
 /// Payload bytes that one chunk is made of, unless a single reading has more.
 const PAYLOAD_BYTES_MAX: usize = 256 << 10;
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
+const VERSION_OLD: u8 = 1;
 const HEAD: usize = 5;
 const ESTIMATED: u8 = 1;
 const IDENTITIES: u8 = 2;
 
 /// A reading on its way into a chunk.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Row {
     pub time: i64,
+    pub offset: u64,
+    /// The time is from the payload.
+    pub measured: bool,
     pub payload: bytes::Bytes,
     /// Which series it belongs to, where the chunk's series is shared.
     pub identity: Option<bytes::Bytes>,
@@ -48,6 +54,8 @@ pub(super) struct Summary {
     pub readings: usize,
     /// Milliseconds from the first to the last reading.
     pub span: i64,
+    /// The lowest and the highest offset.
+    pub offsets: (u64, u64),
     /// Number of the start whose clock was not trusted, if the times are estimates.
     pub estimated: Option<u32>,
 }
@@ -64,6 +72,7 @@ pub(super) struct Packed {
 #[derive(Clone, Debug)]
 pub(super) struct Chunk {
     pub times: Vec<i64>,
+    pub stamps: Stamps,
     pub estimated: Option<u32>,
     shapes: Vec<Shape>,
     /// For each reading its shape and its place in that shape's columns.
@@ -86,17 +95,26 @@ type SlotTexts<'a> = Vec<Vec<&'a [u8]>>;
 #[derive(Clone, Debug)]
 pub(super) struct Located(Vec<Site>);
 
+impl Located {
+    /// True when no reading of the chunk has the path, as far as its skeletons tell.
+    pub fn is_nowhere(&self) -> bool {
+        self.0.iter().all(|site| matches!(site, Site::Nowhere))
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Site {
     Nowhere,
     Found(Found),
     /// The documents are stored whole and looked into one by one.
     Within,
+    /// The path depends on values: each document is put together and looked into.
+    Selected,
 }
 
 /// A field of one reading.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Field<'a> {
+pub enum Field<'a> {
     Number(f64),
     /// A string, or a payload that is no JSON.
     Text(std::borrow::Cow<'a, str>),
@@ -107,8 +125,20 @@ pub(super) enum Field<'a> {
     Whole,
 }
 
+impl Field<'_> {
+    fn into_owned(self) -> Field<'static> {
+        match self {
+            Self::Text(text) => Field::Text(text.into_owned().into()),
+            Self::Number(number) => Field::Number(number),
+            Self::Truth(truth) => Field::Truth(truth),
+            Self::Null => Field::Null,
+            Self::Whole => Field::Whole,
+        }
+    }
+}
+
 impl Chunk {
-    /// Takes rows apart, which are in order of time.
+    /// Takes rows apart.
     pub fn of(rows: &[Row], estimated: Option<u32>) -> Self {
         let mut known: Map<Vec<u8>, u16> = collections::map(0);
         let mut shapes: Vec<(Vec<u8>, SlotTexts<'_>)> = Vec::new();
@@ -141,6 +171,10 @@ impl Chunk {
         let shapes = shapes.into_iter().map(|(skeleton, columns)| Shape::of(skeleton, &columns, rows.len()));
         let mut chunk = Self {
             times: rows.iter().map(|row| row.time).collect(),
+            stamps: Stamps {
+                offsets: rows.iter().map(|row| row.offset).collect(),
+                measured: rows.iter().map(|row| row.measured).collect(),
+            },
             estimated,
             shapes: shapes.collect(),
             places,
@@ -165,6 +199,7 @@ impl Chunk {
         let start = self.times.first().copied().unwrap_or(0);
         let span = self.times.last().map_or(0, |last| last.wrapping_sub(start).max(0));
         let mut out = vec![VERSION, 0, 0, 0, 0];
+        self.stamps.put(&mut out, &self.times);
         let mut flags = 0;
         if self.estimated.is_some() {
             flags |= ESTIMATED;
@@ -194,17 +229,18 @@ impl Chunk {
         if let Some(identities) = &self.identities {
             identities.put(&mut out);
         }
-        let crc = crc32fast::hash(out.get(HEAD..).unwrap_or_default());
-        if let Some(place) = out.get_mut(1..HEAD) {
-            place.copy_from_slice(&crc.to_le_bytes());
-        }
-        let summary = Summary { readings: self.times.len(), span, estimated: self.estimated };
-        Packed { start, summary, bytes: out }
+        let summary = Summary {
+            readings: self.times.len(),
+            span,
+            offsets: self.stamps.range(),
+            estimated: self.estimated,
+        };
+        Packed { start, summary, bytes: sealed(out) }
     }
 
     /// Reads a chunk. `None` when the bytes are none, or damaged.
     pub fn read(start: i64, bytes: &[u8]) -> Option<Self> {
-        let (summary, identities, mut reader) = head(bytes)?;
+        let Head { summary, stamps, identities, mut reader } = head(verified(bytes)?)?;
         let count = summary.readings;
         let offsets = integers::read(&mut reader, count)?;
         let mut room = TEXT_BYTES_MAX;
@@ -238,8 +274,16 @@ impl Chunk {
         } else {
             None
         };
-        let times = offsets.into_iter().map(|offset| start.wrapping_add(offset)).collect();
-        reader.is_empty().then_some(Self { times, estimated: summary.estimated, shapes, places, identities })
+        let times: Vec<i64> = offsets.into_iter().map(|offset| start.wrapping_add(offset)).collect();
+        let stamps = stamps.decode(&times)?;
+        reader.is_empty().then_some(Self {
+            times,
+            stamps,
+            estimated: summary.estimated,
+            shapes,
+            places,
+            identities,
+        })
     }
 
     /// Number of readings.
@@ -281,7 +325,10 @@ impl Chunk {
             if shape.skeleton.first() == Some(&WHOLE) {
                 return Site::Within;
             }
-            find_field(&shape.skeleton, path).map_or(Site::Nowhere, Site::Found)
+            if path.selects() {
+                return Site::Selected;
+            }
+            path.find_in(&shape.skeleton).map_or(Site::Nowhere, Site::Found)
         };
         Located(self.shapes.iter().map(site).collect())
     }
@@ -301,6 +348,11 @@ impl Chunk {
                 super::path::Kind::Word => word(shape.columns.get(found.slot)?.texts()?.at(place)),
             }),
             Site::Within => within(shape.columns.first()?.texts()?.at(place), path),
+            Site::Selected => {
+                let mut payload = Vec::new();
+                self.payload(at, &mut payload);
+                within(&payload, path).map(Field::into_owned)
+            }
         }
     }
 
@@ -315,9 +367,21 @@ impl Chunk {
         }
     }
 
-    /// True when no reading of this chunk has the path, as far as its skeletons tell.
-    pub fn is_nowhere(&self, located: &Located) -> bool {
-        located.0.iter().all(|site| matches!(site, Site::Nowhere))
+    /// A field of a JSON reading as it was written.
+    pub fn text(&self, at: usize, path: &Path) -> Option<Box<str>> {
+        let mut payload = Vec::new();
+        self.payload(at, &mut payload);
+        path.text_in(std::str::from_utf8(&payload).ok()?).map(Box::from)
+    }
+
+    /// About the memory that it takes.
+    pub fn bytes(&self) -> usize {
+        let column = |column: &Column| size_of::<Column>() + column.texts().map_or(0, Texts::bytes);
+        let shape = |shape: &Shape| {
+            shape.skeleton.len()
+                + shape.columns.iter().map(|of| column(of) + 8 * shape.readings).sum::<usize>()
+        };
+        32 * self.len() + self.shapes.iter().map(shape).sum::<usize>()
     }
 
     /// The chunk's readings again as rows.
@@ -328,7 +392,9 @@ impl Chunk {
                 payload.clear();
                 self.payload(at, &mut payload);
                 Row {
-                    time: self.times.get(at).copied().unwrap_or(0),
+                    time: self.times[at],
+                    offset: self.stamps.offsets[at],
+                    measured: self.stamps.measured[at],
                     payload: bytes::Bytes::copy_from_slice(&payload),
                     identity: self.identity(at).map(bytes::Bytes::copy_from_slice),
                 }
@@ -378,53 +444,73 @@ pub(super) fn pack(rows: &[Row], estimated: Option<u32>) -> Vec<Packed> {
         }
         packed.push(chunk);
         rest = later;
-        count = READINGS_MAX;
+        // The next is likely to be alike: trying the most again would take the same rows apart many times.
+        count = (count * 2).min(READINGS_MAX);
     }
     packed
 }
 
 /// What a chunk says of itself before its columns, whether the rest of it verifies or not.
 pub(super) fn peek(bytes: &[u8]) -> Option<Summary> {
-    body(bytes.get(HEAD..)?).map(|(summary, ..)| summary)
+    head(bytes).map(|head| head.summary)
 }
 
 /// What a chunk says of itself before its columns; `None` when it is none, or damaged.
 pub(super) fn summary(bytes: &[u8]) -> Option<Summary> {
-    head(bytes).map(|(summary, ..)| summary)
+    peek(verified(bytes)?)
 }
 
-fn head(bytes: &[u8]) -> Option<(Summary, bool, Reader<'_>)> {
-    let (head, body) = bytes.split_at_checked(HEAD)?;
-    let (version, crc) = head.split_first()?;
-    if *version != VERSION || crc != crc32fast::hash(body).to_le_bytes() {
-        return None;
-    }
-    self::body(body)
+/// True for a chunk of format 1, which has no stamps.
+pub(super) fn is_old(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&VERSION_OLD)
 }
 
-fn body(bytes: &[u8]) -> Option<(Summary, bool, Reader<'_>)> {
-    let mut reader = Reader::new(bytes);
+/// A chunk of format 1 in today's form, with offsets from `lowest` on. `None` for any other, and for a damaged one.
+pub(super) fn upgraded(bytes: &[u8], lowest: u64) -> Option<Vec<u8>> {
+    let readings = is_old(bytes).then(|| summary(bytes))??.readings;
+    let mut out = vec![VERSION, 0, 0, 0, 0];
+    stamps::Stored::consecutive(lowest, readings).put(&mut out);
+    out.extend_from_slice(&bytes[HEAD..]);
+    Some(sealed(out))
+}
+
+fn sealed(mut bytes: Vec<u8>) -> Vec<u8> {
+    let crc = crc32fast::hash(&bytes[HEAD..]);
+    bytes[1..HEAD].copy_from_slice(&crc.to_le_bytes());
+    bytes
+}
+
+fn verified(bytes: &[u8]) -> Option<&[u8]> {
+    (bytes.get(1..HEAD)? == crc32fast::hash(&bytes[HEAD..]).to_le_bytes()).then_some(bytes)
+}
+
+/// What stands before the columns, and a reader of those.
+struct Head<'a> {
+    summary: Summary,
+    stamps: stamps::Stored<'a>,
+    identities: bool,
+    reader: Reader<'a>,
+}
+
+fn head(bytes: &[u8]) -> Option<Head<'_>> {
+    let mut reader = Reader::new(bytes.get(HEAD..)?);
+    let stamps = match bytes[0] {
+        VERSION => stamps::Stored::read(&mut reader)?,
+        VERSION_OLD => stamps::Stored::consecutive(0, 0),
+        _ => return None,
+    };
     let flags = reader.byte()?;
     let readings = usize::try_from(reader.integer()?).ok().filter(|readings| *readings <= READINGS_MAX)?;
     let estimated = if flags & ESTIMATED != 0 { Some(reader.integer32()?) } else { None };
     let span = i64::try_from(reader.integer()?).ok()?;
-    Some((Summary { readings, span, estimated }, flags & IDENTITIES != 0, reader))
-}
-
-/// The field at `path` of a document or skeleton: what is no object has one field, `payload`.
-fn find_field(text: &[u8], path: &Path) -> Option<Found> {
-    let is_object = text.iter().find(|byte| !matches!(**byte, b' ' | b'\t' | b'\n' | b'\r')) == Some(&b'{');
-    if is_object {
-        return find(text, path.segments());
-    }
-    let (first, rest) = path.segments().split_first()?;
-    if &**first == "payload" { find(text, rest) } else { None }
+    let summary = Summary { readings, span, offsets: (stamps.lowest, stamps.highest), estimated };
+    Some(Head { summary, stamps, identities: flags & IDENTITIES != 0, reader })
 }
 
 fn within<'a>(payload: &'a [u8], path: &Path) -> Option<Field<'a>> {
     match Payload::of(payload) {
         Payload::Object(text) | Payload::Json(text) => {
-            let found = find_field(text.as_bytes(), path)?;
+            let found = path.find_in(text.as_bytes())?;
             let value = text.get(found.start..found.end)?;
             Some(match found.kind {
                 super::path::Kind::Object | super::path::Kind::Array => Field::Whole,
@@ -457,167 +543,4 @@ fn word<'a>(text: &[u8]) -> Field<'a> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::random::Random;
-    use bytes::Bytes;
-
-    fn row(time: i64, payload: &str) -> Row {
-        Row { time, payload: Bytes::copy_from_slice(payload.as_bytes()), identity: None }
-    }
-
-    fn below(random: &mut Random, bound: u64) -> usize {
-        usize::try_from(random.below(bound)).unwrap()
-    }
-
-    /// A JSON text of any form.
-    fn document(random: &mut Random, depth: u64) -> String {
-        let space = ["", " ", "\n\t"][below(random, 3)];
-        match random.below(if depth == 0 { 5 } else { 8 }) {
-            0 => format!("{}", random.below(1000)),
-            1 => format!("{:.2}", random.below(100_000) as f64 / 100.0),
-            2 => ["true", "false", "null", "-0", "1e-7", "12345678901234567890123"][below(random, 6)]
-                .to_owned(),
-            3 => format!("\"{}\"", ["on", "off", "a\\\"b", "\\u00e9", "\u{e9}", ""][below(random, 6)]),
-            4 => format!("\"2026-11-29T{:02}:00Z\"", random.below(24)),
-            5 => {
-                let items: Vec<_> = (0..random.below(3)).map(|_| document(random, depth - 1)).collect();
-                format!("[{space}{}]", items.join(", "))
-            }
-            _ => {
-                let names = ["value", "unit", "a.b", "_topic", "value"];
-                let members: Vec<_> = (0..random.below(4))
-                    .map(|_| {
-                        let name = names[below(random, 5)];
-                        format!("\"{name}\":{space}{}", document(random, depth - 1))
-                    })
-                    .collect();
-                format!("{{{}{space}}}", members.join(","))
-            }
-        }
-    }
-
-    #[test]
-    fn any_readings_come_back_byte_for_byte() {
-        let mut random = Random::new(11);
-        for round in 0..400u64 {
-            let mut time = random.below(1 << 41).cast_signed();
-            let rows: Vec<Row> = (0..random.below(300))
-                .map(|_| {
-                    time += random.below(if round % 3 == 0 { 2 } else { 100_000 }).cast_signed();
-                    let payload = match random.below(12) {
-                        0 => (0..random.below(40)).map(|_| (random.next() & 0xff) as u8).collect::<Vec<_>>(),
-                        1 => b"{\"value\": NaN}".to_vec(),
-                        2..=6 => format!(
-                            "{{\"value\": {}.{}, \"unit\": \"C\"}}",
-                            random.below(40),
-                            random.below(10)
-                        )
-                        .into_bytes(),
-                        _ => document(&mut random, 3).into_bytes(),
-                    };
-                    let identity = (round % 5 == 0).then(|| Bytes::from(format!("t{}", random.below(9))));
-                    Row { time, payload: payload.into(), identity }
-                })
-                .collect();
-            let estimated = (round % 7 == 0).then_some(3);
-            let mut back = Vec::new();
-            for packed in pack(&rows, estimated) {
-                assert_eq!(summary(&packed.bytes), Some(packed.summary));
-                assert!(packed.bytes.len() <= BYTES_MAX || packed.summary.readings == 1);
-                let chunk = Chunk::read(packed.start, &packed.bytes).expect("it was just packed");
-                assert_eq!(chunk.estimated, estimated);
-                back.extend(chunk.rows());
-            }
-            assert_eq!(back, rows);
-        }
-    }
-
-    #[test]
-    fn damage_is_noticed() {
-        let rows: Vec<Row> = (0..100).map(|n| row(n * 1000, &format!("{{\"v\":{n}.5}}"))).collect();
-        let packed = pack(&rows, None).remove(0);
-        for at in 0..packed.bytes.len() {
-            for bit in 0..8 {
-                let mut bytes = packed.bytes.clone();
-                bytes[at] ^= 1 << bit;
-                assert!(Chunk::read(packed.start, &bytes).is_none(), "bit {bit} of byte {at}");
-            }
-        }
-    }
-
-    #[test]
-    fn bytes_with_a_right_checksum_that_are_no_chunk_are_survived() {
-        let rows: Vec<Row> =
-            (0..40).map(|n| row(n, &document(&mut Random::new(n.cast_unsigned()), 3))).collect();
-        let packed = pack(&rows, Some(1)).remove(0);
-        let mut random = Random::new(12);
-        for _ in 0..30_000 {
-            let mut bytes = packed.bytes.clone();
-            for _ in 0..=random.below(3) {
-                let at = HEAD + below(&mut random, (bytes.len() - HEAD) as u64);
-                bytes[at] = (random.next() & 0xff) as u8;
-            }
-            let crc = crc32fast::hash(&bytes[HEAD..]).to_le_bytes();
-            bytes[1..HEAD].copy_from_slice(&crc);
-            if let Some(chunk) = Chunk::read(0, &bytes) {
-                let located = chunk.locate(&Path::parse("value").unwrap());
-                for at in 0..chunk.len() {
-                    chunk.payload(at, &mut Vec::new());
-                    chunk.field(at, &located, &Path::parse("value").unwrap());
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn fields_are_read_from_columns_and_from_whole_documents() {
-        let path = Path::parse("value").unwrap();
-        let rows =
-            [row(0, "{\"value\": 27.3, \"unit\": \"C\"}"), row(1, "{\"value\": \"x\"}"), row(2, "18.9")];
-        let chunk = Chunk::of(&rows, None);
-        let located = chunk.locate(&path);
-        assert_eq!(chunk.field(0, &located, &path), Some(Field::Number(27.3)));
-        assert_eq!(chunk.field(1, &located, &path), Some(Field::Text("x".into())));
-        assert_eq!(chunk.field(2, &located, &path), None);
-        let payload = Path::parse("payload").unwrap();
-        let located = chunk.locate(&payload);
-        assert_eq!(chunk.field(2, &located, &payload), Some(Field::Number(18.9)));
-        let large = format!("{{\"value\": 5, \"many\": [{}0]}}", "0,".repeat(300));
-        let chunk = Chunk::of(&[row(0, &large), row(1, "no json")], None);
-        let located = chunk.locate(&path);
-        assert_eq!(chunk.field(0, &located, &path), Some(Field::Number(5.0)));
-        let located = chunk.locate(&payload);
-        assert_eq!(chunk.field(1, &located, &payload), Some(Field::Text("no json".into())));
-    }
-
-    /// Bytes a reading, without the page it lies in, of the kinds of streams that the note measured.
-    #[test]
-    fn ordinary_streams_are_small() {
-        let mut random = Random::new(13);
-        let mut value = 215i64;
-        let mut at = 1_764_000_000_000i64;
-        let mut stream = |make: &mut dyn FnMut(&mut Random) -> String| {
-            let rows: Vec<Row> = (0..4096)
-                .map(|_| {
-                    at += 980 + random.below(41).cast_signed();
-                    row(at, &make(&mut random))
-                })
-                .collect();
-            let bytes: usize = pack(&rows, None).iter().map(|packed| packed.bytes.len()).sum();
-            bytes as f64 / 4096.0
-        };
-        let temperature = stream(&mut |random| {
-            value += random.below(3).cast_signed() - 1;
-            format!("{{\"value\": {}.{}, \"unit\": \"C\"}}", value / 10, value % 10)
-        });
-        let power =
-            stream(&mut |random| format!("{{\"w\": {:.2}}}", 1500.0 + random.below(40_000) as f64 / 100.0));
-        let status = stream(&mut |random| {
-            format!("{{\"s\": \"{}\"}}", if random.below(50) == 0 { "fail" } else { "ok" })
-        });
-        assert!(temperature < 1.2, "{temperature}");
-        assert!(power < 3.0, "{power}");
-        assert!(status < 1.1, "{status}");
-    }
-}
+mod tests;

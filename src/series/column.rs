@@ -474,6 +474,11 @@ impl Texts {
         plain
     }
 
+    /// Bytes of the different texts.
+    pub const fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// The text at `at`.
     pub fn at(&self, at: usize) -> &[u8] {
         if self.references.is_empty() {

@@ -9,17 +9,23 @@
 //!
 //! A field is one of the reading, else a tag, or `_topic` or `_received_at`. Where a field is missing, or a number is
 //! held against a text, a comparison is false, `!=` too; an operand alone is true when it is `true`.
+//! A plain name to the right of `=`, `!=` or `contains` that is no field of the reading is a text: `unit = C`.
 
 use std::cmp::Ordering;
 use std::fmt;
 
-use super::chunk::Field;
+use regex::{Regex, RegexBuilder};
+
+pub use super::chunk::Field;
 use super::path::Path;
+use super::registry::Origin;
 
 /// Bytes of a condition.
 const TEXT_BYTES_MAX: usize = 4096;
 /// Brackets and `not` within each other.
 const DEPTH_MAX: usize = 64;
+/// Bytes of a compiled regular expression.
+const PATTERN_BYTES_MAX: usize = 2 << 20;
 
 /// Where a value of a reading stands.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,6 +34,10 @@ pub enum Place {
     ReceivedAt,
     /// A field, or a tag where there is no such field.
     At(Path),
+    /// The first of these fields that the reading has.
+    Field(Vec<Path>),
+    /// A tag; empty where there is none. Without a tag of that name, `topic` is the topic.
+    Tag(Box<str>),
 }
 
 impl Place {
@@ -36,11 +46,79 @@ impl Place {
     pub fn parse(text: &str) -> Option<Self> {
         match text {
             "_topic" | "topic" => Some(Self::Topic),
-            "_received_at" => Some(Self::ReceivedAt),
+            "_received_at" | "_measured_at" => Some(Self::ReceivedAt),
             _ => Path::parse(text).map(Self::At),
         }
     }
+
+    /// `value` or, where that is missing, `payload`.
+    #[must_use]
+    pub fn default_field() -> Self {
+        Self::Field(vec![Path::name("value"), Path::name("payload")])
+    }
+
+    /// Its value, if the origin alone tells it.
+    #[must_use]
+    pub fn of_origin<'o>(&self, origin: &'o Origin) -> Option<&'o str> {
+        match self {
+            Self::Topic => Some(&origin.topic),
+            Self::Tag(name) if &**name == "topic" => Some(origin.tag(name).unwrap_or(&origin.topic)),
+            Self::Tag(name) => Some(origin.tag(name).unwrap_or_default()),
+            Self::ReceivedAt | Self::At(_) | Self::Field(_) => None,
+        }
+    }
+
+    pub(super) fn paths(&self) -> &[Path] {
+        match self {
+            Self::At(path) => std::slice::from_ref(path),
+            Self::Field(paths) => paths,
+            Self::Topic | Self::ReceivedAt | Self::Tag(_) => &[],
+        }
+    }
 }
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Topic => f.write_str("_topic"),
+            Self::ReceivedAt => f.write_str("_received_at"),
+            Self::Tag(name) => f.write_str(name),
+            Self::At(_) | Self::Field(_) => self.paths().first().map_or(Ok(()), |path| path.fmt(f)),
+        }
+    }
+}
+
+/// A regular expression of bounded size.
+#[derive(Clone, Debug)]
+pub struct Pattern(Regex);
+
+impl Pattern {
+    /// # Errors
+    /// What is wrong with it, on one line.
+    pub fn new(text: &str) -> Result<Self, String> {
+        let built = RegexBuilder::new(text).size_limit(PATTERN_BYTES_MAX).build();
+        let reason = |error: regex::Error| {
+            error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
+        };
+        built.map(Self).map_err(reason)
+    }
+}
+
+impl std::ops::Deref for Pattern {
+    type Target = Regex;
+
+    fn deref(&self) -> &Regex {
+        &self.0
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.as_str() == other.as_str()
+    }
+}
+
+impl Eq for Pattern {}
 
 /// A condition on a reading.
 #[derive(Clone, PartialEq, Debug)]
@@ -49,19 +127,24 @@ pub struct Condition {
     places: Vec<Place>,
 }
 
+/// A part of a condition. Numbers are positions in [`Condition::places`].
 #[derive(Clone, PartialEq, Debug)]
-enum Node {
+pub enum Node {
     Any(Vec<Self>),
     All(Vec<Self>),
     Not(Box<Self>),
     Exists(usize),
     True(Operand),
     Compare(Operand, Operator, Operand),
+    Matches(Operand, Pattern),
 }
 
 #[derive(Clone, PartialEq, Debug)]
-enum Operand {
+pub enum Operand {
     Place(usize),
+    /// A place or, where the reading has none such, this text.
+    Word(usize, String),
+    Arithmetic(Box<Self>, Arithmetic, Box<Self>),
     Number(f64),
     Text(String),
     Truth(bool),
@@ -69,7 +152,29 @@ enum Operand {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Operator {
+pub enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    Remainder,
+}
+
+impl Arithmetic {
+    #[must_use]
+    pub fn apply(self, left: f64, right: f64) -> f64 {
+        match self {
+            Self::Add => left + right,
+            Self::Subtract => left - right,
+            Self::Multiply => left * right,
+            Self::Divide => left / right,
+            Self::Remainder => left % right,
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Operator {
     Equal,
     Unequal,
     Less,
@@ -113,6 +218,18 @@ impl Condition {
         Ok(Self { root, places: parser.places })
     }
 
+    /// A condition that another parser has read.
+    #[must_use]
+    pub const fn of(root: Node, places: Vec<Place>) -> Self {
+        Self { root, places }
+    }
+
+    /// Whether it holds for all readings of an origin or for none; `None` when that depends on the reading.
+    #[must_use]
+    pub fn decide(&self, origin: &Origin) -> Option<bool> {
+        self.root.decide(&|at| Some(Field::Text(self.places[at].of_origin(origin)?.into())))
+    }
+
     /// The places that it looks at; `Condition::holds` asks for them by position.
     #[must_use]
     pub fn places(&self) -> &[Place] {
@@ -120,12 +237,39 @@ impl Condition {
     }
 
     /// Whether it holds for a reading whose values `value` tells.
-    pub(super) fn holds<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+    pub fn holds<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
         self.root.holds(value)
     }
 }
 
 impl Node {
+    /// Three-valued logic: a place that `known` does not tell is unknown.
+    fn decide<'f>(&'f self, known: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<bool> {
+        match self {
+            Self::Any(nodes) | Self::All(nodes) => {
+                let decisive = matches!(self, Self::Any(_));
+                let mut so_far = Some(!decisive);
+                for next in nodes.iter().map(|node| node.decide(known)) {
+                    if next == Some(decisive) {
+                        return next;
+                    }
+                    so_far = so_far.and(next);
+                }
+                so_far
+            }
+            Self::Not(node) => node.decide(known).map(|holds| !holds),
+            leaf => {
+                let is_known = std::cell::Cell::new(true);
+                let holds = leaf.holds(&|at| {
+                    let value = known(at);
+                    is_known.set(is_known.get() && value.is_some());
+                    value
+                });
+                is_known.get().then_some(holds)
+            }
+        }
+    }
+
     fn holds<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
         match self {
             Self::Any(nodes) => nodes.iter().any(|node| node.holds(value)),
@@ -133,6 +277,9 @@ impl Node {
             Self::Not(node) => !node.holds(value),
             Self::Exists(place) => value(*place).is_some(),
             Self::True(operand) => matches!(operand.value(value), Some(Field::Truth(true))),
+            Self::Matches(operand, pattern) => {
+                matches!(operand.value(value), Some(Field::Text(text)) if pattern.is_match(&text))
+            }
             Self::Compare(left, operator, right) => {
                 let (Some(left), Some(right)) = (left.value(value), right.value(value)) else { return false };
                 compare(&left, *operator, &right)
@@ -145,6 +292,13 @@ impl Operand {
     fn value<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Field<'f>> {
         match self {
             Self::Place(place) => value(*place),
+            Self::Word(place, text) => value(*place).or_else(|| Some(Field::Text(text.as_str().into()))),
+            Self::Arithmetic(left, operation, right) => match (left.value(value)?, right.value(value)?) {
+                (Field::Number(left), Field::Number(right)) => {
+                    Some(Field::Number(operation.apply(left, right)))
+                }
+                _ => None,
+            },
             Self::Number(number) => Some(Field::Number(*number)),
             Self::Text(text) => Some(Field::Text(text.as_str().into())),
             Self::Truth(truth) => Some(Field::Truth(*truth)),
@@ -251,10 +405,14 @@ fn token(rest: &str, first: char) -> Result<(Token, usize), String> {
             number.map(|number| (Token::Number(number), len)).ok_or_else(|| format!("`{word}` is no number"))
         }
         c if c == '"' || c == '_' || c.is_alphabetic() => {
-            let mut quoted = false;
+            let (mut quoted, mut bracketed) = (false, false);
             let ends = |c: char| {
                 quoted ^= c == '"';
-                !(quoted || c.is_alphanumeric() || matches!(c, '"' | '_' | '.' | '[' | ']' | '-' | '$' | '/'))
+                bracketed = (bracketed || c == '[' && !quoted) && c != ']';
+                !(quoted
+                    || bracketed
+                    || c.is_alphanumeric()
+                    || matches!(c, '"' | '_' | '.' | '[' | ']' | '-' | '$' | '/'))
             };
             let len = rest.find(ends).unwrap_or(rest.len());
             let name = rest.get(..len).unwrap_or_default();
@@ -347,7 +505,18 @@ impl Parser {
         };
         let operator = *operator;
         self.at += 1;
-        Ok(Node::Compare(left, operator, self.operand()?))
+        let mut right = self.operand()?;
+        if let (
+            Operator::Equal | Operator::Unequal | Operator::Contains,
+            Operand::Place(_),
+            Operand::Place(at),
+        ) = (operator, &left, &right)
+            && let Place::At(path) = &self.places[*at]
+            && let Some(word) = path.single()
+        {
+            right = Operand::Word(*at, word.to_owned());
+        }
+        Ok(Node::Compare(left, operator, right))
     }
 
     fn operand(&mut self) -> Result<Operand, ConditionError> {
@@ -417,22 +586,23 @@ fn one_or(mut nodes: Vec<Node>, make: impl FnOnce(Vec<Node>) -> Node) -> Node {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
     use crate::random::Random;
-    use crate::series::chunk::{Chunk, Row};
+    use crate::series::{Item, Query, wants};
 
     fn holds(condition: &str, payload: &str) -> bool {
-        let condition = Condition::parse(condition).unwrap();
-        let rows = [Row { time: 5, payload: Bytes::copy_from_slice(payload.as_bytes()), identity: None }];
-        let chunk = Chunk::of(&rows, None);
-        let value = |at: usize| match &condition.places()[at] {
-            Place::Topic => Some(Field::Text("s/a".into())),
-            Place::ReceivedAt => Some(Field::Number(5.0)),
-            Place::At(path) => chunk.field(0, &chunk.locate(path), path),
-        };
-        condition.holds(&value)
+        let query = Query { condition: Some(Condition::parse(condition).unwrap()), ..Query::default() };
+        let origin = Origin { topic: "s/a".into(), tags: Vec::new() };
+        wants(
+            &query,
+            &Item {
+                time: 5,
+                estimated: false,
+                measured: false,
+                origin: &origin,
+                payload: payload.as_bytes(),
+            },
+        )
     }
 
     #[test]
@@ -445,6 +615,11 @@ mod tests {
             ("25 < value and value <= 27.3", true),
             ("value = 27.30", true),
             ("unit = 'C'", true),
+            ("unit = \"C\" and unit = C and unit != F and topic = s/a", true),
+            ("unit = F or unit != C", false),
+            ("unit = unit", true),
+            ("_topic = 'x' or value > 1", true),
+            ("not (_topic = 's/a' and value > 99)", true),
             ("unit == 'F' or unit = 'C'", true),
             ("not unit = 'C'", false),
             ("NOT (value < 0 OR value > 100)", true),

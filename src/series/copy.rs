@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use super::backend::Counters;
 use super::chunk;
-use super::database::{FILE, Marker, SeriesFile};
+use super::database::{FILE, SeriesFile};
 use super::keys;
 use super::registry::{Extent, SeriesId, read_series};
 use super::store::SeriesStore;
@@ -113,7 +113,8 @@ pub fn verifies((key, value): &SeriesEntry) -> bool {
         Some(&keys::SERIES) => key.len() == 5 && read_series(value).is_some(),
         Some(&keys::EXTENT) => key.len() == 5 && Extent::read(value).is_some(),
         Some(&keys::WATERMARK) => value.len() == 8,
-        Some(kind) => *kind <= keys::START,
+        Some(&keys::INDEX) => keys::read_index(key, value).is_some(),
+        Some(kind) => *kind <= keys::KIND_MAX,
         None => false,
     }
 }
@@ -133,9 +134,7 @@ pub fn for_each<E: From<StoreError>>(
         return Ok(damaged);
     }
     let file = SeriesFile::open(disk, (u64::MAX, false), 0, &Arc::new(Counters::default()))?;
-    if let Marker::TooNew(version) = file.marker()? {
-        return Err(StoreError::Io(format!("{FILE} has format {version}, which is too new")).into());
-    }
+    file.marker()?;
     let mut copying = Copying::default();
     while !copying.at_end {
         let bite = copying.next(&file, bytes_max)?;
@@ -171,7 +170,7 @@ pub fn verify(disk: &Arc<dyn Disk>, bytes_max: usize) -> Result<(u64, Vec<String
             *of_series.entry(id).or_insert(0) += 1;
         }
     }
-    for (id, extent) in expected {
+    for (id, (extent, _)) in expected {
         let found = of_series.get(&id).copied().unwrap_or(0);
         if found != extent.chunks {
             damage.push(format!(
@@ -202,6 +201,7 @@ pub fn compact(disk: &Arc<dyn Disk>) -> Result<(), StoreError> {
     if disk.open(FILE, false)?.is_none() {
         return Ok(());
     }
+    SeriesFile::check_format(disk)?;
     SeriesFile::open(disk, (u64::MAX, false), 0, &Arc::new(Counters::default()))?.compact()
 }
 

@@ -14,6 +14,7 @@ use super::keys;
 use crate::message::record::{Reader, put_integer};
 use crate::store::StoreError;
 use crate::store::disk::{Disk, PAGE_BYTES};
+use crate::store::shadow::Shadow;
 
 /// Name of the file.
 pub(super) const FILE: &str = "series.redb";
@@ -21,7 +22,7 @@ pub(super) const FILE: &str = "series.redb";
 const TABLE: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("series");
 
 /// Newest format that is read, and the one that is written.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// Memory that redb may use for its cache, bytes.
 const CACHE_BYTES: usize = 4 << 20;
@@ -51,11 +52,27 @@ pub(super) enum Marker {
     Missing,
     /// Number of the last flush.
     Flush(u64),
-    /// The version of a newer format.
-    TooNew(u8),
+    /// The same in a file of format 1.
+    Old(u64),
 }
 
 impl SeriesFile {
+    /// Refuses a file of a newer format. Opening a file writes to it, so this looks at it through a shadow.
+    pub fn check_format(disk: &Arc<dyn Disk>) -> Result<(), StoreError> {
+        if disk.open(FILE, false)?.is_none() {
+            return Ok(());
+        }
+        let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), CACHE_BYTES)?);
+        // Whatever else is wrong with it is found when it is opened in earnest.
+        let Ok(file) = Self::open(&shadow, (u64::MAX, false), 0, &Arc::default()) else { return Ok(()) };
+        let marker = file.marker();
+        file.abandon();
+        match marker {
+            Err(error @ StoreError::TooNew { .. }) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Opens the file in `disk`'s folder, or makes an empty one.
     ///
     /// redb doubles its file, and takes whatever length it finds as its size. So when the next doubling is beyond the cap,
@@ -189,7 +206,10 @@ impl Page {
         let mut reader = Reader::new(value.value());
         let marker = match reader.byte() {
             Some(VERSION) => reader.integer().map(Marker::Flush),
-            Some(newer) if newer > VERSION => Some(Marker::TooNew(newer)),
+            Some(1) => reader.integer().map(Marker::Old),
+            Some(found) if found > VERSION => {
+                return Err(StoreError::TooNew { file: FILE, found, known: VERSION });
+            }
             _ => None,
         };
         marker.ok_or_else(|| StoreError::Corrupted("its marker does not verify".into()))
@@ -199,6 +219,23 @@ impl Page {
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let Some(table) = &self.0 else { return Ok(None) };
         Ok(table.get(key).map_err(redb_error)?.map(|value| value.value().to_vec()))
+    }
+
+    /// As [`Page::range`], the highest key first.
+    pub fn range_back(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        mut each: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StoreError> {
+        let Some(table) = &self.0 else { return Ok(()) };
+        for entry in table.range(from..to).map_err(redb_error)?.rev() {
+            let (key, value) = entry.map_err(redb_error)?;
+            if !each(key.value(), value.value()) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Tells keys and values from `from` up to, not including, `to`, as long as `each` answers true.
@@ -235,8 +272,8 @@ pub(super) fn remove(rows: &mut Rows<'_>, key: &[u8]) -> Result<(), StoreError> 
     Ok(())
 }
 
-pub(super) fn has(rows: &Rows<'_>, key: &[u8]) -> Result<bool, StoreError> {
-    Ok(rows.table.get(key).map_err(redb_error)?.is_some())
+pub(super) fn get(rows: &Rows<'_>, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    Ok(rows.table.get(key).map_err(redb_error)?.map(|value| value.value().to_vec()))
 }
 
 /// The first or the last entry from `from` up to, not including, `to`.

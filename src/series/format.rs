@@ -74,15 +74,10 @@ pub struct Writer<'o> {
 impl<'o> Writer<'o> {
     #[must_use]
     pub fn new(format: Format, query: &Query, out: &'o mut Out<'o>) -> Self {
-        let name = |place: &super::Place| match place {
-            super::Place::Topic => "_topic".to_owned(),
-            super::Place::ReceivedAt => "_received_at".to_owned(),
-            super::Place::At(path) => path.to_string(),
-        };
         Self {
             format,
             collection: query.collection.to_string(),
-            by: query.by.iter().map(name).collect(),
+            by: query.by.iter().map(ToString::to_string).collect(),
             aggregates: query.aggregates.iter().map(ToString::to_string).collect(),
             out,
             text: Vec::new(),
@@ -204,8 +199,7 @@ impl Sink for Writer<'_> {
                 csv_line(&mut self.text, start.as_ref().map(|_| "_start").into_iter().chain(names));
             }
             self.results += 1;
-            let values: Vec<String> =
-                bucket.values.iter().map(|v| v.map(|v| v.to_string()).unwrap_or_default()).collect();
+            let values: Vec<String> = bucket.values.iter().map(ToString::to_string).collect();
             let group = bucket.group.iter().map(|name| &**name);
             csv_line(
                 &mut self.text,
@@ -222,12 +216,7 @@ impl Sink for Writer<'_> {
             members.push(format!("{}: {}", quoted(name), quoted(value)));
         }
         for (name, value) in self.aggregates.iter().zip(bucket.values) {
-            let value = value.filter(|value| value.is_finite());
-            members.push(format!(
-                "{}: {}",
-                quoted(name),
-                value.map_or_else(|| "null".to_owned(), |value| value.to_string())
-            ));
+            members.push(format!("{}: {}", quoted(name), value.json()));
         }
         self.text.extend_from_slice(format!("{{{}}}", members.join(", ")).as_bytes());
         self.end()
@@ -379,7 +368,7 @@ mod tests {
     use crate::series::registry::Origin;
 
     fn item<'a>(origin: &'a Origin, payload: &'a [u8]) -> Item<'a> {
-        Item { time: 1_791_754_335_817, estimated: false, origin, payload }
+        Item { time: 1_791_754_335_817, estimated: false, measured: false, origin, payload }
     }
 
     fn json(payload: &[u8]) -> String {

@@ -10,6 +10,12 @@
 //! | `5`, start (4 bytes BE), key of a chunk | nothing: the chunk's times are estimates of that start |
 //! | `6`, key of a chunk | a chunk that did not verify, as it was found |
 //! | `7`, start of the gateway (4 bytes BE) | how its estimates were made: `clock` |
+//! | `8`, series, lowest offset of a chunk (8 bytes BE) | start and number as in its key, bits of highest - lowest offset (byte) |
+//! | `9`, collection | its offsets: `offsets` |
+//! | `10` | the moment that retention has reached (8 bytes LE): `retention` |
+//! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
+
+use std::ops::Range;
 
 use super::registry::SeriesId;
 
@@ -21,9 +27,18 @@ pub(super) const CHUNK: u8 = 4;
 pub(super) const ESTIMATED: u8 = 5;
 pub(super) const DAMAGED: u8 = 6;
 pub(super) const START: u8 = 7;
+pub(super) const INDEX: u8 = 8;
+pub(super) const OFFSETS: u8 = 9;
+pub(super) const RETENTION: &[u8] = &[10];
+pub(super) const MIGRATION: &[u8] = &[KIND_MAX];
+pub(super) const KIND_MAX: u8 = 11;
 
 /// Bytes of a chunk's key.
 pub(super) const CHUNK_KEY_BYTES: usize = 15;
+/// Bytes of kind and series at the beginning of a key.
+const SERIES_KEY_BYTES: usize = 5;
+
+pub(super) type ChunkKey = [u8; CHUNK_KEY_BYTES];
 
 pub(super) fn watermark(collection: &str) -> Vec<u8> {
     [&[WATERMARK], collection.as_bytes()].concat()
@@ -33,7 +48,7 @@ pub(super) fn of_series(kind: u8, id: SeriesId) -> Vec<u8> {
     [&[kind][..], &id.0.to_be_bytes()].concat()
 }
 
-pub(super) fn chunk(id: SeriesId, start: i64, number: u16) -> [u8; CHUNK_KEY_BYTES] {
+pub(super) fn chunk(id: SeriesId, start: i64, number: u16) -> ChunkKey {
     let mut key = [0; CHUNK_KEY_BYTES];
     let flipped = start.cast_unsigned() ^ (1 << 63);
     let parts = [CHUNK].into_iter().chain(id.0.to_be_bytes()).chain(flipped.to_be_bytes());
@@ -51,6 +66,29 @@ pub(super) fn read_chunk(key: &[u8]) -> Option<(SeriesId, i64, u16)> {
     let number = rest.try_into().ok()?;
     let start = (u64::from_be_bytes(*start) ^ (1 << 63)).cast_signed();
     Some((SeriesId(u32::from_be_bytes(*id)), start, u16::from_be_bytes(number)))
+}
+
+pub(super) fn offsets(collection: &str) -> Vec<u8> {
+    [&[OFFSETS], collection.as_bytes()].concat()
+}
+
+pub(super) fn index(id: SeriesId, lowest: u64) -> Vec<u8> {
+    [&[INDEX][..], &id.0.to_be_bytes(), &lowest.to_be_bytes()].concat()
+}
+
+/// What the index says of a chunk. The span of its offsets is rounded up, so that the entry seldom changes as it grows.
+pub(super) fn index_value(chunk: &[u8], (lowest, highest): (u64, u64)) -> Vec<u8> {
+    let bits = u64::BITS - (highest - lowest).leading_zeros();
+    [&chunk[SERIES_KEY_BYTES..], &[u8::try_from(bits).expect("at most 64")]].concat()
+}
+
+/// The offsets that a chunk may have, and its key.
+pub(super) fn read_index(key: &[u8], value: &[u8]) -> Option<(Range<u64>, ChunkKey)> {
+    let (id, lowest) = key.strip_prefix(&[INDEX])?.split_first_chunk::<4>()?;
+    let lowest = u64::from_be_bytes(lowest.try_into().ok()?);
+    let (bits, place) = value.split_last()?;
+    let end = lowest.saturating_add(1u64.checked_shl(u32::from(*bits))?);
+    Some((lowest..end, [&[CHUNK][..], id, place].concat().try_into().ok()?))
 }
 
 pub(super) fn estimated(start: u32, chunk: &[u8]) -> Vec<u8> {

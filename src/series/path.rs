@@ -1,4 +1,5 @@
-//! Where a field stands: paths such as `value`, `pos.lat` or `points[0].x`, looked up in a document or its skeleton.
+//! Where a field stands: paths such as `value`, `pos.lat`, `points[0].x` or `points[name=temp].value`, looked up in a
+//! document or its skeleton.
 //!
 //! The text is valid JSON, or a skeleton of one: `document` has seen to that. Of members with one name the last counts.
 
@@ -11,7 +12,26 @@ const SEGMENTS_MAX: usize = 32;
 
 /// The way to a field: names of members and positions in arrays.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Path(Vec<Box<str>>);
+pub struct Path(Vec<Segment>);
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(super) enum Segment {
+    /// A member's name, or a position.
+    Name(Box<str>),
+    /// The element of an array whose member of this name has this value.
+    Element(Box<str>, Box<str>),
+}
+
+impl Segment {
+    /// Reads what stands between brackets.
+    fn in_brackets(text: &str) -> Option<Self> {
+        let bare = |text: &str| Box::from(text.trim().trim_matches(['"', '\'']));
+        match text.split_once('=') {
+            Some((name, value)) => Some(Self::Element(bare(name), bare(value))),
+            None => text.parse::<usize>().is_ok().then(|| Self::Name(text.into())),
+        }
+    }
+}
 
 impl Path {
     /// Reads `a.b[0]`, where a segment may stand in double quotes: `"a.b".c`. `None` when it is no path.
@@ -23,7 +43,7 @@ impl Path {
             let end;
             if let Some(quoted) = rest.strip_prefix('"') {
                 let (name, after) = quoted.split_once('"')?;
-                segments.push(name.into());
+                segments.push(Segment::Name(name.into()));
                 rest = after;
             } else {
                 end = rest.find(['.', '[', '"']).unwrap_or(rest.len());
@@ -31,15 +51,12 @@ impl Path {
                 if name.is_empty() {
                     return None;
                 }
-                segments.push(name.into());
+                segments.push(Segment::Name(name.into()));
                 rest = after;
             }
             while let Some(index) = rest.strip_prefix('[') {
-                let (digits, after) = index.split_once(']')?;
-                if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-                    return None;
-                }
-                segments.push(digits.into());
+                let (inside, after) = index.split_once(']')?;
+                segments.push(Segment::in_brackets(inside)?);
                 rest = after;
             }
             if segments.len() > SEGMENTS_MAX {
@@ -53,21 +70,40 @@ impl Path {
     }
 
     /// The path of one member.
-    pub(super) fn name(name: &str) -> Self {
-        Self(vec![name.into()])
+    #[must_use]
+    pub fn name(name: &str) -> Self {
+        Self(vec![Segment::Name(name.into())])
     }
 
-    /// The segments.
-    #[must_use]
-    pub fn segments(&self) -> &[Box<str>] {
+    pub(super) fn segments(&self) -> &[Segment] {
         &self.0
+    }
+
+    /// True when it depends on values, so that a skeleton does not tell where it leads.
+    pub(super) fn selects(&self) -> bool {
+        self.0.iter().any(|segment| matches!(segment, Segment::Element(..)))
+    }
+
+    /// The JSON text of the field in a valid JSON text. What is no object has one field, `payload`.
+    #[must_use]
+    pub fn text_in<'t>(&self, json: &'t str) -> Option<&'t str> {
+        let found = self.find_in(json.as_bytes())?;
+        json.get(found.start..found.end)
+    }
+
+    pub(super) fn find_in(&self, text: &[u8]) -> Option<Found> {
+        match self.segments() {
+            all if text.trim_ascii_start().first() == Some(&b'{') => find(text, all),
+            [Segment::Name(first), rest @ ..] if &**first == "payload" => find(text, rest),
+            _ => None,
+        }
     }
 
     /// The path's only segment, if it has one.
     #[must_use]
     pub fn single(&self) -> Option<&str> {
         match self.0.as_slice() {
-            [one] => Some(one),
+            [Segment::Name(one)] => Some(one),
             _ => None,
         }
     }
@@ -76,13 +112,11 @@ impl Path {
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, segment) in self.0.iter().enumerate() {
-            if at > 0 {
-                f.write_str(".")?;
-            }
-            if segment.contains(['.', '[', '"', ' ']) {
-                write!(f, "\"{segment}\"")?
-            } else {
-                f.write_str(segment)?
+            let dot = if at > 0 { "." } else { "" };
+            match segment {
+                Segment::Element(name, value) => write!(f, "[{name}={value}]")?,
+                Segment::Name(name) if name.contains(['.', '[', '"', ' ']) => write!(f, "{dot}\"{name}\"")?,
+                Segment::Name(name) => write!(f, "{dot}{name}")?,
             }
         }
         Ok(())
@@ -110,7 +144,7 @@ pub(super) struct Found {
 }
 
 /// The value at `segments` below the value that `text` is; with no segments that value itself.
-pub(super) fn find(text: &[u8], segments: &[Box<str>]) -> Option<Found> {
+pub(super) fn find(text: &[u8], segments: &[Segment]) -> Option<Found> {
     let mut walk = Walk { text, at: 0, slots: 0 };
     walk.value(segments)
 }
@@ -125,6 +159,20 @@ pub(super) fn leaves(text: &[u8], leaf: &mut dyn FnMut(&str, Found)) -> bool {
         walk.leaves(&mut String::new(), 0, leaf);
     }
     is_object
+}
+
+/// The elements of a valid JSON array, each as it was written; `None` for another value.
+#[must_use]
+pub fn elements(json: &str) -> Option<impl Iterator<Item = &str>> {
+    let inside = json.trim().strip_prefix('[')?.strip_suffix(']')?;
+    let mut walk = Walk { text: inside.as_bytes(), at: 0, slots: 0 };
+    Some(std::iter::from_fn(move || {
+        let found = walk.value(&[])?;
+        walk.white();
+        // The comma.
+        walk.at += 1;
+        inside.get(found.start..found.end)
+    }))
 }
 
 /// The kind of the value that begins with this byte.
@@ -156,7 +204,7 @@ impl Walk<'_> {
     }
 
     /// Steps over a value; answers what stands at the path in it.
-    fn value(&mut self, segments: &[Box<str>]) -> Option<Found> {
+    fn value(&mut self, segments: &[Segment]) -> Option<Found> {
         self.white();
         let (start, slot) = (self.at, self.slots);
         self.peek()?;
@@ -171,7 +219,7 @@ impl Walk<'_> {
         if segments.is_empty() { Some(Found { kind, start, end: self.at, slot }) } else { inner }
     }
 
-    fn container(&mut self, is_object: bool, segments: &[Box<str>]) -> Option<Found> {
+    fn container(&mut self, is_object: bool, segments: &[Segment]) -> Option<Found> {
         self.at += 1;
         let mut found = None;
         let mut position = 0usize;
@@ -185,8 +233,10 @@ impl Walk<'_> {
                 }
                 Some(b',') => self.at += 1,
                 Some(_) => {
-                    let wanted = segments.split_first().filter(|(first, _)| {
-                        if is_object { self.is_key(first) } else { first.parse() == Ok(position) }
+                    let wanted = segments.split_first().filter(|(first, _)| match first {
+                        Segment::Name(name) if is_object => self.is_key(name),
+                        Segment::Name(name) => name.parse() == Ok(position),
+                        Segment::Element(name, value) => !is_object && self.has_member(name, value),
                     });
                     if is_object {
                         self.string();
@@ -229,6 +279,15 @@ impl Walk<'_> {
             if depth == 0 {
                 return;
             }
+        }
+    }
+
+    fn has_member(&self, name: &str, value: &str) -> bool {
+        let rest = self.text.get(self.at..).unwrap_or_default();
+        let found = find(rest, &[Segment::Name(name.into())]);
+        match found.and_then(|found| rest.get(found.start..found.end)) {
+            Some([b'"', inside @ .., b'"']) => unescape(inside) == value,
+            text => text == Some(value.as_bytes()),
         }
     }
 
@@ -357,6 +416,23 @@ mod tests {
                 assert_eq!(value, expected.trim_matches('"'), "{path}");
             }
         }
+    }
+
+    #[test]
+    fn elements_are_found_by_a_member() {
+        let text = r#"{"p": [7, {"v": 1, "name": "a b"}, {"name": "ns=2;s=T.1", "id": 5, "v": 2}]}"#;
+        for (path, expected) in [
+            ("p[name=a b].v", Some("1")),
+            ("p[name='ns=2;s=T.1'].v", Some("2")),
+            ("p[id=5].v", Some("2")),
+            ("p[name=c].v", None),
+        ] {
+            assert_eq!(at(text, path), expected, "{path}");
+        }
+        assert_eq!(
+            elements(r#" [1 , {"a": [2, 3]}, "x,"] "#).unwrap().collect::<Vec<_>>(),
+            ["1", r#"{"a": [2, 3]}"#, r#""x,""#]
+        );
     }
 
     #[test]

@@ -8,6 +8,8 @@ use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
 
+use super::chunk::Row;
+use super::offsets::OFFSET_FIRST;
 use crate::message::record::{Reader, put_bytes, put_integer};
 
 /// Bytes of a topic with its tags that have a series of their own.
@@ -75,34 +77,62 @@ pub struct Extent {
     /// Bytes of chunks.
     pub bytes: u64,
     pub chunks: u64,
-    /// Times of the first and the last reading that it ever held.
+    /// Times of the first and the last reading.
     pub first: i64,
     pub last: i64,
     /// The longest time that one chunk spans: how far before a moment a chunk that reaches it may begin.
     pub span_max: i64,
+    /// All offsets are below this.
+    pub offset_end: u64,
+    /// The most that the offsets of one chunk differ by.
+    pub offset_span_max: u64,
 }
 
 impl Extent {
-    pub(super) fn put(&self, out: &mut Vec<u8>) {
-        for number in [self.readings, self.bytes, self.chunks] {
+    /// All offsets are below this, also those that chunks of format 1 are yet to get.
+    pub(super) fn offset_bound(&self) -> u64 {
+        self.offset_end.max(OFFSET_FIRST)
+    }
+
+    /// The stored form: the numbers (LEB128 each; format 1 has the first six), then the newest reading if it is kept:
+    /// offset, measured (byte), payload. Its time is `last`.
+    pub(super) fn put(&self, out: &mut Vec<u8>, newest: Option<&Row>) {
+        let times = [self.first, self.last, self.span_max].map(i64::cast_unsigned);
+        for number in [self.readings, self.bytes, self.chunks]
+            .into_iter()
+            .chain(times)
+            .chain([self.offset_end, self.offset_span_max])
+        {
             put_integer(out, number);
         }
-        for number in [self.first, self.last, self.span_max] {
-            put_integer(out, number.cast_unsigned());
+        if let Some(newest) = newest.filter(|newest| newest.time == self.last) {
+            put_integer(out, newest.offset);
+            out.push(u8::from(newest.measured));
+            out.extend_from_slice(&newest.payload);
         }
     }
 
-    pub(super) fn read(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn read(bytes: &[u8]) -> Option<(Self, Option<Row>)> {
         let mut reader = Reader::new(bytes);
         let mut next = || reader.integer();
-        Some(Self {
+        let extent = Self {
             readings: next()?,
             bytes: next()?,
             chunks: next()?,
             first: next()?.cast_signed(),
             last: next()?.cast_signed(),
             span_max: next()?.cast_signed(),
-        })
+            offset_end: next().unwrap_or(0),
+            offset_span_max: next().unwrap_or(0),
+        };
+        let newest = next().zip(reader.byte()).map(|(offset, measured)| Row {
+            time: extent.last,
+            offset,
+            measured: measured != 0,
+            payload: bytes::Bytes::copy_from_slice(reader.remaining()),
+            identity: None,
+        });
+        Some((extent, newest))
     }
 }
 
@@ -113,6 +143,8 @@ pub struct Series {
     /// `None` for the shared series of a collection.
     pub origin: Option<Origin>,
     pub extent: Extent,
+    /// A copy of the newest stored reading, unless that is large or its time an estimate.
+    pub(super) newest: Option<Row>,
 }
 
 /// All series.
@@ -146,7 +178,7 @@ impl Registry {
         self.by_origin.insert((self.hash_of(&collection, origin.as_ref()), id));
         self.origins_bytes += origin.as_ref().map_or(0, Origin::bytes);
         *self.count.entry(collection.clone()).or_default() += 1;
-        self.series.insert(id, Series { collection, origin, extent: Extent::default() });
+        self.series.insert(id, Series { collection, origin, extent: Extent::default(), newest: None });
     }
 
     /// The series of `origin`; a new one while the collection has fewer than `series_max` and the origin is not long,
@@ -181,8 +213,10 @@ impl Registry {
         self.series.get(&id)
     }
 
-    pub fn extent_mut(&mut self, id: SeriesId) -> Option<&mut Extent> {
-        self.series.get_mut(&id).map(|series| &mut series.extent)
+    pub fn set_extent(&mut self, id: SeriesId, (extent, newest): (Extent, Option<Row>)) {
+        if let Some(series) = self.series.get_mut(&id) {
+            (series.extent, series.newest) = (extent, newest);
+        }
     }
 
     /// Forgets a series that holds nothing.

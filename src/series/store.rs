@@ -2,8 +2,7 @@
 //!
 //! A reading is in the tail until a flush: then it is merged into the last chunk of its series, in one transaction
 //! with the highest row key of the log that is stored here, so that a second application after a power cut is known.
-//! Owns flushes, retention, deletion, correction of estimated times, and what becomes of a damaged file. One owner;
-//! `query` reads beside it.
+//! Owns flushes, retention, deletion, and correction of estimated times. One owner; `query` reads beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,21 +13,22 @@ use bytes::Bytes;
 
 use super::backend::Counters;
 use super::change::{Change, Outcome};
-use super::chunk::Row;
-use super::clock::{EstimatedBy, Start, Starts};
+use super::clock::{Start, Starts};
 use super::copy::Copying;
-use super::database::{self, FILE, Marker, Rows, SeriesFile};
+use super::database::{self, Rows, SeriesFile};
 use super::keys;
-use super::registry::{Extent, Origin, Registry, Series, SeriesId, read_series};
+use super::offsets::Offsets;
+use super::query::{Query, Scan};
+use super::registry::{Extent, Origin, Registry, Series, SeriesId};
+use super::retention::{Removal, RetentionClock};
 use super::room;
+use super::snapshot::{Member, Snapshot};
+use super::tail::{Fingerprint, Pending, fingerprint};
 use crate::ids::RowKey;
 use crate::store::{Disk, StoreError};
 
 /// Least cap of the file. Less would not hold what comes between two flushes beside what they replace.
 pub(super) const FILE_BYTES_MIN: u64 = 16 << 20;
-
-/// Damaged files that are kept beside the one in use.
-const SET_ASIDE_MAX: usize = 3;
 
 /// What holds for one collection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,20 +68,6 @@ pub struct Found {
     pub damage: Vec<String>,
 }
 
-/// A reading that comes in.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Reading {
-    pub collection: Arc<str>,
-    /// Counts the collection's readings since the start.
-    pub sequence: u64,
-    /// Milliseconds since 1970.
-    pub time: i64,
-    /// The clock was not trusted.
-    pub estimated: Option<EstimatedBy>,
-    pub origin: Origin,
-    pub payload: Bytes,
-}
-
 /// How far a collection is to be flushed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FlushTo {
@@ -102,50 +88,59 @@ pub struct SeriesCounters {
     pub chunks_damaged: u64,
     /// Readings that age or the bytes of a collection ended.
     pub expired: u64,
+    /// Readings with a measured time that were there already.
+    pub repeated: u64,
     pub bytes_written: u64,
     pub syncs: u64,
-}
-
-/// A reading in the tail.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Pending {
-    pub sequence: u64,
-    /// The start whose estimate its time is.
-    pub estimated: Option<u32>,
-    pub row: Row,
 }
 
 /// The open store.
 #[derive(Debug)]
 pub struct SeriesStore {
-    disk: Arc<dyn Disk>,
-    options: SeriesOptions,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) options: SeriesOptions,
     /// The next doubling of the file is beyond its cap: it is to have all that the cap allows.
-    whole: bool,
+    pub(super) whole: bool,
     /// `None` after a failure, until [`SeriesStore::reopen`] succeeds.
-    file: Option<Arc<SeriesFile>>,
-    registry: Registry,
+    pub(super) file: Option<Arc<SeriesFile>>,
+    pub(super) registry: Registry,
     /// Series whose record is not on flash.
-    unwritten: BTreeSet<SeriesId>,
-    tails: BTreeMap<SeriesId, Vec<Pending>>,
-    flush: u64,
+    pub(super) unwritten: BTreeSet<SeriesId>,
+    pub(super) tails: BTreeMap<SeriesId, Vec<Pending>>,
+    pub(super) flush: u64,
     /// A flush that failed, by its number: it may have taken effect all the same.
     unsure: Option<(u64, Vec<FlushTo>)>,
     /// The number of a transaction that failed: it may have taken effect, too.
     failed: Option<u64>,
-    starts: Starts,
+    pub(super) starts: Starts,
     /// Starts whose records are of no use any more.
-    useless_starts: Vec<u32>,
-    disk_counters: Arc<Counters>,
-    counters: SeriesCounters,
+    pub(super) useless_starts: Vec<u32>,
+    pub(super) disk_counters: Arc<Counters>,
+    pub(super) counters: SeriesCounters,
     /// By collection, readings that came since the start and went to its shared series.
-    shared: BTreeMap<Box<str>, u64>,
-    damage: Vec<String>,
+    pub(super) shared: BTreeMap<Box<str>, u64>,
+    pub(super) damage: Vec<String>,
+    pub(super) offsets: BTreeMap<Box<str>, Offsets>,
+    /// Of the measured readings in the tails.
+    pub(super) fingerprints: BTreeSet<Fingerprint>,
+    pub(super) retention: RetentionClock,
+    /// What was removed and is not reported yet.
+    pub(super) removals: Vec<Removal>,
+    /// The next offset for chunks of format 1, while some are left.
+    pub(super) migration: Option<u64>,
     /// A copy that is under way.
     pub(super) copying: Option<Copying>,
 }
 
 impl SeriesStore {
+    /// Refuses a `series.redb` of a newer format, without changing a byte.
+    ///
+    /// # Errors
+    /// [`StoreError::TooNew`], or a failing disk.
+    pub fn check_format(disk: &Arc<dyn Disk>) -> Result<(), StoreError> {
+        SeriesFile::check_format(disk)
+    }
+
     /// Opens the store in `disk`'s folder, or makes an empty one.
     ///
     /// # Errors
@@ -169,35 +164,22 @@ impl SeriesStore {
             shared: BTreeMap::new(),
             damage: Vec::new(),
             copying: None,
+            offsets: BTreeMap::new(),
+            fingerprints: BTreeSet::new(),
+            retention: RetentionClock::default(),
+            removals: Vec::new(),
+            migration: None,
         };
         let watermarks = store.open_file()?;
         store.record_start()?;
+        // A flash without room must not keep the gateway from starting: `trim` tries again.
+        if let Err(error) = store.migrate()
+            && !store.is_open()
+        {
+            return Err(error);
+        }
         let damage = store.take_damage();
         Ok((store, Found { watermarks, damage }))
-    }
-
-    /// Takes a reading into its series' tail. Sequences of one collection ascend.
-    pub fn push(&mut self, reading: Reading) {
-        let rules = self.rules(&reading.collection);
-        let (id, new) = self.registry.of(&reading.collection, &reading.origin, rules.series_max);
-        if new {
-            self.unwritten.insert(id);
-        }
-        let is_shared = self.registry.get(id).is_some_and(|series| series.origin.is_none());
-        let identity = is_shared.then(|| {
-            self.counters.shared += 1;
-            *self.shared.entry(Box::from(&*reading.collection)).or_default() += 1;
-            let mut out = Vec::new();
-            reading.origin.put(&mut out);
-            Bytes::from(out)
-        });
-        let estimated = reading.estimated.map(|by| self.starts.number_of(by));
-        let (time, estimated) = match estimated.and_then(|number| self.starts.shift(number)) {
-            Some(shift) => (reading.time.saturating_add(shift), None),
-            None => (reading.time, estimated),
-        };
-        let row = Row { time, payload: reading.payload, identity };
-        self.tails.entry(id).or_default().push(Pending { sequence: reading.sequence, estimated, row });
     }
 
     /// Readings of a collection before `sequence` are lost to a bound: they are not stored any more.
@@ -207,7 +189,10 @@ impl SeriesStore {
             if tail.first().is_some_and(|pending| pending.sequence < sequence)
                 && registry.get(*id).is_some_and(|series| &*series.collection == collection)
             {
-                tail.retain(|pending| pending.sequence >= sequence);
+                let count = tail.partition_point(|pending| pending.sequence < sequence);
+                for gone in tail.drain(..count).filter(|gone| gone.row.measured) {
+                    self.fingerprints.remove(&fingerprint(self.options.seed, *id, &gone.row));
+                }
             }
             !tail.is_empty()
         });
@@ -243,6 +228,7 @@ impl SeriesStore {
         if self.file.is_none() {
             self.reopen()?;
         }
+        let now_ms = now_ms.map(|now_ms| self.retention.advance(now_ms));
         room::flush(self, now_ms, parts)
     }
 
@@ -281,13 +267,25 @@ impl SeriesStore {
     /// # Errors
     /// See [`StoreError`].
     pub fn trim(&mut self, now_ms: i64) -> Result<(), StoreError> {
+        let now_ms = self.retention.advance(now_ms);
         let mut expired = None;
         while self.has_old(now_ms) && expired != Some(self.counters.expired) {
             expired = Some(self.counters.expired);
             self.transact(|change, rows| change.keep_bounds(rows, Some(now_ms)))?;
         }
         self.drop_empty();
-        Ok(())
+        self.migrate()
+    }
+
+    /// How far retention is behind the clock, while it does not believe a leap yet.
+    #[must_use]
+    pub fn retention_behind_ms(&self) -> Option<i64> {
+        self.retention.behind_ms()
+    }
+
+    /// What age and want of room have removed since this was last asked.
+    pub fn take_removals(&mut self) -> Vec<Removal> {
+        std::mem::take(&mut self.removals)
     }
 
     fn has_old(&self, now_ms: i64) -> bool {
@@ -309,17 +307,20 @@ impl SeriesStore {
         wanted: &dyn Fn(&Origin) -> bool,
         span: Range<i64>,
     ) -> Result<u64, StoreError> {
+        self.migrate()?;
         let mut deleted = self.transact(|change, rows| change.delete(rows, collection, wanted, &span))?;
         let registry = &self.registry;
         for (id, tail) in &mut self.tails {
             let Some(series) = registry.get(*id).filter(|series| &*series.collection == collection) else {
                 continue;
             };
-            let before = tail.len();
-            tail.retain(|pending| {
-                !span.contains(&pending.row.time) || !accepts(series, pending.row.identity.as_deref(), wanted)
-            });
-            deleted += (before - tail.len()) as u64;
+            let is_meant = |pending: &mut Pending| {
+                span.contains(&pending.row.time) && accepts(series, pending.row.identity.as_deref(), wanted)
+            };
+            for gone in tail.extract_if(.., is_meant) {
+                self.fingerprints.remove(&fingerprint(self.options.seed, *id, &gone.row));
+                deleted += 1;
+            }
         }
         self.drop_empty();
         Ok(deleted)
@@ -340,6 +341,7 @@ impl SeriesStore {
         }
         for (number, shift) in self.starts.shifts() {
             while self.has_estimates(number)? {
+                self.migrate()?;
                 self.transact(|change, rows| change.correct(rows, number, shift))?;
             }
         }
@@ -453,6 +455,35 @@ impl SeriesStore {
         self.registry.iter()
     }
 
+    /// What a series holds, its tail counted in.
+    #[must_use]
+    pub fn extent_with_tail(&self, id: SeriesId) -> Extent {
+        let mut extent = self.registry.get(id).map(|series| series.extent).unwrap_or_default();
+        for time in self.tail(id).iter().map(|pending| pending.row.time) {
+            (extent.first, extent.last) = if extent.readings == 0 {
+                (time, time)
+            } else {
+                (extent.first.min(time), extent.last.max(time))
+            };
+            extent.readings += 1;
+        }
+        extent
+    }
+
+    /// Time and payload of a series' newest reading; `None` when it has none that can be read.
+    #[must_use]
+    pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
+        let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time).into_iter().cloned().collect();
+        let member = Member { id, series: self.registry.get(id)?.clone(), tail };
+        let snapshot = Snapshot { file: self.file()?, members: Vec::new() };
+        let (query, mut found) = (Query { newest_first: true, ..Query::default() }, None);
+        let read = Scan::new(&snapshot, &mut &*self).readings(&[&member], &query, &mut |item| {
+            found = Some((item.time, Bytes::copy_from_slice(item.payload)));
+            false
+        });
+        read.ok().and(found)
+    }
+
     /// Names of the collections: those that are configured, and those that hold something.
     #[must_use]
     pub fn collections(&self) -> BTreeSet<Box<str>> {
@@ -483,10 +514,6 @@ impl SeriesStore {
         self.options.bytes_max
     }
 
-    pub(super) const fn flush_number(&self) -> u64 {
-        self.flush
-    }
-
     pub(super) fn file(&self) -> Option<Arc<SeriesFile>> {
         self.file.clone()
     }
@@ -496,7 +523,7 @@ impl SeriesStore {
         self.options.collections = collections;
     }
 
-    fn rules(&self, collection: &str) -> Rules {
+    pub(super) fn rules(&self, collection: &str) -> Rules {
         self.options.collections.get(collection).copied().unwrap_or_default()
     }
 
@@ -513,14 +540,24 @@ impl SeriesStore {
             tails: &self.tails,
             unwritten: &self.unwritten,
             options: &self.options,
+            offsets: &self.offsets,
+            unindexed: BTreeMap::new(),
+            repacked: 0,
             outcome: Outcome { counters: self.counters, ..Outcome::default() },
         };
         let written = file.write(number, self.copying.is_some(), |rows| {
+            // The marker says format 2 from the first transaction on, whichever that is.
+            if let Some(next) = self.migration {
+                database::put(rows, keys::MIGRATION, &next.to_le_bytes())?;
+            }
+            if let Some(reached) = self.retention.reached_ms {
+                database::put(rows, keys::RETENTION, &reached.to_le_bytes())?;
+            }
             let result = act(&mut change, rows)?;
             change.finish(rows)?;
             Ok(result)
         });
-        let Outcome { extents, removed, counters } = change.outcome;
+        let outcome = change.outcome;
         drop(file);
         let (written, touched) = match written {
             Ok(written) => written,
@@ -533,15 +570,23 @@ impl SeriesStore {
         };
         self.copying.take_if(|copying| !copying.take_touched(touched));
         self.flush = number;
+        self.adopt(outcome);
+        Ok(written)
+    }
+
+    fn adopt(&mut self, Outcome { extents, marks, removals, removed, counters }: Outcome) {
         self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
         for (id, extent) in extents {
             self.unwritten.remove(&id);
-            if let Some(known) = self.registry.extent_mut(id) {
-                *known = extent;
-            }
+            self.registry.set_extent(id, extent);
         }
         self.unwritten.extend(removed.into_iter().filter(|id| self.tails.contains_key(id)));
-        Ok(written)
+        for (collection, marks) in marks {
+            self.offsets.entry(collection).or_default().marks = marks;
+        }
+        for removal in removals {
+            removal.add_to(&mut self.removals);
+        }
     }
 
     /// Forgets series that hold nothing at all.
@@ -556,98 +601,10 @@ impl SeriesStore {
         }
     }
 
-    fn abandon(&mut self) {
+    pub(super) fn abandon(&mut self) {
         if let Some(file) = self.file.take().and_then(Arc::into_inner) {
             file.abandon();
         }
-    }
-
-    /// Opens the file and reads what is known of it; a damaged one is set aside, and an empty one made.
-    fn open_file(&mut self) -> Result<BTreeMap<Box<str>, RowKey>, StoreError> {
-        match self.read_file() {
-            Err(StoreError::Corrupted(what)) if self.options.quarantine => {
-                self.abandon();
-                let aside = self.set_aside_name()?;
-                self.disk.rename(FILE, &aside)?;
-                self.disk.sync_folder()?;
-                self.damage.push(format!("{FILE} is damaged ({what}); it was set aside as {aside}"));
-                self.flush = 0;
-                self.read_file()
-            }
-            result => result,
-        }
-    }
-
-    fn read_file(&mut self) -> Result<BTreeMap<Box<str>, RowKey>, StoreError> {
-        let cap = self.options.bytes_max.max(FILE_BYTES_MIN);
-        let file =
-            SeriesFile::open(&self.disk, (cap, self.whole), self.options.reserve_free, &self.disk_counters)?;
-        let mut found = Vec::new();
-        let mut extents = BTreeMap::new();
-        let mut watermarks = BTreeMap::new();
-        let mut starts = Vec::new();
-        match file.marker()? {
-            Marker::Missing => self.flush = 0,
-            Marker::Flush(number) => self.flush = number,
-            Marker::TooNew(version) => {
-                return Err(StoreError::Io(format!("{FILE} has format {version}, which is too new")));
-            }
-        }
-        file.read(|page| {
-            page.range(&[keys::START], &keys::after(keys::START), |key, value| {
-                let number = key.get(1..).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes);
-                starts.extend(number.map(|number| (number, value.to_vec())));
-                Ok(true)
-            })?;
-            page.range(&[keys::WATERMARK], &keys::after(keys::EXTENT), |key, value| {
-                let Some((kind, rest)) = key.split_first() else { return Ok(true) };
-                let id = rest.try_into().map(|id| SeriesId(u32::from_be_bytes(id)));
-                match (*kind, id) {
-                    (keys::WATERMARK, _) => {
-                        let key = value.try_into().map_or(0, u64::from_le_bytes);
-                        watermarks.insert(String::from_utf8_lossy(rest).into(), RowKey(key));
-                    }
-                    (keys::SERIES, Ok(id)) => found.extend(read_series(value).map(|(c, o)| (id, c, o))),
-                    (keys::EXTENT, Ok(id)) => extents.extend(Extent::read(value).map(|extent| (id, extent))),
-                    _ => {}
-                }
-                Ok(true)
-            })
-        })?;
-        if self.tails.is_empty() {
-            // At the start; later what memory knows is newer.
-            for (id, collection, origin) in found {
-                self.registry.add(id, collection, origin);
-            }
-        }
-        for (id, _) in self.registry.iter().map(|(id, series)| (id, series.extent)).collect::<Vec<_>>() {
-            let kept = extents.get(&id).copied();
-            if let Some(extent) = self.registry.extent_mut(id) {
-                *extent = kept.unwrap_or_default();
-            }
-        }
-        for (number, record) in starts {
-            if self.starts.found(number, &record) {
-                self.useless_starts.push(number);
-            }
-        }
-        self.file = Some(Arc::new(file));
-        Ok(watermarks)
-    }
-
-    /// A free name to set the file aside under. Removes what was set aside long ago.
-    fn set_aside_name(&self) -> Result<String, StoreError> {
-        let names = self.disk.list()?;
-        let prefix = format!("{FILE}.damaged-");
-        let mut numbers: Vec<u64> =
-            names.iter().filter_map(|found| found.strip_prefix(&prefix)?.parse().ok()).collect();
-        numbers.sort_unstable();
-        let next = numbers.last().map_or(1, |last| last.saturating_add(1));
-        let surplus = (numbers.len() + 1).saturating_sub(SET_ASIDE_MAX);
-        for number in numbers.iter().take(surplus) {
-            self.disk.remove(&format!("{prefix}{number}"))?;
-        }
-        Ok(format!("{prefix}{next}"))
     }
 }
 

@@ -19,6 +19,8 @@ pub enum StoreError {
     /// The batch adds rows that do not fit the row log: a caller that keeps to the quota never meets it. Nothing was
     /// written. Deletes are always taken, so dropping rows helps.
     NoRoom,
+    /// A later version of gatewayd has written the file.
+    TooNew { file: &'static str, found: u8, known: u8 },
     /// A batch whose number is not the one after the last. A mistake of the caller; nothing was written.
     OutOfOrder { expected: BatchNumber, found: BatchNumber },
 }
@@ -30,6 +32,10 @@ impl fmt::Display for StoreError {
             Self::Io(what) => write!(f, "the disk failed: {what}"),
             Self::Corrupted(what) => write!(f, "stored data is damaged: {what}"),
             Self::NotOpen => f.write_str("an earlier failure closed the store"),
+            Self::TooNew { file, found, known } => write!(
+                f,
+                "{file} has format {found} and this gatewayd reads up to {known}: install the later version that wrote it"
+            ),
             Self::NoRoom => f.write_str("the row log is full"),
             Self::OutOfOrder { expected, found } => {
                 write!(f, "batch {found} was appended where {expected} is next")

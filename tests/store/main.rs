@@ -16,4 +16,7 @@ mod log_full;
 mod log_power;
 mod series;
 mod series_copy;
+mod series_queries;
 mod series_room;
+mod series_streams;
+mod series_support;

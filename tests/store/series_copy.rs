@@ -55,7 +55,15 @@ impl Life {
             let payload = Bytes::from(format!("{{\"value\": {}}}", random.below(1_000_000)));
             let (collection, sequence) = (Arc::clone(&collection), self.sequence);
             let time = NOW + self.time;
-            store.push(Reading { collection, sequence, time, estimated: None, origin, payload });
+            store.push(Reading {
+                collection,
+                sequence,
+                time,
+                estimated: None,
+                origin,
+                payload,
+                ..Reading::default()
+            });
         }
         let flush = FlushTo { collection, through: self.sequence, row_key: RowKey(self.sequence << 16) };
         store.flush(Some(NOW + self.time), &[flush]).unwrap();

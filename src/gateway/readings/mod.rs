@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Gateway;
-use crate::broker::{Broker, QueueIndex};
+use crate::broker::{Broker, LossReason, QueueIndex};
 use crate::ingest::Taken;
-use crate::series::{EstimatedBy, FlushTo};
-use crate::time::{Mono, Now};
+use crate::series::{Cause, EstimatedBy, FlushTo, Removal};
+use crate::time::{Mono, Now, Wall};
 
 /// Readings are flushed when one has waited so long.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
@@ -178,6 +178,24 @@ impl Gateway {
         }
     }
 
+    /// Retention has removed stored readings: each collection's receipt counts them.
+    pub fn report_removals(&mut self, now: Now, removals: &[Removal]) {
+        for removal in removals {
+            let reason = match removal.cause {
+                Cause::Age => LossReason::Expired,
+                Cause::Room => LossReason::FlashQuota,
+            };
+            let times = [removal.first_ms, removal.last_ms].map(|time| Wall(time.max(0).cast_unsigned()));
+            self.broker.report_removal(
+                now,
+                &removal.collection,
+                reason,
+                (removal.readings, removal.bytes),
+                times,
+            );
+        }
+    }
+
     /// Has everything that may be stored flushed in the next round: for a clean stop, or a deletion.
     pub const fn want_series_flush(&mut self) {
         self.readings.wanted = true;
@@ -251,6 +269,7 @@ impl Gateway {
                 topic: message.address.clone(),
                 received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
                 estimated,
+                replayed: is_earlier,
                 payload: message.body.clone(),
             }));
         });

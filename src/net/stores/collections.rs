@@ -40,6 +40,9 @@ pub(crate) fn open(
         // What an earlier start of this boot could not know.
         store.correct_times(now.wall_ahead_ms())?;
     }
+    if store.is_migrating() {
+        tracing::warn!("series.redb could not be migrated to format 2; streams and deletions wait for room");
+    }
     for damage in &found.damage {
         tracing::error!(%damage, "collections were damaged");
     }
@@ -70,6 +73,7 @@ pub(crate) async fn take_answers(
                 }
                 core.gateway.borrow_mut().report_damage(now, &damage);
             }
+            SeriesAnswer::Removed(removals) => core.gateway.borrow_mut().report_removals(now, &removals),
             SeriesAnswer::Closed(result) => {
                 if let Err(error) = result {
                     tracing::error!(%error, "the collections did not close cleanly");

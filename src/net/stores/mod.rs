@@ -2,5 +2,6 @@
 
 pub(super) mod backup;
 pub(super) mod collections;
+mod query_thread;
 pub(super) mod series_thread;
 pub(super) mod store_thread;

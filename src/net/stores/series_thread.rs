@@ -24,7 +24,7 @@ use crate::ingest::route::Route;
 use crate::ingest::{Collector, Taken, overview};
 use crate::series::copy::SeriesBite;
 use crate::series::{
-    Format, Item, Query, QueryError, Rules, SeriesStore, Snapshot, Source, Writer, put_json, run, takes,
+    Item, Query, QueryError, Removal, Rules, SeriesStore, Snapshot, StreamPage, StreamStart, put_json, takes,
     wants,
 };
 use crate::store::StoreError;
@@ -53,6 +53,7 @@ pub(crate) struct Failure {
 }
 
 enum Request {
+    Stream(Box<StreamRead>),
     Series(Vec<SeriesRequest>),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
     Follow(Box<Query>, to_core::Sender<Piece>),
@@ -83,6 +84,7 @@ pub enum SeriesAnswer {
     Flushed,
     Failing(String),
     Damaged(Vec<String>),
+    Removed(Vec<Removal>),
     Closed(Result<(), String>),
 }
 
@@ -108,6 +110,7 @@ impl SeriesThread {
             store,
             collector,
             followers: Vec::new(),
+            readers: Vec::new(),
             correct: None,
             retry_at: None,
             pause: PAUSE_MIN,
@@ -122,37 +125,27 @@ impl SeriesThread {
         self.send(Request::Series(requests));
     }
 
-    /// Runs a query on a thread of its own; its text comes in pieces.
+    /// For a query's thread: waits for a snapshot.
+    pub(super) fn snapshot(&self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        let (reply, answer) = mpsc::sync_channel(1);
+        self.send(Request::Snapshot(Box::new(query.clone()), reply));
+        answer.recv_timeout(SNAPSHOT_TIMEOUT).unwrap_or(Err(QueryError::Gone))
+    }
+
+    /// A page of a collection as a stream. With `wait` the answer comes when there is something to tell.
     ///
     /// # Errors
-    /// When the system makes no thread.
-    pub fn query(&self, query: Query, format: Format) -> std::io::Result<to_core::Receiver<Piece>> {
-        let (pieces, outgoing) = to_core::channel(PIECES_MAX);
-        let mut source = Remote(self.clone());
-        thread::Builder::new().name("query".into()).spawn(move || {
-            let mut out = |piece: Vec<u8>| pieces.blocking_send(Ok(piece)).is_ok();
-            let mut writer = Writer::new(format, &query, &mut out);
-            let result = run(&query, &mut source, &mut writer);
-            match result {
-                Ok(report) => {
-                    if report.damaged > 0 {
-                        tracing::warn!(
-                            collection = %query.collection,
-                            chunks = report.damaged,
-                            "chunks do not verify and were left out"
-                        );
-                    }
-                    writer.finish();
-                }
-                Err(error) => {
-                    let status = if matches!(error, QueryError::NoCollection(_)) { 404 } else { 503 };
-                    let failure = Failure { status, why: error.to_string() };
-                    // Nobody listens any more, or is told.
-                    drop(pieces.blocking_send(Err(failure)));
-                }
-            }
-        })?;
-        Ok(outgoing)
+    /// See [`QueryError`].
+    #[expect(dead_code, reason = "no protocol reads streams yet")]
+    pub async fn read_stream(
+        &self,
+        query: Query,
+        start: StreamStart,
+        wait: bool,
+    ) -> Result<StreamPage, QueryError> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Request::Stream(Box::new(StreamRead { query, start, wait, reply })));
+        answer.await.unwrap_or(Err(QueryError::Gone))
     }
 
     /// Readings as they come, a line of JSON each.
@@ -206,21 +199,20 @@ impl SeriesThread {
     }
 }
 
-/// A query's way to the owner of the store.
-struct Remote(SeriesThread);
-
-impl Source for Remote {
-    fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
-        let (reply, answer) = mpsc::sync_channel(1);
-        self.0.send(Request::Snapshot(Box::new(query.clone()), reply));
-        answer.recv_timeout(SNAPSHOT_TIMEOUT).unwrap_or(Err(QueryError::Gone))
-    }
+/// A reader's request for a page.
+struct StreamRead {
+    query: Query,
+    start: StreamStart,
+    wait: bool,
+    reply: oneshot::Sender<Result<StreamPage, QueryError>>,
 }
 
 struct Owner {
     store: SeriesStore,
     collector: Collector,
     followers: Vec<(Box<Query>, to_core::Sender<Piece>)>,
+    /// Readers of streams that wait at the end.
+    readers: Vec<StreamRead>,
     /// A correction of times that did not succeed yet.
     correct: Option<i64>,
     /// What failed is tried again then, whatever requests come.
@@ -238,7 +230,14 @@ impl Owner {
                 Some(left) => requests.recv_timeout(left),
             };
             match request {
-                Ok(Request::Series(requests)) => requests.into_iter().for_each(|request| self.act(request)),
+                Ok(Request::Series(requests)) => {
+                    requests.into_iter().for_each(|request| self.act(request));
+                    self.wake_readers();
+                }
+                Ok(Request::Stream(read)) => {
+                    self.readers.retain(|read| !read.reply.is_closed());
+                    self.read_stream(*read);
+                }
                 Ok(Request::Snapshot(query, reply)) => drop(reply.send(self.store.snapshot(&query))),
                 Ok(Request::Reconfigure(routes, rules)) => {
                     self.collector.set_routes(routes);
@@ -262,6 +261,30 @@ impl Owner {
                 }
                 Err(mpsc::RecvTimeoutError::Timeout) => self.try_again(),
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    fn read_stream(&mut self, read: StreamRead) {
+        match self.store.read_stream(&read.query, read.start) {
+            Ok(page) if read.wait && page.caught_up && page.readings.is_empty() && !page.skipped => {
+                self.readers.push(StreamRead { start: StreamStart::Offset(page.next), ..read });
+            }
+            page => {
+                if let Err(QueryError::Store(error)) = &page {
+                    self.recover("a stream was not read", error);
+                }
+                drop(read.reply.send(page));
+            }
+        }
+    }
+
+    fn wake_readers(&mut self) {
+        for read in std::mem::take(&mut self.readers).into_iter().filter(|read| !read.reply.is_closed()) {
+            if read.start == StreamStart::Offset(self.store.stream_end(&read.query.collection)) {
+                self.readers.push(read);
+            } else {
+                self.read_stream(read);
             }
         }
     }
@@ -296,7 +319,7 @@ impl Owner {
             SeriesRequest::Forget { collection, before } => self.store.forget(&collection, before),
             SeriesRequest::Flush { parts, now_ms } => {
                 let flushed = self.store.flush(now_ms, &parts);
-                self.tell_damage();
+                self.tell_losses();
                 let answer = match flushed {
                     Ok(()) => SeriesAnswer::Flushed,
                     Err(error) => SeriesAnswer::Failing(error.to_string()),
@@ -308,6 +331,13 @@ impl Owner {
                 if let Err(error) = self.store.trim(now_ms) {
                     self.recover("what is too old was not removed", &error);
                 }
+                if let Some(behind_ms) = self.store.retention_behind_ms() {
+                    tracing::warn!(
+                        days = behind_ms / 86_400_000,
+                        "the clock has leapt ahead; retention catches up by a day each hour, so check the date"
+                    );
+                }
+                self.tell_losses();
             }
             SeriesRequest::Correct { ahead_ms } => {
                 tracing::info!("the clock is trusted; estimated times are corrected");
@@ -329,6 +359,7 @@ impl Owner {
         let item = Item {
             time: taken.received_at,
             estimated: taken.estimated.is_some(),
+            measured: false,
             origin: &origin,
             payload: &taken.payload,
         };
@@ -348,7 +379,7 @@ impl Owner {
     fn recover(&mut self, what: &'static str, error: &StoreError) {
         tracing::error!(%error, "{what}");
         if self.store.reopen().is_ok() {
-            self.tell_damage();
+            self.tell_losses();
         }
         self.retry_if_needed();
     }
@@ -370,7 +401,7 @@ impl Owner {
             tracing::error!(%error, "the file of the collections does not open");
             return self.retry_if_needed();
         }
-        self.tell_damage();
+        self.tell_losses();
         self.correct();
     }
 
@@ -385,7 +416,11 @@ impl Owner {
         }
     }
 
-    fn tell_damage(&mut self) {
+    fn tell_losses(&mut self) {
+        let removals = self.store.take_removals();
+        if !removals.is_empty() {
+            drop(self.answers.blocking_send(SeriesAnswer::Removed(removals)));
+        }
         let damage = self.store.take_damage();
         if !damage.is_empty() {
             drop(self.answers.blocking_send(SeriesAnswer::Damaged(damage)));

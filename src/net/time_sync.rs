@@ -1,0 +1,96 @@
+//! Who says that the wall clock is right. A plausible date alone says nothing: boards without a battery start with the
+//! date of their last shutdown.
+//!
+//! chrony, ntpd and ptp4l tell the kernel. Its flag takes `adjtimex`, which the unit's `ProtectClock` forbids, so a
+//! program of the system is asked for it.
+#![expect(clippy::disallowed_methods, reason = "this waits for other programs, off the core's thread")]
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Once, mpsc};
+use std::thread;
+use std::time::Duration;
+
+/// `trusted` here vouches for the clock: for a board with a good battery clock, or a container on a synchronised host.
+const VARIABLE: &str = "GATEWAYD_CLOCK";
+/// systemd-timesyncd makes the first; any script that has set the clock may make the second.
+const MARKS: [&str; 2] = ["/run/systemd/timesync/synchronized", "/run/clock-synchronized"];
+/// A start waits so long for the kernel's word.
+const START_PATIENCE: Duration = Duration::from_millis(500);
+/// Pause between two questions; it doubles.
+const PAUSE_MIN: Duration = Duration::from_secs(10);
+const PAUSE_MAX: Duration = Duration::from_secs(1800);
+
+static KERNEL_IS_SYNCHRONISED: AtomicBool = AtomicBool::new(false);
+
+/// Whether something says that the clock is right. Only the first call may wait.
+pub(super) fn is_synchronised() -> bool {
+    static WATCH: Once = Once::new();
+    if std::env::var(VARIABLE).is_ok_and(|value| value == "trusted") || is_marked() {
+        return true;
+    }
+    WATCH.call_once(|| {
+        let (asked, first_answer) = mpsc::channel();
+        if thread::Builder::new().name("clock".into()).spawn(move || watch_kernel(&asked)).is_ok() {
+            first_answer.recv_timeout(START_PATIENCE).ok();
+        }
+    });
+    KERNEL_IS_SYNCHRONISED.load(Ordering::Relaxed)
+}
+
+fn is_marked() -> bool {
+    MARKS.iter().any(|mark| Path::new(mark).exists())
+}
+
+/// Asks until the answer is yes, or no program can tell.
+fn watch_kernel(asked: &mpsc::Sender<()>) {
+    let mut pause = PAUSE_MIN;
+    while !is_marked()
+        && let Some(answer) = ask_kernel()
+    {
+        if says_synchronised(&answer) {
+            return KERNEL_IS_SYNCHRONISED.store(true, Ordering::Relaxed);
+        }
+        asked.send(()).ok();
+        thread::sleep(pause);
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}
+
+fn ask_kernel() -> Option<String> {
+    let commands: &[&[&str]] = if Path::new("/run/systemd/system").exists() {
+        &[&["timedatectl", "show", "--property=NTPSynchronized"]]
+    } else {
+        &[&["ntptime"], &["adjtimex", "--print"], &["busybox", "adjtimex"]]
+    };
+    let output = |line: &&[&str]| Command::new(line[0]).args(&line[1..]).stdin(Stdio::null()).output().ok();
+    let answers =
+        commands.iter().filter_map(output).map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
+    answers.reduce(|all, next| all + &next)
+}
+
+fn says_synchronised(answer: &str) -> bool {
+    /// `STA_UNSYNC`.
+    const UNSYNCHRONISED: u32 = 0x40;
+    answer.lines().any(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["NTPSynchronized=yes"] | ["ntp_adjtime()", "returns", "code", "0" | "1" | "2", ..] => true,
+        ["status:", bits, ..] => bits.parse::<u32>().is_ok_and(|bits| bits & UNSYNCHRONISED == 0),
+        _ => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_program_is_understood() {
+        for (yes, no) in [
+            ("NTPSynchronized=yes\n", "NTPSynchronized=no\n"),
+            ("ntp_adjtime() returns code 0 (OK)\n", "ntp_adjtime() returns code 5 (ERROR)\n"),
+            ("    mode: 0\n    status:       8193 (PLL)\n", "    mode: 0\n    status:       64 (UNSYNC)\n"),
+            ("       status: 0\n", ""),
+        ] {
+            assert!(super::says_synchronised(yes) && !super::says_synchronised(no), "{yes}");
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! A collection at one moment: the series that a query asks for, with copies of their tails.
+//!
+//! A snapshot pins nothing in the file. Readings that are flushed later have offsets beyond their series' extent and
+//! are skipped in chunks, so a query sees each reading once, however many flushes pass.
+
+use std::sync::Arc;
+
+use super::database::SeriesFile;
+use super::query::{Query, QueryError};
+use super::registry::{Origin, Series, SeriesId};
+use super::store::SeriesStore;
+use super::tail::Pending;
+use crate::store::StoreError;
+
+/// See the module's head.
+#[derive(Debug)]
+pub struct Snapshot {
+    pub(super) file: Arc<SeriesFile>,
+    pub(super) members: Vec<Member>,
+}
+
+/// One series of a snapshot.
+#[derive(Debug)]
+pub struct Member {
+    pub(super) id: SeriesId,
+    pub(super) series: Series,
+    pub(super) tail: Vec<Pending>,
+}
+
+impl Snapshot {
+    #[must_use]
+    pub fn members(&self) -> &[Member] {
+        &self.members
+    }
+}
+
+impl Member {
+    /// `None` for the shared series, whose readings each have their own.
+    #[must_use]
+    pub const fn origin(&self) -> Option<&Origin> {
+        self.series.origin.as_ref()
+    }
+
+    #[must_use]
+    pub fn collection(&self) -> &str {
+        &self.series.collection
+    }
+}
+
+impl SeriesStore {
+    /// The series that `query` may find readings in; `None` when there is no such collection.
+    ///
+    /// # Errors
+    /// The file is not open.
+    pub fn snapshot(&self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        self.snapshot_from(query, 0)
+    }
+
+    /// The same for readings from `offset` on.
+    pub(super) fn snapshot_from(&self, query: &Query, offset: u64) -> Result<Option<Snapshot>, QueryError> {
+        if !query.all_collections && !self.collections().contains(&query.collection) {
+            return Ok(None);
+        }
+        let file = self.file().ok_or(StoreError::NotOpen)?;
+        let members = self.series().filter_map(|(id, series)| {
+            if !query.all_collections && series.collection != query.collection {
+                return None;
+            }
+            let tail = self.tail(id);
+            let tail = &tail[tail.partition_point(|pending| pending.row.offset < offset)..];
+            let wanted = (!tail.is_empty() || series.extent.offset_bound() > offset)
+                && series.origin.as_ref().is_none_or(|origin| query.takes(origin));
+            wanted.then(|| Member { id, series: series.clone(), tail: tail.to_vec() })
+        });
+        Ok(Some(Snapshot { file, members: members.collect() }))
+    }
+}

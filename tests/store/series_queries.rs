@@ -1,0 +1,167 @@
+//! What queries cost, counted in chunks; late readings; the answers that people mean; retention on a wrong clock.
+
+use gatewayd::series::{
+    Cause, Place, Query, QueryError, Reading, SeriesStore, Snapshot, Source, StreamStart, run,
+};
+
+use crate::disk::{Random, SimDisk};
+use crate::series_support::{
+    DAY, HOUR, Lines, NOW, aggregates, ask, everything, flush, open, reading, stream,
+};
+
+fn chunks(store: &SeriesStore) -> u64 {
+    store.series().map(|(_, series)| series.extent.chunks).sum()
+}
+
+#[test]
+fn a_query_over_many_series_reads_each_chunk_a_bounded_number_of_times() {
+    let (disk, mut random) = (SimDisk::new(1), Random::new(1));
+    let mut store = open(&disk, None);
+    for n in 0..20_000 {
+        let noise = format!("{:016x}", random.next()).repeat(24);
+        store.push(reading(NOW + n * 30, n % 2000, format!(r#"{{"value":{n},"x":"{noise}"}}"#)));
+    }
+    flush(&mut store, None);
+    store.close().unwrap();
+    let store = open(&disk, None);
+    let (count, report) = ask(&store, &aggregates("count"));
+    assert_eq!((count, report.chunks), (vec!["20000".to_owned()], chunks(&store)));
+    let by_topic = |names| Query { by: vec![Place::Topic], ..aggregates(names) };
+    for query in [everything(), Query { every_ms: Some(1000), ..by_topic("p95") }] {
+        let (lines, report) = ask(&store, &query);
+        assert_eq!(lines.len(), 20_000);
+        assert!(report.chunks <= 2 * chunks(&store), "{report:?}");
+    }
+    let (newest, report) = ask(&store, &by_topic("last"));
+    assert_eq!((newest.len(), &*newest[0], report.chunks), (2000, "18000", 0));
+    let (newest, report) = ask(&store, &Query { newest_first: true, limit: Some(10), ..everything() });
+    assert!(newest[9].contains(":19990,") && report.chunks <= 10, "{report:?}");
+}
+
+#[test]
+fn an_abandoned_query_ends_at_the_next_chunk() {
+    struct Impatient<'s>(&'s SeriesStore, u32);
+    impl Source for Impatient<'_> {
+        fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+            self.0.snapshot(query)
+        }
+        fn check(&mut self) -> Result<(), QueryError> {
+            self.1 += 1;
+            if self.1 > 5 { Err(QueryError::Abandoned) } else { Ok(()) }
+        }
+    }
+    let mut store = open(&SimDisk::new(2), None);
+    (0..100).for_each(|n| store.push(reading(NOW, n, n)));
+    flush(&mut store, None);
+    let mut source = Impatient(&store, 0);
+    assert!(matches!(
+        run(&aggregates("avg"), &mut source, &mut Lines::default()),
+        Err(QueryError::Abandoned)
+    ));
+    assert_eq!(source.1, 6);
+}
+
+/// Bursts, late readings and large ones among so many series that each cursor has little memory.
+#[test]
+fn every_order_shows_each_reading_once() {
+    for seed in 0..4 {
+        let (mut store, mut random) = (open(&SimDisk::new(seed), None), Random::new(seed));
+        let mut model = Vec::new();
+        for n in 0..3000 {
+            let measured_at = random.one_in(3).then(|| NOW + random.below(1 + seed * 400).cast_signed());
+            let repeats = if random.one_in(200) { 2000 } else { 1 };
+            let payload = format!("{n} {}", format!("{:x}", random.next()).repeat(repeats));
+            let topic = if seed % 2 == 1 && n % 2 == 0 { n } else { n % 3 };
+            store.push(Reading { measured_at, ..reading(NOW + n / 3, topic, &payload) });
+            model.push((measured_at.unwrap_or(NOW + n / 3), payload));
+            if random.one_in(400) {
+                flush(&mut store, None);
+            }
+        }
+        assert!(
+            stream(&mut store, StreamStart::First).iter().map(|of| &of.1).eq(model.iter().map(|of| &of.1))
+        );
+        model.sort_by_key(|(time, _)| *time);
+        for span in [0..i64::MAX, NOW + 300..NOW + 700] {
+            let expected = model.iter().filter(|(time, _)| span.contains(time)).map(|of| &of.1);
+            let query = Query { since: Some(span.start), until: Some(span.end), ..everything() };
+            assert!(ask(&store, &query).0.iter().eq(expected.clone()), "seed {seed}");
+            assert!(
+                ask(&store, &Query { newest_first: true, ..query }).0.iter().eq(expected.rev()),
+                "seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_backlog_of_six_hours_leaves_the_last_minute_as_cheap_as_it_was() {
+    let mut store = open(&SimDisk::new(3), None);
+    let at =
+        |second: i64| Reading { measured_at: Some(NOW + second * 1000), ..reading(NOW + DAY, "a", second) };
+    (-600..0).chain(21_600..22_000).for_each(|second| store.push(at(second)));
+    flush(&mut store, None);
+    let last_minute = |store: &SeriesStore, now: i64| {
+        let (lines, report) = ask(store, &Query { since: Some(NOW + (now - 60) * 1000), ..everything() });
+        (lines.len(), report.chunks)
+    };
+    assert_eq!(last_minute(&store, 22_000), (60, 1));
+    for hour in 0..6 {
+        // Each part repeats a little of the one before, and its own last reading.
+        let (late, live) = (hour * 3600 - 5..(hour + 1) * 3600, 22_000 + hour);
+        late.chain([live, live]).for_each(|second| store.push(at(second)));
+        flush(&mut store, None);
+    }
+    assert_eq!((last_minute(&store, 22_006), store.counters().repeated), ((60, 1), 36));
+    assert!(ask(&store, &everything()).0.into_iter().eq((-600..22_006).map(|second| second.to_string())));
+    assert!(store.series().all(|(_, series)| series.extent.span_max < 2 * HOUR));
+}
+
+#[test]
+fn aggregates_take_text_booleans_counters_and_named_elements() {
+    let mut store = open(&SimDisk::new(4), None);
+    for (n, (counter, state)) in (0..).zip([(100, "off"), (110, "off"), (5, "idle"), (20, "on")]) {
+        let points = format!(r#"[{{"name":"x","v":0}},{{"name":"temp","v":{n}}}]"#);
+        let rest = format!(r#""ok":{},"t":"2{n}.5","big":900719925474099{},"p":{points}"#, n == 3, n + 2);
+        store.push(reading(
+            NOW + n * 1000,
+            "a",
+            format!(r#"{{"value":{counter},"state":"{state}",{rest}}}"#),
+        ));
+    }
+    for _ in ["in the tail", "in a chunk"] {
+        for (names, expected) in [
+            ("count,count(humidity),count(state)", "4,0,4"),
+            ("first(state),last(state),last(ok)", "off,on,true"),
+            ("increase,rate", "30,10"),
+            ("avg(t),last(big),sum(p[name=temp].v)", "22,9007199254740995,6"),
+        ] {
+            assert_eq!(ask(&store, &aggregates(names)).0, [expected]);
+        }
+        let windows = Query { since: Some(NOW + 1000), every_ms: Some(2000), ..aggregates("increase") };
+        assert_eq!(ask(&store, &windows).0, ["10", "20"]);
+        flush(&mut store, None);
+    }
+}
+
+#[test]
+fn one_start_four_years_ahead_deletes_nothing_and_retention_leaves_receipts() {
+    let (disk, kept) = (SimDisk::new(5), Some(10 * DAY));
+    let mut store = open(&disk, kept);
+    (0..10).for_each(|day| store.push(reading(NOW - day * DAY - 1, "a", day)));
+    flush(&mut store, Some(NOW));
+    store.close().unwrap();
+    let wrong = NOW + 1461 * DAY;
+    for _ in 0..3 {
+        let mut store = open(&disk, kept);
+        store.trim(wrong).unwrap();
+        flush(&mut store, Some(wrong + 60_000));
+        assert_eq!((ask(&store, &everything()).0.len(), store.retention_behind_ms()), (10, Some(1461 * DAY)));
+    }
+    let mut store = open(&disk, kept);
+    (0..3).for_each(|hour| store.trim(wrong + hour * HOUR).unwrap());
+    let receipts: Vec<_> =
+        store.take_removals().iter().map(|of| (of.cause, of.readings, of.last_ms)).collect();
+    assert_eq!(receipts, [(Cause::Age, 2, NOW - 8 * DAY - 1)]);
+    assert!(store.read_stream(&everything(), StreamStart::Offset(0)).unwrap().skipped);
+}
