@@ -1,16 +1,11 @@
-//! The bounds that all queues share, flash and memory, and new bounds for a broker that runs.
+//! New bounds for a broker that runs.
 
 use std::time::Duration;
 
 use super::Broker;
-use super::queue::Queue;
-use super::terms::counters::LossReason;
 use super::terms::policy::Policy;
 use super::terms::queue::{Overflow, QueueIndex, QueueKind};
 use crate::time::Now;
-
-/// Dropping for a common bound looks at so many messages for one publish: the rest waits for the next.
-const DROPS_PER_PUBLISH_MAX: usize = 256;
 
 impl Broker {
     /// Takes new bounds; the file's quota stays, as the file does. A queue that is over its new bound loses its oldest
@@ -49,40 +44,6 @@ impl Broker {
     #[must_use]
     pub const fn flash_quota_bytes(&self) -> u64 {
         self.policy.flash_quota_bytes
-    }
-
-    /// The file's quota and the memory bound: the queue with the highest charge loses its oldest.
-    pub(crate) fn keep_common_bounds(&mut self, now: Now) {
-        for _ in 0..DROPS_PER_PUBLISH_MAX {
-            let reason = if self.ledger.bytes_to_keep() > self.with_patience(self.policy.flash_quota_bytes) {
-                LossReason::FlashQuota
-            } else if self.memory.get() > self.with_patience(self.policy.memory_max) {
-                LossReason::MemoryBound
-            } else {
-                return;
-            };
-            let Some(index) = self.heaviest_queue(reason) else { return };
-            let Some(entry) = self.queue_mut(index).and_then(Queue::pop_oldest_in_memory) else {
-                return;
-            };
-            self.with_queue(now, index, |queue, turn| queue.lose(turn, &entry, reason));
-            self.arm(now.mono, index);
-        }
-    }
-
-    fn heaviest_queue(&self, reason: LossReason) -> Option<QueueIndex> {
-        let may_lose = |queue: &&Queue| {
-            queue.in_memory().0 > 0
-                // Readings have a part of the window that is theirs; their own bound keeps them in it.
-                && queue.kind() != QueueKind::Collection
-                && (reason != LossReason::FlashQuota || queue.durable)
-                && queue.bounds.overflow == Overflow::DropOldest
-        };
-        let weight = |queue: &Queue| match reason {
-            LossReason::MemoryBound => queue.memory_bytes(),
-            _ => queue.in_memory().1,
-        };
-        self.queues.iter().filter(may_lose).max_by_key(|queue| weight(queue)).map(|queue| queue.index)
     }
 
     /// Drops a queue's oldest messages while it is over its own bounds.

@@ -114,7 +114,7 @@ impl Broker {
             }
         }
         self.routing.matches = matches;
-        self.keep_common_bounds(now);
+        refused |= self.keep_common_bounds(now, held);
         Reach { queues, refused, refused_by, elision }
     }
 

@@ -15,9 +15,16 @@ impl Gateway {
 
     /// The backlog was changed, or not at all.
     pub fn backlog_changed(&mut self, now: Now, changed: Option<BacklogChanged>) {
+        self.store.wrote(now, changed.as_ref().map_or(0, |changed| changed.bytes_written));
         self.broker.backlog_changed(now, changed);
         self.drain(now);
         self.resume_congested(now);
+    }
+
+    /// Bytes were written beside batches and backlog, to `series.redb` for one: they count against the flash budget.
+    pub fn flash_written(&mut self, now: Now, bytes: u64) {
+        self.store.wrote(now, bytes);
+        self.broker.spend_flash(now, bytes);
     }
 
     /// Rows were read, or cannot be read now.

@@ -241,7 +241,8 @@ fn flash_metrics(page: &mut Page, figures: &Figures<'_>) {
     if let Some(budget) = figures.facts.flash_bytes_per_day {
         page.family(named!("gatewayd_flash_budget_bytes")).one(budget);
     }
-    page.family(named!("gatewayd_flash_budget_overspent")).one(u8::from(figures.broker.flash_overspent));
+    page.family(named!("gatewayd_flash_budget_overspent"))
+        .one(u8::from(figures.broker.flash_budget.is_overspent(figures.now.mono)));
     let messages: u64 = figures.tally.received.iter().sum();
     page.family(named!("gatewayd_flash_bytes_per_message")).one(store.bytes_written / messages.max(1));
     page.family(named!("gatewayd_flash_live_bytes")).one(figures.broker.flash_bytes_live);

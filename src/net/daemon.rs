@@ -190,7 +190,7 @@ fn start_gateway(settings: &Settings, clock: Clock, disk: Arc<dyn store::Disk>) 
     let began = clock.now();
     let (mut store, found) =
         Store::open(Arc::clone(&disk), store_options(config)).map_err(|error| match error {
-            OpenError::TooNew { .. } => RunError::TooNew(error),
+            OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => RunError::TooNew(error),
             OpenError::Damaged { .. } | OpenError::Full(_) | OpenError::Io(_) => RunError::Open(error),
         })?;
     let mut recovered = Recovered::new();

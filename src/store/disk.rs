@@ -136,7 +136,7 @@ pub(super) fn read_whole(disk: &dyn Disk, name: &str, bytes_max: u64) -> io::Res
 
 /// Replaces a small file as a whole: a temporary file, a sync, a rename, a sync of the folder.
 pub(super) fn write_whole(disk: &dyn Disk, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let fresh = format!("{name}.new");
+    let fresh = super::folder::replacement_of(name);
     disk.remove(&fresh)?;
     let file = create(disk, &fresh)?;
     file.write(0, bytes)?;

@@ -110,6 +110,8 @@ pub struct Store {
     last: BatchNumber,
     pub(super) open: Option<Files>,
     damage: Vec<String>,
+    /// Bytes written between batches, which the next [`Persisted`] reports.
+    unreported_bytes: u64,
     pub(super) backlog: Backlog,
     pub(super) chunks: Vec<StoredChunk>,
     /// A copy that is under way.
@@ -133,6 +135,8 @@ impl Store {
     /// A file from a newer version, a damaged one with [`OnCorrupt::Stop`], no room at all, or a failing disk.
     pub fn open(disk: Arc<dyn Disk>, options: StoreOptions) -> Result<(Self, Recovery), OpenError> {
         let counters = Arc::new(Counters::default());
+        super::folder::check_redb_formats(&*disk)?;
+        Backlog::check_format(&disk, &counters)?;
         let (mut files, mut recovery) = recovery::open(&*disk, &options, &counters, None)?;
         let (backlog, found) = Backlog::open(&disk, &options, &counters)?;
         cold::number_on(&mut files, &mut recovery, &backlog)?;
@@ -145,6 +149,7 @@ impl Store {
             last: files.last,
             open: Some(files),
             damage: Vec::new(),
+            unreported_bytes: 0,
             backlog,
             chunks: found.chunks,
             copying: None,
@@ -197,7 +202,7 @@ impl Store {
         }
         Ok(Persisted {
             number,
-            bytes_written: self.counters.bytes() - bytes,
+            bytes_written: self.counters.bytes() - bytes + std::mem::take(&mut self.unreported_bytes),
             syncs: u32::try_from(self.counters.syncs() - syncs).unwrap_or(u32::MAX),
             live_bytes: self.open.as_ref().map_or(0, Files::live_bytes),
             overhead_bytes: self.open.as_ref().map_or(0, |files| files.log.overhead_bytes()),
@@ -230,13 +235,16 @@ impl Store {
     /// # Errors
     /// See [`StoreError`].
     pub fn apply_if_idle(&mut self) -> Result<bool, StoreError> {
-        self.with_files(|files, boot| {
+        let before = self.counters.bytes();
+        let applied = self.with_files(|files, boot| {
             let worth_it = files.journal.used_bytes() > files.journal.file_bytes() / 2;
             if worth_it {
                 files.apply(boot)?;
             }
             Ok(worth_it)
-        })
+        });
+        self.unreported_bytes += self.counters.bytes() - before;
+        applied
     }
 
     /// Applies what is left, closes the files and marks the stop as clean. `essentials` replaces the essentials file.
@@ -265,6 +273,7 @@ impl Store {
     /// # Errors
     /// See [`StoreError`]. The store stays open: the rows are not touched.
     pub fn write_essentials(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+        self.unreported_bytes += (bytes.len() as u64).next_multiple_of(PAGE);
         Ok(essentials::write(&*self.disk, bytes, self.boot, self.last)?)
     }
 

@@ -2,6 +2,7 @@
 
 use std::{fmt, io};
 
+use super::folder::REDB_FORMAT;
 use crate::ids::BatchNumber;
 
 /// Why a call failed. After any of these but [`StoreError::OutOfOrder`] and [`StoreError::NoRoom`] the store refuses
@@ -57,6 +58,8 @@ impl From<io::Error> for StoreError {
 pub enum OpenError {
     /// A file was written by a newer version. The program exits with 78 and touches nothing.
     TooNew { file: &'static str, found: u8, newest: u8 },
+    /// A file has an older or newer format of redb. The program exits with 78 and touches nothing.
+    OtherRedbFormat { file: &'static str, found: u8 },
     /// A file is damaged and `on_corrupt` is `Stop`. Nothing was changed.
     Damaged { file: &'static str, what: String },
     /// Not even the smallest files fit on the disk.
@@ -65,11 +68,27 @@ pub enum OpenError {
     Io(String),
 }
 
+const RUN_NEWER: &str = concat!(
+    "run the gatewayd that wrote it, which is newer than this ",
+    env!("CARGO_PKG_VERSION"),
+    ", or restore a backup"
+);
+
 impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooNew { file, found, newest } => {
-                write!(f, "{file} has format {found}, this version reads up to {newest}")
+                write!(f, "{file} has format {found}, this version reads up to {newest}; {RUN_NEWER}")
+            }
+            Self::OtherRedbFormat { file, found } => {
+                let advice = if *found > REDB_FORMAT {
+                    RUN_NEWER
+                } else if *found == 2 {
+                    "redb 2.6 reads it and can upgrade it"
+                } else {
+                    "redb 1 reads it"
+                };
+                write!(f, "{file} has redb format {found}, this version reads format {REDB_FORMAT}; {advice}")
             }
             Self::Damaged { file, what } => {
                 write!(f, "{file} is damaged ({what}) and on_corrupt is \"stop\"")

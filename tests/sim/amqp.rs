@@ -471,6 +471,10 @@ impl AmqpClient {
             Method::Basic(basic::Method::Ack(ack)) if channel == PUBLISHING => {
                 return self.confirmed(step, model, ack.delivery_tag, ack.multiple);
             }
+            // A common bound dropped it at once. It is owed all the same, so a receipt has to count it.
+            Method::Basic(basic::Method::Nack(nack)) if channel == PUBLISHING => {
+                return self.confirmed(step, model, nack.delivery_tag, nack.multiple);
+            }
             Method::Tx(tx::Method::CommitOk(_)) if self.committing.is_some() => {
                 for instance in self.committing.take().into_iter().flatten() {
                     model.acknowledged(step, instance);

@@ -267,8 +267,84 @@ fn a_disk_below_its_reserve_takes_no_chunk_and_loses_none() {
     }
     let places = rows.rows.values().map(|row| row.0).collect();
     let plan = ChunkPlan { number: ChunkNumber(99), summary: Vec::new(), rows: places };
-    let change = BacklogChange { add: vec![plan], ..BacklogChange::default() };
-    assert!(matches!(store.change_backlog(&change), Err(StoreError::Full(_))));
+    // More than the free blocks within the file take.
+    let add = (99..999).map(|number| ChunkPlan { number: ChunkNumber(number), ..plan.clone() }).collect();
+    let change = BacklogChange { add, ..BacklogChange::default() };
+    let changed = store.change_backlog(&change).unwrap();
+    assert!(changed.added.is_empty() && changed.lacking_bytes > 0, "{changed:?}");
     assert!(store.is_open(), "the window is not concerned");
     assert_eq!(read(&mut store, ChunkNumber(1), usize::MAX), world.chunks[&ChunkNumber(1)].1);
+}
+
+/// Adds chunks that each hold the same 60 kB row, and removes others.
+fn change_of(row: Place, add: std::ops::Range<u64>, remove: std::ops::Range<u64>) -> BacklogChange {
+    let plan = |number| ChunkPlan { number: ChunkNumber(number), summary: vec![7; 40], rows: vec![row] };
+    BacklogChange {
+        add: add.map(plan).collect(),
+        restate: Vec::new(),
+        remove: remove.map(ChunkNumber).collect(),
+    }
+}
+
+#[test]
+fn a_compaction_returns_blocks_and_survives_a_cut_or_fault_at_any_point() {
+    let options = StoreOptions { backlog_bytes_max: 32 << 20, ..options() };
+    let full = SimDisk::new(1);
+    let (mut store, _) = Store::open(full.disk(), options.clone()).unwrap();
+    let body = crate::model::body(1, 60_000);
+    let mut builder = BatchBuilder::new(store.last_batch().next());
+    let row = builder.push(3, &body).unwrap();
+    store.append(builder.finish()).unwrap();
+    store.change_backlog(&change_of(row, 1..200, 0..0)).unwrap();
+    store.close(None).unwrap();
+    // The first change begins the compaction, the second removes what was copied, the third goes to the new file.
+    let changes =
+        [change_of(row, 0..0, 1..160), change_of(row, 200..202, 160..165), change_of(row, 202..203, 0..0)];
+    let states = [1..200, 160..200, 165..202, 165..203];
+    for at in (0..).step_by(5) {
+        let disk = full.copy(at);
+        let (mut store, _) = Store::open(disk.disk(), options.clone()).unwrap();
+        if at % 2 == 0 {
+            disk.power_cut_at(disk.operations() + at);
+        } else {
+            disk.fail_at(disk.operations() + at, crate::disk::Fault::Io);
+        }
+        let done: Vec<_> =
+            changes.iter().map_while(|change| Some(store.change_backlog(change).ok()?.compacting)).collect();
+        let undisturbed = !disk.power_is_off() && disk.faults_met() == 0;
+        disk.cut_power();
+        let (mut store, found) = Store::open(disk.reboot().disk(), options.clone()).unwrap();
+        assert!(found.backlog_damage.is_empty(), "at {at}: {found:?}");
+        let numbers: Vec<_> = store.take_chunks().iter().map(|chunk| chunk.number.0).collect();
+        let mut allowed = states.iter().skip(done.len()).take(2);
+        assert!(allowed.any(|state| state.clone().eq(numbers.iter().copied())), "at {at}: {numbers:?}");
+        assert!(numbers.iter().all(|number| read(&mut store, ChunkNumber(*number), usize::MAX)[0].2 == body));
+        if undisturbed {
+            assert_eq!(done, [true, false, false]);
+            assert!(store.usage().backlog_file_bytes < 4 << 20, "{:?}", store.usage());
+            break;
+        }
+    }
+}
+
+#[test]
+fn a_file_of_another_redb_format_is_refused_and_nothing_is_written() {
+    let (whole, _) = filled();
+    for (name, format, advice) in
+        [("gateway.redb", 2, "redb 2.6"), ("gateway.redb", 4, "newer"), ("backlog.redb", 4, "newer")]
+    {
+        let disk = whole.copy(1);
+        for slot in [64, 192] {
+            disk.flip(name, slot, 3 ^ format);
+        }
+        let operations = disk.operations();
+        let error = Store::open(disk.disk(), options()).unwrap_err().to_string();
+        assert!(
+            error.starts_with(&format!("{name} has redb format {format}")) && error.contains(advice),
+            "{error}"
+        );
+        assert_eq!(disk.operations(), operations);
+    }
+    whole.flip("gateway.redb", 64, 1);
+    assert!(Store::open(whole.disk(), options()).is_ok(), "one slot alone is damage");
 }

@@ -21,6 +21,7 @@ use crate::broker::queue::cold::{ChunkRef, Stand, Standing};
 use crate::broker::queue::entry::Entry;
 use crate::broker::terms::counters::LossReason;
 use crate::broker::terms::queue::{NEVER, Overflow, QueueIndex};
+use crate::broker::turn::Turn;
 use crate::broker::turn::chunks::{BacklogRequest, Moving};
 use crate::ids::{BatchNumber, ChunkNumber, RowKey};
 use crate::store::chunk::{BacklogChanged, CHUNK_BYTES, ChunkPlan};
@@ -36,6 +37,14 @@ const TICK: Duration = Duration::from_secs(60);
 const PACE: Duration = Duration::from_secs(1);
 /// After the backlog failed or had no room.
 const RETRY: Duration = Duration::from_secs(10);
+/// After chunks were dropped to make room on a full disk, while publishers wait.
+const RETRY_SOON: Duration = Duration::from_millis(20);
+/// Between the steps of a compaction.
+const COMPACTION_PACE: Duration = Duration::from_millis(100);
+/// Copies that one change takes out of queues: a row of a wide fan-out is little on flash and much work.
+const ROUND_COPIES: usize = 16_384;
+/// Rows that it takes however wide the fan-out is, since each chunk costs every queue memory.
+const ROUND_ROWS_MIN: usize = 64;
 /// Bytes of rows that one change moves. While it moves each of them is in memory about four times.
 const ROUND_BYTES: u64 = 1 << 20;
 /// What expires sooner stays: a chunk of which a row is gone when it is on flash was written in vain.
@@ -77,9 +86,11 @@ impl Broker {
             (backlog.reading.is_none() && !backlog.wanted.is_empty()).then_some(backlog.read_not_before);
         let changes = if backlog.changing.is_some() {
             None
+        } else if self.awaits_room() {
+            backlog.retry_at
         } else if self.is_pressed() {
             Some(if self.is_urgent() { Mono(0) } else { backlog.not_before })
-        } else if backlog.untidy() > UNTIDY_MAX {
+        } else if backlog.untidy() > UNTIDY_MAX || backlog.compacting {
             Some(backlog.not_before)
         } else if self.ledger.has_live_messages() || backlog.untidy() > 0 {
             Some(backlog.tick_at.max(backlog.not_before))
@@ -94,16 +105,22 @@ impl Broker {
         let backlog = &self.backlog;
         // Only as long as rows do move, or will: what is dead in the window, and what lives in memory only, do not.
         let moves = backlog.changing.is_some() || backlog.takes() && self.is_pressed();
-        if !moves || backlog.refused {
-            return false;
-        }
+        if backlog.refused { self.awaits_room() } else { moves && self.is_nearly_full() }
+    }
+
+    /// The backlog refuses rows and holds older messages than the window does: dropping in the window would leave a hole.
+    fn awaits_room(&self) -> bool {
+        self.backlog.retry_at.is_some() && self.is_pressed() && self.is_nearly_full()
+    }
+
+    fn is_nearly_full(&self) -> bool {
         let (kept, quota) = (self.ledger.bytes_to_keep(), self.policy.flash_quota_bytes);
-        backlog.quota > 0
+        self.backlog.quota > 0
             && (kept > quota / 8 * 7 || self.memory.get() > self.policy.memory_max / 8 * 7)
             && self.ledger.has_live_messages()
     }
 
-    fn is_pressed(&self) -> bool {
+    pub(super) fn is_pressed(&self) -> bool {
         let live = self.ledger.live_bytes();
         let grown = self.backlog.fruitless_at.is_none_or(|then| live > then + then / 8);
         grown && live > HOT_BYTES_MAX.min(self.policy.flash_quota_bytes / 2)
@@ -129,7 +146,7 @@ impl Broker {
         if self.memory.get() > self.policy.memory_max / 4 {
             self.give_back_all();
         }
-        if !pressed && !aged && self.backlog.untidy() <= UNTIDY_MAX {
+        if !pressed && !aged && self.backlog.untidy() <= UNTIDY_MAX && !self.backlog.compacting {
             return;
         }
         self.backlog.not_before = now.mono + PACE;
@@ -140,7 +157,8 @@ impl Broker {
         let moving = self.within_quota(now, moving);
         let (mut change, sent) = self.backlog.due(self.ledger.persisted());
         change.add = moving.iter().map(plan_of).collect();
-        if change.add.is_empty() && change.remove.is_empty() && change.restate.is_empty() {
+        if change.is_empty() && !self.backlog.compacting {
+            self.backlog.retry_at = None;
             return;
         }
         self.backlog.moving = moving;
@@ -170,9 +188,9 @@ impl Broker {
     pub fn backlog_changed(&mut self, now: Now, changed: Option<BacklogChanged>) {
         let Some(sent) = self.backlog.changing.take() else { return };
         let moving = std::mem::take(&mut self.backlog.moving);
+        self.backlog.compacting = changed.as_ref().is_some_and(|changed| changed.compacting);
         let Some(changed) = changed else {
-            self.backlog.refused = true;
-            self.backlog.not_before = now.mono + RETRY;
+            self.note_refusal(now.mono, PACE);
             for moving in moving {
                 // It may be there all the same.
                 self.backlog.void.insert(moving.chunk.number);
@@ -181,15 +199,36 @@ impl Broker {
             return;
         };
         self.backlog.refused = false;
+        self.backlog.retry_at = None;
+        if changed.compacting {
+            self.backlog.not_before = now.mono + COMPACTION_PACE;
+        }
         self.ledger.spend(now.mono, changed.bytes_written);
         if self.backlog.confirm(sent) {
             self.ledger.touch_soon(now.mono, RecordKey::Backlog);
+        }
+        if changed.lacking_bytes > 0 {
+            self.note_refusal(now.mono, RETRY_SOON);
+            // Chunks that wait to be removed may make the room.
+            if self.awaits_room() && self.backlog.untidy() == 0 {
+                let lacking = changed.lacking_bytes.min(ROUND_BYTES);
+                self.drop_oldest_chunks(now, self.backlog.bytes.saturating_sub(lacking));
+                self.ledger.want(now.mono, Urgency::Now);
+            }
+            return;
         }
         if moving.is_empty() {
             return;
         }
         let charges: BTreeMap<ChunkNumber, u64> = changed.added.into_iter().collect();
         self.adopt(now, moving, &charges);
+    }
+
+    /// The store added no chunk. While publishers wait it is asked again after `pause`.
+    fn note_refusal(&mut self, now: Mono, pause: Duration) {
+        self.backlog.refused = true;
+        self.backlog.not_before = now + RETRY;
+        self.backlog.retry_at = self.coldest_queue().map(|_| now + pause);
     }
 
     // Planning.
@@ -253,20 +292,24 @@ impl Broker {
     /// is.
     fn within_quota(&mut self, now: Now, mut moving: Vec<Moving>) -> Vec<Moving> {
         let planned = |moving: &[Moving]| moving.len() as u64 * (CHUNK_BYTES as u64 + 512);
-        while self.backlog.bytes + planned(&moving) > self.backlog.quota {
-            let Some(index) = self.coldest_queue() else { break };
-            if self.with_queue(now, index, |queue, turn| queue.lose_front(turn, LossReason::FlashQuota))
-                != Some(true)
-            {
-                break;
-            }
-            self.dispatch(now, index);
-        }
+        self.drop_oldest_chunks(now, self.backlog.quota.saturating_sub(planned(&moving)));
         while self.backlog.bytes + planned(&moving) > self.backlog.quota && !moving.is_empty() {
             moving.pop();
             self.backlog.refused |= moving.is_empty();
         }
         moving
+    }
+
+    /// The queue with most in the backlog loses its oldest, until chunks take `bytes_max` at most.
+    fn drop_oldest_chunks(&mut self, now: Now, bytes_max: u64) {
+        while self.backlog.bytes > bytes_max
+            && let Some(index) = self.coldest_queue()
+        {
+            if self.with_queue(now, index, lose_through_first_chunk) != Some(true) {
+                break;
+            }
+            self.dispatch(now, index);
+        }
     }
 
     /// The queue with most in the backlog that may lose something.
@@ -289,17 +332,15 @@ impl Broker {
             .enumerate()
             .flat_map(|(at, moving)| moving.rows.iter().map(move |held| (held.place.get().key, at)))
             .collect();
-        let involved: BTreeSet<QueueIndex> = moving.iter().flat_map(|moving| moving.queues.clone()).collect();
+        let involved = rows_by_queue(&moving);
         let mut waiting: BTreeMap<(usize, QueueIndex), usize> = BTreeMap::new();
-        for index in &involved {
+        for (index, rows) in &involved {
             let Some(queue) = self.queue(*index) else { continue };
             let beyond = queue.handed_out_order();
-            for entry in queue.levels().flat_map(|level| queue.coolable(level)) {
-                if let Some(at) =
-                    places.get(&entry.held.place.get().key).filter(|_| may_move(queue, entry, beyond))
-                {
-                    *waiting.entry((*at, *index)).or_default() += 1;
-                }
+            let entries = queue.levels().flat_map(|level| queue.coolable(level));
+            let movable = entries.filter(|entry| may_move(queue, entry, beyond));
+            for at in movable.filter_map(|entry| places.get(&entry.held.key())).take(*rows) {
+                *waiting.entry((*at, *index)).or_default() += 1;
             }
         }
         let is_whole = |at: usize, moving: &Moving| {
@@ -318,9 +359,9 @@ impl Broker {
                 })
         };
         let whole: Vec<bool> = moving.iter().enumerate().map(|(at, moving)| is_whole(at, moving)).collect();
-        for index in &involved {
+        for (index, rows) in &involved {
             let Some(queue) = self.queue_mut(*index) else { continue };
-            take_out(queue, |key| places.get(&key).is_some_and(|at| whole.get(*at) == Some(&true)));
+            take_out(queue, *rows, |key| places.get(&key).is_some_and(|at| whole.get(*at) == Some(&true)));
         }
         let mut records = BTreeSet::new();
         for (moving, whole) in moving.into_iter().zip(whole) {
@@ -339,7 +380,7 @@ impl Broker {
             self.ledger.touch(now.mono, record, urgency);
         }
         self.ledger.moved_out(now.mono, urgency);
-        for index in involved {
+        for index in involved.into_keys() {
             self.settle_regions(now, index);
         }
     }
@@ -379,6 +420,28 @@ impl Broker {
         let expiries = moving.rows.iter().map(|held| expiry_at(known, queue, held));
         expiries.min().unwrap_or(NEVER)
     }
+}
+
+/// False when the queue has no chunk.
+fn lose_through_first_chunk(queue: &mut Queue, turn: &mut Turn<'_>) -> bool {
+    // Without priorities, what is ready in memory is older than the first chunk.
+    while *queue.levels().end() == 0
+        && let Some(entry) = queue.pop_oldest()
+    {
+        queue.lose(turn, &entry, LossReason::FlashQuota);
+    }
+    queue.lose_front(turn, LossReason::FlashQuota)
+}
+
+/// How many of the moving rows each queue is owed.
+fn rows_by_queue(moving: &[Moving]) -> BTreeMap<QueueIndex, usize> {
+    let mut rows = BTreeMap::new();
+    for moving in moving {
+        for index in &moving.queues {
+            *rows.entry(*index).or_default() += moving.rows.len();
+        }
+    }
+    rows
 }
 
 /// The plan as the store takes it.
@@ -428,10 +491,11 @@ fn gather(
 ) {
     let beyond = queue.handed_out_order();
     for level in queue.levels() {
-        let (mut last, mut bytes) = (RowKey(0), 0);
+        let (mut last, mut bytes, mut copies) = (RowKey(0), 0, 0);
         for entry in queue.coolable(level) {
             let key = entry.held.place.get().key;
-            if entry.held.stage.get() == Stage::Written && key.batch() > until || bytes > budget {
+            let is_enough = bytes > budget || copies >= ROUND_COPIES;
+            if entry.held.stage.get() == Stage::Written && key.batch() > until || is_enough {
                 break;
             }
             // Where the order of keys is not that of the queue, the order would not be kept.
@@ -440,6 +504,7 @@ fn gather(
             }
             last = key;
             bytes += row_bytes(&entry.held);
+            copies += (entry.held.owed.get() as usize).min(ROUND_COPIES / ROUND_ROWS_MIN);
             let taker = Taker { queue: queue.id, flags: entry.taker_flags() };
             let candidate = found
                 .entry(key)
@@ -478,21 +543,27 @@ fn row_bytes(held: &Held) -> u64 {
 const SLACK_BYTES: usize = 16;
 
 /// Takes the entries out whose row moved. Those between them stay between the chunks, those behind become the tail.
-fn take_out(queue: &mut Queue, moved: impl Fn(RowKey) -> bool) {
+/// The search ends once `rows_max` are found.
+fn take_out(queue: &mut Queue, rows_max: usize, moved: impl Fn(RowKey) -> bool) {
     for level in queue.levels() {
         let is_moved =
             |entry: &Entry| moved(entry.held.place.get().key) && entry.held.stage.get() == Stage::Written;
+        let last_moved = |list: &VecDeque<Entry>| {
+            let found = list.iter().enumerate().filter(|(_, entry)| is_moved(entry));
+            found.take(rows_max).last().map(|(at, _)| at)
+        };
         if let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) {
             region.kept.retain(|(_, entry)| !is_moved(entry));
-            let Some(last) = region.tail.iter().rposition(is_moved) else { continue };
-            let rest = region.tail.split_off(last + 1);
-            let front = std::mem::replace(&mut region.tail, rest);
+            let Some(last) = last_moved(&region.tail) else { continue };
+            let front = region.tail.drain(..=last).collect();
+            if region.tail.len() < region.tail.capacity() / 4 {
+                region.tail.shrink_to_fit();
+            }
             keep_rest(&mut region.kept, front, is_moved);
             continue;
         }
         let Some(list) = queue.level_mut(level) else { continue };
-        let (Some(first), Some(last)) = (list.iter().position(is_moved), list.iter().rposition(is_moved))
-        else {
+        let (Some(first), Some(last)) = (list.iter().position(is_moved), last_moved(list)) else {
             continue;
         };
         let order = list.get(first).map_or(0, |entry| entry.order.saturating_sub(1));

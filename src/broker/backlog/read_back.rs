@@ -377,11 +377,6 @@ impl Broker {
         self.need_rows(index);
         true
     }
-
-    /// A bound, or a little more while rows leave memory and window: publishers are held back meanwhile.
-    pub(crate) const fn with_patience(&self, bound: u64) -> u64 {
-        if self.backlog.takes() && self.backlog.changing.is_some() { bound + bound / 8 } else { bound }
-    }
 }
 
 /// Puts what was ready in a level back into its region, and those messages whose rows are in the backlog out of memory.

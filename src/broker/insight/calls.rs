@@ -156,7 +156,7 @@ impl Broker {
             flash_bytes_written: self.ledger.budget().written,
             flash_bytes_live: self.ledger.live_bytes(),
             flash_quota_bytes: self.policy.flash_quota_bytes,
-            flash_overspent: self.ledger.budget().is_overspent(),
+            flash_budget: self.ledger.budget().clone(),
             lost: self.losses.totals.iter().map(|((reason, kind), count)| (*reason, *kind, *count)).collect(),
         }
     }

@@ -1,5 +1,6 @@
 //! What the broker shows of itself: figures for `status`, metrics and `$SYS`.
 
+use crate::broker::ledger::budget::FlashBudget;
 use crate::broker::terms::counters::{Counters, LossReason};
 use crate::broker::terms::queue::{Overflow, QueueKind};
 use crate::ids::BatchNumber;
@@ -26,7 +27,7 @@ pub struct BrokerStatus {
     pub flash_bytes_written: u64,
     pub flash_bytes_live: u64,
     pub flash_quota_bytes: u64,
-    pub flash_overspent: bool,
+    pub flash_budget: FlashBudget,
     /// By reason and kind of queue; a file's damage is no queue's.
     pub lost: Vec<(LossReason, Option<QueueKind>, u64)>,
 }

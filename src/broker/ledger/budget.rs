@@ -1,24 +1,35 @@
-//! The flash budget: a token bucket that spreads commits when a day's bytes are spent too fast.
+//! The flash budget: a token bucket over all bytes written, which spaces commits out once it is empty.
 //!
-//! A card that is written 8 GiB a day lasts years; one that is written at full speed dies in months. Overspending
-//! never refuses or loses anything: commits wait longer, at most a second, and so carry more.
+//! Batching saves the page that each commit costs. It cannot save the bodies. So the gap between commits follows from
+//! the price of a commit alone, and a burst leaves no debt: later messages could not repay it by waiting. Commits that
+//! are rarer than the gap never wait. The budget refuses and drops nothing.
 
-use std::time::Duration;
-
+use crate::store::disk::PAGE_BYTES;
 use crate::time::Mono;
 
-const DAY_US: u128 = 24 * 3600 * 1_000_000;
-const HOUR_US: u128 = 3600 * 1_000_000;
-/// Commits never wait longer than this for the budget.
-const SPREAD_MAX: Duration = Duration::from_secs(1);
+const MINUTE_US: u64 = 60_000_000;
+const HOUR_US: u64 = 60 * MINUTE_US;
+const DAY_US: u64 = 24 * HOUR_US;
+/// What the budget earns between two spaced commits: their page, and as much again for the other files.
+const COMMIT_BYTES: u64 = 2 * PAGE_BYTES as u64;
+/// The longest gap, however small the budget.
+const GAP_US_MAX: u64 = 1_000_000;
+/// Further commits that may follow one at once after a rest: a sensor connects, subscribes and publishes with QoS 2.
+const BURST_COMMITS: u64 = 4;
 
+/// See the module's head.
 #[derive(Clone, Debug)]
 pub struct FlashBudget {
-    /// Bytes a day; `None` = unlimited.
+    /// `None` is unlimited.
     bytes_per_day: Option<u64>,
-    /// Bytes that may be written now without spreading; negative when overspent.
-    tokens: i128,
+    /// Bytes in the bucket at `filled_at`.
+    tokens: u64,
     filled_at: Mono,
+    /// The bucket ran empty and has not regained a minute's share since.
+    emptied: bool,
+    /// When the commits so far would have ended, had each waited for its gap.
+    paced_until: Mono,
+    next_commit_at: Mono,
     /// Bytes written since the start.
     pub written: u64,
 }
@@ -26,38 +37,67 @@ pub struct FlashBudget {
 impl FlashBudget {
     /// A full bucket: an hour's share may be written in one burst.
     #[must_use]
-    pub fn new(bytes_per_day: Option<u64>, now: Mono) -> Self {
-        let mut budget = Self { bytes_per_day, tokens: 0, filled_at: now, written: 0 };
-        budget.tokens = budget.burst();
-        budget
+    pub const fn new(bytes_per_day: Option<u64>, now: Mono) -> Self {
+        Self {
+            bytes_per_day,
+            tokens: u64::MAX,
+            filled_at: now,
+            emptied: false,
+            paced_until: Mono(0),
+            next_commit_at: Mono(0),
+            written: 0,
+        }
     }
 
-    /// Accounts for `bytes` written; answers the earliest moment of the next commit.
-    pub fn spend(&mut self, now: Mono, bytes: u64) -> Mono {
-        self.written += bytes;
-        let Some(per_day) = self.bytes_per_day else { return Mono(0) };
-        let elapsed = u128::from(now.0.saturating_sub(self.filled_at.0));
-        let earned = i128::try_from(u128::from(per_day) * elapsed / DAY_US).unwrap_or(i128::MAX);
-        if earned > 0 {
-            self.filled_at = now;
+    /// Another budget begins with a full bucket; the same one changes nothing.
+    pub fn set(&mut self, now: Mono, bytes_per_day: Option<u64>) {
+        if bytes_per_day != self.bytes_per_day {
+            *self = Self { written: self.written, ..Self::new(bytes_per_day, now) };
         }
-        self.tokens = (self.tokens.saturating_add(earned)).min(self.burst()) - i128::from(bytes);
-        if self.tokens >= 0 {
-            return Mono(0);
-        }
-        let to_earn = self.tokens.unsigned_abs() * DAY_US / u128::from(per_day.max(1));
-        let wait = Duration::from_micros(u64::try_from(to_earn).unwrap_or(u64::MAX)).min(SPREAD_MAX);
-        now + wait
     }
 
-    /// True when the bucket is overdrawn and commits are being spread.
+    /// Accounts for bytes written to any file.
+    pub fn spend(&mut self, now: Mono, bytes: u64) {
+        self.written = self.written.saturating_add(bytes);
+        let Some(left) = self.left_bytes(now) else { return };
+        self.emptied = bytes > left || self.is_overspent(now);
+        self.tokens = left.saturating_sub(bytes);
+        self.filled_at = now;
+    }
+
+    /// Accounts for a commit, and decides when the next one may follow.
+    pub fn commit(&mut self, now: Mono, bytes: u64) {
+        self.spend(now, bytes);
+        self.next_commit_at = Mono(0);
+        if let Some(per_day) = self.bytes_per_day.filter(|_| self.emptied) {
+            let gap_us = (COMMIT_BYTES * DAY_US / per_day.max(1)).min(GAP_US_MAX);
+            self.paced_until = Mono(self.paced_until.max(now).0 + gap_us);
+            self.next_commit_at = Mono(self.paced_until.0.saturating_sub(BURST_COMMITS * gap_us));
+        }
+    }
+
+    /// The earliest moment of the next commit.
     #[must_use]
-    pub const fn is_overspent(&self) -> bool {
-        self.tokens < 0
+    pub const fn next_commit_at(&self) -> Mono {
+        self.next_commit_at
     }
 
-    fn burst(&self) -> i128 {
-        self.bytes_per_day.map_or(0, |per_day| (u128::from(per_day) * HOUR_US / DAY_US) as i128)
+    /// Bytes that may be written before commits are spaced out; `None` without a budget.
+    #[must_use]
+    pub fn left_bytes(&self, now: Mono) -> Option<u64> {
+        let earned = self.share_of(now.0.saturating_sub(self.filled_at.0))?;
+        Some(self.tokens.saturating_add(earned).min(self.share_of(HOUR_US)?))
+    }
+
+    /// True while commits are spaced out.
+    #[must_use]
+    pub fn is_overspent(&self, now: Mono) -> bool {
+        self.emptied && self.left_bytes(now) <= self.share_of(MINUTE_US)
+    }
+
+    fn share_of(&self, time_us: u64) -> Option<u64> {
+        let share = u128::from(self.bytes_per_day?) * u128::from(time_us) / u128::from(DAY_US);
+        Some(u64::try_from(share).unwrap_or(u64::MAX))
     }
 }
 
@@ -65,26 +105,34 @@ impl FlashBudget {
 mod tests {
     use super::*;
 
-    #[test]
-    fn an_hours_share_is_free_then_commits_spread_to_the_daily_rate() {
-        let per_day = 24 * 3_600_000;
-        let mut budget = FlashBudget::new(Some(per_day), Mono(0));
-        assert_eq!(budget.spend(Mono(0), 3_600_000), Mono(0));
-        // 1000 bytes a second are earned, so 500 bytes cost half a second.
-        assert_eq!(budget.spend(Mono(0), 500), Mono(500_000));
-        assert_eq!(budget.spend(Mono(500_000), 0), Mono(0));
+    /// The waits of commits that follow each other as fast as they may, on an empty bucket.
+    fn waits_us(bytes_per_day: Option<u64>) -> [u64; 6] {
+        let mut now = Mono(HOUR_US);
+        let mut budget = FlashBudget::new(bytes_per_day, now);
+        std::array::from_fn(|_| {
+            budget.commit(now, 1 << 30);
+            let wait_us = budget.next_commit_at().0.saturating_sub(now.0);
+            now.0 += wait_us;
+            wait_us
+        })
     }
 
     #[test]
-    fn a_commit_never_waits_longer_than_a_second() {
-        let mut budget = FlashBudget::new(Some(1), Mono(0));
-        assert_eq!(budget.spend(Mono(5), u64::MAX), Mono(1_000_005));
+    fn the_gap_follows_from_the_budget_and_is_a_second_at_most() {
+        assert_eq!(waits_us(Some(8 << 30)), [0, 0, 0, 0, 82_397, 82_397]);
+        assert_eq!(waits_us(Some(1)), [0, 0, 0, 0, 1_000_000, 1_000_000]);
+        assert_eq!(waits_us(None), [0; 6]);
     }
 
     #[test]
-    fn without_a_budget_nothing_waits() {
-        let mut budget = FlashBudget::new(None, Mono(0));
-        assert_eq!(budget.spend(Mono(9), 1 << 40), Mono(0));
-        assert_eq!(budget.written, 1 << 40);
+    fn a_burst_leaves_no_debt_and_a_reload_refills_nothing() {
+        let per_day = Some(86_400_000);
+        let mut budget = FlashBudget::new(per_day, Mono(0));
+        assert_eq!(budget.left_bytes(Mono(0)), Some(3_600_000));
+        budget.spend(Mono(0), 500 << 20);
+        budget.set(Mono(0), per_day);
+        assert!(budget.is_overspent(Mono(MINUTE_US)));
+        assert!(!budget.is_overspent(Mono(2 * MINUTE_US)));
+        assert_eq!(budget.left_bytes(Mono(2 * MINUTE_US)), Some(120_000));
     }
 }

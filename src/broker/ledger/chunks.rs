@@ -15,6 +15,19 @@ impl Ledger {
         self.live_bytes + self.dead_bytes + self.pending_bytes as u64 + self.overhead_bytes
     }
 
+    /// The same without the dead rows, which the next checkpoint deletes.
+    pub const fn bytes_needed(&self) -> u64 {
+        self.bytes_to_keep() - self.dead_bytes
+    }
+
+    /// Makes the open batch a checkpoint and closes it at once, if there are dead rows.
+    pub const fn delete_dead_rows(&mut self) {
+        if self.dead_bytes > 0 {
+            self.clogged = true;
+            self.urgent = true;
+        }
+    }
+
     /// The queue has less of a chunk of the backlog than before.
     pub fn touch_part(&mut self, now: Mono, index: QueueIndex, number: ChunkNumber) {
         self.parts.insert((index, number));
@@ -37,7 +50,7 @@ impl Ledger {
 
     /// Bytes were written beside the batches.
     pub fn spend(&mut self, now: Mono, bytes: u64) {
-        self.not_before = self.not_before.max(self.budget.spend(now, bytes));
+        self.budget.spend(now, bytes);
     }
 
     /// The window holds messages.

@@ -4,12 +4,12 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use super::ground::{Ground, Settler};
 use super::held::{Held, RETAINED, Stage, Taker, TakerSet};
 use super::rows::{RowKind, Settled};
-use super::{Ledger, PENDING_ROWS_MAX, rows, rows_of};
+use super::{Ledger, Mention, PENDING_ROWS_MAX, rows, rows_of};
 use crate::ids::RowKey;
 use crate::limits;
 use crate::store::batch::{BatchBuilder, Place};
@@ -57,7 +57,7 @@ impl Ledger {
             held.place.set(place);
             held.stage.set(Stage::Written);
             self.live_messages += 1;
-            self.live.push_back(held);
+            self.live.push_back(Rc::downgrade(&held));
         }
     }
 
@@ -87,8 +87,8 @@ impl Ledger {
     /// What was settled since the last batch, each queue in the shorter of two forms.
     pub(super) fn write_settlements(&mut self, ground: &impl Ground, builder: &mut BatchBuilder) {
         let mut row = Vec::new();
-        for (index, helds) in std::mem::take(&mut self.settled) {
-            let keys = written_keys(&helds);
+        for (index, mentions) in std::mem::take(&mut self.settled) {
+            let keys = written_keys(&mentions);
             let Some(queue) = ground.queue(index) else { continue };
             let Some(last) = keys.last() else { continue };
             queue.has_settled(*last);
@@ -115,15 +115,15 @@ impl Ledger {
         for (place, bytes) in std::mem::take(&mut self.deltas) {
             self.bury(place, bytes);
         }
-        for (index, helds) in std::mem::take(&mut self.settled) {
-            if let (Some(queue), Some(last)) = (ground.queue(index), written_keys(&helds).last()) {
+        for (index, mentions) in std::mem::take(&mut self.settled) {
+            if let (Some(queue), Some(last)) = (ground.queue(index), written_keys(&mentions).last()) {
                 queue.has_settled(*last);
             }
         }
         self.unretained_keys.extend(written_keys(&std::mem::take(&mut self.unretained)));
         self.parts.clear();
         self.forget_dead_rows();
-        let oldest = self.live.front().map(|held| held.place.get().key);
+        let oldest = self.live.front().and_then(Weak::upgrade).map(|held| held.key());
         let mut row = Vec::new();
         for index in ground.durable_queues() {
             let Some(queue) = ground.queue(index) else { continue };
@@ -178,7 +178,7 @@ impl Ledger {
     /// is held back before, but a queue that expires hands all of its messages to its dead-letter queue. Of what is
     /// spread anyway a batch takes no more than publishers may make it.
     fn fitting(&self) -> usize {
-        let bytes_max = if self.spread { limits::BATCH_BYTES_SOFT } else { usize::MAX };
+        let bytes_max = if self.spread { self.spread_bytes_max } else { usize::MAX };
         let (mut rows, mut bytes) = (0usize, 0usize);
         let fits = |held: &&Rc<Held>| {
             if held.is_settled() {
@@ -208,9 +208,8 @@ fn push(builder: &mut BatchBuilder, kind: RowKind, row: &[u8]) -> Place {
 }
 
 /// The keys of those that were written, ascending.
-fn written_keys(helds: &[Rc<Held>]) -> Vec<RowKey> {
-    let mut keys: Vec<_> =
-        helds.iter().filter(|h| h.stage.get() == Stage::Written).map(|h| h.place.get().key).collect();
+fn written_keys(mentions: &[Mention]) -> Vec<RowKey> {
+    let mut keys: Vec<_> = mentions.iter().filter_map(Mention::key).collect();
     keys.sort_unstable();
     keys.dedup();
     keys

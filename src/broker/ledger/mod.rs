@@ -15,7 +15,7 @@ pub(crate) mod rows;
 pub(crate) mod summary;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use super::mutation::{Mutation, is_made};
@@ -53,6 +53,36 @@ pub(crate) enum Urgency {
     Lazy(Duration),
 }
 
+/// A message that the next settlement row names. One that has a row is named by its key, which frees its body at once.
+#[derive(Debug)]
+enum Mention {
+    Row(RowKey),
+    Unwritten(Rc<Held>),
+}
+
+impl Mention {
+    fn of(held: &Rc<Held>) -> Self {
+        if held.stage.get() == Stage::Written {
+            Self::Row(held.key())
+        } else {
+            Self::Unwritten(Rc::clone(held))
+        }
+    }
+
+    /// The key of the message's row, if it has one by now.
+    fn key(&self) -> Option<RowKey> {
+        match self {
+            Self::Row(key) => Some(*key),
+            Self::Unwritten(held) => (held.stage.get() == Stage::Written).then(|| held.key()),
+        }
+    }
+
+    /// True when the message will never have a row.
+    fn is_elided(&self) -> bool {
+        matches!(self, Self::Unwritten(held) if held.stage.get() == Stage::Memory)
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Ledger {
     /// Number of the batch that is open.
@@ -62,14 +92,15 @@ pub(crate) struct Ledger {
     last_id: u64,
 
     pending: Vec<Rc<Held>>,
-    /// Some of them are settled: they need no flash, and do not count to the next two.
+    /// Some of them are settled: they need no flash, and are not in `pending_bytes` or `pending_rows`.
     settled_pending: usize,
+    settled_pending_bytes: usize,
     pending_bytes: usize,
     pending_rows: usize,
     /// Rows handed to the store and not yet on flash.
     in_flight_bytes: usize,
-    settled: BTreeMap<QueueIndex, Vec<Rc<Held>>>,
-    unretained: Vec<Rc<Held>>,
+    settled: BTreeMap<QueueIndex, Vec<Mention>>,
+    unretained: Vec<Mention>,
     /// Parts of chunks of the backlog of which something was settled.
     parts: BTreeSet<(QueueIndex, ChunkNumber)>,
     joined: Vec<(QueueId, Rc<Held>, u8)>,
@@ -79,14 +110,15 @@ pub(crate) struct Ledger {
     urgent: bool,
     elide_until: Option<Mono>,
     lazy_until: Option<Mono>,
-    not_before: Mono,
     budget: FlashBudget,
     commits_since_checkpoint: u32,
     /// Rows moved to the backlog: the batch that says so deletes them.
     moved: bool,
+    /// Dead rows take room that is needed: publishers wait for the checkpoint that deletes them.
+    clogged: bool,
 
-    /// Live message rows in key order; dead ones are dropped from the front.
-    live: VecDeque<Rc<Held>>,
+    /// Live message rows in key order; dead ones are dropped from the front. The takers own the bodies.
+    live: VecDeque<Weak<Held>>,
     live_messages: usize,
     live_bytes: u64,
     dead: Vec<Place>,
@@ -101,6 +133,8 @@ pub(crate) struct Ledger {
     /// What belongs together takes several batches, because it is written again after a file was lost or because
     /// it needs more keys than one batch has. Nothing counts as persisted before the last of them.
     spread: bool,
+    /// Bytes of messages in each of those batches.
+    spread_bytes_max: usize,
     /// Where the first of the pending messages lay before that.
     replaced: VecDeque<Place>,
     pub(super) commits: u64,
@@ -116,6 +150,7 @@ impl Ledger {
             last_id: 0,
             pending: Vec::new(),
             settled_pending: 0,
+            settled_pending_bytes: 0,
             pending_bytes: 0,
             pending_rows: 0,
             in_flight_bytes: 0,
@@ -128,10 +163,10 @@ impl Ledger {
             urgent: false,
             elide_until: None,
             lazy_until: None,
-            not_before: Mono(0),
             budget,
             commits_since_checkpoint: 0,
             moved: false,
+            clogged: false,
             live: VecDeque::new(),
             live_messages: 0,
             live_bytes: 0,
@@ -142,6 +177,7 @@ impl Ledger {
             records: collections::map(seed),
             unretained_keys: BTreeSet::new(),
             spread: false,
+            spread_bytes_max: limits::BATCH_BYTES_SOFT,
             replaced: VecDeque::new(),
             commits: 0,
             elided: 0,
@@ -199,7 +235,7 @@ impl Ledger {
     pub fn settle(&mut self, now: Mono, index: QueueIndex, held: &Rc<Held>) -> bool {
         let elided = self.release(held);
         if !matches!(held.stage.get(), Stage::Memory | Stage::Cold) {
-            self.settled.entry(index).or_default().push(Rc::clone(held));
+            self.settled.entry(index).or_default().push(Mention::of(held));
             self.want(now, Urgency::Lazy(LAZY_SETTLEMENT));
         }
         elided
@@ -243,7 +279,7 @@ impl Ledger {
         if is_made(Mutation::ForgetReplacedValues) {
             return elided;
         }
-        self.unretained.push(Rc::clone(held));
+        self.unretained.push(Mention::of(held));
         self.want(now, Urgency::Lazy(LAZY_OTHER));
         elided
     }
@@ -297,6 +333,7 @@ impl Ledger {
     pub const fn is_congested(&self) -> bool {
         self.pending_bytes + self.in_flight_bytes >= limits::UNPERSISTED_BYTES_MAX
             || self.pending_rows >= PENDING_ROWS_MAX
+            || self.clogged
     }
 
     /// Enough waits that closing the batch is worth a commit.
@@ -323,7 +360,7 @@ impl Ledger {
                 (a, b) => a.or(b),
             }
         };
-        by.map(|at| at.max(self.not_before))
+        by.map(|at| at.max(self.budget.next_commit_at()))
     }
 
     /// Time to close, the store being idle?
@@ -354,6 +391,7 @@ impl Ledger {
         let checkpoint = whole
             && (self.commits_since_checkpoint >= CHECKPOINT_COMMITS
                 || self.moved
+                || self.clogged
                 || self.dead_bytes >= CHECKPOINT_DEAD_BYTES);
         if whole {
             self.write_joined(&mut builder);
@@ -373,6 +411,7 @@ impl Ledger {
         if checkpoint && !self.spread {
             self.commits_since_checkpoint = 0;
             self.moved = false;
+            self.clogged = false;
             for place in self.dead.drain(..) {
                 builder.delete(place);
             }
@@ -399,7 +438,7 @@ impl Ledger {
         self.in_flight = None;
         self.in_flight_bytes = 0;
         self.overhead_bytes = persisted.overhead_bytes;
-        self.not_before = self.budget.spend(now.mono, persisted.bytes_written);
+        self.budget.commit(now.mono, persisted.bytes_written);
     }
 
     /// The store lost a file and goes on after batch `last`. Nothing counts as persisted beyond what did until all that
@@ -408,7 +447,6 @@ impl Ledger {
         let anew = Self::new(last, 0, self.budget.clone());
         let old = std::mem::replace(self, anew);
         self.persisted = old.persisted;
-        self.not_before = old.not_before;
         self.last_id = old.last_id;
         self.commits = old.commits;
         self.elided = old.elided;
@@ -419,7 +457,10 @@ impl Ledger {
 
     /// The messages that are added first after [`Ledger::begin_anew`] lay in these places: each is deleted in the batch
     /// that writes its message again, so that a full file has room for both.
-    pub fn replace_rows(&mut self, places: Vec<Place>) {
+    pub fn replace_rows(&mut self, places: Vec<Place>, quota_bytes: u64) {
+        // Within a transaction both copies take room.
+        let share = usize::try_from(quota_bytes / 16).unwrap_or(usize::MAX);
+        self.spread_bytes_max = share.clamp(8 * limits::ROW_BYTES_MAX, limits::BATCH_BYTES_SOFT);
         let replaced: BTreeSet<_> = places.iter().map(|place| place.key).collect();
         let salvaged: BTreeSet<_> = self.dead.iter().map(|place| place.key).collect();
         self.dead.retain(|place| !replaced.contains(&place.key));
@@ -427,11 +468,9 @@ impl Ledger {
         self.replaced = places.into_iter().map(there).collect();
     }
 
-    /// Bytes written since the budget began, for `status`.
+    /// The operator set the budget anew.
     pub fn set_budget(&mut self, now: Mono, bytes_per_day: Option<u64>) {
-        let mut budget = FlashBudget::new(bytes_per_day, now);
-        budget.written = self.budget.written;
-        self.budget = budget;
+        self.budget.set(now, bytes_per_day);
     }
 
     /// What was spent of the day's bytes.
@@ -470,23 +509,27 @@ impl Ledger {
     }
 
     fn forget_dead_rows(&mut self) {
-        while self.live.front().is_some_and(|held| held.is_settled()) {
+        while self.live.front().is_some_and(is_dead) {
             self.live.pop_front();
         }
         // One old message must not keep the shells of all later ones.
         if self.live.len() > 1024 && self.live.len() > 2 * self.live_messages {
-            self.live.retain(|held| !held.is_settled());
+            self.live.retain(|held| !is_dead(held));
         }
     }
 
     /// No row with a lower key is needed: what a damaged file still shows of them is stale.
     fn oldest_live_key(&self) -> RowKey {
-        let set_of = |held: &Rc<Held>| held.set.borrow().as_ref().map(|set| set.place.key);
-        let message = self.live.front().and_then(set_of);
+        let set_of = |held: Rc<Held>| held.set.borrow().as_ref().map(|set| set.place.key);
+        let message = self.live.front().and_then(Weak::upgrade).and_then(set_of);
         let records = self.records.values().map(|(place, _)| place.key);
         let deltas = self.deltas.first().map(|(place, _)| place.key);
         records.chain(message).chain(deltas).min().unwrap_or_else(|| RowKey::new(self.open, 0))
     }
+}
+
+fn is_dead(held: &Weak<Held>) -> bool {
+    held.upgrade().is_none_or(|held| held.is_settled())
 }
 
 /// Rows that a message may need: its pieces, and a taker set of its own.

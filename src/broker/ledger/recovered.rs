@@ -14,7 +14,7 @@ impl Ledger {
     pub fn recovered_message(&mut self, held: &Rc<Held>) {
         self.live_bytes += stored_bytes(rows::message_bytes(&held.message));
         self.live_messages += 1;
-        self.live.push_back(Rc::clone(held));
+        self.live.push_back(Rc::downgrade(held));
     }
 
     /// A taker set that a live message refers to was found at start.

@@ -255,7 +255,7 @@ impl Broker {
 
     /// Has the open batch written as soon as the store is idle. False while the flash budget delays commits.
     pub fn hurry_batch(&mut self, now: Now) -> bool {
-        let affordable = !self.ledger.budget().is_overspent();
+        let affordable = !self.ledger.budget().is_overspent(now.mono);
         if affordable {
             self.ledger.want(now.mono, Urgency::Now);
         }

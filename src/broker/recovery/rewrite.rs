@@ -34,7 +34,10 @@ impl Broker {
         let Salvaged { last, rows, damage } = salvaged;
         self.ledger.begin_anew(last, rows);
         let written = claims.range(..(UNWRITTEN, 0)).filter_map(|(_, claims)| claims.first());
-        self.ledger.replace_rows(written.map(|claim| claim.held.place.get()).collect());
+        self.ledger.replace_rows(
+            written.map(|claim| claim.held.place.get()).collect(),
+            self.policy.flash_quota_bytes,
+        );
         for claim in claims.values().flatten() {
             claim.held.forget_place();
         }

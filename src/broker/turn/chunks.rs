@@ -79,8 +79,12 @@ pub(crate) struct Backlog {
     pub tick_at: Mono,
     /// No read before: the last one failed.
     pub read_not_before: Mono,
+    /// The store compacts the file, a step with each change.
+    pub compacting: bool,
     /// The store had no room, or failed.
     pub refused: bool,
+    /// After a refusal: when to try again for publishers that wait. `None` when they do not, as no chunk could be dropped.
+    pub retry_at: Option<Mono>,
     /// Live bytes of the window when a look last found nothing to move.
     pub fruitless_at: Option<u64>,
     /// When batches were the newest ones: what is older than ten minutes.

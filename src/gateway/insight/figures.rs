@@ -36,13 +36,18 @@ impl StoreFigures {
     pub(crate) fn persisted(&mut self, now: Now, persisted: Persisted) {
         self.batches += 1;
         self.syncs += u64::from(persisted.syncs);
-        self.bytes_written += persisted.bytes_written;
+        self.wrote(now, persisted.bytes_written);
+    }
+
+    /// Counts bytes written to any file.
+    pub(crate) fn wrote(&mut self, now: Now, bytes: u64) {
+        self.bytes_written += bytes;
         let day = now.wall.0 / DAY_MS;
         if day != self.day {
             self.day = day;
             self.bytes_today = 0;
         }
-        self.bytes_today += persisted.bytes_written;
+        self.bytes_today += bytes;
     }
 
     /// Bytes written today so far.

@@ -81,6 +81,7 @@ impl Gateway {
         if let Some(why) = figures.series_failing {
             warnings.push(format!("collections are not stored, readings wait: {why}"));
         }
+        warnings.extend(self.broker.shortages().map(str::to_owned));
         if !figures.now.wall_trusted {
             warnings.push("the clock is not trusted: times are estimates".to_owned());
         }
@@ -94,8 +95,8 @@ impl Gateway {
                 _ => format!("certificate {name} ends in {days} days"),
             });
         }
-        if figures.broker.flash_overspent {
-            warnings.push("the day's flash budget is overspent: commits are spread".to_owned());
+        if figures.broker.flash_budget.is_overspent(figures.now.mono) {
+            warnings.push("the flash budget is overspent: commits are spread".to_owned());
         }
         for queue in queues.iter().filter(|queue| fill(queue) >= FILL_WARNING).take(FULLEST) {
             let percent = percent(queue);
@@ -241,7 +242,8 @@ fn flash_document(figures: &Figures<'_>) -> documents::Flash {
         budget_bytes_per_day: figures.facts.flash_bytes_per_day,
         bytes_live: figures.broker.flash_bytes_live,
         quota_bytes: figures.broker.flash_quota_bytes,
-        over_budget: figures.broker.flash_overspent,
+        over_budget: figures.broker.flash_budget.is_overspent(figures.now.mono),
+        budget_left_bytes: figures.broker.flash_budget.left_bytes(figures.now.mono),
         elided: figures.broker.elided,
     }
 }

@@ -61,6 +61,14 @@ pub struct BacklogChange {
     pub remove: Vec<ChunkNumber>,
 }
 
+impl BacklogChange {
+    /// True when it changes nothing.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.add.is_empty() && self.restate.is_empty() && self.remove.is_empty()
+    }
+}
+
 /// What was changed; it is on flash.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BacklogChanged {
@@ -69,6 +77,10 @@ pub struct BacklogChanged {
     pub added: Vec<(ChunkNumber, u64)>,
     /// Bytes handed to the disk.
     pub bytes_written: u64,
+    /// Above 0 when no chunk was added for want of room: about so much must be removed first. The rest of the change is made.
+    pub lacking_bytes: u64,
+    /// The file is being compacted, a step with each change. An empty change will do.
+    pub compacting: bool,
 }
 
 /// Which rows of a chunk are wanted.

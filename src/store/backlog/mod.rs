@@ -18,8 +18,10 @@
 //! | 16 | | summary | | 24 | 8 | highest row key ever |
 //! | | | | | 32 | 4 | CRC-32 of 0 to 31 |
 
+mod change;
 pub mod chunk;
 pub(super) mod cold;
+mod compaction;
 mod raw;
 pub(super) mod salvage;
 
@@ -28,7 +30,7 @@ pub use raw::compact;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use redb::{Builder, Database, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 
 use super::counted::{Counted, Counters};
 use super::disk::{self, Disk, PAGE};
@@ -38,7 +40,8 @@ use super::fields::{u16_at, u32_at, u64_at};
 use super::log::capped::Backend;
 use super::log::{drop_database, guarded, redb_error};
 use crate::ids::{ChunkNumber, RowKey};
-use chunk::{BacklogChange, BacklogChanged, ChunkRead, ChunkRows, PartView, RowReader};
+use crate::store::folder::{finish_replacement, replacement_of, set_aside};
+use chunk::{ChunkRead, ChunkRows, PartView, RowReader};
 use salvage::Salvage;
 
 /// Name of the file.
@@ -55,9 +58,6 @@ const ENVELOPE_BYTES: usize = 16;
 
 /// Memory that redb may use for its cache, bytes. Chunks are read once and in order.
 const CACHE_BYTES: usize = 1024 * 1024;
-
-/// Files set aside that are kept.
-const SET_ASIDE_MAX: usize = 3;
 
 /// What a summary's envelope says, and the summary.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,6 +89,9 @@ pub(super) struct Backlog {
     reserve_free: u64,
     database: Option<Database>,
     marker: Marker,
+    /// What the chunks take of the quota.
+    charged_bytes: u64,
+    compaction: Option<compaction::Compaction>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -127,15 +130,20 @@ impl Backlog {
             reserve_free: options.reserve_free,
             database: None,
             marker: Marker::default(),
+            charged_bytes: 0,
+            compaction: None,
         };
-        backlog.finish_swap()?;
+        finish_replacement(&**disk, BACKLOG, |fresh| {
+            Ok(matches!(backlog.try_open(fresh)?, Opened::Good(..)))
+        })?;
         let mut found = Found::default();
         if disk.open(BACKLOG, false)?.is_none() {
             return Ok((backlog, found));
         }
         let what = match backlog.try_open(BACKLOG)? {
             Opened::Good(database, marker, chunks) => {
-                (backlog.database, backlog.marker, found.chunks) = (Some(database), marker, chunks);
+                backlog.take_into_use(database, marker, &chunks)?;
+                found.chunks = chunks;
                 return Ok((backlog, found));
             }
             Opened::TooNew(version) => {
@@ -150,9 +158,38 @@ impl Backlog {
         let (kept, incomplete) = backlog.rebuild()?;
         found.damage.push(format!("salvaged {kept} chunks from {BACKLOG}, {incomplete} of them not whole"));
         if let Opened::Good(database, marker, chunks) = backlog.try_open(BACKLOG)? {
-            (backlog.database, backlog.marker, found.chunks) = (Some(database), marker, chunks);
+            backlog.take_into_use(database, marker, &chunks)?;
+            found.chunks = chunks;
         }
         Ok((backlog, found))
+    }
+
+    /// Refuses a file of a newer format before the start writes to any other. All other trouble is left to the opening.
+    pub(crate) fn check_format(disk: &Arc<dyn Disk>, counters: &Arc<Counters>) -> Result<(), OpenError> {
+        let Some(file) = disk.open(BACKLOG, false)? else { return Ok(()) };
+        let backend = Backend::held(Counted::new(file, counters), 0)?;
+        let marker = guarded(|| {
+            let database = builder().create_with_backend(backend).map_err(redb_error)?;
+            let table =
+                database.begin_read().map_err(redb_error)?.open_table(SUMMARIES).map_err(redb_error)?;
+            Ok(table.get(MARKER_KEY).map_err(redb_error)?.and_then(|value| Marker::read(value.value())))
+        });
+        match marker {
+            Ok(Some(Err(found))) => Err(OpenError::TooNew { file: BACKLOG, found, newest: VERSION }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Syncs the folder first: the file may have got its name from a compaction, and a power cut must not undo that later.
+    fn take_into_use(
+        &mut self,
+        database: Database,
+        marker: Marker,
+        chunks: &[StoredChunk],
+    ) -> std::io::Result<()> {
+        (self.database, self.marker) = (Some(database), marker);
+        self.charged_bytes = chunks.iter().map(|chunk| chunk.charge).sum();
+        self.disk.sync_folder().inspect_err(|_| self.abandon())
     }
 
     /// The highest number of a chunk and the highest row key that the file ever held.
@@ -163,83 +200,6 @@ impl Backlog {
     /// What chunks may take of the file.
     pub(super) const fn quota_bytes(&self) -> u64 {
         self.cap / 4 * 3
-    }
-
-    /// Changes the file in one synced step.
-    ///
-    /// # Errors
-    /// `Full` also when the file system would be filled past its reserve. Nothing is changed then.
-    pub(super) fn change(
-        &mut self,
-        add: &[NewChunk],
-        change: &BacklogChange,
-    ) -> Result<BacklogChanged, StoreError> {
-        let written = self.counters.bytes();
-        let mut parts = Vec::with_capacity(add.len());
-        for new in add {
-            // What does not encode has more parts than there are numbers for: it stays in the window.
-            parts.extend(chunk::encode(new.number, &new.summary, &new.pieces).map(|parts| (new, parts)));
-        }
-        let bytes: usize = parts.iter().flat_map(|(_, parts)| parts).map(Vec::len).sum();
-        if !parts.is_empty() {
-            let usable = self.disk.free_bytes()?.saturating_sub(self.reserve_free);
-            if self.cap == 0 || usable < bytes as u64 * 2 + MARGIN_BYTES {
-                return Err(StoreError::Full(format!("{BACKLOG} would fill the disk past its reserve")));
-            }
-        } else if self.database.is_none() && self.disk.open(BACKLOG, false)?.is_none() {
-            return Ok(BacklogChanged::default());
-        }
-        self.make_open()?;
-        let mut marker = self.marker;
-        let result = guarded(|| {
-            let mut transaction = self.database()?.begin_write().map_err(redb_error)?;
-            // The next open after a power cut must not walk through the whole file.
-            transaction.set_quick_repair(true);
-            let mut added = Vec::with_capacity(parts.len());
-            {
-                let mut chunks = transaction.open_table(CHUNKS).map_err(redb_error)?;
-                let mut summaries = transaction.open_table(SUMMARIES).map_err(redb_error)?;
-                for number in &change.remove {
-                    let old = summaries.remove(number.0).map_err(redb_error)?;
-                    let count = old.as_ref().and_then(|old| u16_at(old.value(), 2));
-                    marker.chunks -= u64::from(old.is_some()).min(marker.chunks);
-                    for index in 0..count.unwrap_or(0) {
-                        chunks.remove(part_key(*number, index)).map_err(redb_error)?;
-                    }
-                }
-                for (number, summary) in &change.restate {
-                    let old = summaries.get(number.0).map_err(redb_error)?.map(|old| {
-                        let old = old.value();
-                        (u16_at(old, 2).unwrap_or(0), u64_at(old, 4).unwrap_or(0))
-                    });
-                    if let Some((count, charge)) = old {
-                        let value = envelope(count, charge, summary);
-                        summaries.insert(number.0, value.as_slice()).map_err(redb_error)?;
-                    }
-                }
-                for (new, parts) in &parts {
-                    let mut charge = chunk::charge(ENVELOPE_BYTES + new.summary.len());
-                    let mut count = 0;
-                    for part in parts {
-                        charge += chunk::charge(part.len());
-                        chunks.insert(part_key(new.number, count), part.as_slice()).map_err(redb_error)?;
-                        count += 1;
-                    }
-                    let value = envelope(count, charge, &new.summary);
-                    let old = summaries.insert(new.number.0, value.as_slice()).map_err(redb_error)?;
-                    marker.chunks += u64::from(old.is_none());
-                    marker.highest = marker.highest.max(new.number);
-                    marker.highest_key = marker.highest_key.max(new.last);
-                    added.push((new.number, charge));
-                }
-                summaries.insert(MARKER_KEY, marker.to_bytes().as_slice()).map_err(redb_error)?;
-            }
-            transaction.commit().map_err(redb_error)?;
-            Ok(added)
-        });
-        let added = self.noting(result)?;
-        self.marker = marker;
-        Ok(BacklogChanged { added, bytes_written: self.counters.bytes() - written })
     }
 
     /// Rows of a chunk. A chunk that is not there is damaged.
@@ -293,6 +253,7 @@ impl Backlog {
 
     /// Closes the file.
     pub(super) fn close(&mut self) -> Result<(), StoreError> {
+        self.cancel_compaction();
         match self.database.take() {
             Some(database) => guarded(|| database.close().map_err(redb_error)),
             None => Ok(()),
@@ -301,6 +262,7 @@ impl Backlog {
 
     /// Drops the handle; the next call opens the file again.
     pub(super) fn abandon(&mut self) {
+        self.cancel_compaction();
         if let Some(database) = self.database.take() {
             drop_database(database);
         }
@@ -326,10 +288,7 @@ impl Backlog {
             // Only a hint: after a failed sync the cache may show what the medium does not hold.
             drop(file.drop_cache());
             return match self.try_open(BACKLOG)? {
-                Opened::Good(database, marker, _) => {
-                    (self.database, self.marker) = (Some(database), marker);
-                    Ok(())
-                }
+                Opened::Good(database, marker, chunks) => Ok(self.take_into_use(database, marker, &chunks)?),
                 Opened::TooNew(_) => Err(StoreError::Corrupted(format!("{BACKLOG} changed its version"))),
                 Opened::Damaged(what) => Err(StoreError::Corrupted(what)),
             };
@@ -340,7 +299,7 @@ impl Backlog {
 
     /// Makes an empty file, complete before it has its name.
     fn create(&self, marker: Marker) -> Result<Database, StoreError> {
-        let fresh = format!("{BACKLOG}.new");
+        let fresh = replacement_of(BACKLOG);
         self.disk.remove(&fresh)?;
         let marker = Marker { chunks: 0, ..marker };
         self.create_as(&fresh, marker)?;
@@ -370,22 +329,6 @@ impl Backlog {
             database.close().map_err(redb_error)
         })?;
         Ok(file.sync_data()?)
-    }
-
-    /// A file under its temporary name is either complete, and then the old one was set aside, or to be made again.
-    fn finish_swap(&self) -> Result<(), OpenError> {
-        let fresh = format!("{BACKLOG}.new");
-        let names = self.disk.list()?;
-        let has = |name: &str| names.iter().any(|found| found == name);
-        if !has(&fresh) {
-            return Ok(());
-        }
-        if !has(BACKLOG) && matches!(self.try_open(&fresh)?, Opened::Good(..)) {
-            self.disk.rename(&fresh, BACKLOG)?;
-        } else {
-            self.disk.remove(&fresh)?;
-        }
-        Ok(self.disk.sync_folder()?)
     }
 
     /// Opens a file and reads all summaries.
@@ -423,7 +366,7 @@ impl Backlog {
 
     /// Sets the damaged file aside and keeps the chunks that are found in it: how many, and how many of them lack a part.
     fn rebuild(&mut self) -> Result<(usize, usize), OpenError> {
-        let fresh = format!("{BACKLOG}.new");
+        let fresh = replacement_of(BACKLOG);
         let damaged = disk::create(&*self.disk, BACKLOG)?;
         let salvage = Salvage::scan(&*damaged)?;
         self.disk.remove(&fresh)?;
@@ -463,24 +406,10 @@ impl Backlog {
             .map_err(open_error)?;
         }
         guarded(|| database.close().map_err(redb_error)).map_err(open_error)?;
-        self.disk.rename(BACKLOG, &self.set_aside_name()?)?;
+        set_aside(&*self.disk, BACKLOG)?;
         self.disk.rename(&fresh, BACKLOG)?;
         self.disk.sync_folder()?;
         Ok((kept, incomplete))
-    }
-
-    /// A free name to set the file aside under. Removes what was set aside long ago.
-    fn set_aside_name(&self) -> Result<String, OpenError> {
-        let prefix = format!("{BACKLOG}.damaged-");
-        let names = self.disk.list()?;
-        let mut numbers: Vec<u64> =
-            names.iter().filter_map(|found| found.strip_prefix(&prefix)?.parse().ok()).collect();
-        numbers.sort_unstable();
-        let surplus = (numbers.len() + 1).saturating_sub(SET_ASIDE_MAX);
-        for number in numbers.iter().take(surplus) {
-            self.disk.remove(&format!("{prefix}{number}"))?;
-        }
-        Ok(format!("{prefix}{}", numbers.last().map_or(1, |last| last + 1)))
     }
 }
 
@@ -489,9 +418,6 @@ impl Drop for Backlog {
         self.abandon();
     }
 }
-
-/// Room that a commit takes beside its chunks.
-const MARGIN_BYTES: u64 = 256 * 1024;
 
 type Summaries = Result<(Marker, Vec<StoredChunk>), u8>;
 

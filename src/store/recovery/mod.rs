@@ -28,6 +28,7 @@ use super::log::room::{Sizes, reserve, usable_bytes};
 use super::log::{LOG, LOG_VERSION, Log, LogError, Manner, Marker};
 use super::row::Piece;
 use crate::ids::{BatchNumber, RowKey};
+use crate::store::folder::{finish_replacement, replacement_of, set_aside};
 use salvage::Salvage;
 
 /// What a start found.
@@ -65,9 +66,6 @@ const BOOTS_SKIPPED: u32 = 1 << 16;
 /// A file is read ahead when live rows fill more than this part of it.
 const READ_AHEAD_SHARE: u64 = 8;
 
-/// Files set aside that are kept, for each name.
-const SET_ASIDE_MAX: usize = 3;
-
 /// What a running process knows when it opens its files again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Running {
@@ -93,7 +91,9 @@ pub(super) fn open(
         journal_damaged: false,
         highest: BatchNumber(0),
     };
-    opening.finish_swap()?;
+    finish_replacement(disk, LOG, |fresh| {
+        Ok(disk.open(JOURNAL, false)?.is_some() && opening.is_whole(fresh)?)
+    })?;
     let journal = opening.journal()?;
     let known = Known::of(disk, &journal);
     let (log, salvaged) = opening.log(&journal, &known)?;
@@ -138,22 +138,6 @@ struct Opening<'a> {
 }
 
 impl Opening<'_> {
-    /// A cut between the two renames of a swap leaves only the new row log, complete.
-    fn finish_swap(&self) -> Result<(), OpenError> {
-        let fresh = format!("{LOG}.new");
-        let names = self.disk.list()?;
-        let has = |name: &str| names.iter().any(|found| found == name);
-        if !has(&fresh) {
-            return Ok(());
-        }
-        if !has(LOG) && has(JOURNAL) && self.is_whole(&fresh)? {
-            self.disk.rename(&fresh, LOG)?;
-        } else {
-            self.disk.remove(&fresh)?;
-        }
-        Ok(self.disk.sync_folder()?)
-    }
-
     fn is_whole(&self, name: &str) -> Result<bool, OpenError> {
         if let Some(file) = self.disk.open(name, false)? {
             file.drop_cache()?;
@@ -305,7 +289,7 @@ impl Opening<'_> {
 
     /// Makes a row log under a temporary name, with the rows of `salvage`, and puts it in place.
     fn build(&mut self, salvage: Option<(&Salvage, &dyn File)>, marker: Marker) -> Result<Log, OpenError> {
-        let fresh = format!("{LOG}.new");
+        let fresh = replacement_of(LOG);
         self.disk.remove(&fresh)?;
         let file = Counted::new(disk::create(self.disk, &fresh)?, self.counters);
         self.make_room(file.file())?;
@@ -314,7 +298,7 @@ impl Opening<'_> {
         log.release().map_err(open_error)?;
         if let Some((salvage, damaged)) = salvage {
             fill(&mut log, salvage, damaged, marker).map_err(open_error)?;
-            self.disk.rename(LOG, &self.set_aside_name(LOG)?)?;
+            set_aside(self.disk, LOG)?;
         }
         self.disk.rename(&fresh, LOG)?;
         self.disk.sync_folder()?;
@@ -447,7 +431,7 @@ impl Opening<'_> {
             files.apply_recovered(boot).map_err(open_error)?;
         }
         if self.journal_damaged {
-            self.disk.rename(JOURNAL, &self.set_aside_name(JOURNAL)?)?;
+            set_aside(self.disk, JOURNAL)?;
             self.disk.sync_folder()?;
             let slot = Slot { boot, applied: files.last, ..Slot::default() };
             files.journal = Journal::create(self.disk, self.sizes.journal, slot, self.counters)?;
@@ -481,21 +465,6 @@ impl Opening<'_> {
         }
         self.recovery.damage.push(format!("{file} is damaged: {what}"));
         Ok(())
-    }
-
-    /// A free name to set `name` aside under. Removes what was set aside long ago.
-    fn set_aside_name(&self, name: &str) -> Result<String, OpenError> {
-        let prefix = format!("{name}.damaged-");
-        let names = self.disk.list()?;
-        let mut numbers: Vec<u64> =
-            names.iter().filter_map(|found| found.strip_prefix(&prefix)?.parse().ok()).collect();
-        numbers.sort_unstable();
-        let next = numbers.last().map_or(1, |last| last + 1);
-        let surplus = (numbers.len() + 1).saturating_sub(SET_ASIDE_MAX);
-        for number in numbers.iter().take(surplus) {
-            self.disk.remove(&format!("{prefix}{number}"))?;
-        }
-        Ok(format!("{prefix}{next}"))
     }
 }
 

@@ -84,3 +84,33 @@ fn an_overspent_budget_holds_up_nothing_that_needs_no_flash() {
     world.send("pub", "PUBLISH topic=u payload=y");
     assert_eq!(world.lines().len(), 3);
 }
+
+#[test]
+fn a_lone_sensor_never_waits_for_the_burst_of_another() {
+    let mut world = world(Some(8 << 30));
+    world.gateway.flash_written(world.now, 500 << 20);
+    assert!(world.figure("flash.bytes_today") > 500 << 20);
+    assert_eq!(world.figure("flash.budget_left_bytes"), 0);
+    for id in 0..20 {
+        assert_eq!(puback_after_ms(&mut world, id), 0);
+        world.pass(Duration::from_millis(200));
+    }
+    world.pass(Duration::from_secs(120));
+    assert!(!world.gateway.status(world.now).flash.over_budget);
+    assert!((0..100).all(|id| puback_after_ms(&mut world, id) == 0));
+}
+
+#[test]
+fn two_hundred_messages_a_second_are_batched_into_the_budget() {
+    let mut world = world(Some(8 << 30));
+    world.gateway.flash_written(world.now, 500 << 20);
+    let before = world.batches;
+    let mut acknowledged = 0;
+    for id in 1..=1000 {
+        world.send("pub", &format!("PUBLISH topic=t qos=1 id={id} payload=x*100"));
+        world.pass(Duration::from_millis(5));
+        acknowledged += world.lines_of("pub").len();
+        assert!(id - acknowledged <= 17, "a PUBACK waits for 85 ms at most");
+    }
+    assert!(world.batches - before <= 66, "{} commits in five seconds", world.batches - before);
+}

@@ -7,4 +7,5 @@ mod bounds;
 mod budget;
 mod elision;
 mod failing;
+mod pressure;
 mod table;

@@ -1,0 +1,115 @@
+//! Gives the blocks of delivered chunks back to the file system while the gateway runs.
+//!
+//! Once three quarters of `backlog.redb` are unused, the chunks that remain are copied to a new file, a step with each
+//! change, so that batches pass in between. Parts never change and new ones have higher keys, so one pass finds them
+//! all; the summaries follow in the last step. The old file counts until the new one is renamed over it.
+
+use std::collections::BTreeSet;
+
+use redb::Database;
+
+use super::change::MARGIN_BYTES;
+use super::raw::Value;
+use super::{BACKLOG, Backlog, CHUNKS, Marker, Opened, SUMMARIES, part_key};
+use crate::ids::ChunkNumber;
+use crate::store::error::StoreError;
+use crate::store::folder::replacement_of;
+use crate::store::log::{drop_database, guarded, redb_error};
+
+/// Bytes that one step copies: more than a change adds.
+const STEP_BYTES: usize = 2 << 20;
+/// Less is not worth a new file; of a small backlog, a quarter of its cap is.
+const UNUSED_BYTES_MIN: u64 = 4 << 20;
+
+/// The new file, and how far it is.
+#[derive(Debug)]
+pub(super) struct Compaction {
+    database: Database,
+    next_key: u64,
+    /// Chunks of which a part was copied.
+    copied: BTreeSet<u64>,
+}
+
+impl Backlog {
+    /// Takes a step if a compaction is under way or pays. True when more steps follow.
+    pub(super) fn compact_further(&mut self, added: &[(ChunkNumber, u64)]) -> bool {
+        let next_key = self.compaction.as_ref().map_or(0, |compaction| compaction.next_key);
+        if added.iter().any(|(number, _)| part_key(*number, 0) < next_key) {
+            self.cancel_compaction();
+        }
+        if (self.compaction.is_some() || self.is_worth_compacting()) && self.copy_step().is_err() {
+            // The old file is whole, and a later change begins again.
+            self.cancel_compaction();
+            drop(self.disk.remove(&replacement_of(BACKLOG)));
+        }
+        self.compaction.is_some()
+    }
+
+    pub(super) fn cancel_compaction(&mut self) {
+        if let Some(compaction) = self.compaction.take() {
+            drop_database(compaction.database);
+            // Where this fails the next start removes it.
+            drop(self.disk.remove(&replacement_of(BACKLOG)));
+        }
+    }
+
+    /// The copy may borrow half of the reserve, since it returns several times as much.
+    fn is_worth_compacting(&self) -> bool {
+        let unused_min = (self.cap / 4).clamp(MARGIN_BYTES, UNUSED_BYTES_MIN).max(3 * self.charged_bytes);
+        let needed = self.charged_bytes + MARGIN_BYTES;
+        let fits = |free: u64| free - free.min(self.reserve_free) / 2 > needed;
+        self.database.is_some() && self.unused_bytes() >= unused_min && self.disk.free_bytes().is_ok_and(fits)
+    }
+
+    fn copy_step(&mut self) -> Result<(), StoreError> {
+        let from = self.compaction.as_ref().map_or(0, |compaction| compaction.next_key);
+        let (parts, next_key) = self.parts_from(from, STEP_BYTES)?;
+        let summaries = if next_key.is_none() { Some(self.summaries()?) } else { None };
+        let compaction = self.compaction.take().map_or_else(|| self.begin_compaction(), Ok)?;
+        let compaction = self.compaction.insert(compaction);
+        guarded(|| compaction.write(&parts, summaries.as_deref()).map_err(redb_error))?;
+        compaction.next_key = next_key.unwrap_or(u64::MAX);
+        let Some(complete) = self.compaction.take_if(|_| next_key.is_none()) else { return Ok(()) };
+        guarded(|| complete.database.close().map_err(redb_error))?;
+        self.close()?;
+        self.disk.rename(&replacement_of(BACKLOG), BACKLOG)?;
+        self.make_open()
+    }
+
+    fn begin_compaction(&self) -> Result<Compaction, StoreError> {
+        let fresh = replacement_of(BACKLOG);
+        self.disk.remove(&fresh)?;
+        self.create_as(&fresh, Marker { chunks: 0, ..self.marker })?;
+        match self.try_open(&fresh)? {
+            Opened::Good(database, ..) => Ok(Compaction { database, next_key: 0, copied: BTreeSet::new() }),
+            Opened::TooNew(_) | Opened::Damaged(_) => {
+                Err(StoreError::Corrupted(format!("{fresh} is damaged as it is made")))
+            }
+        }
+    }
+}
+
+impl Compaction {
+    /// Adds parts; with the `summaries` of the last step, also removes the chunks that went since they were copied.
+    fn write(&mut self, parts: &[Value], summaries: Option<&[Value]>) -> Result<(), redb::Error> {
+        let mut transaction = self.database.begin_write()?;
+        transaction.set_quick_repair(true);
+        let mut chunks = transaction.open_table(CHUNKS)?;
+        for (key, part) in parts {
+            chunks.insert(key, part.as_slice())?;
+            self.copied.insert(key >> 16);
+        }
+        if let Some(summaries) = summaries {
+            let mut table = transaction.open_table(SUMMARIES)?;
+            for (number, summary) in summaries {
+                table.insert(number, summary.as_slice())?;
+                self.copied.remove(number);
+            }
+            for gone in self.copied.iter().map(|number| ChunkNumber(*number)) {
+                chunks.retain_in(part_key(gone, 0)..=part_key(gone, u16::MAX), |_, _| false)?;
+            }
+        }
+        drop(chunks);
+        Ok(transaction.commit()?)
+    }
+}
