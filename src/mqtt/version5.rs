@@ -137,10 +137,10 @@ impl Version5 {
     }
 }
 
-/// The properties of a PUBLISH that its receivers see, as they came. What else it carries is between the publisher and
+/// Appends the properties of a PUBLISH that its receivers see, as they came. What else it carries is between the publisher and
 /// the gateway, or told anew to each receiver.
 pub(super) fn relayed(properties: Properties<'_>, out: &mut Vec<u8>) {
-    let mut list = super::codec::PropertyList::reusing(std::mem::take(out));
+    let mut list = super::codec::PropertyList::from_encoded(std::mem::take(out));
     for (id, value) in properties.iter() {
         let relayed = matches!(
             id,
