@@ -103,6 +103,36 @@ const EDGES: [(&str, &[&str]); 21] = [
     ("main", &["cli", "config", "net", "settings"]),
 ];
 
+/// The same for the rooms of `src/broker`. Every room may use `mutation`.
+const ROOM_EDGES: [(&str, &[&str]); 10] = [
+    ("terms", &[]),
+    ("ledger", &["terms"]),
+    ("routing", &["terms"]),
+    ("insight", &["terms", "ledger", "routing"]),
+    ("turn", &["terms", "ledger", "insight"]),
+    ("queue", &["terms", "ledger", "routing", "insight", "turn"]),
+    ("session", &["terms", "ledger", "routing", "insight", "turn", "queue"]),
+    ("named", &["terms", "ledger", "routing", "insight", "turn", "queue"]),
+    ("backlog", &["terms", "ledger", "turn", "queue"]),
+    ("recovery", &["terms", "ledger", "turn", "queue", "session", "named", "backlog"]),
+];
+
+/// Files in rooms that name `Broker` and so reach every room, with the reason. Remove rows; do not add any.
+const UPWARD: &[(&[&str], &str)] = &[
+    (&["insight/calls"], "status reads every room"),
+    (
+        &["session/mod", "session/acknowledgements"],
+        "the calls of MQTT clients, which also publish and subscribe",
+    ),
+    (&["session/will"], "a will is published"),
+    (&["session/share", "session/share/moves"], "a shared subscription spans several sessions"),
+    (&["named/consumers", "named/topology"], "the calls of AMQP clients and services, which also end queues"),
+    (&["named/dead_letters"], "a dead letter is routed"),
+    (&["named/spool"], "a spool spans several queues"),
+    (&["backlog/eviction", "backlog/read_back"], "a chunk has takers in many queues"),
+    (&["recovery/mod", "recovery/chunks", "recovery/rewrite"], "recovery fills every room"),
+];
+
 /// What only some places may name, and why not the others.
 struct Reserved {
     words: &'static [&'static str],
@@ -218,6 +248,39 @@ fn the_table_has_no_cycle_and_no_edge_between_protocols() {
             );
         }
     }
+}
+
+#[test]
+fn rooms_of_the_broker_use_only_rooms_below_them() {
+    for (at, (room, uses)) in ROOM_EDGES.iter().enumerate() {
+        assert!(
+            uses.iter().all(|used| ROOM_EDGES[..at].iter().any(|(below, _)| below == used)),
+            "{room} uses a room above it"
+        );
+    }
+    let (mut at_root, mut upward) = (0, BTreeSet::new());
+    for file in rust_files("src/broker") {
+        let name = file.path.trim_start_matches("src/broker/").trim_end_matches(".rs");
+        let Some((room, _)) = name.split_once('/') else {
+            at_root += 1;
+            continue;
+        };
+        let (_, allowed) = ROOM_EDGES.iter().find(|(known, _)| *known == room).expect("a row in ROOM_EDGES");
+        let up = "super::".repeat(name.trim_end_matches("/mod").split('/').count());
+        let code: Vec<_> = file.code().take(file.lines_before_tests()).map(|(_, line)| line).collect();
+        let code = code.join(" ");
+        let mut used = after(&code, "crate::broker::").chain(after(&code, &up)).flat_map(group);
+        let may_use = |used: &str| [room, "mutation"].contains(&used) || allowed.contains(&used);
+        if used.any(|path| !may_use(path.split("::").next().unwrap())) || has_word(&code, "Broker") {
+            upward.insert(name.to_owned());
+        }
+    }
+    let listed = UPWARD.iter().flat_map(|(files, _)| *files).map(|file| (*file).to_owned()).collect();
+    let (new, mended): (Vec<_>, Vec<_>) =
+        (upward.difference(&listed).collect(), listed.difference(&upward).collect());
+    assert!(new.is_empty(), "{new:?} use more than ROOM_EDGES allows: take a Turn, or move the type down");
+    assert!(mended.is_empty(), "{mended:?} point upward no more: remove them from UPWARD");
+    assert!(at_root <= 10, "src/broker has {at_root} files at its root: put the new one into a room");
 }
 
 #[test]
