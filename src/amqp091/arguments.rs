@@ -90,7 +90,11 @@ impl<'a> Reading<'a> {
             exchange: exchange.into(),
             address: routing_key.map(|key| swap_separators(key).into()),
         });
-        let limit = self.number("x-delivery-limit", u64::from(u32::MAX))?;
+        let limit = match self.arguments.find("x-delivery-limit").and_then(FieldValue::as_integer) {
+            // No limit, as in RabbitMQ 4.
+            Some(..0) => None,
+            _ => self.number("x-delivery-limit", u64::from(u32::MAX))?,
+        };
         let priority_max = self.number("x-max-priority", PRIORITY_MAX.cast_unsigned())?.unwrap_or(0);
         Ok(QueueSettings {
             time_to_live_ms: self.number("x-message-ttl", MILLISECONDS_MAX)?,

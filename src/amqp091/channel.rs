@@ -1,7 +1,7 @@
 //! One channel: what its methods mean, and what it keeps between them.
 //!
-//! Owns the order of methods and contents and the transaction. Publishing is in `publishing`, declaring in `declaring`
-//! and `binding`, consuming in `consuming`, acknowledging in `settling`, deliveries in `delivering`.
+//! Owns the order of methods and contents and the transaction. The methods themselves are in `publish`, `declaration`,
+//! `binding`, `consumer`, `settlement` and `delivery`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -43,6 +43,8 @@ pub(super) struct Channel {
     /// Tags of the consumers by their handles.
     pub handles: BTreeMap<u64, Box<str>>,
     pub last_handle: u64,
+    /// Handle of the consumer that took shared credit last.
+    pub last_served: u64,
     pub pool: Rc<CreditPool>,
     /// Prefetch of each consumer.
     pub prefetch: u16,
@@ -70,6 +72,7 @@ impl Channel {
             last_handle: u64::from(number) << 48,
             pool: Rc::new(CreditPool::new(Rc::clone(&link.outlet))),
             prefetch: 0,
+            last_served: 0,
             last_queue: Box::default(),
             replies: None,
         }
@@ -160,9 +163,11 @@ impl Channel {
         }
     }
 
-    /// Output or shared credit has room again: the queues of all consumers hand over what waits.
+    /// Output or shared credit has room again: the queues of all consumers hand over what waits, in turn.
     pub fn resume_all(&self, now: Now, broker: &mut crate::broker::Broker) {
-        for consumer in self.consumers.values() {
+        let in_turn =
+            self.handles.range(self.last_served + 1..).chain(self.handles.range(..=self.last_served));
+        for consumer in in_turn.filter_map(|(_, tag)| self.consumers.get(tag)) {
             broker.hand_over(now, consumer.queue);
         }
     }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::channel::Channel;
-use super::codec::method::{basic, channel, connection};
+use super::codec::method::{basic, channel, connection, tx};
 use super::codec::{
     self, Decoded, FRAME_OVERHEAD_BYTES, Frame, FrameType, Method, MethodId, PROTOCOL_HEADER, ProtocolHeader,
     ReplyCode, encode_heartbeat,
@@ -20,6 +20,7 @@ use super::codec::{
 use super::fault::Fault;
 use super::link::Link;
 use crate::amqp::{Context, End, Next};
+use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Broker, Delivery};
 use crate::endpoint::Peer;
 use crate::limits;
@@ -109,15 +110,12 @@ impl Connection {
         match codec::decode(bytes, frame_bytes_max) {
             Ok(Decoded::Incomplete { needed }) => (0, needed, Next::Continue),
             Ok(Decoded::Frame { frame, consumed }) => {
-                if self.needs_flash(frame) && context.broker.is_congested() {
-                    return (0, consumed, Next::Congested);
-                }
-                if self.needs_rows(context, frame) {
-                    return (0, consumed, Next::AwaitRows);
-                }
                 self.link.peer.last_received = context.now.mono;
-                let next = self.handle_frame(context, frame);
-                (consumed, 0, next)
+                match self.handle_frame(context, frame) {
+                    // The frame stays in the input.
+                    next @ (Next::Congested | Next::AwaitRows) => (0, consumed, next),
+                    next => (consumed, 0, next),
+                }
             }
             Err(error) => {
                 // What follows in the input has no meaning, so the answer to a close could not be found in it.
@@ -312,32 +310,19 @@ impl Connection {
         }
     }
 
-    /// True for a frame whose effect may need flash.
-    fn needs_flash(&self, frame: Frame<'_>) -> bool {
-        if self.state != State::Open {
-            return false;
+    /// What a method has to wait for before it is handled: the flash, or rows of the backlog.
+    fn obstacle(&self, context: &mut Context<'_>, number: u16, method: &Method<'_>) -> Option<Next> {
+        match method {
+            Method::Basic(basic::Method::Publish(_))
+            | Method::Exchange(_)
+            | Method::Queue(_)
+            | Method::Tx(tx::Method::Commit(_)) => context.broker.is_congested().then_some(Next::Congested),
+            Method::Basic(basic::Method::Get(get)) if !is_made(Mutation::EmptyWithRows) => {
+                let queue = self.channels.get(&number)?.queue_for_use(&self.link, context, get.queue).ok()?;
+                context.broker.awaits_rows(queue).then_some(Next::AwaitRows)
+            }
+            _ => None,
         }
-        match (frame.frame_type, frame.payload.first_chunk::<4>()) {
-            // Publishing, declaring and binding, committing.
-            (FrameType::Method, Some([0, 60, 0, 40] | [0, 40 | 50, _, _] | [0, 90, 0, 20])) => true,
-            _ => false,
-        }
-    }
-
-    /// True for a request for a message that is not in memory: it is handled once the message is.
-    fn needs_rows(&self, context: &mut Context<'_>, frame: Frame<'_>) -> bool {
-        let is_get = (frame.frame_type, frame.payload.first_chunk::<4>())
-            == (FrameType::Method, Some(&[0, 60, 0, 70]));
-        if !is_get || self.state != State::Open {
-            return false;
-        }
-        if crate::broker::mutation::is_made(crate::broker::mutation::Mutation::EmptyWithRows) {
-            return false;
-        }
-        let Ok(Method::Basic(basic::Method::Get(get))) = frame.method() else { return false };
-        let Some(channel) = self.channels.get(&frame.channel) else { return false };
-        let queue = channel.queue_for_use(&self.link, context, get.queue);
-        queue.is_ok_and(|queue| context.broker.awaits_rows(queue))
     }
 
     fn handle_frame(&mut self, context: &mut Context<'_>, frame: Frame<'_>) -> Next {
@@ -410,6 +395,9 @@ impl Connection {
         } else {
             None
         };
+        if let Some(next) = method.as_ref().and_then(|method| self.obstacle(context, number, method)) {
+            return next;
+        }
         let id = method.map_or(MethodId::NONE, |method| method.id());
         if let Some(Method::Channel(channel::Method::Open(_))) = method {
             return match self.open_channel(number) {

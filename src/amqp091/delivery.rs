@@ -23,6 +23,7 @@ impl Channel {
         if delivery.tag != 0 {
             let unsettled = Unsettled { tag, queue: delivery.queue, number: delivery.tag, credited: true };
             self.unsettled.push_back(unsettled);
+            self.last_served = delivery.consumer;
         }
         let message = &delivery.held.message;
         let routing_key = swap_separators(&message.address);

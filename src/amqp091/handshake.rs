@@ -76,6 +76,8 @@ impl Connection {
         self.failure_close = capable("authentication_failure_close");
         self.blocked_notify = capable("connection.blocked");
         self.link.cancel_notify = capable("consumer_cancel_notify");
+        let product = start_ok.client_properties.find("product").and_then(FieldValue::as_text);
+        self.link.qos_changes_consumers = product == Some("py-amqp");
         self.link.peer.client_identifier = client_name(start_ok.client_properties);
         self.mechanism = start_ok.mechanism.into();
         let response = start_ok.response.0;

@@ -31,6 +31,9 @@ pub(super) struct Link {
     /// Octets of the largest frame, overhead included.
     pub frame_bytes_max: usize,
     pub cancel_notify: bool,
+    /// basic.qos also changes running consumers. Celery counts on that unless the server calls itself RabbitMQ: it raises
+    /// the prefetch count for each countdown task that it holds.
+    pub qos_changes_consumers: bool,
     /// Bytes of contents that are not whole yet, and of what waits for a commit.
     pub assembling: Reserve,
     confirms: VecDeque<Confirm>,
@@ -48,6 +51,7 @@ impl Link {
             outlet: Rc::new(outlet),
             frame_bytes_max: FRAME_MAX_BYTES,
             cancel_notify: false,
+            qos_changes_consumers: false,
             assembling: Reserve::default(),
             confirms: VecDeque::new(),
             held_reply: None,

@@ -74,20 +74,21 @@ impl Channel {
         if publish.immediate {
             return Err(Fault::not_implemented("immediate=true"));
         }
-        let text = |text: ShortString<'_>| text.as_str().map(str::to_owned);
-        let (Some(exchange_name), Some(routing_key)) = (text(publish.exchange), text(publish.routing_key))
+
+        let (Some(exchange_name), Some(routing_key)) =
+            (publish.exchange.as_str(), publish.routing_key.as_str())
         else {
             return Err(Fault::new(ReplyCode::SyntaxError, "exchange and routing key must be UTF-8"));
         };
         let exchange = context
             .broker
-            .exchange(&exchange_name)
-            .ok_or_else(|| Fault::not_found("exchange", &exchange_name))?;
+            .exchange(exchange_name)
+            .ok_or_else(|| Fault::not_found("exchange", exchange_name))?;
         if context.broker.exchange_options(exchange).is_some_and(|options| options.internal) {
             let text = format!("cannot publish to internal exchange '{exchange_name}' in vhost '/'");
             return Err(Fault::refused(text));
         }
-        let address = swap_separators(&routing_key).into_boxed_str();
+        let address = swap_separators(routing_key).into_boxed_str();
         may_publish(&link.peer, context, exchange, &address)?;
         self.content = Some(Content {
             exchange,

@@ -63,8 +63,7 @@ impl Channel {
         Ok(())
     }
 
-    /// Bounds what is delivered and not acknowledged: of each consumer, those that consume already included, or of
-    /// the channel.
+    /// Bounds what is delivered and not acknowledged: of each consumer that begins from now on, or of the channel.
     pub(super) fn handle_qos(
         &mut self,
         link: &mut Link,
@@ -79,7 +78,7 @@ impl Channel {
             self.resume_all(context.now, context.broker);
         } else {
             self.prefetch = qos.prefetch_count;
-            for consumer in self.consumers.values() {
+            for consumer in self.consumers.values().filter(|_| link.qos_changes_consumers) {
                 let credit = Credit::Window(u32::from(qos.prefetch_count));
                 context.broker.set_credit(context.now, consumer.queue, link.peer.id, consumer.handle, credit);
             }
@@ -103,10 +102,10 @@ impl Channel {
 
     fn settle_all(&mut self, context: &mut Context<'_>, deliveries: &[Unsettled], settlement: Settlement) {
         let credited = deliveries.iter().filter(|unsettled| unsettled.credited).count();
-        let was_full = self.take_back(u32::try_from(credited).unwrap_or(u32::MAX));
         let settled = deliveries.iter().map(|unsettled| (unsettled.queue, unsettled.number));
         context.broker.settle_deliveries(context.now, settled, settlement);
-        if was_full {
+        // Shared credit comes back afterwards, or the queue that was just settled would always take it.
+        if self.take_back(u32::try_from(credited).unwrap_or(u32::MAX)) {
             self.resume_all(context.now, context.broker);
         }
     }

@@ -16,7 +16,9 @@ use gatewayd::ids::{BatchNumber, ConnectionId};
 use gatewayd::store::Persisted;
 use gatewayd::time::{Mono, Now, Wall};
 
+mod clocks;
 mod parity;
+mod prefetch;
 mod replies;
 mod transactions;
 mod withheld;
@@ -179,6 +181,11 @@ impl Bench {
     /// The frames that wait for the connection, as text.
     fn take(&mut self, id: ConnectionId) -> Vec<String> {
         frames(&self.take_bytes(id))
+    }
+
+    /// The sizes of the bodies that wait for the connection.
+    fn take_sizes(&mut self, id: ConnectionId) -> Vec<usize> {
+        self.take(id).iter().filter_map(|frame| frame.split_once("body of ")?.1.parse().ok()).collect()
     }
 
     fn take_bytes(&mut self, id: ConnectionId) -> Vec<u8> {

@@ -50,3 +50,22 @@ fn a_commit_that_settles_what_is_on_flash_waits_for_the_batch_that_says_so() {
     let batch = bench.gateway.close_batch(bench.now);
     assert!(batch.is_some(), "the batch is due at once");
 }
+
+#[test]
+fn a_rollback_leaves_deliveries_unacknowledged_in_their_order() {
+    let mut bench = Bench::new();
+    let id = bench.open();
+    bench.declare_with(id, "q", &[]);
+    (1..=5).for_each(|size| bench.publish(id, "q", &vec![0; size], false));
+    bench.consume(id, "q", false);
+    bench.send(id, 1, &tx::Select {});
+    for delivery_tag in [4, 1] {
+        bench.send(id, 1, &basic::Ack { delivery_tag, multiple: false });
+    }
+    bench.publish(id, "q", b"rolled back", false);
+    bench.send(id, 1, &tx::Rollback {});
+    bench.send(id, 1, &basic::Ack { delivery_tag: 2, multiple: true });
+    bench.send(id, 1, &tx::Commit {});
+    bench.send(id, 1, &basic::Recover { requeue: true });
+    assert_eq!(bench.take_sizes(id), [3, 4, 5]);
+}

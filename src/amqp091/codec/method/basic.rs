@@ -132,27 +132,3 @@ methods! {
         requeue: bool,
     }
 }
-
-impl Method<'_> {
-    /// Whether a content header follows on the channel.
-    #[must_use]
-    pub const fn has_content(&self) -> bool {
-        match self {
-            Self::Publish(_) | Self::Return(_) | Self::Deliver(_) | Self::GetOk(_) => true,
-            Self::Qos(_)
-            | Self::QosOk(_)
-            | Self::Consume(_)
-            | Self::ConsumeOk(_)
-            | Self::Cancel(_)
-            | Self::CancelOk(_)
-            | Self::Get(_)
-            | Self::GetEmpty(_)
-            | Self::Ack(_)
-            | Self::Reject(_)
-            | Self::RecoverAsync(_)
-            | Self::Recover(_)
-            | Self::RecoverOk(_)
-            | Self::Nack(_) => false,
-        }
-    }
-}

@@ -1,0 +1,61 @@
+//! The exact moments of heartbeats and of expiry.
+
+use super::*;
+
+/// The seconds at which heartbeats arrive and the one at which the connection ends, for an interval of 10 s and a client
+/// that sends its heartbeats at `client_beats`.
+fn heartbeats(client_beats: &[u64]) -> (Vec<u64>, Option<u64>) {
+    let mut bench = Bench::new();
+    let id = bench.open();
+    let (mut heartbeat, mut seen) = (Vec::new(), Vec::new());
+    encode_heartbeat(&mut heartbeat);
+    for second in 1..100 {
+        bench.pass(1000);
+        if bench.take_bytes(id) == heartbeat {
+            seen.push(second);
+        }
+        if bench.closed.contains(&id) {
+            return (seen, Some(second));
+        }
+        if client_beats.contains(&second) {
+            bench.gateway.receive(bench.now, id, &heartbeat);
+        }
+    }
+    (seen, None)
+}
+
+#[test]
+fn heartbeats_leave_twice_an_interval_and_two_missed_ones_end_the_connection() {
+    assert_eq!(heartbeats(&[]), (vec![5, 10, 15], Some(20)));
+    assert_eq!(heartbeats(&[19]), (vec![5, 10, 15, 20, 25, 30, 35], Some(39)));
+}
+
+#[test]
+fn a_message_expires_on_time_however_it_came_to_the_front() {
+    for way in ["get", "consume", "overflow"] {
+        let mut bench = Bench::new();
+        let (id, undertaker) = (bench.open(), bench.open());
+        bench.declare_with(undertaker, "dead", &[]);
+        bench.consume(undertaker, "dead", true);
+        let arguments = [
+            ("x-dead-letter-exchange", FieldValue::LongString(b"")),
+            ("x-dead-letter-routing-key", FieldValue::LongString(b"dead")),
+            ("x-max-length", FieldValue::LongInt(2)),
+        ];
+        bench.declare_with(id, "q", &arguments);
+        bench.publish(id, "q", b"1", false);
+        let expiring = BasicProperties { expiration: "400".try_into().ok(), ..BasicProperties::default() };
+        bench.publish_to(id, ("", "q"), &expiring, b"22");
+        bench.send(id, 1, &basic::Qos { prefetch_size: 0, prefetch_count: 1, global: false });
+        bench.pass(100);
+        match way {
+            "get" => bench.send(id, 1, &basic::Get { queue: "q", no_ack: true }),
+            "consume" => drop(bench.consume(id, "q", false)),
+            _ => bench.publish(id, "q", b"333", false),
+        }
+        bench.pass(299);
+        assert!(!bench.take_sizes(undertaker).contains(&2), "{way}");
+        bench.pass(6);
+        assert_eq!(bench.take_sizes(undertaker), [2], "{way}");
+    }
+}
