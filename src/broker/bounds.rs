@@ -24,14 +24,14 @@ impl Broker {
             ..policy
         };
         for index in self.queues.iter().map(|queue| queue.index).collect::<Vec<_>>() {
-            let Some(queue) = self.queue(index) else { continue };
+            let Some(queue) = self.queues.live(index) else { continue };
             let bounds = match queue.kind() {
                 QueueKind::Session => self.policy.bounds_of(&queue.name),
                 QueueKind::Named => self.bounds_of_named(&queue.name, queue.named()),
                 // Its bounds come with the plan of the collection.
                 QueueKind::Collection => continue,
             };
-            let Some(queue) = self.queue_mut(index) else { continue };
+            let Some(queue) = self.queues.live_mut(index) else { continue };
             let changed = std::mem::replace(&mut queue.bounds, bounds) != bounds;
             if changed && bounds.overflow == Overflow::DropOldest {
                 self.keep_queue_bounds(now, index);

@@ -36,7 +36,7 @@ impl Broker {
                 None => self.create_collection(now, plan),
             };
             self.end_filters(index, |filter| plan.filters.iter().any(|(planned, _)| **planned == *filter));
-            let Some(queue) = self.queue_mut(index) else { continue };
+            let Some(queue) = self.queues.live_mut(index) else { continue };
             queue.bounds = plan.bounds;
             if let Some(collection) = queue.role.collection_mut() {
                 collection.filters = plan.filters.iter().map(|(filter, _)| filter.clone()).collect();
@@ -89,7 +89,7 @@ impl Broker {
             return;
         }
         for index in self.queues.collections.values().copied().collect::<Vec<_>>() {
-            let Some(queue) = self.queue_mut(index) else { continue };
+            let Some(queue) = self.queues.live_mut(index) else { continue };
             let Some(collection) = queue.role.collection_mut().sure("the queue is a collection") else {
                 continue;
             };
@@ -213,7 +213,7 @@ impl Broker {
     /// After a start: what `series.redb` holds of a collection, all rows up to `key`, is not stored again.
     pub fn settle_stored(&mut self, now: Now, name: &str, key: RowKey) {
         let Some(index) = self.queues.collections.get(name).copied() else { return };
-        let Some(queue) = self.queue(index) else { return };
+        let Some(queue) = self.queues.live(index) else { return };
         let stored = queue.ready.iter().take_while(|entry| entry.held.place.get().key <= key).count();
         if let Some(last) = (stored as u64).checked_sub(1) {
             let through = queue.oldest_sequence() + last;

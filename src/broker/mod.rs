@@ -195,6 +195,8 @@ impl Broker {
         if !self.ledger.is_idle() || !self.ledger.is_due(now.mono) {
             return None;
         }
+        // A dead letter must be in the batch that settles its original.
+        self.bury_dead(now);
         self.write_batch()
     }
 
@@ -216,6 +218,7 @@ impl Broker {
         while let Some((_, index, tag)) = self.agenda.awaiting.pop_front_if(|(number, ..)| *number <= kept) {
             self.with_queue(now, index, |queue, turn| queue.step_kept(turn, tag));
         }
+        self.bury_dead(now);
     }
 
     /// When [`Broker::handle_timeout`] or [`Broker::close_batch`] has something to do, if nothing else happens.
@@ -244,6 +247,7 @@ impl Broker {
         self.settle_deferred(now);
         self.look_at_queues(now);
         self.tend_backlog(now);
+        self.bury_dead(now);
     }
 
     fn write_batch(&mut self) -> Option<Batch> {

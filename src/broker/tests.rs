@@ -24,6 +24,7 @@ fn policy() -> Policy {
         sessions_max: 10,
         queues_max: 100,
         session_expiry_max: None,
+        session_dead_letter: None,
         retained_max: 10,
         retained_bytes_max: 1 << 20,
         elision_window: Duration::from_millis(10),

@@ -50,6 +50,8 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_messages_queued_total", Counter, &[], "Copies put into queues"),
     Family("gatewayd_messages_settled_total", Counter, &[], "Copies that consumers acknowledged"),
     Family("gatewayd_messages_discarded_total", Counter, &[], "Copies that ended by their client's wish: purged, rejected, or with their session or queue"),
+    Family("gatewayd_messages_rejected_total", Counter, &[], "Copies that their consumer refused: basic.reject, or PUBACK and PUBREC with an error"),
+    Family("gatewayd_broken_invariants_total", Counter, &[], "Internal states that cannot be; above 0 is a bug in gatewayd"),
     Family("gatewayd_messages_dead_lettered_total", Counter, &[], "Copies that went to a dead-letter exchange"),
     Family("gatewayd_messages_elided_total", Counter, &[], "Messages that every durable taker acknowledged before they reached flash"),
     Family("gatewayd_denied_total", Counter, &["action"], "What the password file or the ACL did not allow"),
@@ -223,6 +225,8 @@ fn message_metrics(page: &mut Page, figures: &Figures<'_>) {
     page.family(named!("gatewayd_messages_settled_total")).one(counters.settled);
     page.family(named!("gatewayd_messages_discarded_total")).one(counters.discarded);
     page.family(named!("gatewayd_messages_dead_lettered_total")).one(counters.dead_lettered);
+    page.family(named!("gatewayd_messages_rejected_total")).one(counters.rejected);
+    page.family(named!("gatewayd_broken_invariants_total")).one(crate::invariant::broken_count());
     page.family(named!("gatewayd_messages_elided_total")).one(figures.broker.elided);
     let mut denied = page.family(named!("gatewayd_denied_total"));
     for action in Denied::ALL {

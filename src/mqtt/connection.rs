@@ -220,10 +220,12 @@ impl Connection {
         match packet {
             ControlPacket::Connect(connect) => return self.handle_connect(context, &connect),
             ControlPacket::Publish(publish) => return self.handle_publish(context, &publish),
-            ControlPacket::PubAck(puback) => self.handle_puback(context, puback.packet_identifier),
-            ControlPacket::PubRec(pubrec) => self.handle_pubrec(context, &pubrec),
+            ControlPacket::PubAck(puback) => return self.handle_puback(context, &puback),
+            ControlPacket::PubRec(pubrec) => return self.handle_pubrec(context, &pubrec),
             ControlPacket::PubRel(pubrel) => self.handle_pubrel(context, pubrel.packet_identifier),
-            ControlPacket::PubComp(pubcomp) => self.handle_pubcomp(context, pubcomp.packet_identifier),
+            ControlPacket::PubComp(pubcomp) => {
+                return self.handle_pubcomp(context, pubcomp.packet_identifier);
+            }
             ControlPacket::Subscribe(subscribe) => return self.handle_subscribe(context, &subscribe),
             ControlPacket::Unsubscribe(unsubscribe) => return self.handle_unsubscribe(context, &unsubscribe),
             // It waits for nothing but CONNACK, which comes first. [MQTT-3.2.0-1]

@@ -136,6 +136,12 @@ impl Connection {
         }
     }
 
+    /// The user properties of the client's CONNECT, in their order.
+    #[must_use]
+    pub fn user_properties(&self) -> &[(Box<str>, Box<str>)] {
+        self.version5.as_ref().map_or(&[], |version5| &version5.user_properties)
+    }
+
     /// Deliveries that may be in flight at once.
     #[must_use]
     pub fn credit_max(&self, inflight_max: u16) -> u32 {

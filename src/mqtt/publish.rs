@@ -7,8 +7,9 @@ use super::connection::{Connection, Context, End, Next, assurance};
 use super::owed::Reply;
 use super::version5::{Version5, relayed};
 use crate::auth::Denied;
-use crate::broker::{Envelope, Routed};
-use crate::message::{Message, PROPERTIES_MQTT5, is_reserved};
+use crate::broker::{Envelope, QueueIndex, Routed};
+use crate::invariant::Sure;
+use crate::message::{Assurance, Message, PROPERTIES_MQTT5, is_reserved};
 
 const NEVER_RELEASED: ProtocolError = ProtocolError {
     fault: Fault::QuotaExceeded,
@@ -26,6 +27,12 @@ const BODY_TOO_LARGE: ProtocolError = ProtocolError {
     fault: Fault::PacketTooLarge,
     detail: "the body is larger than limits.message_bytes_max",
     rule: "MQTT-3.2.2-15",
+};
+
+const WRONG_ACKNOWLEDGEMENT: ProtocolError = ProtocolError {
+    fault: Fault::ProtocolViolation,
+    detail: "wrong acknowledgement: QoS 1 takes PUBACK, QoS 2 takes PUBREC and then PUBCOMP",
+    rule: "MQTT-4.8.0-1",
 };
 
 impl Connection {
@@ -46,7 +53,7 @@ impl Connection {
 
     #[inline]
     fn route(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>, message: Message) -> Next {
-        let Some(queue) = self.queue else { return Next::Continue };
+        let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
         let allowed = self.may_publish(context, &message.address);
         let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.peer.id) };
         let Some(identifier) = publish.packet_identifier else {
@@ -88,22 +95,31 @@ impl Connection {
         Next::Continue
     }
 
-    pub(super) fn handle_puback(&mut self, context: &mut Context<'_>, identifier: PacketIdentifier) {
-        if let Some(queue) = self.queue {
-            context.broker.accept(context.now, queue, u32::from(identifier.number()));
-        }
+    pub(super) fn handle_puback(&mut self, context: &mut Context<'_>, puback: &Acknowledgement<'_>) -> Next {
+        let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
+        let tag = u32::from(puback.packet_identifier.number());
+        let known = if puback.reason.is_failure() {
+            context.broker.reject(context.now, queue, tag, Assurance::AtLeastOnce)
+        } else {
+            context.broker.accept(context.now, queue, tag)
+        };
+        after_acknowledgement(context, queue, tag, known)
     }
 
-    pub(super) fn handle_pubrec(&mut self, context: &mut Context<'_>, pubrec: &Acknowledgement<'_>) {
-        let Some(queue) = self.queue else { return };
+    pub(super) fn handle_pubrec(&mut self, context: &mut Context<'_>, pubrec: &Acknowledgement<'_>) -> Next {
+        let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
         let (identifier, tag) = (pubrec.packet_identifier, u32::from(pubrec.packet_identifier.number()));
         if pubrec.reason.is_failure() {
             // The exchange ends here, and the message is not sent again. [MQTT-4.4.0-2], [MQTT-4.3.3-4]
-            context.broker.withdraw(context.now, queue, u64::from(tag));
-            return;
+            let known = context.broker.reject(context.now, queue, tag, Assurance::ExactlyOnce);
+            return after_acknowledgement(context, queue, tag, known);
         }
         let (gate, known) = context.broker.receive(context.now, queue, tag);
-        self.owe(context.broker, gate, Reply::PubRel(identifier, found(known)));
+        let next = after_acknowledgement(context, queue, tag, known);
+        if matches!(next, Next::Continue) {
+            self.owe(context.broker, gate, Reply::PubRel(identifier, found(known)));
+        }
+        next
     }
 
     pub(super) fn handle_pubrel(&mut self, context: &mut Context<'_>, identifier: PacketIdentifier) {
@@ -113,10 +129,11 @@ impl Connection {
         }
     }
 
-    pub(super) fn handle_pubcomp(&mut self, context: &mut Context<'_>, identifier: PacketIdentifier) {
-        if let Some(queue) = self.queue {
-            context.broker.complete(context.now, queue, u32::from(identifier.number()));
-        }
+    pub(super) fn handle_pubcomp(&mut self, context: &mut Context<'_>, identifier: PacketIdentifier) -> Next {
+        let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
+        let tag = u32::from(identifier.number());
+        let known = context.broker.complete(context.now, queue, tag);
+        after_acknowledgement(context, queue, tag, known)
     }
 
     /// Whether the client may publish there: what it sends elsewhere is dropped, and acknowledged before version 5, which
@@ -158,6 +175,16 @@ fn read_version5(
         message.address = version5.topic(alias, publish.topic.as_str())?.into();
     }
     Ok(())
+}
+
+/// An acknowledgement of nothing is ignored. One of the wrong kind ends the connection, because its delivery would
+/// take a place in the window for ever.
+#[inline]
+fn after_acknowledgement(context: &Context<'_>, queue: QueueIndex, tag: u32, known: bool) -> Next {
+    if !known && context.broker.awaits_acknowledgement(queue, tag) {
+        return Next::End(End::Protocol(WRONG_ACKNOWLEDGEMENT));
+    }
+    Next::Continue
 }
 
 /// How a publish went, for a client that is told.

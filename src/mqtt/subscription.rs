@@ -9,6 +9,7 @@ use super::owed::Reply;
 use super::version5::Version5;
 use crate::auth::Denied;
 use crate::broker::{Gate, QueueIndex, Replay, SubscribeOptions};
+use crate::invariant::Sure;
 
 /// SUBACK and UNSUBACK without their codes: at most five bytes of header, the identifier, and no properties.
 const ANSWER_BYTES_MAX: usize = 8;
@@ -21,7 +22,7 @@ const ANSWER_TOO_LARGE: ProtocolError = ProtocolError {
 
 impl Connection {
     pub(super) fn handle_subscribe(&mut self, context: &mut Context<'_>, subscribe: &Subscribe<'_>) -> Next {
-        let Some(queue) = self.queue else { return Next::Continue };
+        let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
         if let Err(error) = self.takes_codes(subscribe.subscriptions.len()) {
             return Next::End(End::Protocol(error));
         }
@@ -60,7 +61,7 @@ impl Connection {
         context: &mut Context<'_>,
         unsubscribe: &Unsubscribe<'_>,
     ) -> Next {
-        let Some(queue) = self.queue else { return Next::Continue };
+        let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
         if let Err(error) = self.takes_codes(unsubscribe.filters.len()) {
             return Next::End(End::Protocol(error));
         }

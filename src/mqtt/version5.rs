@@ -34,7 +34,13 @@ pub(super) struct Version5 {
     aliases_max: u16,
     /// Publishes of QoS 1 and 2 from the client whose exchange is not over.
     pub under_way: u16,
+    /// The first user properties of CONNECT, for the operator.
+    pub user_properties: Box<[(Box<str>, Box<str>)]>,
 }
+
+/// User properties of CONNECT that a connection keeps, and characters of each name and value.
+const USER_PROPERTIES_MAX: usize = 16;
+const USER_PROPERTY_CHARS_MAX: usize = 128;
 
 /// A topic alias as a property: a topic of no more bytes gains nothing by it.
 const ALIAS_BYTES: usize = 3;
@@ -61,6 +67,8 @@ impl Version5 {
     /// What a CONNECT says.
     pub fn of(connect: &Connect<'_>) -> Self {
         let properties = connect.properties;
+        let pairs = properties.user_properties().take(USER_PROPERTIES_MAX);
+        let shortened = |text: &str| text.chars().take(USER_PROPERTY_CHARS_MAX).collect();
         let aliases_max = properties.number16(PropertyId::TopicAliasMaximum).unwrap_or(0);
         Self {
             session: QueueId(0),
@@ -80,6 +88,7 @@ impl Version5 {
             alias_bytes: 0,
             aliases_max: aliases_max.min(limits::TOPIC_ALIASES_MAX),
             under_way: 0,
+            user_properties: pairs.map(|(name, value)| (shortened(name), shortened(value))).collect(),
         }
     }
 

@@ -6,5 +6,7 @@ mod support;
 mod amqp091;
 mod codec;
 mod conformance;
+mod exact_values;
 mod golden;
 mod hostile;
+mod subscribers;

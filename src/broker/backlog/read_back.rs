@@ -19,7 +19,7 @@ use crate::broker::terms::queue::{NEVER, QueueIndex, QueueKind};
 use crate::broker::terms::subscription::SEVERAL_IDENTIFIERS;
 use crate::broker::turn::chunks::{BacklogRequest, Reading};
 use crate::ids::{ChunkNumber, RowKey};
-use crate::message::Assurance;
+use crate::message::{Assurance, DeathReason};
 use crate::store::chunk::{ChunkRead, ChunkRows};
 use crate::time::{Mono, Now};
 
@@ -256,7 +256,7 @@ impl Broker {
             expired.iter().chain(&lent).for_each(|entry| queue.discharge(entry));
         }
         for entry in expired {
-            self.with_queue(now, index, |queue, turn| queue.lose(turn, &entry, LossReason::Expired));
+            self.with_queue(now, index, |queue, turn| queue.die(turn, &entry, DeathReason::Expired));
         }
         for entry in lent {
             self.with_queue(now, index, |queue, turn| queue.settle_durable(turn, &entry.held));

@@ -11,7 +11,7 @@ use crate::broker::queue::exits::EXPIRED_MAX;
 use crate::broker::routing::Envelope;
 use crate::broker::routing::exchange::ExchangeIndex;
 use crate::broker::terms::counters::LossReason;
-use crate::broker::terms::queue::{QueueIndex, QueueKind};
+use crate::broker::terms::queue::QueueIndex;
 use crate::broker::turn::agenda::{Dead, Origin};
 use crate::broker::turn::receipt::Run;
 use crate::message::Message;
@@ -63,7 +63,7 @@ impl Broker {
             if let Some(annotations) = &mut message.annotations {
                 annotations.delay_ms = None;
             }
-            let from = Origin { queue: queue.name.clone(), key: entry.held.key() };
+            let from = Origin { queue: queue.name.clone(), kind: queue.kind(), key: entry.held.key() };
             self.route_past(now, exchange, message, &from, &[]);
             // Nobody has acknowledged it: the copies that were made of it are no further than the open batch.
             self.with_queue(now, index, |queue, turn| queue.abandon(turn, &entry));
@@ -96,12 +96,7 @@ impl Broker {
         let (_, mut turn) = self.turn(now);
         turn.counters.unrouted += 1;
         turn.trace(TraceStep::Dropped, &from.queue, held, LossReason::Unrouted.name());
-        turn.count_lost(
-            &from.queue,
-            QueueKind::Named,
-            LossReason::Unrouted,
-            Run::of(&held.message, from.key),
-        );
+        turn.count_lost(&from.queue, from.kind, LossReason::Unrouted, Run::of(&held.message, from.key));
     }
 
     /// Forgets the last known values that have expired.

@@ -4,19 +4,21 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::entry::Entry;
+use super::named::DeadLetter;
 use super::{Queue, Role};
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::{Held, Stage};
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::policy::Policy;
 use crate::broker::terms::queue::{NEVER, Overflow, QueueKind};
 use crate::broker::turn::Turn;
 use crate::broker::turn::agenda::{Agenda, Dead, Origin};
 use crate::broker::turn::event::Event;
 use crate::broker::turn::receipt::Run;
 use crate::ids::BatchNumber;
-use crate::message::{Death, DeathReason, SHARED_EXCHANGE};
+use crate::message::{Death, DeathReason, Message, SHARED_EXCHANGE};
 use crate::time::Mono;
 
 /// Queues are looked at this long after something in them has come due, so that many cost one wake-up.
@@ -74,9 +76,8 @@ impl Queue {
 
     /// An entry has left the queue and is dead: it goes to the dead-letter exchange, or is gone.
     pub fn die(&mut self, turn: &mut Turn<'_>, entry: &Entry, reason: DeathReason) {
-        if self.dead_letter(turn, entry, reason) {
-            turn.trace(TraceStep::Dropped, &self.name, &entry.held, "dead_lettered");
-            self.abandon(turn, entry);
+        turn.counters.rejected += u64::from(reason == DeathReason::Rejected);
+        if self.dead_letter_own(turn, entry, reason) {
             return;
         }
         match reason {
@@ -90,10 +91,30 @@ impl Queue {
         }
     }
 
+    /// Dead-letters an entry that has left the queue. False when there is no dead-letter exchange for it.
+    pub fn dead_letter_own(&mut self, turn: &mut Turn<'_>, entry: &Entry, reason: DeathReason) -> bool {
+        let goes = self.dead_letter(turn, entry, reason);
+        if goes {
+            turn.trace(TraceStep::Dropped, &self.name, &entry.held, "dead_lettered");
+            self.abandon(turn, entry);
+        }
+        goes
+    }
+
+    fn dead_letter_target(&self, policy: &Policy, message: &Message) -> Option<DeadLetter> {
+        match &self.role {
+            Role::Named(named) => named.settings().dead_letter.clone(),
+            // Once only: the exchange may lead back to a session that refuses the message again.
+            Role::Session(_) if message.annotations.as_ref().is_none_or(|notes| notes.deaths.is_empty()) => {
+                Some(DeadLetter { exchange: policy.session_dead_letter.clone()?, address: None })
+            }
+            Role::Session(_) | Role::Collection(_) => None,
+        }
+    }
+
     /// Puts a copy on its way to the dead-letter exchange. False when the queue has no dead-letter exchange.
     pub fn dead_letter(&self, turn: &mut Turn<'_>, entry: &Entry, reason: DeathReason) -> bool {
-        let Some(named) = self.named() else { return false };
-        let Some(target) = named.settings().dead_letter.clone() else { return false };
+        let Some(target) = self.dead_letter_target(turn.policy, &entry.held.message) else { return false };
         let mut message = entry.held.message.clone();
         let mut annotations = message.annotations.take().unwrap_or_default();
         if annotations.is_full() && reason != DeathReason::Rejected {
@@ -112,11 +133,14 @@ impl Queue {
             addresses,
             time_to_live_ms: message.time_to_live_ms.take(),
         });
-        let from = Origin { queue: self.name.clone(), key: entry.held.place.get().key };
+        let from = Origin { queue: self.name.clone(), kind: self.kind(), key: entry.held.place.get().key };
         // As RabbitMQ has it: the way back to a queue is a circle when nobody rejected the message since it died there.
         let since_rejected =
             annotations.deaths.iter().take_while(|death| death.reason != DeathReason::Rejected);
-        let avoid = since_rejected.map(|death| death.queue.clone()).collect();
+        let avoid = since_rejected
+            .filter(|_| self.kind() == QueueKind::Named)
+            .map(|death| death.queue.clone())
+            .collect();
         if let Some(left) = &mut turn.agenda.dying_again {
             match left.checked_sub(1) {
                 Some(fewer) => *left = fewer,

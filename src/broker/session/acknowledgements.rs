@@ -3,11 +3,12 @@
 use std::rc::Rc;
 
 use crate::broker::Broker;
+use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::gate::Gate;
 use crate::broker::ledger::rows::WindowChange;
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::Queue;
-use crate::broker::queue::entry::Entry;
+use crate::broker::queue::entry::{Entry, Flight};
 use crate::broker::routing::Envelope;
 use crate::broker::terms::client::Client;
 use crate::broker::terms::counters::LossReason;
@@ -15,13 +16,13 @@ use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::broker::terms::subscription::is_system;
 use crate::broker::turn::Turn;
 use crate::broker::turn::event::{Delivery, Routed};
-use crate::message::{Assurance, Message};
+use crate::message::{Assurance, DeathReason, Message};
 use crate::time::Now;
 
 impl Broker {
-    /// The consumer has taken an at-least-once delivery over (MQTT: PUBACK). An unknown tag is ignored.
-    pub fn accept(&mut self, now: Now, index: QueueIndex, tag: u32) {
-        self.finish(now, index, |queue, turn| queue.acknowledge(turn, tag, Assurance::AtLeastOnce));
+    /// The consumer has taken an at-least-once delivery over (MQTT: PUBACK). False when it has none with this tag.
+    pub fn accept(&mut self, now: Now, index: QueueIndex, tag: u32) -> bool {
+        self.finish(now, index, |queue, turn| queue.acknowledge(turn, tag, Assurance::AtLeastOnce))
     }
 
     /// The consumer has an exactly-once delivery (MQTT: PUBREC). The message is settled; its tag stays in use until
@@ -33,9 +34,29 @@ impl Broker {
             .unwrap_or((Gate::Open, false))
     }
 
-    /// The consumer confirmed the release (MQTT: PUBCOMP): the tag is free.
-    pub fn complete(&mut self, now: Now, index: QueueIndex, tag: u32) {
-        self.finish(now, index, |queue, turn| queue.complete(turn, tag));
+    /// The consumer confirmed the release (MQTT: PUBCOMP): the tag is free. False when no release has this tag.
+    pub fn complete(&mut self, now: Now, index: QueueIndex, tag: u32) -> bool {
+        self.finish(now, index, |queue, turn| queue.complete(turn, tag))
+    }
+
+    /// The consumer refuses a delivery (MQTT 5: PUBACK or PUBREC with a reason code from 0x80), which is dead then. False
+    /// when it has none with this tag and assurance.
+    pub fn reject(&mut self, now: Now, index: QueueIndex, tag: u32, assurance: Assurance) -> bool {
+        self.finish(now, index, |queue, turn| {
+            let entry = queue.take_sent(turn, tag.into(), Some(assurance))?;
+            turn.trace(TraceStep::Returned, &queue.name, &entry.held, "refused");
+            queue.die(turn, &entry, DeathReason::Rejected);
+            Some(())
+        })
+    }
+
+    /// True while the session's present connection owes an acknowledgement for this tag.
+    #[must_use]
+    pub fn awaits_acknowledgement(&self, index: QueueIndex, tag: u32) -> bool {
+        self.queue(index).is_some_and(|queue| {
+            queue.in_flight.iter().any(|f| f.session_tag() == tag && matches!(f.flight, Flight::Sent(_)))
+                || queue.session().is_some_and(|session| session.releasing.iter().any(|r| r.tag == tag))
+        })
     }
 
     /// The delivery may not reach its consumer (a right is missing): it counts as settled.
@@ -55,7 +76,9 @@ impl Broker {
                 0 => Entry::new(Rc::clone(&delivery.held), Assurance::AtMostOnce),
                 tag => queue.take_sent(turn, tag, None)?,
             };
-            queue.lose(turn, &entry, LossReason::PacketTooLarge);
+            if !queue.dead_letter_own(turn, &entry, DeathReason::Rejected) {
+                queue.lose(turn, &entry, LossReason::PacketTooLarge);
+            }
             Some(())
         });
     }
@@ -68,7 +91,7 @@ impl Broker {
         now: Now,
         index: QueueIndex,
         end: impl FnOnce(&mut Queue, &mut Turn<'_>) -> Option<()>,
-    ) {
+    ) -> bool {
         let (queues, mut turn) = self.turn(now);
         if let Some(queue) = queues.get_mut(index).filter(|queue| queue.kind() == QueueKind::Session)
             && end(queue, &mut turn).is_some()
@@ -77,7 +100,10 @@ impl Broker {
             if queue.session().is_some_and(|session| !session.share_waits.is_empty()) {
                 self.share_goes_on(now, index);
             }
+            self.bury_dead(now);
+            return true;
         }
+        false
     }
 
     /// The consumer's output is full, or has room again.
@@ -88,6 +114,7 @@ impl Broker {
             consumer.blocked = blocked;
             if !blocked {
                 self.dispatch(now, index);
+                self.bury_dead(now);
             }
         }
     }

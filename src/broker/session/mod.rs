@@ -60,6 +60,7 @@ impl Broker {
         connection: ConnectionId,
     ) -> Result<Opened, SessionRefused> {
         let mut gate = Gate::Open;
+        self.expire_if_due(now, name);
         if let Some(index) = self.queues.sessions.get(name).copied() {
             self.displace(now, index);
             // Displacing ends a session that does not outlive its connection.
@@ -145,6 +146,7 @@ impl Broker {
         self.with_queue(now, index, |queue, turn| queue.redeliver(turn, connection));
         self.share_arrives(now, index);
         self.dispatch(now, index);
+        self.bury_dead(now);
     }
 
     /// The connection ended. A clean session ends with it, a kept one waits for its client.
@@ -178,6 +180,7 @@ impl Broker {
             self.expire_in(now.mono, expiry);
         }
         self.share_moves_on(now, index);
+        self.bury_dead(now);
     }
 
     /// Subscribes, or changes a subscription, and delivers the last known values that match. [MQTT-3.8.4-3]
@@ -205,6 +208,7 @@ impl Broker {
         if shared_filter(filter).is_some() {
             if old.is_none() && self.queue(index).is_some_and(|queue| queue.consumer().is_some()) {
                 self.share_is_joined(now, index, filter);
+                self.bury_dead(now);
             }
         } else if replay == Replay::Always || replay == Replay::IfNew && old.is_none() {
             self.replay_retained(now, index, filter, options);
@@ -248,29 +252,33 @@ impl Broker {
     /// Ends the sessions that were away too long, and finds when to look again.
     pub(super) fn expire_sessions(&mut self, now: Now) {
         self.sessions.expiry_at = None;
-        let since_start = now.mono.since(self.sessions.boot_began);
-        let mut expired = Vec::new();
         for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
-            let Some(detached) = self.queues.live(index).and_then(|queue| queue.session()?.detached) else {
-                continue;
-            };
-            let Some(expiry) = self.expiry_of(index) else { continue };
-            let away = detached.elapsed(now, self.sessions.boot, self.sessions.boot_began);
-            // The power cut may have come before the note that the client had come back.
-            let grace = expiry.min(EXPIRY_GRACE);
-            let waits = detached.boot != self.sessions.boot && since_start < grace;
-            if away < expiry {
-                self.expire_in(now.mono, expiry - away);
-            } else if waits {
-                self.expire_in(now.mono, grace.saturating_sub(since_start));
-            } else {
-                expired.push(index);
+            match self.time_left(now, index) {
+                Some(Duration::ZERO) => self.expire(now, index),
+                Some(left) => self.expire_in(now.mono, left),
+                None => {}
             }
         }
-        for index in expired {
-            self.count_expired(now, index);
-            self.end(now, index, Urgency::Lazy(Duration::from_secs(1)));
+    }
+
+    /// The timer is coarse, so a session is looked at when its client asks for it. [MQTT-3.1.2-23]
+    pub fn expire_if_due(&mut self, now: Now, name: &str) {
+        if let Some(index) = self.queues.sessions.get(name).copied()
+            && self.time_left(now, index) == Some(Duration::ZERO)
+        {
+            self.expire(now, index);
         }
+    }
+
+    /// How much longer a session waits for its client; `None` while it is connected, or for ever.
+    fn time_left(&self, now: Now, index: QueueIndex) -> Option<Duration> {
+        let detached = self.queues.live(index)?.session()?.detached?;
+        let expiry = self.expiry_of(index)?;
+        let (boot, boot_began) = (self.sessions.boot, self.sessions.boot_began);
+        // The power cut may have come before the note that the client had come back.
+        let grace = if detached.boot == boot { Duration::ZERO } else { expiry.min(EXPIRY_GRACE) };
+        let left = expiry.saturating_sub(detached.elapsed(now, boot, boot_began));
+        Some(left.max(grace.saturating_sub(now.mono.since(boot_began))))
     }
 
     /// Ends the sessions that the start found and that do not outlive a connection.
@@ -284,7 +292,7 @@ impl Broker {
         }
     }
 
-    fn count_expired(&mut self, now: Now, index: QueueIndex) {
+    fn expire(&mut self, now: Now, index: QueueIndex) {
         let reason = LossReason::SessionExpired;
         self.with_queue(now, index, |queue, turn| {
             for entry in queue.entries().filter(|entry| entry.assurance != Assurance::AtMostOnce) {
@@ -300,11 +308,12 @@ impl Broker {
                 turn.count_lost(&queue.name, queue.kind(), reason, part.run());
             }
         });
+        self.end(now, index, Urgency::Lazy(Duration::from_secs(1)));
     }
 
     /// Counts what ends with the session by its client's wish.
     fn discard(&mut self, now: Now, index: QueueIndex) {
-        let Some(queue) = self.queue(index) else { return };
+        let Some(queue) = self.queues.live(index) else { return };
         let owed = queue.owed_copies();
         // What other members of a share might have taken is no wish of this client.
         let parts = queue.cold.iter().flat_map(|cold| cold.chunks());
@@ -327,7 +336,7 @@ impl Broker {
     }
 
     fn resume(&mut self, now: Now, index: QueueIndex, connection: ConnectionId, expiry_s: u32) -> Opened {
-        let Some(queue) = self.queue_mut(index) else {
+        let Some(queue) = self.queues.live_mut(index) else {
             return Opened { queue: index, id: QueueId(0), present: false, gate: Gate::Open };
         };
         if let Some(session) = queue.role.sure_session() {
@@ -357,6 +366,7 @@ impl Broker {
             self.sessions.ended.insert(queue.name.clone(), batch);
         }
         self.will_is_due(&queue.name);
+        self.bury_dead(now);
     }
 
     fn replay_retained(&mut self, now: Now, index: QueueIndex, filter: &str, options: SubscribeOptions) {
@@ -368,7 +378,7 @@ impl Broker {
         self.drop_replays(now, index, |entry| {
             (entry.order == order || entry.order == 0) && replayed.contains(&Rc::as_ptr(&entry.held))
         });
-        let Some(queue) = self.queue(index) else { return };
+        let Some(queue) = self.queues.live(index) else { return };
         let (id, durable) = (queue.id, queue.durable);
         let mut twins = queue.held_among(&replayed);
         let owed = queue.replays().filter(|entry| entry.is_durable(durable));
@@ -386,7 +396,7 @@ impl Broker {
                 entry.twin = twins.contains(&Rc::as_ptr(&entry.held));
                 entry.joined = joined || entry.twin;
             }
-            let Some(queue) = self.queue_mut(index) else { return };
+            let Some(queue) = self.queues.live_mut(index) else { return };
             if entry.joined {
                 queue.joins.set(true);
             }
@@ -396,11 +406,12 @@ impl Broker {
         }
         // Values that were replaced while they waited count too: a client that subscribes again and again gets the
         // newest only.
-        let waiting = self.queue(index).map_or(0, |queue| queue.replays().len());
+        let waiting = self.queues.live(index).map_or(0, |queue| queue.replays().len());
         let excess = waiting.saturating_sub(self.policy.retained_max);
         let mut oldest = 0..excess;
         self.drop_replays(now, index, |_| oldest.next().is_some());
         self.dispatch(now, index);
+        self.bury_dead(now);
     }
 
     /// Takes back values that wait to be replayed; the subscription that asked for them was made anew.

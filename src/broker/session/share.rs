@@ -78,7 +78,7 @@ impl Broker {
     ) {
         let Some((member, options)) = self.choose(number, assurance, Among::All) else { return };
         let own = publisher == Some(member);
-        let Some(queue) = self.queue_mut(member) else { return };
+        let Some(queue) = self.queues.live_mut(member) else { return };
         if queue.visit.0 == publish_number {
             // It gets the message anyway: once is enough, under all its subscriptions.
             if let Some(best) = matches.get_mut(queue.visit.1 as usize) {
@@ -112,7 +112,7 @@ impl Broker {
         for step in 0..count {
             let at = (share.turn + step) % count;
             let (member, options) = share.members.get(at)?;
-            let Some(queue) = self.queue(*member) else { continue };
+            let Some(queue) = self.queues.live(*member) else { continue };
             let kept = assurance.min(options.assurance_max) != Assurance::AtMostOnce;
             if !self.may_go_to(*member, kept, among) {
                 continue;
@@ -134,7 +134,7 @@ impl Broker {
     }
 
     fn may_go_to(&self, member: QueueIndex, kept: bool, among: Among) -> bool {
-        let Some(queue) = self.queue(member) else { return false };
+        let Some(queue) = self.queues.live(member) else { return false };
         let keeps = queue.durable && kept;
         match among {
             Among::All => true,
@@ -161,7 +161,7 @@ impl Broker {
 
     /// Finds out which share brought each recovered message that one did: one of the session's whose filter matches.
     pub(crate) fn recover_shares(&mut self, index: QueueIndex) {
-        let Some(queue) = self.queues.get_mut(index) else { return };
+        let Some(queue) = self.queues.live_mut(index) else { return };
         let shares = &self.sessions.shares;
         let numbers = shares.of(queue);
         for entry in queue.ready.iter_mut().filter(|entry| entry.share != 0) {

@@ -27,6 +27,8 @@ pub struct Counters {
     pub credit_stalls: u64,
     /// Copies that ended with their session or queue, or were refused by their consumer, by the client's own wish.
     pub discarded: u64,
+    /// Copies that their consumer refused; they are in `discarded` or `dead_lettered` too.
+    pub rejected: u64,
     /// Copies that went to a dead-letter exchange.
     pub dead_lettered: u64,
     /// Copies that no named queue could take because their address is too long.

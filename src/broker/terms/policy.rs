@@ -17,6 +17,8 @@ pub struct Policy {
     pub queues_max: usize,
     /// A session without a connection ends after this. `None` = never.
     pub session_expiry_max: Option<Duration>,
+    /// The exchange for messages that a session refuses, drops for its bound or lets expire.
+    pub session_dead_letter: Option<Box<str>>,
     pub retained_max: usize,
     pub retained_bytes_max: u64,
     /// How long a batch may wait for the consumers' acknowledgements; zero = not at all.

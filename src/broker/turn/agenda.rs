@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::deferred::Deferred;
 use crate::broker::terms::client::Client;
-use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::ids::{BatchNumber, RowKey};
 use crate::message::Message;
 use crate::time::Mono;
@@ -60,6 +60,7 @@ pub(crate) struct Dead {
 #[derive(Debug)]
 pub(crate) struct Origin {
     pub queue: Box<str>,
+    pub kind: QueueKind,
     /// Its row there; 0 when it had none.
     pub key: RowKey,
 }

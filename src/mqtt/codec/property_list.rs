@@ -17,13 +17,6 @@ impl PropertyList {
         Self { bytes: Vec::new() }
     }
 
-    /// A list that is written into memory which was used before.
-    #[must_use]
-    pub fn reusing(mut bytes: Vec<u8>) -> Self {
-        bytes.clear();
-        Self { bytes }
-    }
-
     /// A list that begins with properties which are encoded already.
     #[must_use]
     pub const fn from_encoded(bytes: Vec<u8>) -> Self {

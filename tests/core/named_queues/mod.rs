@@ -7,6 +7,8 @@ mod delayed;
 mod hashed;
 mod refusing;
 mod room;
+mod services;
+mod session_dead_letters;
 
 use std::time::Duration;
 
@@ -36,6 +38,7 @@ fn policy() -> Policy {
         sessions_max: 10,
         queues_max: 100,
         session_expiry_max: None,
+        session_dead_letter: None,
         retained_max: 10,
         retained_bytes_max: 1 << 20,
         elision_window: Duration::from_millis(10),

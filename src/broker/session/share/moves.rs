@@ -35,7 +35,7 @@ impl Broker {
     pub(crate) fn share_moves_on(&mut self, now: Now, index: QueueIndex) {
         let Some(session) = self.queues.live_session(index) else { return };
         session.share_waits.clear();
-        let Some(queue) = self.queue(index) else { return };
+        let Some(queue) = self.queues.live(index) else { return };
         for number in self.sessions.shares.of(queue) {
             let there = self.members(number).filter(|member| self.takes_over(*member)).count();
             self.move_share(now, number, index, usize::from(MOVED_MAX) * there);
@@ -47,7 +47,7 @@ impl Broker {
         if !self.takes_over(index) {
             return;
         }
-        let Some(queue) = self.queue(index) else { return };
+        let Some(queue) = self.queues.live(index) else { return };
         let numbers = self.sessions.shares.of(queue);
         numbers.iter().for_each(|number| self.lends_anew(*number));
         if let Some(session) = self.queues.live_session(index) {
@@ -108,7 +108,7 @@ impl Broker {
                     break;
                 }
             }
-            let Some(queue) = self.queue_mut(index) else { return };
+            let Some(queue) = self.queues.live_mut(index) else { return };
             let Some(session) = queue.role.sure_session() else { return };
             session.share_waits.extend(waits);
             if !session.share_waits.is_empty() {
@@ -129,7 +129,7 @@ impl Broker {
     /// Moves what waits for a member to members that are there. Answers how many messages it was; when more waits, those
     /// members come back for it as they settle.
     fn move_share(&mut self, now: Now, number: u32, from: QueueIndex, max: usize) -> usize {
-        let Some(queue) = self.queue(from) else { return 0 };
+        let Some(queue) = self.queues.live(from) else { return 0 };
         let durable = queue.durable;
         let cold = queue.lendable_part().map(|(_, key)| key);
         // What stands behind what is cold comes after it.
@@ -149,7 +149,7 @@ impl Broker {
             return 0;
         }
         let mut left = max;
-        let taken = self.queue_mut(from).map(|queue| {
+        let taken = self.queues.live_mut(from).map(|queue| {
             queue.take_waiting(|entry| {
                 let takes = moves(entry) && left > 0;
                 left -= usize::from(takes);
@@ -172,7 +172,7 @@ impl Broker {
                 self.with_queue(now, from, |queue, turn| queue.settle_durable(turn, &held));
             }
         }
-        if let Some(queue) = self.queue_mut(from) {
+        if let Some(queue) = self.queues.live_mut(from) {
             for entry in back.into_iter().chain(taken) {
                 queue.charge(&entry);
                 put_in_place(queue, entry);
@@ -287,7 +287,7 @@ impl Broker {
         let Some((member, options)) = self.choose(share, entry.held.message.assurance, among) else {
             return Some(entry);
         };
-        let Some(queue) = self.queue_mut(member) else { return Some(entry) };
+        let Some(queue) = self.queues.live_mut(member) else { return Some(entry) };
         let assurance = entry.held.message.assurance.min(options.assurance_max);
         let holds = moves.held.entry(member).or_insert_with(|| {
             queue.taken().chain(queue.waiting()).map(|one| Rc::as_ptr(&one.held)).collect()
@@ -323,7 +323,7 @@ impl Broker {
         if durable {
             moved.joined = self.ledger.join_taker(now.mono, &moved.held, id, moved.taker_flags());
         }
-        let queue = self.queue_mut(member)?;
+        let queue = self.queues.live_mut(member)?;
         if moved.joined {
             queue.joins.set(true);
         }
