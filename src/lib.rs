@@ -39,4 +39,5 @@ pub mod time;
 pub mod tls;
 pub mod topic;
 pub mod units;
+pub mod uplink;
 pub mod websocket;

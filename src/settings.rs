@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest, Sha256};
 
 use crate::auth::{Acl, LineError, Users};
-use crate::config::{Config, ConfigSource, Files, OnCorrupt, Places, files};
+use crate::config::{Config, ConfigSource, Files, OnCorrupt, Places, Secret, files};
 use crate::store::{self, StoreOptions};
-use crate::tls::Certificates;
+use crate::tls::{Certificates, ClientCertificates};
 
 /// A configuration and what its files hold.
 #[derive(Clone, Debug)]
@@ -91,6 +91,7 @@ impl Settings {
         let users = users.transpose().map_err(|wrong| errors.extend(wrong)).ok();
         let acl = acl.transpose().map_err(|wrong| errors.extend(wrong)).ok();
         let certificates = load_certificates(&config, &places, source).map_err(|wrong| errors.extend(wrong));
+        errors.extend(check_uplink_files(&config, &places, source));
         match (users, acl, certificates) {
             (Some(users), Some(acl), Ok(certificates)) if errors.is_empty() => {
                 let lists = reader.digest.finalize().into();
@@ -125,6 +126,23 @@ fn load_certificates(
         }
     }
     if errors.is_empty() { Ok(certificates) } else { Err(errors) }
+}
+
+/// What is wrong with the password files and certificates of enabled uplinks. `net` reads them when it needs them.
+fn check_uplink_files(config: &Config, places: &Places, source: &dyn ConfigSource) -> Vec<String> {
+    let mut errors = Vec::new();
+    for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
+        if let Some(secret @ Secret::File(path)) = uplink.password.as_ref().and_then(|one| one.place.as_ref())
+            && let Err(error) = secret.resolve(&|_| source.read(path))
+        {
+            errors.push(format!("{}: cannot {error}", places.show(&format!("{}.password", uplink.path()))));
+        }
+        let Some(name) = &uplink.tls else { continue };
+        for error in ClientCertificates::load(&config.tls[name], source).err().into_iter().flatten() {
+            errors.push(format!("{}: {error}", places.show(&format!("tls.{name}.{}", error.key))));
+        }
+    }
+    errors
 }
 
 struct Reader<'a> {

@@ -28,7 +28,7 @@ const LEAVES: [&str; 12] = [
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.
-const EDGES: [(&str, &[&str]); 21] = [
+const EDGES: [(&str, &[&str]); 22] = [
     ("message", &[]),
     ("store", &[]),
     ("series", &["message", "store"]),
@@ -45,9 +45,11 @@ const EDGES: [(&str, &[&str]); 21] = [
     ("amqp", &["auth", "broker", "endpoint", "message"]),
     ("amqp10", &["amqp", "auth", "broker", "endpoint", "message"]),
     ("amqp091", &["amqp", "endpoint", "auth", "broker", "message"]),
+    ("uplink", &["amqp091::codec", "auth", "broker", "config", "message", "mqtt::codec"]),
     (
         "gateway",
         &[
+            "uplink",
             "amqp",
             "amqp10",
             "endpoint",
@@ -64,7 +66,7 @@ const EDGES: [(&str, &[&str]); 21] = [
             "store::Salvaged",
         ],
     ),
-    ("http", &["auth", "broker", "gateway", "ingest", "series"]),
+    ("http", &["uplink::State", "auth", "broker", "gateway", "ingest", "series"]),
     (
         "cli",
         &[
@@ -73,6 +75,7 @@ const EDGES: [(&str, &[&str]); 21] = [
             "config",
             "http::query_string",
             "http::routes",
+            "http::uplinks",
             "ingest",
             "series",
             "settings",
@@ -97,6 +100,7 @@ const EDGES: [(&str, &[&str]); 21] = [
             "settings",
             "store",
             "tls",
+            "uplink",
             "websocket",
         ],
     ),

@@ -21,6 +21,7 @@ mod state_folder;
 mod status;
 mod storage;
 mod table;
+mod uplink;
 mod user;
 mod verbs;
 

@@ -70,6 +70,8 @@ pub enum Show {
     Columns(&'static [&'static str]),
     /// The answer of `trace`.
     Trace,
+    /// The answers of `uplink` and `replay`.
+    Uplinks,
     /// How many there were: the member, and the words around the number.
     Count(&'static str, &'static str),
 }
@@ -121,7 +123,8 @@ impl<'o> Shower<'o> {
             return Ok(());
         }
         self.rest.extend_from_slice(piece);
-        if matches!(self.show, Show::Usage | Show::Trace | Show::Columns(_) | Show::Count(..)) {
+        if matches!(self.show, Show::Usage | Show::Trace | Show::Uplinks | Show::Columns(_) | Show::Count(..))
+        {
             return Ok(());
         }
         while let Some(end) = self.rest.iter().position(|byte| *byte == b'\n') {
@@ -173,6 +176,7 @@ impl<'o> Shower<'o> {
                 render_table(rows, names, usize::MAX, &mut text);
                 self.out.write_all(text.as_bytes())
             }
+            Show::Uplinks => self.out.write_all(super::uplink::text(&self.rest).as_bytes()),
             Show::Trace => {
                 let value: Value = serde_json::from_slice(&self.rest).unwrap_or_default();
                 self.out.write_all(trace_text(&value).as_bytes())

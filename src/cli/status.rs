@@ -42,6 +42,9 @@ pub fn render_status(status: &Status) -> String {
             push_line(&mut out, &format!("{name:<12} {text}"));
         }
     }
+    for uplink in &status.uplinks {
+        push_line(&mut out, &format!("{:<12} {}", "uplink", uplink.line));
+    }
     push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS);
     push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS);
     out

@@ -183,6 +183,8 @@ pub(super) static VERBS: &[Verb] = &[
         ],
         ..VERB
     },
+    super::uplink::UPLINK,
+    super::uplink::REPLAY,
     Verb {
         name: "trace",
         summary: "Say where messages of a topic go, step by step with counts and examples, and what to change",

@@ -19,6 +19,7 @@ mod source;
 mod spelling;
 mod syntax;
 pub mod table;
+pub mod uplink;
 
 use std::ffi::OsStr;
 use std::io;

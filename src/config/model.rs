@@ -12,6 +12,7 @@ use super::listeners::{Listener, TlsFiles};
 use super::queues::QueueClasses;
 use super::reader::{Document, Reader};
 use super::table::{Section, Shape, entries, sections, table};
+use super::uplink::{Bridge, Crossing, Uplink};
 use crate::ingest::route::Route;
 use crate::limits::UNPERSISTED_BYTES_MAX;
 use crate::units::{DAY, GIB, KIB, MIB, MINUTE, SECOND, TIB, show_bytes};
@@ -51,6 +52,13 @@ sections! {
         routes as "ingest": Vec<Route>;
         /// How long and how much of a collection is kept. The oldest readings go first.
         collections as "collection": BTreeMap<String, Collection>;
+        /// An uplink forwards messages to an AMQP broker through a durable spool, and deletes each when the far end has
+        /// confirmed it. `gatewayd uplink test NAME` tries the connection.
+        uplinks as "uplink": BTreeMap<String, Uplink>;
+        /// Between this gateway's own protocols.
+        crossing as "bridge": Crossing;
+        /// A bridge is an uplink to an MQTT broker, with topics in both directions.
+        bridges as "bridge": BTreeMap<String, Bridge>;
         /// The log, on standard error.
         log as "log": Log;
     }
@@ -63,6 +71,7 @@ pub(super) const CHECKS: &[fn(&mut Config, &mut Findings)] = &[
     super::queues::check,
     check_storage,
     super::ingest::check,
+    super::uplink::check,
 ];
 
 table! {

@@ -7,6 +7,7 @@ mod messaging;
 mod shape;
 mod status;
 mod trace;
+mod uplinks;
 
 pub use collections::*;
 pub use messaging::*;
@@ -14,6 +15,7 @@ pub(crate) use shape::documents;
 pub use shape::{Document, Member, Shape};
 pub use status::*;
 pub use trace::*;
+pub use uplinks::*;
 
 documents! {
     /// Why a request failed.

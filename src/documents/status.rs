@@ -37,6 +37,8 @@ documents! {
         pub queues: Topology,
         /// The five fullest queues and sessions.
         pub fullest: Vec<QueueFill>,
+        /// Uplinks and bridges.
+        pub uplinks: Vec<super::UplinkStatus>,
         /// The time series store.
         pub readings: Readings,
         /// Retained messages.

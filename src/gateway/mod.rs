@@ -17,6 +17,7 @@ mod protocols;
 mod readings;
 mod reconfigure;
 mod services;
+mod uplinks;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -55,6 +56,7 @@ use crate::output::OutputBuffer;
 use crate::store::Salvaged;
 use crate::store::batch::{Batch, Persisted};
 use crate::time::{Mono, Now};
+use crate::uplink::Uplinks;
 
 /// What the gateway asks of its driver, in order.
 #[derive(Debug)]
@@ -110,6 +112,7 @@ pub struct Gateway {
     system_topics: SystemTopics,
     load: Load,
     readings: Readings,
+    uplinks: Uplinks,
     random: crate::random::Random,
     counters: GatewayCounters,
     tally: Tally,
@@ -138,6 +141,7 @@ impl Gateway {
         broker.read_messages_with(protocols::interop::READER);
         let readings = Readings::recovered(&broker);
         let mut gateway = Self {
+            uplinks: Uplinks::new(policy.id.clone(), uplinks::PROTOCOLS, !seed),
             logins: Logins::new(LoginPolicy::default(), seed),
             policy,
             users,
@@ -304,6 +308,7 @@ impl Gateway {
             }
         }
         self.refuse_logins(now);
+        self.with_uplinks(now, Uplinks::tend);
         self.publish_system_topics(now);
         self.drain(now);
         self.resume_held_back(now);
@@ -311,6 +316,7 @@ impl Gateway {
 
     /// The gateway stops: every connection ends, and what it leaves is in the next batch.
     pub fn shut_down(&mut self, now: Now) {
+        self.with_uplinks(now, Uplinks::shut_down);
         for id in self.connections.ids() {
             if let Some(endpoint) = self.connections.get(id) {
                 let end = endpoint.protocol.shutdown();
@@ -374,6 +380,7 @@ impl Gateway {
             self.system_topics_deadline(),
             self.readings_deadline(),
             self.logins.next(),
+            self.uplinks.poll_timeout(),
         ]
         .into_iter()
         .flatten()

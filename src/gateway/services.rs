@@ -17,13 +17,13 @@ pub enum ServiceEvent {
 
 impl Gateway {
     /// Runs while the broker's events are drained, so the events that a service causes here follow by themselves.
-    pub(super) fn serve(&mut self, _now: Now, service: Service, _event: ServiceEvent) {
+    pub(super) fn serve(&mut self, now: Now, service: Service, event: ServiceEvent) {
         match service {
             Service::Direct => self.release_answers(),
 
             Service::Workers => {}
 
-            Service::Uplink => {}
+            Service::Uplink => self.serve_uplinks(now, event),
         }
     }
 }

@@ -110,6 +110,19 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_series_syncs_total", Counter, &[], "Syncs asked of the disk for them"),
     Family("gatewayd_series_expired_readings_total", Counter, &[], "Readings that retention ended"),
     Family("gatewayd_series_shared_readings_total", Counter, &[], "Readings that share a series because their collection has too many, or their topic is long"),
+    Family("gatewayd_uplink_waiting_messages", Gauge, &["uplink"], "Messages in the spool"),
+    Family("gatewayd_uplink_waiting_bytes", Gauge, &["uplink"], "Bytes in the spool"),
+    Family("gatewayd_uplink_fill_ratio", Gauge, &["uplink"], "How full the spool is, by its nearer bound"),
+    Family("gatewayd_uplink_oldest_age_seconds", Gauge, &["uplink"], "Age of the oldest message in the spool"),
+    Family("gatewayd_uplink_round_trip_seconds", Gauge, &["uplink"], "Mean time from sending to the confirm"),
+    Family("gatewayd_uplink_confirmed_total", Counter, &["uplink"], "Messages that the far end confirmed"),
+    Family("gatewayd_uplink_repeated_total", Counter, &["uplink"], "Messages that were sent again"),
+    Family("gatewayd_uplink_dropped_total", Counter, &["uplink"], "Messages that a bound or the loop guard dropped"),
+    Family("gatewayd_uplink_line_bytes_total", Counter, &["uplink"], "Bytes sent and received, without TLS and TCP"),
+    Family("gatewayd_uplink_state", Gauge, &["uplink", "state"], "1 for the state that the uplink or bridge is in"),
+    Family("gatewayd_uplink_parked_total", Counter, &["uplink", "why"], "Messages that the far end would not take"),
+    Family("gatewayd_uplink_connect_failures_total", Counter, &["uplink", "step"], "Connections that failed"),
+    Family("gatewayd_uplink_commands_total", Counter, &["uplink", "result"], "Messages from the far end"),
     Family("process_resident_memory_bytes", Gauge, &[], "Resident memory"),
     Family("process_cpu_seconds_total", Counter, &[], "Processor time"),
     Family("process_open_fds", Gauge, &[], "Open file descriptors"),
@@ -122,6 +135,8 @@ macro_rules! named {
         const { family_named($name) }
     };
 }
+
+mod uplinks;
 
 const fn family_named(name: &str) -> &'static Family {
     let mut at = 0;
@@ -181,6 +196,7 @@ pub fn render(
     if let Some((overview, counters)) = series {
         collection_metrics(&mut page, overview, *counters);
     }
+    uplinks::write(&mut page, &gateway.uplink_status(now));
     page.family(named!("process_resident_memory_bytes")).one(process.resident_bytes);
     page.family(named!("process_cpu_seconds_total")).one(process.cpu_s);
     page.family(named!("process_open_fds")).one(process.open_files);

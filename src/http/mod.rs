@@ -8,6 +8,7 @@ pub mod page;
 pub mod query_string;
 mod request;
 pub mod routes;
+pub mod uplinks;
 
 use std::borrow::Cow;
 

@@ -25,6 +25,7 @@ pub enum Operation {
     AclLines,
     Trace,
     Reload,
+    Uplink(super::uplinks::UplinkOperation),
     Backup,
     Publish,
     Collections,
@@ -159,7 +160,7 @@ pub(super) const fn json<D: Document>(
 }
 
 /// The parts of the table.
-static TABLES: &[&[Route]] = &[ROUTES];
+static TABLES: &[&[Route]] = &[ROUTES, super::uplinks::ROUTES];
 
 /// All routes.
 pub fn routes() -> impl Iterator<Item = &'static Route> {

@@ -34,6 +34,7 @@ use super::socket::layers::Layers;
 use super::socket::stream::Stream;
 use super::stores::series_thread::SeriesThread;
 use super::stores::store_thread::{Answer, Copied, CopyStep, StoreThread};
+use super::uplink;
 use super::workers::PasswordWorkers;
 use crate::broker::BacklogRequest;
 use crate::gateway::{End, Gateway, Output, StoreCondition, Ticket};
@@ -58,6 +59,7 @@ pub(super) struct Core {
     sockets: RefCell<HashMap<ConnectionId, Rc<Socket>>>,
     pub store: StoreThread,
     pub series: SeriesThread,
+    pub dialer: uplink::Dialer,
     pub rooms: Rooms,
     /// Bodies that are received at once.
     pub body_room: Semaphore,
@@ -112,6 +114,7 @@ impl Core {
             sockets: RefCell::new(HashMap::new()),
             store,
             series,
+            dialer: uplink::Dialer::default(),
             rooms: Rooms::new(),
             body_room: Semaphore::new(BODIES_MAX),
             backup_room: Arc::new(Semaphore::new(1)),
@@ -226,6 +229,7 @@ impl Core {
         {
             self.gateway.borrow_mut().persisted(self.clock.get().now(), persisted);
         }
+        uplink::round(self);
         while let Some(request) = self.next_backlog_request(now) {
             self.store.backlog(request);
         }

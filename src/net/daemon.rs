@@ -238,6 +238,7 @@ fn start_gateway(settings: &Settings, clock: Clock, disk: Arc<dyn store::Disk>) 
     );
     let policy = GatewayPolicy::new(config, identity::gateway_id(&config.gateway.id));
     let (users, acl) = (settings.users.clone(), settings.acl.clone());
+    crate::uplink::open_spools(began, &mut broker, config, seed);
     let mut gateway = Gateway::new(policy, users, acl, broker, summary, seed, began);
     gateway.set_login_policy(LoginPolicy::new(&config.auth));
     gateway.set_facts(Facts {
@@ -296,6 +297,7 @@ async fn serve(
     let prepared = listeners.prepare(core, &settings).await.map_err(RunError::Bind)?;
     spawn_local(watch::keep_watch(Rc::clone(core)));
     spawn_local(watch::feed_watchdog(Rc::clone(core)));
+    super::uplink::configure(core, &settings.config);
     listeners.commit(core, prepared);
     listeners.tell_unused();
     let reloader = Reloader::new(source, settings, Rc::clone(listeners));

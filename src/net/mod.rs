@@ -17,6 +17,7 @@ mod socket;
 mod stores;
 mod systemd;
 mod time_sync;
+mod uplink;
 mod workers;
 
 pub use clock::Clock;

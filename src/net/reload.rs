@@ -132,6 +132,7 @@ impl Reloader {
         let anonymous = self.listeners.anonymous();
         let mut ended = core.gateway.borrow_mut().reconfigure(now, &settings.config, lists, &anonymous);
         core.series.reconfigure(&settings.config);
+        super::uplink::configure(core, &settings.config);
         log::set_level(settings.config.log.level);
         ended += self.check_clients(core, &before).await;
         self.watched.replace(stamps(&settings.config));
@@ -316,6 +317,8 @@ fn changed(old: &Settings, new: &Settings) -> Vec<String> {
         ("storage", a.storage != b.storage),
         ("ingest", a.routes != b.routes),
         ("collection", a.collections != b.collections),
+        ("uplink", a.uplinks != b.uplinks),
+        ("bridge", a.bridges != b.bridges),
         ("log", a.log != b.log),
     ];
     sections.into_iter().filter(|(_, changed)| *changed).map(|(name, _)| name.to_owned()).collect()

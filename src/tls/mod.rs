@@ -4,6 +4,7 @@
 //! The cryptography is ring's; nothing else is compiled in. Versions are TLS 1.2 and 1.3 with rustls' suites.
 
 mod certificate;
+mod client;
 
 use std::fmt;
 use std::io;
@@ -20,6 +21,7 @@ use rustls::{RootCertStore, ServerConfig};
 use sha2::{Digest, Sha256};
 
 pub use certificate::{Validity, client_name};
+pub use client::ClientCertificates;
 
 use crate::config::{ClientCert, ConfigSource, TlsFiles};
 

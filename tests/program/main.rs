@@ -26,3 +26,4 @@ mod newcomer;
 mod released;
 mod security;
 mod systemd;
+mod uplink;

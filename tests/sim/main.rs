@@ -18,8 +18,6 @@ mod amqp;
 mod amqp_workload;
 mod checker;
 mod client;
-#[path = "../support/disk.rs"]
-mod disk;
 mod expiry;
 mod liveness;
 mod machine;
@@ -33,7 +31,10 @@ mod plan;
 mod queues;
 mod retained;
 mod series;
+#[path = "../support/mod.rs"]
+mod support;
 mod trace;
+mod uplink;
 mod wills;
 mod workload;
 mod world;
@@ -42,6 +43,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use mistakes::Mistake;
+use support::disk;
 use trace::show;
 use world::Outcome;
 

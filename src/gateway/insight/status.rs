@@ -49,6 +49,7 @@ impl Gateway {
                 total: figures.broker.named_queues,
                 exchanges: figures.broker.exchanges,
             },
+            uplinks: self.uplink_status(now),
             fullest,
             readings: documents::Readings {
                 store: figures.series_failing.unwrap_or("working").to_string(),

@@ -68,6 +68,7 @@ pub(crate) async fn answer(
         Operation::Denials => ok(&gateway().denials()),
         Operation::AclLines => ok(&gateway().acl_lines()),
         Operation::Trace => trace(core, call).await,
+        Operation::Uplink(operation) => crate::net::uplink::api::answer(core, operation, call).await,
         Operation::Reload => reload(core).await,
         Operation::Backup => return take_backup(core, &caller).await,
         Operation::Publish => publish(core, call, caller.user, request).await,

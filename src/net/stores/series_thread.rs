@@ -136,7 +136,6 @@ impl SeriesThread {
     ///
     /// # Errors
     /// See [`QueryError`].
-    #[expect(dead_code, reason = "no protocol reads streams yet")]
     pub async fn read_stream(
         &self,
         query: Query,

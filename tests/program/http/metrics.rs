@@ -63,7 +63,7 @@ fn names_are_those_of_the_documented_table() {
     let made = Command::new("openssl").args(request).args(["-keyout", &key, "-out", &certificate]).output();
     assert!(made.expect("openssl is installed").status.success());
     daemon.configure(&format!(
-        "[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n",
+        "[uplink.off]\nenabled = false\nurl = 'amqp://localhost'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n",
         free_address()
     ));
     daemon.start_listening();

@@ -2,7 +2,7 @@
 //!
 //! `./scripts/test` installs what they need. Each test has its own daemon, state folder, ports and test CA.
 
-mod authority;
+pub mod authority;
 mod certificates;
 mod doctor;
 mod logins;

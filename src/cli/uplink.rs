@@ -1,0 +1,86 @@
+//! The verbs `uplink` and `replay`, and how their answers are shown.
+
+use serde_json::Value;
+
+use super::request::Show;
+use super::verbs::{Argument, JSON, Kind, VERB, Verb};
+use crate::http::routes::Operation;
+use crate::http::uplinks::UplinkOperation::{self, Flush, List, Pause, Replay, Resume, Test};
+
+const NAME: Argument = Argument { name: "NAME", kind: Kind::Word, summary: "Name of the uplink or bridge" };
+
+const fn verb(
+    name: &'static str,
+    asks: UplinkOperation,
+    summary: &'static str,
+    arguments: &'static [Argument],
+) -> Verb {
+    Verb { name, summary, arguments, asks: Some(Operation::Uplink(asks)), show: Some(Show::Uplinks), ..VERB }
+}
+
+pub(super) const UPLINK: Verb = Verb {
+    name: "uplink",
+    summary: "Look at uplinks and bridges, pause them, test them",
+    verbs: &[
+        verb("ls", List, "List each with its state, its spool and what to do", &[JSON]),
+        verb("pause", Pause, "Disconnect and keep spooling, also across restarts", &[NAME, JSON]),
+        verb("resume", Resume, "End a pause", &[NAME, JSON]),
+        verb(
+            "flush",
+            Flush,
+            "Connect and send now, without waiting for back-off or batches",
+            &[
+                NAME,
+                Argument { name: "parked", kind: Kind::Flag, summary: "Send the parked messages again too" },
+                JSON,
+            ],
+        ),
+        verb("test", Test, "Try name, TCP, TLS, login and exchange, and say which fails", &[NAME, JSON]),
+    ],
+    ..VERB
+};
+
+pub(super) const REPLAY: Verb = verb(
+    "replay",
+    Replay,
+    "Send stored readings through an uplink again, marked, with the same identifiers each time",
+    &[
+        Argument { name: "COLLECTION", kind: Kind::Word, summary: "Name of the collection" },
+        Argument { name: "uplink", kind: Kind::Required, summary: "The uplink or bridge that sends them" },
+        Argument {
+            name: "from",
+            kind: Kind::Text,
+            summary: "From this moment on: 1h (ago), 2026-11-29T10:00:00Z [default: all]",
+        },
+        Argument { name: "to", kind: Kind::Text, summary: "Before this moment [default: now]" },
+        Argument { name: "topic", kind: Kind::Text, summary: "Topics, as an MQTT filter" },
+        Argument { name: "cancel", kind: Kind::Flag, summary: "End the replay that runs" },
+        JSON,
+    ],
+);
+
+/// A list of uplinks, one uplink, or the steps of a test.
+pub(super) fn text(answer: &[u8]) -> String {
+    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
+    match (answer.as_array(), answer["steps"].as_array()) {
+        (Some(uplinks), _) if uplinks.is_empty() => {
+            "no [uplink.NAME] or [bridge.NAME] is configured\n".to_owned()
+        }
+        (Some(uplinks), _) => uplinks.iter().map(uplink_text).collect(),
+        (None, Some(steps)) => steps.iter().map(step_text).collect(),
+        (None, None) => uplink_text(&answer),
+    }
+}
+
+fn uplink_text(uplink: &Value) -> String {
+    let lines = ["line", "url", "advice"].iter().filter_map(|member| uplink[member].as_str());
+    lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n    ") + "\n"
+}
+
+fn step_text(step: &Value) -> String {
+    let [url, name, detail] =
+        ["url", "step", "detail"].map(|member| step[member].as_str().unwrap_or_default());
+    let head = if name == "name" { format!("{url}\n") } else { String::new() };
+    let result = if step["ok"] == true { "ok" } else { "FAILED" };
+    format!("{head}  {result:6}  {name:8}  {:>5} ms  {detail}\n", step["took_ms"].to_string())
+}

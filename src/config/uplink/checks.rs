@@ -1,0 +1,194 @@
+//! The defaults of uplinks that depend on other keys, and the contradictions between keys.
+
+use super::{Auth, Protocol, Source, Uplink, Url};
+use crate::config::Config;
+use crate::config::findings::{Findings, join};
+use crate::ingest::route::references;
+use crate::topic::{TopicFilter, TopicName, filters_overlap};
+use crate::units::show_bytes;
+
+/// The findings of one table.
+struct Report<'a> {
+    path: String,
+    found: &'a mut Findings,
+}
+
+impl Report<'_> {
+    fn refuse(&mut self, key: &str, text: impl Into<String>) {
+        self.found.refuse(&format!("{}.{key}", self.path), text);
+    }
+
+    fn is_written(&self, key: &str) -> bool {
+        self.found.is_written(&format!("{}.{key}", self.path))
+    }
+}
+
+pub(in crate::config) fn check(config: &mut Config, found: &mut Findings) {
+    if !config.crossing.amqp {
+        found.refuse(
+            "bridge.amqp",
+            "false is not supported; keep MQTT and AMQP users apart with the ACL file",
+        );
+    }
+    let (mut uplinks, mut bridges) =
+        (std::mem::take(&mut config.uplinks), std::mem::take(&mut config.bridges));
+    for name in bridges.keys().filter(|name| uplinks.contains_key(*name)) {
+        found.refuse(
+            &join("bridge", name),
+            format!("has the name of [uplink.{name}]; each spool needs its own"),
+        );
+    }
+    let amqp = uplinks.iter_mut().map(|(name, uplink)| ("uplink", name, uplink));
+    for (section, name, uplink) in
+        amqp.chain(bridges.iter_mut().map(|(name, bridge)| ("bridge", name, &mut bridge.0)))
+    {
+        uplink.name.clone_from(name);
+        let report = &mut Report { path: join(section, name), found };
+        check_protocol(uplink, section == "bridge", report);
+        check_login(uplink, config, report);
+        check_bounds(uplink, config, report);
+        check_templates(uplink, config, report);
+        check_topics(uplink, report);
+    }
+    (config.uplinks, config.bridges) = (uplinks, bridges);
+}
+
+/// True for a header that every protocol can carry and that the gateway does not set itself.
+pub(super) fn is_header(name: &str, value: &str) -> bool {
+    const TAKEN: [&str; 6] = ["x-gateway", "x-topic", "x-received-at", "message-id", "CC", "BCC"];
+    let is_text = |text: &str, bytes_max| text.len() <= bytes_max && !text.contains(char::is_control);
+    !name.is_empty() && !TAKEN.contains(&name) && is_text(name, 128) && is_text(value, 1024)
+}
+
+fn check_protocol(uplink: &mut Uplink, is_bridge: bool, report: &mut Report<'_>) {
+    if !is_bridge && !report.is_written("protocol") && uplink.urls.first().is_some_and(Url::is_azure) {
+        uplink.protocol = Protocol::Amqp10;
+    }
+    let elsewhere = if is_bridge { "AMQP belongs in [uplink.NAME]" } else { "MQTT belongs in [bridge.NAME]" };
+    if uplink.urls.iter().any(|url| url.scheme.starts_with("mqtt") != is_bridge) {
+        report.refuse("url", elsewhere);
+    } else if uplink.protocol.is_mqtt() != is_bridge {
+        report.refuse("protocol", elsewhere);
+    }
+    if uplink.protocol == Protocol::Amqp10 {
+        report.refuse("protocol", "AMQP 1.0 is not available in this version");
+    }
+    if uplink.auth == Auth::Sas && uplink.protocol != Protocol::Amqp10 {
+        report.refuse("auth", "\"sas\" needs protocol = \"amqp10\"");
+    }
+}
+
+fn check_login(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>) {
+    if let Some(name) = &uplink.tls {
+        match config.tls.get(name) {
+            Some(files) => uplink.has_certificate = files.has_identity(),
+            None => report.refuse("tls", format!("there is no table [tls.{name}]")),
+        }
+        if uplink.urls.iter().any(|url| !url.tls) {
+            report.refuse("tls", "has no effect on a URL without TLS; write amqps:// or mqtts://");
+        }
+    }
+    if uplink.auth == Auth::External && !uplink.has_certificate {
+        report.refuse("auth", "\"external\" needs tls = \"NAME\" of a table with cert and key");
+    }
+    for url in uplink.urls.iter().filter(|url| url.password.is_some() || uplink.password.is_some()) {
+        if !url.tls && !url.is_loopback() && !uplink.insecure {
+            let Url { scheme, host, .. } = url;
+            report.refuse(
+                "url",
+                format!(
+                    "the password would reach {host} unencrypted; write {scheme}s://, or set insecure = true"
+                ),
+            );
+        }
+        if uplink.login(url).is_none() && uplink.protocol != Protocol::Amqp10 {
+            report.refuse("user", "is missing: a password needs a user");
+        }
+    }
+}
+
+fn check_bounds(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>) {
+    let shared = config.storage.backlog_bytes_max;
+    if shared > 0 && uplink.bytes_max > shared {
+        if report.is_written("bytes_max") {
+            let (own, shared) = (show_bytes(uplink.bytes_max), show_bytes(shared));
+            report.refuse("bytes_max", format!("{own} is more than storage.backlog_bytes_max, {shared}"));
+        }
+        uplink.bytes_max = shared;
+    }
+    if uplink.batch.messages > uplink.in_flight {
+        if report.is_written("in_flight") {
+            report.refuse("in_flight", "is less than batch.messages, so no batch could fill");
+        }
+        uplink.in_flight = uplink.batch.messages;
+    }
+    if uplink.backoff.first > uplink.backoff.max {
+        if report.is_written("backoff.first") {
+            report.refuse("backoff.first", "is longer than backoff.max");
+        }
+        uplink.backoff.first = uplink.backoff.max;
+    }
+}
+
+fn check_templates(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>) {
+    for (key, template) in uplink.templates() {
+        let mut known = vec!["id", "name"];
+        known.extend(matches!(key, "routing_key" | "address").then_some("topic"));
+        known.extend(config.gateway.labels.keys().map(String::as_str));
+        match references(template).map(|names| names.into_iter().find(|name| !known.contains(&name.as_str())))
+        {
+            Ok(None) => {}
+            Ok(Some(name)) => report
+                .refuse(key, format!("{{{name}}} is unknown here; known are {{{}}}", known.join("}, {"))),
+            Err(why) => report.refuse(key, why),
+        }
+    }
+    if let Some((name, _)) = uplink.headers.iter().find(|(name, value)| !is_header(name, value)) {
+        report.refuse(
+            "headers",
+            format!(
+                "{name:?} is reserved, or it is not plain text of up to 128 bytes with a value of up to 1024"
+            ),
+        );
+    }
+}
+
+fn check_topics(uplink: &Uplink, report: &mut Report<'_>) {
+    let source = if uplink.protocol.is_mqtt() { "topics" } else { "source" };
+    if let Some(filter) =
+        uplink.filters().find(|filter| matches!(filter.split('/').next(), Some("$SYS" | "$share")))
+    {
+        report.refuse(
+            source,
+            format!("{filter:?} cannot be forwarded: $SYS and $share are for local subscribers"),
+        );
+    }
+    if uplink.sources.contains(&Source::Queue(uplink.parking_queue())) {
+        report.refuse(
+            source,
+            "names this uplink's own parked messages; use `gatewayd uplink flush NAME --parked`",
+        );
+    }
+    if let Some(Err(error)) = uplink.loss_topic.as_deref().map(TopicName::parse) {
+        report.refuse("loss_topic", format!("is no topic: {error}"));
+    }
+    let Some(downlink) = &uplink.downlink else { return };
+    if downlink.queue.is_empty() {
+        report.refuse("downlink.queue", "is empty");
+    }
+    let prefix = &downlink.topic_prefix;
+    let all = format!("{prefix}#");
+    let Some(commands) =
+        TopicFilter::parse(&all).ok().filter(|_| !prefix.starts_with('$') && !prefix.contains('+'))
+    else {
+        return report.refuse(
+            "downlink.topic_prefix",
+            "must end with / and hold no wildcard or leading $, as \"cmd/\"",
+        );
+    };
+    let overlaps =
+        |filter: &&str| TopicFilter::parse(filter).is_ok_and(|filter| filters_overlap(filter, commands));
+    if let Some(filter) = uplink.filters().find(overlaps) {
+        report.refuse(source, format!("{filter:?} matches the down-link's own commands, {all:?}"));
+    }
+}

@@ -1,0 +1,135 @@
+//! The forms of values that only uplinks have. No message repeats a URL or a password.
+
+use toml::de::DeValue;
+
+use super::{BridgeTopic, Credential, Password, Source, Url};
+use crate::config::form::{Description, Form, Text, quoted};
+use crate::config::{Problem, SecretPlace, Written};
+use crate::topic::TopicFilter;
+use crate::units::parse_bytes;
+
+const QUEUE_PREFIX: &str = "queue:";
+
+/// Text that fits an AMQP short string.
+pub(super) const SHORT_TEXT: Text<String> = Text("text of at most 255 bytes", parse_short, String::clone);
+
+pub(super) const SOURCE: Text<Source> =
+    Text("a topic filter or \"queue:NAME\"", parse_source, |source| match source {
+        Source::Topic(filter) => filter.clone(),
+        Source::Queue(name) => format!("{QUEUE_PREFIX}{name}"),
+    });
+
+pub(super) const BANDWIDTH: Text<u64> =
+    Text("a rate such as \"64kbit/s\" or \"8KiB/s\"", parse_bandwidth, |bits| format!("{bits}bit/s"));
+
+pub(super) struct UrlForm;
+
+impl Form<Url> for UrlForm {
+    fn read(&self, written: &mut Written<'_>) -> Option<Url> {
+        let parsed = Url::parse(written.text("a URL in quotes")?);
+        parsed.map_or_else(|why| written.report(Problem::BadValue(why.to_owned())), Some)
+    }
+
+    fn show(&self, url: &Url) -> Option<String> {
+        Some(quoted(&url.to_string()))
+    }
+
+    fn describe(&self) -> Description {
+        Description::of("a URL")
+    }
+}
+
+/// The place of a secret, or the password itself, which is never shown.
+pub(super) struct PasswordForm;
+
+impl Form<Credential> for PasswordForm {
+    fn read(&self, written: &mut Written<'_>) -> Option<Credential> {
+        Some(match written.value().as_str() {
+            Some(text) => Credential { place: None, password: Password(text.into()) },
+            None => Credential { place: Some(SecretPlace.read(written)?), password: Password::default() },
+        })
+    }
+
+    fn show(&self, credential: &Credential) -> Option<String> {
+        SecretPlace.show(credential.place.as_ref()?)
+    }
+
+    fn describe(&self) -> Description {
+        Description::of(format!("text, {}", SecretPlace.describe().takes))
+    }
+}
+
+/// A number from 0 to 1, kept in percent.
+pub(super) struct Share;
+
+impl Form<u8> for Share {
+    fn read(&self, written: &mut Written<'_>) -> Option<u8> {
+        let digits = match written.value() {
+            DeValue::Float(number) => number.as_str(),
+            DeValue::Integer(number) => number.as_str(),
+            _ => return written.wrong_type("a number such as 0.5"),
+        };
+        let share = digits.parse().unwrap_or(f64::NAN);
+        let percent = (0..=100).find(|percent| (f64::from(*percent) - share * 100.0).abs() <= 0.5);
+        percent.or_else(|| written.bad_value("is out of range: 0 to 1"))
+    }
+
+    fn show(&self, percent: &u8) -> Option<String> {
+        Some((f64::from(*percent) / 100.0).to_string())
+    }
+
+    fn describe(&self) -> Description {
+        Description::of("0 to 1")
+    }
+}
+
+pub(super) fn parse_topic(text: &str) -> Result<BridgeTopic, String> {
+    BridgeTopic::parse(text).map_err(|why| format!("is no topic line: {why}"))
+}
+
+fn parse_short(text: &str) -> Result<String, String> {
+    match text {
+        _ if text.len() > usize::from(u8::MAX) => Err("is longer than 255 bytes".to_owned()),
+        _ if text.contains(char::is_control) => Err("holds a control character".to_owned()),
+        _ => Ok(text.to_owned()),
+    }
+}
+
+fn parse_source(text: &str) -> Result<Source, String> {
+    match text.strip_prefix(QUEUE_PREFIX) {
+        Some("") => Err("names no queue".to_owned()),
+        Some(name) => parse_short(name).map(Source::Queue),
+        None => match TopicFilter::parse(text) {
+            Ok(_) => Ok(Source::Topic(text.to_owned())),
+            Err(error) => Err(format!("is no topic filter: {error}")),
+        },
+    }
+}
+
+fn parse_bandwidth(text: &str) -> Result<u64, String> {
+    let bits = match text.strip_suffix("bit/s").or_else(|| text.strip_suffix("bps")) {
+        Some(amount) => parse_bytes(&format!("{}B", amount.to_ascii_uppercase())).ok(),
+        None => text
+            .strip_suffix("B/s")
+            .and_then(|amount| parse_bytes(&format!("{amount}B")).ok()?.checked_mul(8)),
+    };
+    bits.filter(|bits| *bits >= 100)
+        .ok_or_else(|| "is no rate of at least 100bit/s, such as \"64kbit/s\"".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_is_in_bits_or_bytes_and_says_which() {
+        for (text, bits) in
+            [("64kbit/s", 64_000), ("1.5 Mbps", 1_500_000), ("8KiB/s", 65_536), ("9600bit/s", 9600)]
+        {
+            assert_eq!(parse_bandwidth(text), Ok(bits), "{text}");
+        }
+        for text in ["64", "64kb/s", "0bit/s", "fast"] {
+            assert!(parse_bandwidth(text).is_err(), "{text}");
+        }
+    }
+}

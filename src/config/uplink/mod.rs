@@ -1,0 +1,400 @@
+//! `[uplink.NAME]` and `[bridge.NAME]`. Both fill one [`Uplink`]: they share the spool and the line, and differ in the link.
+
+mod checks;
+mod forms;
+mod topics;
+mod url;
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+
+pub(super) use checks::check;
+use forms::{BANDWIDTH, PasswordForm, SHORT_TEXT, SOURCE, Share, UrlForm};
+pub use topics::{BridgeTopic, TopicSide};
+pub use url::{Password, Url};
+
+use super::form::{
+    Count, Flag, Form, Labels, List, NAME, Nested, OrEmpty, Required, Size, TEXT, Text, Time, Words,
+};
+use super::ingest::DURABILITY;
+use super::table::{Key, Table, table};
+use super::{Config, Overflow, Secret};
+use crate::ingest::route::Durability;
+use crate::units::{DAY, HOUR, KIB, MIB, MINUTE, SECOND, TIB};
+
+/// Stands for the message's topic in `routing_key` and `address`.
+pub const TOPIC_PLACEHOLDER: &str = "{topic}";
+
+const TICK: Duration = Duration::from_millis(10);
+
+/// Declares [`Uplink`] from rows as in `table!`: those of both sections, of `[uplink.NAME]` and of `[bridge.NAME]`.
+macro_rules! uplink_tables {
+    (both { $($both:tt)+ } uplink { $($uplink:tt)+ } bridge { $($bridge:tt)+ }) => {
+        uplink_tables!(@fields $($both)+ $($uplink)+ $($bridge)+);
+        uplink_tables!(@keys Uplink $($both)+ $($uplink)+);
+        uplink_tables!(@keys Bridge $($both)+ $($bridge)+);
+    };
+    (@fields $($(#[doc = $doc:literal])+ $field:ident $(as $key:literal)?: $type:ty = $default:expr, $form:expr;)+) => {
+        /// An uplink or a bridge.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct Uplink {
+            pub name: String,
+            /// Its `[tls.*]` table has a client certificate.
+            pub has_certificate: bool,
+            $($(#[doc = $doc])+ pub $field: $type,)+
+        }
+
+        impl Default for Uplink {
+            fn default() -> Self {
+                Self { name: String::new(), has_certificate: false, $($field: $default,)+ }
+            }
+        }
+    };
+    (@keys $table:ident $($(#[doc = $doc:literal])+ $field:ident $(as $key:literal)?: $type:ty = $default:expr, $form:expr;)+) => {
+        impl Table for $table {
+            const KEYS: &'static [Key<Self>] = &[$(Key {
+                name: [$($key,)? stringify!($field)][0],
+                summary: concat!($($doc),+),
+                apply: |table, written| Form::<$type>::apply(&$form, &mut table.$field, written),
+                show: |table| Form::<$type>::show(&$form, &table.$field),
+                describe: || Form::<$type>::describe(&$form),
+            },)+];
+        }
+    };
+}
+
+uplink_tables! {
+    both {
+        /// When false, nothing enters the spool or leaves it.
+        enabled: bool = true, Flag;
+        /// The far end as its portal shows it. Several URLs are tried in order.
+        urls as "url": Vec<Url> = Vec::new(), Required(List(UrlForm), "the URL of the far end");
+        /// An uplink speaks AMQP, a bridge MQTT. If not written, an uplink to an Azure host speaks AMQP 1.0.
+        protocol: Protocol = Protocol::Amqp091, Words(&PROTOCOLS);
+        /// Overrides the user in the URL. May hold `{id}` and labels such as `{site}`.
+        user: Option<String> = None, OrEmpty(TEXT, "the URL's");
+        /// Overrides the password in the URL.
+        password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
+        /// The `[tls.*]` table with `ca`, and with `cert` and `key` for a client certificate.
+        tls: Option<String> = None, OrEmpty(NAME, "the system's roots");
+        /// Allows a password without TLS beyond loopback.
+        insecure: bool = false, Flag;
+        /// With `"ack"` a message is spooled on flash before it is acknowledged. With an interval such as `"5s"` no
+        /// acknowledgement waits, and a power cut may lose the messages of one interval.
+        durability: Durability = Durability::Ack, DURABILITY;
+        /// Messages in the spool.
+        messages_max: u32 = 1_000_000, Count(1, 1_000_000_000);
+        /// Bytes in the spool. All spools and queues share `storage.backlog_bytes_max`.
+        bytes_max: u64 = 256 * MIB, Size(KIB, TIB);
+        /// A message that has waited for longer is dropped, with a receipt.
+        age_max: Option<Duration> = Some(30 * DAY), OrEmpty(Time(SECOND, 3650 * DAY), "no bound");
+        /// What a full spool does.
+        overflow: Overflow = Overflow::DropOldest,
+            Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
+        /// The order of live messages and backlog after an outage.
+        drain: Drain = Drain::Interleave,
+            Words(&[("fifo", Drain::Fifo), ("interleave", Drain::Interleave), ("newest_first", Drain::NewestFirst)]);
+        /// With `"interleave"`, the backlog's share of the messages sent while live ones wait too.
+        backlog_percent as "backlog_share": u8 = 50, Share;
+        /// What waits becomes backlog if its oldest message is this old when the link comes up.
+        live_after: Duration = 30 * SECOND, Time(Duration::ZERO, DAY);
+        /// Messages sent and not yet confirmed. A cut repeats at most so many.
+        in_flight: u16 = 200, Count(1, 10_000);
+        /// Sends messages with the same routing key or topic together, as JSON lines.
+        batch: Batch = Batch::default(), Nested;
+        /// Average rate of sending.
+        bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "no cap");
+        /// AMQP's heartbeat or MQTT's keep-alive. `"0s"`: none.
+        heartbeat: Duration = MINUTE, Time(Duration::ZERO, 18 * HOUR);
+        /// Closes a connection that had no work for this long, unless it receives too. `"0s"`: never.
+        idle_close: Duration = Duration::ZERO, Time(Duration::ZERO, DAY);
+        /// The pause between attempts.
+        backoff: Backoff = Backoff::default(), Nested;
+        /// Reconnects when a message has had no answer for this long.
+        stall: Duration = MINUTE, Time(10 * TICK, HOUR);
+        /// Added to each message, as are the gateway's labels. Values may hold `{id}` and labels.
+        headers: BTreeMap<String, String> = BTreeMap::new(), Labels;
+        /// Whose identifier a message carries when its publisher gave one.
+        keeps_publisher_id as "message_id": bool = false, Words(&[("gateway", false), ("publisher", true)]);
+        /// The topic under which loss receipts go to the far end.
+        loss_topic: Option<String> = Some("gateway/{id}/loss".to_owned()), OrEmpty(SHORT_TEXT, "none are sent");
+    }
+    uplink {
+        /// Topic filters, or named queues as `"queue:NAME"`.
+        sources as "source": Vec<Source> = vec![Source::Topic("sensors/#".to_owned())], List(SOURCE);
+        /// The exchange at the far end; `""` is the default exchange.
+        exchange: String = "amq.topic".to_owned(), SHORT_TEXT;
+        /// May hold `{topic}` (with dots for slashes), `{id}` and labels.
+        routing_key: String = TOPIC_PLACEHOLDER.to_owned(), SHORT_TEXT;
+        /// Creates the exchange as a durable topic exchange. Otherwise it must exist.
+        declare: bool = false, Flag;
+        /// The target in AMQP 1.0. If empty, it is made of `exchange` and `routing_key`.
+        address: String = String::new(), TEXT;
+        /// The SASL mechanism. `"auto"` takes EXTERNAL with a client certificate and no user.
+        auth: Auth = Auth::Auto, Words(&AUTHS);
+        /// Publishes commands from a queue of the far end to local topics.
+        downlink: Option<Downlink> = None, OrEmpty(Nested, "none");
+    }
+    bridge {
+        /// Each as Mosquitto's `topic` line: `PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`.
+        topics: Vec<BridgeTopic> = Vec::new(),
+            Required(List(Text("a topic line", forms::parse_topic, BridgeTopic::to_string)), "a list such as [\"sensors/# out\"]");
+        /// The client identifier at the far end. May hold `{id}`, `{name}` of the bridge, and labels.
+        client_id: String = "{id}.{name}".to_owned(), SHORT_TEXT;
+        /// When true, the far end keeps no inbound messages while the link is down. The spool is kept either way.
+        clean_session: bool = false, Flag;
+        /// In MQTT 3.1.1 with inbound topics, asks the far end not to send the bridge's own messages back.
+        try_private: bool = true, Flag;
+        /// Passes the retain flag on.
+        retain: bool = true, Flag;
+        /// The ALPN protocol, such as `"x-amzn-mqtt-ca"` for AWS IoT Core on port 443.
+        alpn: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
+    }
+}
+
+table! {
+    /// `batch`.
+    #[derive(Copy)]
+    pub struct Batch {
+        /// Messages in a batch. 1: no batches.
+        messages: u16 = 1, Count(1, 10_000);
+        /// Bytes of a batch.
+        bytes: u64 = 128 * KIB, Size(KIB, MIB);
+        /// How long a message waits for its batch to fill.
+        wait: Duration = 2 * SECOND, Time(Duration::ZERO, HOUR);
+    }
+}
+
+table! {
+    /// `backoff`.
+    #[derive(Copy)]
+    pub struct Backoff {
+        /// The pause is random up to this, which doubles with each failure.
+        first: Duration = SECOND, Time(TICK, HOUR);
+        /// The longest pause.
+        max: Duration = 5 * MINUTE, Time(TICK, DAY);
+    }
+}
+
+table! {
+    /// `[uplink.NAME.downlink]`.
+    pub struct Downlink {
+        /// The queue at the far end, which must exist. May hold `{id}` and labels.
+        queue: String = String::new(), Required(SHORT_TEXT, "the queue at the far end");
+        /// A command is published under this and its routing key, as the user `uplink.NAME`.
+        topic_prefix: String = "cmd/".to_owned(), SHORT_TEXT;
+        /// An older command is rejected.
+        expire: Duration = 10 * MINUTE, Time(SECOND, 3650 * DAY);
+        /// What happens to a command without a timestamp that was already waiting when the link came up.
+        takes_unknown_age as "unknown_age": bool = false, Words(&[("drop", false), ("take", true)]);
+    }
+}
+
+table! {
+    /// `[bridge]`.
+    pub struct Crossing {
+        /// MQTT topics and the exchange `amq.topic` are one space: `a/b` is `a.b`. This cannot be turned off.
+        amqp: bool = true, Flag;
+    }
+}
+
+/// `[bridge.NAME]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bridge(pub Uplink);
+
+/// What a link speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    Amqp091,
+    Amqp10,
+    Mqtt5,
+    Mqtt311,
+}
+
+const PROTOCOLS: [(&str, Protocol); 4] = [
+    ("amqp091", Protocol::Amqp091),
+    ("amqp10", Protocol::Amqp10),
+    ("mqtt5", Protocol::Mqtt5),
+    ("mqtt311", Protocol::Mqtt311),
+];
+
+/// How an AMQP link logs in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Auth {
+    Auto,
+    Plain,
+    External,
+    Sas,
+    Anonymous,
+}
+
+const AUTHS: [(&str, Auth); 5] = [
+    ("auto", Auth::Auto),
+    ("plain", Auth::Plain),
+    ("external", Auth::External),
+    ("sas", Auth::Sas),
+    ("anonymous", Auth::Anonymous),
+];
+
+/// The order in which the segments of a spool are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Drain {
+    Fifo,
+    Interleave,
+    NewestFirst,
+}
+
+/// Where an uplink's messages come from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    Topic(String),
+    Queue(String),
+}
+
+/// The value of `password`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Credential {
+    /// `None`: it stands in the configuration file.
+    pub place: Option<Secret>,
+    /// Empty until its place has been read.
+    pub password: Password,
+}
+
+impl Protocol {
+    /// As in the configuration.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        PROTOCOLS[self as usize].0
+    }
+
+    #[must_use]
+    pub const fn is_mqtt(self) -> bool {
+        matches!(self, Self::Mqtt5 | Self::Mqtt311)
+    }
+}
+
+impl Config {
+    /// Uplinks and bridges.
+    pub fn all_uplinks(&self) -> impl Iterator<Item = &Uplink> {
+        self.uplinks.values().chain(self.bridges.values().map(|bridge| &bridge.0))
+    }
+
+    /// The same, to be changed.
+    pub fn all_uplinks_mut(&mut self) -> impl Iterator<Item = &mut Uplink> {
+        self.uplinks.values_mut().chain(self.bridges.values_mut().map(|bridge| &mut bridge.0))
+    }
+}
+
+impl Uplink {
+    /// `uplink.NAME` or `bridge.NAME`: the path of its table, and the user as whom it publishes.
+    #[must_use]
+    pub fn path(&self) -> String {
+        format!("{}.{}", if self.protocol.is_mqtt() { "bridge" } else { "uplink" }, self.name)
+    }
+
+    /// The queue in which it parks what the far end does not take.
+    #[must_use]
+    pub fn parking_queue(&self) -> String {
+        format!("{}.unroutable", self.name)
+    }
+
+    /// User and password for one of its URLs; `None` without a user.
+    #[must_use]
+    pub fn login<'a>(&'a self, url: &'a Url) -> Option<(&'a str, &'a [u8])> {
+        let password =
+            self.password.as_ref().map(|credential| &credential.password).or(url.password.as_ref());
+        Some((self.user.as_ref().or(url.user.as_ref())?, password.map_or(&[], |password| &password.0)))
+    }
+
+    /// The heartbeat in whole seconds, rounded up.
+    #[must_use]
+    pub fn heartbeat_s(&self) -> u16 {
+        u16::try_from(self.heartbeat.as_millis().div_ceil(1000)).unwrap_or(u16::MAX)
+    }
+
+    /// True with a down-link or an inbound topic.
+    #[must_use]
+    pub fn receives(&self) -> bool {
+        self.downlink.is_some() || self.topics.iter().any(|topic| topic.inbound)
+    }
+
+    /// The local topic filters whose messages it sends.
+    pub fn filters(&self) -> impl Iterator<Item = &str> {
+        let of_bridge =
+            self.topics.iter().filter(|topic| topic.outbound).map(|topic| topic.local.filter.as_str());
+        of_bridge.chain(self.sources.iter().filter_map(|source| match source {
+            Source::Topic(filter) => Some(filter.as_str()),
+            Source::Queue(_) => None,
+        }))
+    }
+
+    /// The interval of `durability`; `None` when acknowledgements wait for flash.
+    #[must_use]
+    pub const fn flush_interval(&self) -> Option<Duration> {
+        match self.durability {
+            Durability::Ack => None,
+            Durability::Every(interval) => Some(interval),
+        }
+    }
+
+    /// A copy with `{id}`, `{name}` and labels filled in, and the labels that have a value among its headers.
+    #[must_use]
+    pub fn filled(&self, gateway_id: &str, labels: &BTreeMap<String, String>) -> Self {
+        let labels = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let values = [("id", gateway_id), ("name", self.name.as_str())].into_iter().chain(labels.clone());
+        let mut filled = self.clone();
+        for (_, template) in filled.templates() {
+            for (name, value) in values.clone() {
+                *template = template.replace(&format!("{{{name}}}"), value);
+            }
+        }
+        for (name, value) in
+            labels.filter(|(name, value)| checks::is_header(name, value) && !value.is_empty())
+        {
+            filled.headers.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
+        filled
+    }
+
+    /// The values that may hold placeholders, with their keys.
+    fn templates(&mut self) -> Vec<(&'static str, &mut String)> {
+        let mut all = vec![
+            ("exchange", &mut self.exchange),
+            ("routing_key", &mut self.routing_key),
+            ("address", &mut self.address),
+            ("client_id", &mut self.client_id),
+        ];
+        all.extend(self.user.as_mut().map(|user| ("user", user)));
+        all.extend(self.loss_topic.as_mut().map(|topic| ("loss_topic", topic)));
+        all.extend(self.headers.values_mut().map(|value| ("headers", value)));
+        all.extend(self.downlink.as_mut().map(|downlink| ("downlink.queue", &mut downlink.queue)));
+        all
+    }
+}
+
+impl Default for Bridge {
+    /// MQTT promises order within a topic, so a bridge drains first in, first out.
+    fn default() -> Self {
+        Self(Uplink {
+            protocol: Protocol::Mqtt5,
+            drain: Drain::Fifo,
+            sources: Vec::new(),
+            ..Uplink::default()
+        })
+    }
+}
+
+impl Deref for Bridge {
+    type Target = Uplink;
+
+    fn deref(&self) -> &Uplink {
+        &self.0
+    }
+}
+
+impl DerefMut for Bridge {
+    fn deref_mut(&mut self) -> &mut Uplink {
+        &mut self.0
+    }
+}

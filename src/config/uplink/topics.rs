@@ -1,0 +1,119 @@
+//! The topics of a bridge, written as in Mosquitto: `PATTERN [out|in|both [QOS [LOCAL_PREFIX [REMOTE_PREFIX]]]]`.
+
+use std::fmt;
+
+use crate::topic::{TopicFilter, TopicName, matches};
+
+const FORM: &str = "expected \"PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]\"";
+
+/// One entry of a bridge's `topics`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct BridgeTopic {
+    pub outbound: bool,
+    pub inbound: bool,
+    /// Of the subscription at the far end. Outbound messages always use QoS 1, since only a PUBACK deletes them.
+    pub qos: u8,
+    pub local: TopicSide,
+    pub remote: TopicSide,
+    text: String,
+}
+
+/// The topics at one end of a bridge.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TopicSide {
+    /// Prefix and pattern.
+    pub filter: String,
+    prefix: String,
+}
+
+impl BridgeTopic {
+    /// Parses an entry. A word in double quotes may be empty or hold spaces.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let mut words = text.split('"').enumerate().flat_map(|(at, part)| match at % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        let pattern = words.next().ok_or(FORM)?;
+        let (outbound, inbound) = match words.next() {
+            None | Some("out") => (true, false),
+            Some("in") => (false, true),
+            Some("both") => (true, true),
+            Some(other) => return Err(format!("{other:?} is no direction; {FORM}")),
+        };
+        let qos = words.next().map_or(Some(1), |word| word.parse().ok().filter(|qos| *qos <= 2));
+        let qos = qos.ok_or_else(|| format!("the QoS must be 0, 1 or 2; {FORM}"))?;
+        let local = TopicSide::new(words.next().unwrap_or_default(), pattern)?;
+        let remote = TopicSide::new(words.next().unwrap_or_default(), pattern)?;
+        if words.next().is_some() {
+            return Err(FORM.to_owned());
+        }
+        Ok(Self { outbound, inbound, qos, local, remote, text: text.to_owned() })
+    }
+
+    /// The remote topic for a local one, if this entry sends it.
+    #[must_use]
+    pub fn to_remote(&self, topic: &str) -> Option<String> {
+        self.outbound.then(|| self.local.map(topic, &self.remote))?
+    }
+
+    /// The local topic for a remote one, if this entry receives it.
+    #[must_use]
+    pub fn to_local(&self, topic: &str) -> Option<String> {
+        self.inbound.then(|| self.remote.map(topic, &self.local))?
+    }
+}
+
+impl TopicSide {
+    fn new(prefix: &str, pattern: &str) -> Result<Self, String> {
+        if prefix.contains(['+', '#']) {
+            return Err(format!("the prefix {prefix:?} holds a wildcard"));
+        }
+        let filter = format!("{prefix}{pattern}");
+        TopicFilter::parse(&filter).map_err(|error| format!("{filter:?} is no topic filter: {error}"))?;
+        Ok(Self { filter, prefix: prefix.to_owned() })
+    }
+
+    fn map(&self, topic: &str, other: &Self) -> Option<String> {
+        let matched = matches(TopicFilter::parse(&self.filter).ok()?, TopicName::parse(topic).ok()?);
+        matched.then(|| match topic.strip_prefix(&self.prefix) {
+            Some(rest) => format!("{}{rest}", other.prefix),
+            // `a/#` matches `a` too.
+            None => other.prefix.trim_end_matches('/').to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for BridgeTopic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_are_exchanged_in_the_directions_given() {
+        for (entry, local, remote) in [
+            ("a/# both", "a/b", "a/b"),
+            ("# both 2 here/ there/", "here/x/y", "there/x/y"),
+            ("# both 2 here/ there/", "here", "there"),
+            ("\"a b/+\" both 0 \"\" site/", "a b/c", "site/a b/c"),
+            ("\"\" both 1 one other", "one", "other"),
+        ] {
+            let topic = BridgeTopic::parse(entry).unwrap();
+            assert_eq!(topic.to_remote(local).as_deref(), Some(remote));
+            assert_eq!(topic.to_local(remote).as_deref(), Some(local));
+            assert_eq!(topic.to_remote("elsewhere"), None);
+        }
+        assert_eq!(BridgeTopic::parse("a").unwrap().to_local("a"), None);
+        assert_eq!(BridgeTopic::parse("a in").unwrap().to_remote("a"), None);
+        for wrong in ["", "a up", "a in 3", "a/#/b", "# in 1 x y", "a in 1 +/ b/", "a in 1 b/ c/ d/"] {
+            assert!(BridgeTopic::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! The URL of a far end, as a cloud portal shows it. It is never shown with its password.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv6Addr};
+
+/// Schemes, whether they mean TLS, and their ports.
+const SCHEMES: [(&str, bool, u16); 4] =
+    [("amqp", false, 5672), ("amqps", true, 5671), ("mqtt", false, 1883), ("mqtts", true, 8883)];
+
+const AZURE_DOMAINS: [&str; 4] = [
+    ".servicebus.windows.net",
+    ".servicebus.chinacloudapi.cn",
+    ".servicebus.usgovcloudapi.net",
+    ".azure-devices.net",
+];
+
+/// Bytes that neither `Debug` nor `Display` shows.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Password(pub Vec<u8>);
+
+/// `SCHEME://[USER[:PASSWORD]@]HOST[:PORT][/PATH]`, with percent escapes undone.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Url {
+    pub scheme: &'static str,
+    pub tls: bool,
+    pub user: Option<String>,
+    pub password: Option<Password>,
+    /// An IPv6 address has no brackets here.
+    pub host: String,
+    pub port: u16,
+    /// Without the leading slash: the virtual host, or the entity. Empty if there is none.
+    pub path: String,
+}
+
+impl Url {
+    /// Parses a URL.
+    ///
+    /// # Errors
+    /// What is wrong. The text quotes nothing of the URL, as a password could be in any part of a malformed one.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        let (scheme, rest) =
+            text.trim().split_once("://").ok_or("expected a URL like \"amqps://host:5671/vhost\"")?;
+        let known = SCHEMES.into_iter().find(|(name, ..)| name.eq_ignore_ascii_case(scheme));
+        let (scheme, tls, default_port) = known.ok_or("the scheme must be amqp, amqps, mqtt or mqtts")?;
+        // The last @ ends the login, so a key that was pasted with its slashes still works.
+        let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
+        if rest.contains(['?', '#']) {
+            return Err("a URL takes no parameters here; use keys such as heartbeat and tls");
+        }
+        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let (host, port) = host_and_port(authority)?;
+        let (user, password) = match login.and_then(|login| login.split_once(':')) {
+            Some((user, password)) => (Some(user), Some(password)),
+            None => (login, None),
+        };
+        let path = unescaped_text(path)?;
+        if path.len() > usize::from(u8::MAX) {
+            return Err("the virtual host is longer than 255 bytes");
+        }
+        Ok(Self {
+            scheme,
+            tls,
+            user: user.map(unescaped_text).transpose()?,
+            password: password.map(unescaped).transpose()?.map(Password),
+            host: host.to_ascii_lowercase(),
+            port: port.unwrap_or(default_port),
+            path,
+        })
+    }
+
+    /// True for a host of Azure Service Bus, Event Hubs or IoT Hub.
+    #[must_use]
+    pub fn is_azure(&self) -> bool {
+        AZURE_DOMAINS.iter().any(|domain| self.host.ends_with(domain))
+    }
+
+    /// True when the connection does not leave this machine.
+    #[must_use]
+    pub fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    }
+}
+
+fn host_and_port(authority: &str) -> Result<(&str, Option<u16>), &'static str> {
+    let (host, port) = match authority.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((address, port)) if address.parse::<Ipv6Addr>().is_ok() => (address, port),
+        _ => {
+            let (host, port) = authority.split_at(authority.find(':').unwrap_or(authority.len()));
+            if host.is_empty()
+                || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+            {
+                return Err("the host must be a name, an IPv4 address, or an IPv6 address in brackets");
+            }
+            (host, port)
+        }
+    };
+    if port.is_empty() {
+        return Ok((host, None));
+    }
+    let port = port.strip_prefix(':').and_then(|digits| digits.parse().ok()).filter(|port| *port != 0);
+    Ok((host, Some(port.ok_or("the port must be a number from 1 to 65535")?)))
+}
+
+fn unescaped(text: &str) -> Result<Vec<u8>, &'static str> {
+    let mut parts = text.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let escape = part.split_at_checked(2).filter(|(digits, _)| !digits.starts_with('+'));
+        let escape = escape.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
+        let (byte, rest) =
+            escape.ok_or("% must be followed by two hexadecimal digits; write % itself as %25")?;
+        bytes.push(byte);
+        bytes.extend_from_slice(rest.as_bytes());
+    }
+    Ok(bytes)
+}
+
+fn unescaped_text(text: &str) -> Result<String, &'static str> {
+    String::from_utf8(unescaped(text)?).map_err(|_| "a percent escape is not UTF-8")
+}
+
+fn escaped(text: &str) -> String {
+    let escape = |byte: u8| match byte {
+        b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(escape).collect()
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://", self.scheme)?;
+        if let Some(user) = &self.user {
+            write!(f, "{}@", escaped(user))?;
+        }
+        let (open, close) = if self.host.contains(':') { ("[", "]") } else { ("", "") };
+        write!(f, "{open}{}{close}:{}", self.host, self.port)?;
+        if self.path.is_empty() { Ok(()) } else { write!(f, "/{}", escaped(&self.path)) }
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_of_portals_are_read_and_shown_without_their_password() {
+        for (text, shown, password) in [
+            ("amqp://localhost", "amqp://localhost:5672", None),
+            (
+                "AMQPS://gw:s3%40cret@Broker.Example/%2f",
+                "amqps://gw@broker.example:5671/%2F",
+                Some("s3@cret"),
+            ),
+            ("amqps://rule:s3/c+r@t=@ns.example:1/hub", "amqps://rule@ns.example:1/hub", Some("s3/c+r@t=")),
+            ("mqtts://[::1]/", "mqtts://[::1]:8883", None),
+        ] {
+            let url = Url::parse(text).unwrap();
+            assert_eq!(url.to_string(), shown);
+            assert_eq!(url.password, password.map(|text| Password(text.into())));
+            assert!(!format!("{url:?}").contains("s3"));
+        }
+    }
+
+    #[test]
+    fn malformed_urls_are_refused() {
+        let wrong = "host http://a amqp:// amqp://a:0 amqp://a:70000 amqp://::1 amqp://[::1]x amqp://a/%2 \
+                     amqp://a/%é0 amqp://a/%ff amqp://a?heartbeat=5 amqp://gw:secret";
+        for text in wrong.split(' ') {
+            assert!(Url::parse(text).is_err(), "{text}");
+        }
+    }
+}

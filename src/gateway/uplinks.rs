@@ -1,0 +1,71 @@
+//! Uplinks as part of the gateway: lends them broker and ACL, and chooses the link for each protocol.
+
+use super::protocols::interop;
+use super::services::ServiceEvent;
+use super::{Gateway, StoreCondition, Ticket};
+use crate::config::uplink::Protocol;
+use crate::documents::UplinkStatus;
+use crate::time::Now;
+use crate::uplink::link::amqp091::Amqp091Link;
+use crate::uplink::link::mqtt::MqttLink;
+use crate::uplink::link::{Link, LinkSetup};
+use crate::uplink::{Context, Order, Protocols, UplinkOutput, Uplinks};
+
+pub(super) const PROTOCOLS: Protocols = Protocols { open_link, header: interop::READER.header };
+
+fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {
+    match setup.uplink.protocol {
+        Protocol::Amqp091 => Box::new(Amqp091Link::new(setup, interop::amqp091_properties)),
+        Protocol::Amqp10 => unreachable!("the configuration refuses it"),
+        Protocol::Mqtt5 | Protocol::Mqtt311 => Box::new(MqttLink::new(setup, interop::mqtt5_properties)),
+    }
+}
+
+impl Gateway {
+    /// The uplinks, to look at.
+    #[must_use]
+    pub const fn uplinks(&self) -> &Uplinks {
+        &self.uplinks
+    }
+
+    /// Calls the uplinks, and passes on what that made the broker say.
+    pub fn with_uplinks<T>(&mut self, now: Now, call: impl FnOnce(&mut Uplinks, &mut Context<'_>) -> T) -> T {
+        let mut context = Context {
+            now,
+            broker: &mut self.broker,
+            acl: self.acl.as_ref(),
+            denials: &self.tally.denials,
+            flash_works: self.store.condition == StoreCondition::Working,
+        };
+        let result = call(&mut self.uplinks, &mut context);
+        self.drain(now);
+        result
+    }
+
+    /// Carries out an operator's order; the ticket is told when it is on flash. `None` when there is no such uplink.
+    pub fn order_uplink(&mut self, now: Now, name: &str, order: Order) -> Option<(UplinkStatus, Ticket)> {
+        let status = self.with_uplinks(now, |uplinks, context| uplinks.order(context, name, order))?;
+        let gate = self.broker.commit(now);
+        Some((status, self.answer_behind(now, gate)))
+    }
+
+    /// The next thing that uplinks ask of the driver.
+    pub fn poll_uplink_output(&mut self) -> Option<UplinkOutput> {
+        self.uplinks.poll_output()
+    }
+
+    /// Each uplink and bridge, by name.
+    #[must_use]
+    pub fn uplink_status(&self, now: Now) -> Vec<UplinkStatus> {
+        self.uplinks.status(now, &self.broker)
+    }
+
+    pub(super) fn serve_uplinks(&mut self, now: Now, event: ServiceEvent) {
+        match event {
+            ServiceEvent::Deliver(delivery) => self.uplinks.delivered(now, &mut self.broker, delivery),
+            ServiceEvent::ConsumerEnded { consumer } => self.uplinks.source_ended(consumer),
+            // Uplinks look at their gates in every round.
+            ServiceEvent::GatesMayBeDue => {}
+        }
+    }
+}

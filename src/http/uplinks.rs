@@ -1,0 +1,81 @@
+//! The routes of uplinks and bridges.
+
+use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
+use crate::documents::{Document, UplinkStatus, UplinkTest};
+
+/// What a request asks of uplinks.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum UplinkOperation {
+    List,
+    Pause,
+    Resume,
+    Flush,
+    Test,
+    Replay,
+}
+
+use UplinkOperation::{Flush, List, Pause, Replay, Resume, Test};
+
+const fn order<D: Document>(
+    operation: UplinkOperation,
+    path: &'static str,
+    name: &'static str,
+    summary: &'static str,
+) -> Route {
+    let errors = &[BAD_PARAMETER, NOT_FOUND, FLASH];
+    Route {
+        method: "POST",
+        access: Access::Operator,
+        errors,
+        ..json::<D>(Operation::Uplink(operation), path, name, summary)
+    }
+}
+
+const fn flag(name: &'static str, summary: &'static str) -> Parameter {
+    Parameter { kind: Kind::Flag, ..text(name, summary) }
+}
+
+pub(super) static ROUTES: &[Route] = &[
+    json::<Vec<UplinkStatus>>(Operation::Uplink(List), "/api/v1/uplinks", "uplinks", "Uplinks and bridges"),
+    order::<UplinkStatus>(
+        Pause,
+        "/api/v1/uplinks/{uplink}/pause",
+        "pauseUplink",
+        "Disconnects and keeps spooling, also across restarts",
+    ),
+    order::<UplinkStatus>(Resume, "/api/v1/uplinks/{uplink}/resume", "resumeUplink", "Ends a pause"),
+    Route {
+        parameters: &[flag("parked", "Send the parked messages again too")],
+        ..order::<UplinkStatus>(
+            Flush,
+            "/api/v1/uplinks/{uplink}/flush",
+            "flushUplink",
+            "Connects and sends now, without waiting for back-off or batches",
+        )
+    },
+    Route {
+        errors: &[BAD_PARAMETER, NOT_FOUND, (424, "A step failed; the answer lists the steps too")],
+        ..order::<UplinkTest>(
+            Test,
+            "/api/v1/uplinks/{uplink}/test",
+            "testUplink",
+            "Tries name, TCP, TLS, login and exchange on a connection of its own",
+        )
+    },
+    Route {
+        parameters: &[
+            Parameter { required: true, ..text("uplink", "The uplink or bridge that sends them") },
+            text("from", "From this moment on: 1h (ago), RFC 3339, or milliseconds since 1970"),
+            text("to", "Before this moment [default: now]"),
+            text("topic", "Topics, as an MQTT filter"),
+            flag("cancel", "End the replay that runs; what it has spooled is still sent"),
+        ],
+        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The uplink is replaying already, or not enabled"), FLASH],
+        ..order::<UplinkStatus>(
+            Replay,
+            "/api/v1/collections/{collection}/replay",
+            "replay",
+            "Starts to send stored readings through an uplink again",
+        )
+    },
+];

@@ -1,0 +1,125 @@
+//! `uplink test`: a connection of its own to each URL, step by step. It sends no message and leaves the running one alone.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt;
+use tokio::task::spawn_local;
+use tokio::time::timeout;
+
+use super::dial::{Stream, Transport, describe};
+use super::{say_farewell, write_all};
+use crate::config::uplink::{Uplink, Url};
+use crate::documents::{UplinkTest, UplinkTestStep};
+use crate::net::core::Core;
+use crate::time::Mono;
+use crate::uplink::link::{LinkEvent, Step, Wire};
+use crate::uplink::{advice, printable};
+
+/// Time for all steps: the command line waits a little longer for its answer.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+/// The walk to one URL.
+struct Probe {
+    core: Rc<Core>,
+    config: Uplink,
+    url: Url,
+    /// The step under way, and when it began.
+    step: Cell<(Step, Mono)>,
+    done: RefCell<Vec<UplinkTestStep>>,
+}
+
+/// Tries all URLs at once. `None` when there is no such uplink.
+pub(super) async fn test(core: &Rc<Core>, name: &str) -> Option<UplinkTest> {
+    let config = core.gateway.borrow().uplinks().config(name)?.clone();
+    let transport = core.dialer.transports.borrow().get(name)?.clone();
+    let start = |url: &Url| {
+        let step = Cell::new((Step::Name, core.clock.get().now().mono));
+        let probe = Probe {
+            core: Rc::clone(core),
+            config: config.clone(),
+            url: url.clone(),
+            step,
+            done: RefCell::default(),
+        };
+        spawn_local(probe.run(transport.clone()))
+    };
+    let mut all = UplinkTest { error: None, steps: Vec::new() };
+    for probe in config.urls.iter().map(start).collect::<Vec<_>>() {
+        let one = probe.await.ok()?;
+        all.error = all.error.or(one.error);
+        all.steps.extend(one.steps);
+    }
+    Some(all)
+}
+
+impl Probe {
+    async fn run(self, transport: Transport) -> UplinkTest {
+        let walk = async {
+            let now = self.core.clock.get().now();
+            let stream =
+                transport.dial(&self.url, now, |next, found| self.record(true, &found, next)).await?;
+            self.converse(stream).await.map_err(|error| describe(&error))
+        };
+        let walked = timeout(PATIENCE.min(self.config.stall), walk)
+            .await
+            .unwrap_or_else(|_| Err("no answer".to_owned()));
+        let error = walked.err().map(|why| {
+            let (step, _) = self.step.get();
+            self.record(false, &why, step);
+            format!(
+                "{}: step {} failed: {}; {}",
+                self.url,
+                step.name(),
+                printable(&why),
+                advice(step, &self.config)
+            )
+        });
+        UplinkTest { error, steps: self.done.into_inner() }
+    }
+
+    async fn converse(&self, mut stream: Stream) -> io::Result<()> {
+        let mut link = self.core.gateway.borrow().uplinks().probe(&self.config, &self.url);
+        let (mut wire, mut input) = (Wire::default(), Vec::with_capacity(4096));
+        link.open(self.core.clock.get().now(), &mut wire);
+        while self.step.get().0 != Step::Transfer {
+            write_all(&mut stream, &mut wire.output).await?;
+            if stream.read_buf(&mut input).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            let taken = link.receive(self.core.clock.get().now(), &input, &mut wire);
+            wire.events.drain(..).for_each(|event| self.note(&event));
+            input.drain(..taken.map_err(|failure| io::Error::other(failure.reason))?);
+        }
+        link.close(&mut wire);
+        spawn_local(async move { say_farewell(&mut stream, wire.output).await });
+        Ok(())
+    }
+
+    fn note(&self, event: &LinkEvent) {
+        let config = &self.config;
+        match event {
+            LinkEvent::LoggedIn if self.step.get().0 == Step::Login => {
+                self.record(true, config.login(&self.url).map_or("accepted", |(user, _)| user), Step::Target);
+            }
+            LinkEvent::Ready if config.protocol.is_mqtt() => {
+                self.record(true, "no subscription refused", Step::Transfer)
+            }
+            LinkEvent::Ready if config.address.is_empty() => {
+                self.record(true, &config.exchange, Step::Transfer)
+            }
+            LinkEvent::Ready => self.record(true, &config.address, Step::Transfer),
+            _ => {}
+        }
+    }
+
+    /// Ends the step under way and begins `next`.
+    fn record(&self, ok: bool, detail: &str, next: Step) {
+        let now = self.core.clock.get().now().mono;
+        let (step, began) = self.step.replace((next, now));
+        let (url, step, took_ms) = (self.url.to_string(), step.name().to_owned(), (now.0 - began.0) / 1000);
+        self.done.borrow_mut().push(UplinkTestStep { url, step, ok, took_ms, detail: printable(detail) });
+    }
+}

@@ -1,0 +1,40 @@
+//! Listens to the kernel's news of addresses and routes, so that an uplink retries as soon as the network is back.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustix::net::netlink::SocketAddrNetlink;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with};
+use tokio::net::UdpSocket;
+
+use crate::net::core::Core;
+
+/// `RTMGRP_LINK`, `_IPV4_IFADDR`, `_IPV4_ROUTE` and `_IPV6_ROUTE` of rtnetlink(7).
+const GROUPS: u32 = 0x1 | 0x10 | 0x40 | 0x400;
+
+/// News comes in bursts; the route and the name server follow the address.
+const SETTLING: Duration = Duration::from_millis(500);
+
+pub(super) async fn watch(core: Rc<Core>) {
+    if let Err(error) = listen(&core).await {
+        tracing::info!(%error, "changes of the network are not seen; uplinks retry by their back-off");
+    }
+}
+
+async fn listen(core: &Core) -> io::Result<()> {
+    let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
+    let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
+    bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
+    // To the runtime it is a datagram socket like any other.
+    let socket = UdpSocket::from_std(socket.into())?;
+    loop {
+        // What changed does not matter, nor that the kernel dropped some of its news.
+        drop(socket.recv(&mut [0; 16]).await);
+        tokio::time::sleep(SETTLING).await;
+        while socket.try_recv(&mut [0; 16]).is_ok() {}
+        let now = core.clock.get().now();
+        core.gateway.borrow_mut().with_uplinks(now, |uplinks, _| uplinks.nudge(now));
+        core.kick();
+    }
+}

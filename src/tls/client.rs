@@ -1,0 +1,87 @@
+//! The client's side of TLS, for uplinks: whom to trust, and which certificate to show.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::sign::SingleCertAndKey;
+use rustls::time_provider::TimeProvider;
+use rustls::{ClientConfig, RootCertStore};
+
+use super::{Certificates, TlsError, certificates, provider, unreadable};
+use crate::config::{ConfigSource, TlsFiles};
+use crate::time::Wall;
+
+/// Where Debian and Yocto, Fedora, SUSE, and Alpine and OpenWrt keep the system's roots.
+const SYSTEM_ROOTS: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+/// What a `[tls.*]` table's files hold for a client.
+#[derive(Debug, Default)]
+pub struct ClientCertificates {
+    /// `None`: the system's.
+    roots: Option<Vec<CertificateDer<'static>>>,
+    own: Option<Certificates>,
+}
+
+/// The time by which the far end's certificate is judged.
+#[derive(Debug)]
+struct FixedTime(Wall);
+
+impl ClientCertificates {
+    /// Reads `ca`, `cert` and `key`, as far as the table has them.
+    ///
+    /// # Errors
+    /// What is wrong, for each file.
+    pub fn load(files: &TlsFiles, source: &dyn ConfigSource) -> Result<Self, Vec<TlsError>> {
+        let read_roots = |file: &Path| {
+            let failed = |error| TlsError { key: "ca", file: file.to_owned(), reason: unreadable(&error) };
+            certificates("ca", file, &source.read(file).map_err(failed)?)
+        };
+        let roots = files.ca.as_deref().map(read_roots).transpose();
+        let own = files.has_identity().then(|| Certificates::load(files, source)).transpose();
+        match (roots, own) {
+            (Ok(roots), Ok(own)) => Ok(Self { roots, own }),
+            (roots, own) => Err(roots.err().into_iter().chain(own.err().into_iter().flatten()).collect()),
+        }
+    }
+
+    /// What one handshake at the time `now` needs.
+    ///
+    /// # Errors
+    /// There is no root to trust.
+    pub fn into_config(self, now: Wall, source: &dyn ConfigSource) -> Result<ClientConfig, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.roots.unwrap_or_else(|| system_roots(source)));
+        if roots.is_empty() {
+            return Err(
+                "no root certificates; install ca-certificates, or set ca in a [tls.*] table".to_owned()
+            );
+        }
+        let builder = ClientConfig::builder_with_details(provider(), Arc::new(FixedTime(now)))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .with_root_certificates(roots);
+        Ok(match self.own {
+            Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.key))),
+            None => builder.with_no_client_auth(),
+        })
+    }
+}
+
+fn system_roots(source: &dyn ConfigSource) -> Vec<CertificateDer<'static>> {
+    let pem = SYSTEM_ROOTS.iter().find_map(|path| source.read(Path::new(path)).ok()).unwrap_or_default();
+    CertificateDer::pem_slice_iter(&pem).flatten().collect()
+}
+
+impl TimeProvider for FixedTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(Duration::from_millis(self.0.0)))
+    }
+}

@@ -1,0 +1,48 @@
+//! Which message of a spool goes next: loss receipts, then the segments as `drain` says, then a replay.
+
+use super::parcel::Item;
+use crate::broker::{Broker, QueueIndex, SpoolIndex};
+use crate::config::uplink::{Drain, Uplink};
+use crate::time::Now;
+
+/// See the module's head.
+#[derive(Debug, Default)]
+pub(super) struct Lanes {
+    /// What live messages have earned the backlog, in hundredths of a message.
+    backlog_credit: u8,
+}
+
+impl Lanes {
+    /// Takes the next message; it stays in its queue until it is settled. `None` also while it is read from flash.
+    pub fn take(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        spool: SpoolIndex,
+        config: &Uplink,
+    ) -> Option<Item> {
+        let queues = broker.spool_queues(spool);
+        let has_ready = |queue: &QueueIndex| broker.queue_facts(*queue).is_some_and(|facts| facts.ready > 0);
+        let mut segments = queues.segments.iter().copied().filter(has_ready);
+        let (oldest, youngest) = (segments.next(), segments.next_back());
+        let live = youngest.filter(|youngest| *youngest == queues.live());
+        let queue = match (config.drain, oldest, live) {
+            _ if has_ready(&queues.receipts) => queues.receipts,
+            (_, None, _) => Some(queues.replay).filter(has_ready)?,
+            (Drain::NewestFirst, Some(oldest), _) => youngest.unwrap_or(oldest),
+            (Drain::Interleave, Some(backlog), Some(live)) => {
+                let [first, second] =
+                    if self.is_backlogs_turn(config) { [backlog, live] } else { [live, backlog] };
+                return Item::take(now, broker, first).or_else(|| Item::take(now, broker, second));
+            }
+            (Drain::Fifo | Drain::Interleave, Some(oldest), _) => oldest,
+        };
+        Item::take(now, broker, queue)
+    }
+
+    const fn is_backlogs_turn(&mut self, config: &Uplink) -> bool {
+        let credit = self.backlog_credit + config.backlog_percent;
+        self.backlog_credit = credit % 100;
+        credit >= 100
+    }
+}

@@ -1,0 +1,557 @@
+//! The AMQP 0-9-1 link: one channel in confirm mode, mandatory publishes, and a consumer for the down-link.
+//!
+//! The far end sends `basic.return` before the `basic.ack` of the same message and does not say which publish it returns.
+//! The link finds it by message-id and routing key, and turns the ack that follows into [`Outcome::Unroutable`].
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{
+    COMMANDS_IN_FLIGHT, Command, Failure, HeaderValue, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing,
+    Token, Verdict, Wire,
+};
+use crate::amqp091::codec::method::{basic, channel, confirm, connection, exchange, queue};
+use crate::amqp091::codec::{
+    self, Arguments, BasicProperties, Decoded, EncodeError, FieldTable, FieldTableBuilder, FieldValue, Frame,
+    FrameType, LongString, Method, PROTOCOL_HEADER, ProtocolError, ShortString,
+};
+use crate::config::uplink::{Auth, Uplink, Url};
+use crate::message::{Assurance, Message, PROPERTIES_AMQP091, swap_separators};
+use crate::time::{Mono, Now, Wall};
+
+const CHANNEL: u16 = 1;
+const FRAME_BYTES_MIN: u32 = 4096;
+const FRAME_BYTES_MAX: u32 = 128 * 1024;
+
+/// Reply codes that say the login, a right or a name is wrong.
+const DENIALS: [u16; 4] = [402, 403, 404, 530];
+
+/// A timestamp above this cannot be seconds: its sender wrote milliseconds.
+const TIMESTAMP_S_MAX: u64 = 100_000_000_000;
+
+/// The encoded properties of class basic for a message of any protocol.
+pub type Convert = fn(&Message) -> Cow<'_, [u8]>;
+
+/// See the module's head.
+#[derive(Debug)]
+pub struct Amqp091Link {
+    uplink: Uplink,
+    url: Url,
+    connection_name: String,
+    convert: Convert,
+    is_probe: bool,
+    message_bytes_max: usize,
+    greeted: bool,
+    /// Replies that the channel's set-up still waits for.
+    replies_owed: u8,
+    frame_bytes_max: u32,
+    heartbeat: Duration,
+    heard_at: Mono,
+    spoke_at: Mono,
+    flowing: bool,
+    published: u64,
+    unconfirmed: BTreeMap<u64, Unconfirmed>,
+    content: Option<Content>,
+    /// Commands that were in the queue when the link opened and have not come yet.
+    commands_waiting: u32,
+}
+
+#[derive(Debug)]
+struct Unconfirmed {
+    token: Token,
+    fingerprint: u32,
+    body_bytes: usize,
+    returned: Option<String>,
+}
+
+/// A message that is arriving frame by frame.
+#[derive(Debug)]
+struct Content {
+    purpose: Purpose,
+    key: Vec<u8>,
+    properties: Vec<u8>,
+    /// `None` before the content header.
+    bytes_left: Option<u64>,
+    /// `None` when it is not needed or too large.
+    body: Option<Vec<u8>>,
+}
+
+#[derive(Debug)]
+enum Purpose {
+    Return(String),
+    Deliver { tag: u64, redelivered: bool },
+}
+
+impl Amqp091Link {
+    #[must_use]
+    pub fn new(setup: LinkSetup<'_>, convert: Convert) -> Self {
+        Self {
+            uplink: setup.uplink.clone(),
+            url: setup.url.clone(),
+            connection_name: format!("{}/{}", setup.gateway_id, setup.uplink.name),
+            convert,
+            is_probe: setup.is_probe,
+            message_bytes_max: setup.message_bytes_max,
+            greeted: false,
+            replies_owed: 0,
+            frame_bytes_max: FRAME_BYTES_MAX,
+            heartbeat: Duration::ZERO,
+            heard_at: Mono(0),
+            spoke_at: Mono(0),
+            flowing: true,
+            published: 0,
+            unconfirmed: BTreeMap::new(),
+            content: None,
+            commands_waiting: 0,
+        }
+    }
+
+    fn handle_frame(&mut self, now: Now, frame: Frame<'_>, wire: &mut Wire) -> Result<(), Failure> {
+        match frame.frame_type {
+            FrameType::Heartbeat => Ok(()),
+            FrameType::Header | FrameType::Body => self.handle_content(now, frame, wire),
+            FrameType::Method => match frame.method().map_err(malformed)? {
+                Method::Connection(method) => self.handle_connection(method, wire),
+                Method::Channel(method) => self.handle_channel(method, wire),
+                Method::Basic(method) => self.handle_basic(method, wire),
+                Method::Queue(queue::Method::DeclareOk(found)) => {
+                    self.commands_waiting = found.message_count;
+                    self.count_reply(wire)
+                }
+                Method::Exchange(exchange::Method::DeclareOk(_))
+                | Method::Confirm(confirm::Method::SelectOk(_)) => self.count_reply(wire),
+                other => Err(unexpected(other.id())),
+            },
+        }
+    }
+
+    fn handle_connection(&mut self, method: connection::Method<'_>, wire: &mut Wire) -> Result<(), Failure> {
+        match method {
+            connection::Method::Start(start) if !self.greeted => self.log_in(start.mechanisms.0, wire)?,
+            connection::Method::Tune(tune) => self.tune(tune, wire),
+            connection::Method::OpenOk(_) => {
+                wire.tell(LinkEvent::LoggedIn);
+                send(wire, CHANNEL, &channel::Open {});
+            }
+            connection::Method::Blocked(blocked) => wire.tell(LinkEvent::Blocked(blocked.reason.to_owned())),
+            connection::Method::Unblocked(_) => wire.tell(LinkEvent::Unblocked),
+            connection::Method::Close(close) => {
+                send(wire, 0, &connection::CloseOk {});
+                return Err(closed(close.reply_code, close.reply_text));
+            }
+            other => return Err(unexpected(other.id())),
+        }
+        Ok(())
+    }
+
+    fn log_in(&mut self, offered: &[u8], wire: &mut Wire) -> Result<(), Failure> {
+        self.greeted = true;
+        let offered = String::from_utf8_lossy(offered);
+        let offers = |mechanism| offered.split(' ').any(|one| one == mechanism);
+        let login = self.uplink.login(&self.url);
+        let by_certificate =
+            self.url.tls && self.uplink.has_certificate && login.is_none() && offers("EXTERNAL");
+        let (user, password) = login.unwrap_or(("guest", b"guest"));
+        let (mechanism, response) = match self.uplink.auth {
+            Auth::External => ("EXTERNAL", Vec::new()),
+            Auth::Auto if by_certificate => ("EXTERNAL", Vec::new()),
+            Auth::Anonymous => ("ANONYMOUS", Vec::new()),
+            Auth::Auto | Auth::Plain | Auth::Sas => {
+                ("PLAIN", [b"\0", user.as_bytes(), b"\0", password].concat())
+            }
+        };
+        if !offers(mechanism) {
+            return Err(Failure::denied(format!("the far end offers {offered}, not {mechanism}")));
+        }
+        let properties = self.client_properties().expect("the names are short");
+        let (client_properties, response) = (properties.table(), LongString(&response));
+        send(wire, 0, &connection::StartOk { client_properties, mechanism, response, locale: "en_US" });
+        Ok(())
+    }
+
+    fn client_properties(&self) -> Result<FieldTableBuilder, EncodeError> {
+        let mut capabilities = FieldTableBuilder::new();
+        for name in
+            ["authentication_failure_close", "basic.nack", "connection.blocked", "consumer_cancel_notify"]
+        {
+            capabilities.push(name, FieldValue::Boolean(true))?;
+        }
+        let mut properties = FieldTableBuilder::new();
+        properties.push("product", FieldValue::LongString(b"gatewayd"))?;
+        properties.push("version", FieldValue::LongString(env!("CARGO_PKG_VERSION").as_bytes()))?;
+        properties.push("connection_name", FieldValue::LongString(self.connection_name.as_bytes()))?;
+        properties.push("capabilities", FieldValue::Table(capabilities.table()))?;
+        Ok(properties)
+    }
+
+    /// The configured heartbeat holds, also above the far end's proposal: on a metered line it is the operator's choice.
+    fn tune(&mut self, proposed: connection::Tune, wire: &mut Wire) {
+        if proposed.frame_max != 0 {
+            self.frame_bytes_max = proposed.frame_max.clamp(FRAME_BYTES_MIN, FRAME_BYTES_MAX);
+        }
+        let heartbeat = self.uplink.heartbeat_s();
+        self.heartbeat = Duration::from_secs(heartbeat.into());
+        send(
+            wire,
+            0,
+            &connection::TuneOk { channel_max: CHANNEL, frame_max: self.frame_bytes_max, heartbeat },
+        );
+        let virtual_host = if self.url.path.is_empty() { "/" } else { &self.url.path };
+        send(wire, 0, &connection::Open { virtual_host });
+    }
+
+    fn handle_channel(&mut self, method: channel::Method<'_>, wire: &mut Wire) -> Result<(), Failure> {
+        match method {
+            channel::Method::OpenOk(_) => self.set_up(wire).map_err(|_| {
+                Failure::denied(
+                    "the name of the exchange or of the down-link's queue is longer than 255 bytes",
+                )
+            })?,
+            channel::Method::Flow(channel::Flow { active }) => {
+                self.flowing = active;
+                send(wire, CHANNEL, &channel::FlowOk { active });
+                wire.tell(if active {
+                    LinkEvent::Unblocked
+                } else {
+                    LinkEvent::Blocked("channel.flow".into())
+                });
+            }
+            channel::Method::Close(close) => {
+                send(wire, CHANNEL, &channel::CloseOk {});
+                self.close(wire);
+                self.blame_size(close.reply_text, wire);
+                return Err(closed(close.reply_code, close.reply_text));
+            }
+            other => return Err(unexpected(other.id())),
+        }
+        Ok(())
+    }
+
+    /// A message above the far end's limit closes the channel. The largest one in flight is surely above it.
+    fn blame_size(&self, text: &str, wire: &mut Wire) {
+        let largest = self.unconfirmed.values().max_by_key(|sent| sent.body_bytes);
+        if let Some(largest) = largest.filter(|_| text.contains("size") && text.contains("larger than")) {
+            wire.tell(LinkEvent::Answered(largest.token, Outcome::Refused(text.to_owned())));
+        }
+    }
+
+    /// Sends all requests of the set-up at once: a slow line pays one round trip.
+    fn set_up(&mut self, wire: &mut Wire) -> Result<(), EncodeError> {
+        let (arguments, no_wait, auto_delete, durable) = (FieldTable::EMPTY, false, false, true);
+        let mut requests = vec![Method::Confirm(confirm::Method::Select(confirm::Select { no_wait }))];
+        let exchange = self.uplink.exchange.as_str();
+        let passive = !self.uplink.declare;
+        if !exchange.is_empty() {
+            let (kind, passive, internal) = ("topic", passive || exchange.starts_with("amq."), false);
+            let declare = exchange::Declare {
+                exchange,
+                kind,
+                passive,
+                durable,
+                auto_delete,
+                internal,
+                no_wait,
+                arguments,
+            };
+            requests.push(Method::Exchange(exchange::Method::Declare(declare)));
+        }
+        if let Some(downlink) = &self.uplink.downlink {
+            let (queue, exclusive) = (downlink.queue.as_str(), false);
+            let declare =
+                queue::Declare { queue, passive: true, durable, exclusive, auto_delete, no_wait, arguments };
+            requests.push(Method::Queue(queue::Method::Declare(declare)));
+            if !self.is_probe {
+                let qos = basic::Qos { prefetch_size: 0, prefetch_count: COMMANDS_IN_FLIGHT, global: false };
+                let (consumer_tag, no_local, no_ack) = ("downlink", false, false);
+                let consume =
+                    basic::Consume { queue, consumer_tag, no_local, no_ack, exclusive, no_wait, arguments };
+                requests
+                    .extend([basic::Method::Qos(qos), basic::Method::Consume(consume)].map(Method::Basic));
+            }
+        }
+        self.replies_owed = u8::try_from(requests.len()).expect("at most five");
+        requests.iter().try_for_each(|request| wire.output.append(|out| request.encode(out, CHANNEL)))
+    }
+
+    fn count_reply(&mut self, wire: &mut Wire) -> Result<(), Failure> {
+        self.replies_owed = self.replies_owed.checked_sub(1).ok_or_else(|| unexpected("reply"))?;
+        if self.replies_owed == 0 {
+            wire.tell(LinkEvent::Ready);
+        }
+        Ok(())
+    }
+
+    fn handle_basic(&mut self, method: basic::Method<'_>, wire: &mut Wire) -> Result<(), Failure> {
+        match method {
+            basic::Method::QosOk(_) | basic::Method::ConsumeOk(_) => self.count_reply(wire)?,
+            basic::Method::Ack(ack) => self.answer(ack.delivery_tag, ack.multiple, &Outcome::Confirmed, wire),
+            basic::Method::Nack(nack) => {
+                let busy =
+                    Outcome::Throttled("basic.nack: a queue of the far end is full or failing".into(), None);
+                self.answer(nack.delivery_tag, nack.multiple, &busy, wire);
+            }
+            basic::Method::Return(back) => {
+                let why = format!("{} {}", back.reply_code, back.reply_text);
+                self.begin_content(Purpose::Return(why), back.routing_key)?;
+            }
+            basic::Method::Deliver(basic::Deliver {
+                delivery_tag: tag, redelivered, routing_key, ..
+            }) => {
+                self.begin_content(Purpose::Deliver { tag, redelivered }, routing_key)?;
+            }
+            basic::Method::Cancel(_) => {
+                return Err(Failure::broken("the far end cancelled the down-link's consumer"));
+            }
+            other => return Err(unexpected(other.id())),
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, tag: u64, multiple: bool, outcome: &Outcome, wire: &mut Wire) {
+        let tags = match (multiple, tag) {
+            (false, _) => tag..=tag,
+            (true, 0) => 0..=u64::MAX,
+            (true, _) => 0..=tag,
+        };
+        for (_, sent) in self.unconfirmed.extract_if(tags, |_, _| true) {
+            let outcome = sent.returned.map_or_else(|| outcome.clone(), Outcome::Unroutable);
+            wire.tell(LinkEvent::Answered(sent.token, outcome));
+        }
+    }
+
+    fn begin_content(&mut self, purpose: Purpose, key: ShortString<'_>) -> Result<(), Failure> {
+        let content = Content {
+            purpose,
+            key: key.as_bytes().into(),
+            properties: Vec::new(),
+            bytes_left: None,
+            body: None,
+        };
+        self.content.replace(content).map_or(Ok(()), |_| Err(unexpected("method inside a message")))
+    }
+
+    fn handle_content(&mut self, now: Now, frame: Frame<'_>, wire: &mut Wire) -> Result<(), Failure> {
+        let mut content = self.content.take().ok_or_else(|| unexpected("content"))?;
+        let bytes_left = match (frame.frame_type, content.bytes_left) {
+            (FrameType::Header, None) => {
+                let header = frame.content_header().map_err(malformed)?;
+                let wanted = matches!(content.purpose, Purpose::Deliver { .. });
+                content.body = (wanted && header.body_bytes <= self.message_bytes_max as u64).then(Vec::new);
+                content.properties = header.encoded_properties.into();
+                Some(header.body_bytes)
+            }
+            (FrameType::Body, Some(left)) => {
+                content.body.iter_mut().for_each(|body| body.extend_from_slice(frame.payload));
+                left.checked_sub(frame.payload.len() as u64)
+            }
+            _ => None,
+        };
+        if bytes_left.ok_or_else(|| unexpected("content"))? == 0 {
+            return self.end_content(now, content, wire);
+        }
+        self.content = Some(Content { bytes_left, ..content });
+        Ok(())
+    }
+
+    fn end_content(&mut self, now: Now, content: Content, wire: &mut Wire) -> Result<(), Failure> {
+        let properties = BasicProperties::decode(&content.properties).map_err(malformed)?;
+        let (tag, redelivered) = match content.purpose {
+            Purpose::Return(why) => {
+                self.mark_returned(fingerprint(&content.key, &properties), &why);
+                return Ok(());
+            }
+            Purpose::Deliver { tag, redelivered } => (tag, redelivered),
+        };
+        let waited = redelivered || self.commands_waiting > 0;
+        self.commands_waiting = self.commands_waiting.saturating_sub(1);
+        // Without an address a command is rejected as invalid.
+        let key = std::str::from_utf8(&content.key).ok().filter(|_| content.body.is_some());
+        let message = Message {
+            assurance: Assurance::AtLeastOnce,
+            body: content.body.unwrap_or_default().into(),
+            properties: [&[PROPERTIES_AMQP091], content.properties.as_slice()].concat().into(),
+            ..Message::received(now, &swap_separators(key.unwrap_or_default()), &[])
+        };
+        let id = properties.message_id.and_then(ShortString::as_str).map(str::to_owned);
+        let command = Command { token: Token(tag), message, id, sent_at: sent_at(&properties), waited };
+        wire.tell(LinkEvent::Command(Box::new(command)));
+        Ok(())
+    }
+
+    /// Marks every publish that the return may mean: one too many is a duplicate, one too few would be a loss.
+    fn mark_returned(&mut self, fingerprint: u32, why: &str) {
+        let known = self.unconfirmed.values().any(|sent| sent.fingerprint == fingerprint);
+        for sent in self.unconfirmed.values_mut().filter(|sent| !known || sent.fingerprint == fingerprint) {
+            sent.returned = Some(why.to_owned());
+        }
+    }
+
+    /// Appends the frames of a publish and returns its fingerprint.
+    fn encode_publish(&self, outgoing: &Outgoing<'_>, out: &mut Vec<u8>) -> Result<u32, EncodeError> {
+        let converted = (self.convert)(outgoing.message);
+        let own = BasicProperties::decode(&converted).unwrap_or_default();
+        let kept_id = own.message_id.filter(|_| self.uplink.keeps_publisher_id);
+        let headers = headers(outgoing, own.headers, own.message_id.filter(|_| kept_id.is_none()))?;
+        let expiration = outgoing.time_to_live_ms.map(|ms| ms.min(u32::MAX.into()).to_string());
+        let properties = BasicProperties {
+            content_type: outgoing.content_type.map(short).transpose()?.or(own.content_type),
+            headers: Some(headers.table()),
+            delivery_mode: Some(2),
+            expiration: expiration.as_deref().map(short).transpose()?,
+            message_id: Some(kept_id.map_or_else(|| short(&outgoing.id), Ok)?),
+            timestamp: own.timestamp.or(Some(outgoing.message.received_at.0 / 1000)),
+            // The far end checks these two against this connection, and closes the channel over them.
+            user_id: None,
+            reply_to: own.reply_to.filter(|to| !to.as_bytes().starts_with(b"amq.rabbitmq.reply-to")),
+            ..own
+        };
+        let mut encoded = Vec::with_capacity(256);
+        codec::encode_properties(&mut encoded, &properties)?;
+        let (exchange, routing_key) = (short(&self.uplink.exchange)?, short(outgoing.key)?);
+        codec::encode_method(
+            out,
+            CHANNEL,
+            &basic::Publish { exchange, routing_key, mandatory: true, immediate: false },
+        )?;
+        codec::encode_content(out, CHANNEL, &encoded, &outgoing.message.body, self.frame_bytes_max as usize)?;
+        Ok(fingerprint(outgoing.key.as_bytes(), &properties))
+    }
+}
+
+impl Link for Amqp091Link {
+    fn open(&mut self, now: Now, wire: &mut Wire) {
+        self.spoke_at = now.mono;
+        wire.output.append(|out| out.extend_from_slice(&PROTOCOL_HEADER));
+    }
+
+    fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
+        if !self.greeted && input.first().is_some_and(|first| *first != FrameType::Method as u8) {
+            return Err(Failure::broken(
+                "the far end does not speak AMQP 0-9-1 here; check scheme, port and protocol",
+            ));
+        }
+        self.heard_at = now.mono;
+        let mut taken = 0;
+        while let Decoded::Frame { frame, consumed } =
+            codec::decode(&input[taken..], FRAME_BYTES_MAX as usize).map_err(malformed)?
+        {
+            taken += consumed;
+            self.handle_frame(now, frame, wire)?;
+        }
+        Ok(taken)
+    }
+
+    fn offer(&mut self, now: Now, token: Token, outgoing: &Outgoing<'_>, wire: &mut Wire) -> Offer {
+        if !self.flowing {
+            return Offer::Full;
+        }
+        let encoded = wire.output.append(|out| {
+            let start = out.len();
+            self.encode_publish(outgoing, out).inspect_err(|_| out.truncate(start))
+        });
+        if let Ok(fingerprint) = encoded {
+            self.spoke_at = now.mono;
+            self.published += 1;
+            let body_bytes = outgoing.message.body.len();
+            self.unconfirmed
+                .insert(self.published, Unconfirmed { token, fingerprint, body_bytes, returned: None });
+        } else {
+            let why = "the routing key is longer than 255 bytes, or the headers do not fit a frame";
+            wire.tell(LinkEvent::Answered(token, Outcome::Refused(why.to_owned())));
+        }
+        Offer::Taken
+    }
+
+    fn settle(&mut self, _: Now, Token(delivery_tag): Token, verdict: Verdict, wire: &mut Wire) {
+        match verdict {
+            Verdict::Accept => send(wire, CHANNEL, &basic::Ack { delivery_tag, multiple: false }),
+            Verdict::Release => send(wire, CHANNEL, &basic::Reject { delivery_tag, requeue: true }),
+            Verdict::Reject => send(wire, CHANNEL, &basic::Reject { delivery_tag, requeue: false }),
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Mono> {
+        (!self.heartbeat.is_zero())
+            .then(|| (self.spoke_at + self.heartbeat / 2).min(self.heard_at + self.heartbeat * 2))
+    }
+
+    fn handle_timeout(&mut self, now: Now, wire: &mut Wire) -> Result<(), Failure> {
+        if now.mono >= self.heard_at + self.heartbeat * 2 {
+            return Err(Failure::broken("the far end missed two heartbeats"));
+        }
+        self.spoke_at = now.mono;
+        wire.output.append(codec::encode_heartbeat);
+        Ok(())
+    }
+
+    fn close(&mut self, wire: &mut Wire) {
+        send(
+            wire,
+            0,
+            &connection::Close { reply_code: 200, reply_text: "Goodbye", class_id: 0, method_id: 0 },
+        );
+    }
+}
+
+/// The publisher's headers and the gateway's. `CC` and `BCC` were meant for this broker and stay behind.
+fn headers(
+    outgoing: &Outgoing<'_>,
+    own: Option<FieldTable<'_>>,
+    displaced_id: Option<ShortString<'_>>,
+) -> Result<FieldTableBuilder, EncodeError> {
+    let mut table = FieldTableBuilder::new();
+    let stays =
+        |name: &&str| !["CC", "BCC"].contains(name) && outgoing.headers.iter().all(|(ours, _)| ours != name);
+    for (name, value) in own.into_iter().flat_map(FieldTable::iter) {
+        if let Some(name) = name.as_str().filter(stays) {
+            table.push(name, value)?;
+        }
+    }
+    if let Some(id) = displaced_id.filter(|_| table.table().find("x-message-id").is_none()) {
+        table.push("x-message-id", FieldValue::LongString(id.as_bytes()))?;
+    }
+    for (name, value) in &outgoing.headers {
+        let value = match value {
+            HeaderValue::Text(text) => FieldValue::LongString(text.as_bytes()),
+            HeaderValue::Integer(number) => FieldValue::LongLongInt(*number),
+            HeaderValue::Flag(flag) => FieldValue::Boolean(*flag),
+        };
+        table.push(name, value)?;
+    }
+    Ok(table)
+}
+
+fn fingerprint(key: &[u8], properties: &BasicProperties<'_>) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(key);
+    hasher.update(properties.message_id.map_or(&[], ShortString::as_bytes));
+    hasher.finalize()
+}
+
+/// The sender's timestamp, or the one that RabbitMQ's interceptor adds.
+fn sent_at(properties: &BasicProperties<'_>) -> Option<Wall> {
+    let own = properties.timestamp.map(|time| if time > TIMESTAMP_S_MAX { time } else { time * 1000 });
+    own.or_else(|| u64::try_from(properties.headers?.find("timestamp_in_ms")?.as_integer()?).ok()).map(Wall)
+}
+
+fn send(wire: &mut Wire, channel: u16, method: &impl Arguments) {
+    wire.output.append(|out| codec::encode_method(out, channel, method)).expect("its texts are short");
+}
+
+const fn short(text: &str) -> Result<ShortString<'_>, EncodeError> {
+    ShortString::new(text.as_bytes())
+}
+
+fn closed(code: u16, text: &str) -> Failure {
+    let reason = format!("{code} {text}");
+    if DENIALS.contains(&code) { Failure::denied(reason) } else { Failure::broken(reason) }
+}
+
+fn malformed(error: ProtocolError) -> Failure {
+    Failure::broken(format!("the far end sent a malformed frame: {error}"))
+}
+
+fn unexpected(what: impl std::fmt::Display) -> Failure {
+    Failure::broken(format!("the far end sent an unexpected frame: {what}"))
+}

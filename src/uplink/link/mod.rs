@@ -1,0 +1,234 @@
+//! A link: the client's half of one protocol on one connection, without I/O.
+//!
+//! A link turns messages into bytes and the far end's answers into [`LinkEvent`]s. It knows nothing of the spool, of lanes
+//! or of retries. Each connection gets a new link, so an answer on an old connection can never settle a message.
+
+pub mod amqp091;
+pub mod mqtt;
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::time::Duration;
+
+use crate::config::uplink::{Uplink, Url};
+use crate::message::Message;
+use crate::output::OutputBuffer;
+use crate::time::{Mono, Now, Wall};
+
+/// Commands that the far end may have unanswered on one link.
+pub const COMMANDS_IN_FLIGHT: u16 = 20;
+
+/// One protocol's client. It writes bytes and events to the [`Wire`] that each call lends it.
+pub trait Link: fmt::Debug {
+    /// Called before [`Link::open`] when an earlier link with the same URL and configuration became ready.
+    fn resume(&mut self) {}
+
+    /// The transport is up: starts the handshake. [`LinkEvent::Ready`] ends it.
+    fn open(&mut self, now: Now, wire: &mut Wire);
+
+    /// Handles the whole frames at the front of `input` and returns their length. The caller keeps the rest, so the link
+    /// must refuse a frame that is too large by its header.
+    ///
+    /// # Errors
+    /// Why the connection is over. Events and bytes written before the error still count.
+    fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure>;
+
+    /// Sends a message. Exactly one [`LinkEvent::Answered`] follows for a message that is taken, unless the link ends.
+    fn offer(&mut self, now: Now, token: Token, message: &Outgoing<'_>, wire: &mut Wire) -> Offer;
+
+    /// Sends messages in the protocol's own batch format. `None` if it has none: they are then offered as JSON lines.
+    fn offer_batch(&mut self, _: Now, _: Token, _: &[Outgoing<'_>], _: &mut Wire) -> Option<Offer> {
+        None
+    }
+
+    /// Answers a [`LinkEvent::Command`]. Commands are answered in the order in which they came.
+    fn settle(&mut self, now: Now, command: Token, verdict: Verdict, wire: &mut Wire);
+
+    /// When [`Link::handle_timeout`] has something to do.
+    fn poll_timeout(&self) -> Option<Mono>;
+
+    /// Sends heartbeats and renews tokens.
+    ///
+    /// # Errors
+    /// The far end has been silent for too long.
+    fn handle_timeout(&mut self, now: Now, wire: &mut Wire) -> Result<(), Failure>;
+
+    /// Says goodbye. Nothing is read afterwards.
+    fn close(&mut self, wire: &mut Wire);
+}
+
+/// What a link is made from.
+#[derive(Clone, Copy, Debug)]
+pub struct LinkSetup<'a> {
+    /// The uplink's table, with `{id}` and labels filled in and the password read.
+    pub uplink: &'a Uplink,
+    /// The URL of this connection. [`Uplink::login`] gives the user and password for it.
+    pub url: &'a Url,
+    pub gateway_id: &'a str,
+    /// The largest command that the gateway accepts.
+    pub message_bytes_max: usize,
+    /// The link serves `uplink test`: it checks login and target, and consumes nothing.
+    pub is_probe: bool,
+}
+
+/// What a link has produced and its owner has not taken yet.
+#[derive(Debug, Default)]
+pub struct Wire {
+    pub output: OutputBuffer,
+    pub events: VecDeque<LinkEvent>,
+}
+
+impl Wire {
+    /// Reports an event.
+    pub fn tell(&mut self, event: LinkEvent) {
+        self.events.push_back(event);
+    }
+}
+
+/// Names a message in its answer. The uplink numbers what it offers; the link numbers commands.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Token(pub u64);
+
+/// A message on its way to the far end.
+#[derive(Clone, Debug)]
+pub struct Outgoing<'a> {
+    /// Topic, body and the publisher's properties.
+    pub message: &'a Message,
+    /// The routing key, or the remote topic of a bridge.
+    pub key: &'a str,
+    /// The same each time that the message is sent.
+    pub id: String,
+    /// The gateway's headers. They replace the publisher's headers of the same name.
+    pub headers: Vec<(&'a str, HeaderValue<'a>)>,
+    /// Replaces the publisher's content type.
+    pub content_type: Option<&'static str>,
+    /// What is left of the message's time to live.
+    pub time_to_live_ms: Option<u64>,
+    /// It may have been sent before.
+    pub redelivered: bool,
+}
+
+/// The value of a header that the gateway adds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum HeaderValue<'a> {
+    Text(std::borrow::Cow<'a, str>),
+    Integer(i64),
+    Flag(bool),
+}
+
+/// What a link did with a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Offer {
+    Taken,
+    /// No credit now. The message is offered again after the link's next input or timeout.
+    Full,
+}
+
+/// What a link reports.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum LinkEvent {
+    /// The far end accepted the login; the target is checked next.
+    LoggedIn,
+    /// Messages may be offered.
+    Ready,
+    Answered(Token, Outcome),
+    /// The far end has stopped reading, for this reason.
+    Blocked(String),
+    Unblocked,
+    Command(Box<Command>),
+}
+
+/// The far end's answer to one message. Texts are for the operator.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Outcome {
+    /// The far end has it. Only this deletes it from the spool.
+    Confirmed,
+    /// No queue wants it: it is tried three times in a minute, then parked.
+    Unroutable(String),
+    /// The far end is busy: the uplink waits for the delay, or its back-off, and sends the same message first.
+    Throttled(String, Option<Duration>),
+    /// It can never be accepted: it is parked.
+    Refused(String),
+}
+
+/// A message from the far end.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Command {
+    pub token: Token,
+    /// Its address is the remote topic, levels joined by `/`.
+    pub message: Message,
+    /// The sender's identifier, by which a repeat is recognised.
+    pub id: Option<String>,
+    pub sent_at: Option<Wall>,
+    /// It may have been waiting before the link opened.
+    pub waited: bool,
+}
+
+/// The gateway's answer to a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    Accept,
+    /// The far end should send it again.
+    Release,
+    Reject,
+}
+
+/// The steps of a connection, in order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Step {
+    Name,
+    Tcp,
+    Tls,
+    Login,
+    /// The exchange, address or subscriptions.
+    Target,
+    Transfer,
+}
+
+impl Step {
+    /// The name in `status`, the log and metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Name => "name",
+            Self::Tcp => "tcp",
+            Self::Tls => "tls",
+            Self::Login => "login",
+            Self::Target => "exchange",
+            Self::Transfer => "transfer",
+        }
+    }
+}
+
+/// Why a connection is over.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Failure {
+    pub kind: FailureKind,
+    /// For the operator; never holds a secret.
+    pub reason: String,
+}
+
+/// What the uplink does after a [`Failure`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FailureKind {
+    /// Reconnects after the usual back-off.
+    Broken,
+    /// Login, right or target were refused: reconnects after a long back-off, since accounts get locked.
+    Denied,
+    /// The far end closed an idle connection: counts no failure and reconnects when there is work.
+    Idle,
+    /// Connects to this URL at once, at most three times in a row.
+    Redirect(Box<Url>),
+}
+
+impl Failure {
+    /// A fault of the line or of the far end.
+    pub fn broken(reason: impl Into<String>) -> Self {
+        Self { kind: FailureKind::Broken, reason: reason.into() }
+    }
+
+    /// A refusal that a quick retry will not mend.
+    pub fn denied(reason: impl Into<String>) -> Self {
+        Self { kind: FailureKind::Denied, reason: reason.into() }
+    }
+}

@@ -1,0 +1,414 @@
+//! The MQTT link of a bridge, for MQTT 5 and 3.1.1.
+//!
+//! Everything goes out with QoS 1: only a PUBACK may delete a message, and AWS IoT Core does not answer QoS 2. The link
+//! obeys the limits in CONNACK. No Local, or the bridge bit in 3.1.1, keeps its own messages from coming back.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{
+    COMMANDS_IN_FLIGHT, Command, Failure, HeaderValue, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing,
+    Token, Verdict, Wire,
+};
+use crate::config::uplink::{Protocol, Uplink, Url};
+use crate::limits;
+use crate::message::{Assurance, Message, PROPERTIES_MQTT5};
+use crate::mqtt::codec::client::{self, Acknowledgement, ConnAck5, Connect, Publish, ServerPacket, SubAck};
+use crate::mqtt::codec::{
+    ConnectReturnCode, Decoded, PacketIdentifier, PacketType, Properties, PropertyId, PropertyList,
+    PropertyValue, ProtocolVersion, QualityOfService, ReasonCode, RetainHandling, SubscribeReturnCode,
+    SubscriptionRequest, publish_bytes,
+};
+use crate::time::{Mono, Now};
+use crate::topic::{TopicFilter, TopicName};
+
+/// MQTT 3.1.1 has no Receive Maximum. AWS IoT Core allows this many unanswered publishes.
+const RECEIVE_MAXIMUM_311: u16 = 100;
+
+/// How long the far end is asked to keep inbound messages while the link is down: a week.
+const SESSION_EXPIRY_S: u32 = 7 * 24 * 3600;
+
+/// The user property that carries the message's identifier.
+const ID_PROPERTY: &str = "message-id";
+
+/// The encoded MQTT 5 properties for a message of any protocol.
+pub type Convert = fn(&Message) -> Cow<'_, [u8]>;
+
+/// See the module's head.
+#[derive(Debug)]
+pub struct MqttLink {
+    uplink: Uplink,
+    url: Url,
+    version: ProtocolVersion,
+    convert: Convert,
+    is_probe: bool,
+    inbound_bytes_max: usize,
+    connected: bool,
+    /// A session at the far end has today's subscriptions. Making them again would bring all retained values again.
+    has_subscribed: bool,
+    keep_alive: Duration,
+    spoke_at: Mono,
+    /// When a PINGREQ left after which nothing was heard.
+    pinged_at: Option<Mono>,
+    receive_maximum: u16,
+    outbound_bytes_max: usize,
+    retains: bool,
+    last_identifier: u16,
+    unconfirmed: BTreeMap<u16, Token>,
+}
+
+impl MqttLink {
+    #[must_use]
+    pub fn new(setup: LinkSetup<'_>, convert: Convert) -> Self {
+        let is_five = setup.uplink.protocol == Protocol::Mqtt5;
+        Self {
+            uplink: setup.uplink.clone(),
+            url: setup.url.clone(),
+            version: if is_five { ProtocolVersion::V5 } else { ProtocolVersion::V311 },
+            convert,
+            is_probe: setup.is_probe,
+            inbound_bytes_max: setup.message_bytes_max.saturating_add(limits::TOPIC_BYTES_MAX),
+            connected: false,
+            has_subscribed: false,
+            keep_alive: Duration::from_secs(setup.uplink.heartbeat_s().into()),
+            spoke_at: Mono(0),
+            pinged_at: None,
+            receive_maximum: RECEIVE_MAXIMUM_311,
+            outbound_bytes_max: usize::MAX,
+            retains: setup.uplink.retain,
+            last_identifier: 0,
+            unconfirmed: BTreeMap::new(),
+        }
+    }
+
+    fn is_five(&self) -> bool {
+        self.version == ProtocolVersion::V5
+    }
+
+    fn next_identifier(&mut self) -> PacketIdentifier {
+        loop {
+            self.last_identifier = self.last_identifier.wrapping_add(1);
+            if let Some(identifier) = PacketIdentifier::new(self.last_identifier)
+                && !self.unconfirmed.contains_key(&self.last_identifier)
+            {
+                return identifier;
+            }
+        }
+    }
+
+    fn handle(&mut self, now: Now, packet: ServerPacket<'_>, wire: &mut Wire) -> Result<(), Failure> {
+        match (self.connected, packet) {
+            (false, ServerPacket::ConnAck(connack)) => {
+                refusal(connack.return_code).map_or(Ok(()), Err)?;
+                self.subscribe(connack.session_present, wire)?;
+            }
+            (false, ServerPacket::ConnAck5(connack)) => {
+                self.take_limits(connack)?;
+                self.subscribe(connack.session_present, wire)?;
+            }
+            (true, ServerPacket::SubAck(suback)) => {
+                self.check_subscriptions(suback)?;
+                wire.tell(LinkEvent::Ready);
+            }
+            (true, ServerPacket::PubAck(puback)) => {
+                if let Some(token) = self.unconfirmed.remove(&puback.packet_identifier.number()) {
+                    wire.tell(LinkEvent::Answered(token, outcome(&puback)));
+                }
+            }
+            (true, ServerPacket::Publish(publish)) => {
+                wire.tell(LinkEvent::Command(Box::new(command(now, &publish))))
+            }
+            (true, ServerPacket::PubRel(release)) => {
+                wire.output.append(|out| client::encode_pubcomp(out, release.packet_identifier));
+            }
+            (true, ServerPacket::PingResp) => {}
+            (_, ServerPacket::Disconnect(end)) => return Err(failure(end.reason, end.properties)),
+            _ => return Err(Failure::broken("the far end sent an unexpected packet")),
+        }
+        Ok(())
+    }
+
+    fn take_limits(&mut self, ConnAck5 { reason, properties, .. }: ConnAck5<'_>) -> Result<(), Failure> {
+        if reason.is_failure() {
+            return Err(failure(reason, properties));
+        }
+        if properties.number(PropertyId::MaximumQos) == Some(0) {
+            return Err(Failure::denied("the far end allows QoS 0 only, so it would confirm nothing"));
+        }
+        self.receive_maximum = properties.number16(PropertyId::ReceiveMaximum).unwrap_or(u16::MAX);
+        self.outbound_bytes_max =
+            properties.number(PropertyId::MaximumPacketSize).map_or(usize::MAX, |max| max as usize);
+        self.retains &= properties.number(PropertyId::RetainAvailable) != Some(0);
+        if let Some(seconds) = properties.number(PropertyId::ServerKeepAlive) {
+            self.keep_alive = Duration::from_secs(seconds.into());
+        }
+        Ok(())
+    }
+
+    fn subscribe(&mut self, session_present: bool, wire: &mut Wire) -> Result<(), Failure> {
+        self.connected = true;
+        wire.tell(LinkEvent::LoggedIn);
+        let identifier = self.next_identifier();
+        let mut requests = Vec::new();
+        for topic in self.uplink.topics.iter().filter(|topic| topic.inbound) {
+            let filter = TopicFilter::parse(&topic.remote.filter).expect("checked with the configuration");
+            let qos =
+                if topic.qos == 0 { QualityOfService::AtMostOnce } else { QualityOfService::AtLeastOnce };
+            let mut request = SubscriptionRequest::new(filter, qos);
+            if self.is_five() {
+                (request.no_local, request.retain_as_published) = (true, true);
+                request.retain_handling = RetainHandling::IfNew;
+            }
+            requests.push(request);
+        }
+        if requests.is_empty() || session_present && self.has_subscribed {
+            wire.tell(LinkEvent::Ready);
+            return Ok(());
+        }
+        let properties = self.is_five().then_some(Properties::NONE);
+        let encoded =
+            wire.output.append(|out| client::encode_subscribe(out, identifier, properties, &requests));
+        encoded.map_err(|error| Failure::denied(format!("the inbound topics do not fit a packet: {error}")))
+    }
+
+    fn check_subscriptions(&self, suback: SubAck<'_>) -> Result<(), Failure> {
+        let mut answers = self.uplink.topics.iter().filter(|topic| topic.inbound).zip(suback.return_codes);
+        match answers.find(|(_, code)| !matches!(code, SubscribeReturnCode::Granted(_))) {
+            Some((topic, _)) => {
+                Err(Failure::denied(format!("the subscription to {} was refused", topic.remote.filter)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn properties(&self, outgoing: &Outgoing<'_>) -> PropertyList {
+        let converted = (self.convert)(outgoing.message);
+        let mut list = PropertyList::new();
+        let is_ours = |name: &str| outgoing.headers.iter().any(|(ours, _)| *ours == name);
+        let mut has_id = false;
+        for (id, value) in Properties::from_checked(&converted).iter() {
+            match value {
+                PropertyValue::Pair(name, _) if is_ours(name) => continue,
+                PropertyValue::Pair(ID_PROPERTY, own) if !self.uplink.keeps_publisher_id => {
+                    list.user_property("x-message-id", own);
+                    continue;
+                }
+                PropertyValue::Pair(ID_PROPERTY, _) => has_id = true,
+                _ => {}
+            }
+            list.push(id, value);
+        }
+        if !has_id {
+            list.user_property(ID_PROPERTY, &outgoing.id);
+        }
+        if let Some(content_type) = outgoing.content_type {
+            list.text(PropertyId::ContentType, content_type);
+        }
+        if let Some(ms) = outgoing.time_to_live_ms {
+            list.number(
+                PropertyId::MessageExpiryInterval,
+                u32::try_from(ms.div_ceil(1000)).unwrap_or(u32::MAX),
+            );
+        }
+        for (name, value) in &outgoing.headers {
+            match value {
+                HeaderValue::Text(text) => list.user_property(name, text),
+                HeaderValue::Integer(number) => list.user_property(name, &number.to_string()),
+                HeaderValue::Flag(flag) => list.user_property(name, &flag.to_string()),
+            };
+        }
+        list
+    }
+
+    fn publish(
+        &self,
+        identifier: PacketIdentifier,
+        outgoing: &Outgoing<'_>,
+        wire: &mut Wire,
+    ) -> Result<(), String> {
+        let properties = self.is_five().then(|| self.properties(outgoing));
+        let publish = Publish {
+            topic: TopicName::parse(outgoing.key).map_err(|error| format!("no MQTT topic: {error}"))?,
+            qos: QualityOfService::AtLeastOnce,
+            retain: self.retains && outgoing.message.retain,
+            duplicate: outgoing.redelivered,
+            packet_identifier: Some(identifier),
+            properties: properties.as_ref().map(PropertyList::as_properties),
+            payload: &outgoing.message.body,
+        };
+        if publish_bytes(&publish) > self.outbound_bytes_max {
+            return Err(format!(
+                "larger than the far end's Maximum Packet Size of {}",
+                self.outbound_bytes_max
+            ));
+        }
+        wire.output
+            .append(|out| client::encode_publish(out, &publish))
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+}
+
+impl Link for MqttLink {
+    fn resume(&mut self) {
+        self.has_subscribed = true;
+    }
+
+    fn open(&mut self, now: Now, wire: &mut Wire) {
+        self.spoke_at = now.mono;
+        // A second connection with the same identifier would cut the running one.
+        let identifier = format!("{}{}", self.uplink.client_id, if self.is_probe { "-test" } else { "" });
+        let clean_session = self.uplink.clean_session || self.is_probe;
+        let mut properties = PropertyList::new();
+        if self.is_five() {
+            properties.number(PropertyId::ReceiveMaximum, COMMANDS_IN_FLIGHT.into());
+            properties.number(
+                PropertyId::MaximumPacketSize,
+                u32::try_from(self.inbound_bytes_max).unwrap_or(u32::MAX),
+            );
+            properties
+                .number(PropertyId::SessionExpiryInterval, if clean_session { 0 } else { SESSION_EXPIRY_S });
+        }
+        let login = self.uplink.login(&self.url);
+        let connect = Connect {
+            version: self.version,
+            bridge: !self.is_five() && self.uplink.try_private && self.uplink.receives(),
+            clean_session,
+            keep_alive_s: self.uplink.heartbeat_s(),
+            client_identifier: &identifier,
+            will: None,
+            user_name: login.map(|(user, _)| user),
+            password: login.map(|(_, password)| password).filter(|password| !password.is_empty()),
+            properties: properties.as_properties(),
+        };
+        // A login too long for CONNECT leaves nothing to send, and the login step times out.
+        let _fits = wire.output.append(|out| client::encode_connect(out, &connect));
+    }
+
+    fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
+        if !self.connected && self.is_five() && input.starts_with(&[PacketType::ConnAck.first_byte(), 2]) {
+            return Err(Failure::denied("the far end does not speak MQTT 5; set protocol = \"mqtt311\""));
+        }
+        self.pinged_at = None;
+        let malformed = |error| Failure::broken(format!("the far end sent a malformed packet: {error}"));
+        let mut taken = 0;
+        while let Decoded::Packet { packet, consumed } =
+            client::decode_server_packet(&input[taken..], self.version, self.inbound_bytes_max)
+                .map_err(malformed)?
+        {
+            taken += consumed;
+            self.handle(now, packet, wire)?;
+        }
+        Ok(taken)
+    }
+
+    fn offer(&mut self, now: Now, token: Token, outgoing: &Outgoing<'_>, wire: &mut Wire) -> Offer {
+        if self.unconfirmed.len() >= usize::from(self.receive_maximum) {
+            return Offer::Full;
+        }
+        let identifier = self.next_identifier();
+        match self.publish(identifier, outgoing, wire) {
+            Ok(()) => {
+                self.spoke_at = now.mono;
+                self.unconfirmed.insert(identifier.number(), token);
+            }
+            Err(why) => wire.tell(LinkEvent::Answered(token, Outcome::Refused(why))),
+        }
+        Offer::Taken
+    }
+
+    fn settle(&mut self, _: Now, Token(token): Token, verdict: Verdict, wire: &mut Wire) {
+        let [.., qos, high, low] = token.to_be_bytes();
+        let Some(identifier) = PacketIdentifier::new(u16::from_be_bytes([high, low])) else { return };
+        let mut answer = Acknowledgement::success(identifier);
+        if verdict != Verdict::Accept && self.is_five() {
+            answer.reason = ReasonCode::UnspecifiedError;
+        }
+        // A session taken over from another bridge may still hold subscriptions with QoS 2.
+        let kind = if qos == 2 { PacketType::PubRec } else { PacketType::PubAck };
+        wire.output
+            .append(|out| client::encode_acknowledgement(out, kind, &answer))
+            .expect("it has no properties");
+    }
+
+    fn poll_timeout(&self) -> Option<Mono> {
+        (self.connected && !self.keep_alive.is_zero())
+            .then(|| self.pinged_at.unwrap_or(self.spoke_at) + self.keep_alive)
+    }
+
+    fn handle_timeout(&mut self, now: Now, wire: &mut Wire) -> Result<(), Failure> {
+        // On a slow line a PINGREQ waits behind publishes; those have the uplink's watchdog.
+        if self.pinged_at.is_some() && self.unconfirmed.is_empty() {
+            return Err(Failure::broken("the far end did not answer PINGREQ"));
+        }
+        (self.spoke_at, self.pinged_at) = (now.mono, Some(now.mono));
+        wire.output.append(client::encode_pingreq);
+        Ok(())
+    }
+
+    fn close(&mut self, wire: &mut Wire) {
+        wire.output.append(client::encode_disconnect);
+    }
+}
+
+/// The token of a command is its QoS and its packet identifier, 0 for none.
+fn command(now: Now, publish: &Publish<'_>) -> Command {
+    let properties = publish.properties.unwrap_or(Properties::NONE);
+    let mut kept = PropertyList::from_encoded(vec![PROPERTIES_MQTT5]);
+    let of_this_hop =
+        [PropertyId::MessageExpiryInterval, PropertyId::SubscriptionIdentifier, PropertyId::TopicAlias];
+    for (id, value) in properties.iter().filter(|(id, _)| !of_this_hop.contains(id)) {
+        kept.push(id, value);
+    }
+    let message = Message {
+        assurance: if publish.packet_identifier.is_some() {
+            Assurance::AtLeastOnce
+        } else {
+            Assurance::AtMostOnce
+        },
+        retain: publish.retain,
+        properties: kept.into_bytes().into(),
+        time_to_live_ms: properties.number(PropertyId::MessageExpiryInterval).map(|s| u64::from(s) * 1000),
+        ..Message::received(now, publish.topic.as_str(), publish.payload)
+    };
+    let identifier = publish.packet_identifier.map_or(0, PacketIdentifier::number);
+    let token = Token(u64::from(u8::from(publish.qos)) << 16 | u64::from(identifier));
+    Command { token, message, id: None, sent_at: None, waited: false }
+}
+
+fn outcome(puback: &Acknowledgement<'_>) -> Outcome {
+    let why = || reason_text(puback.reason, puback.properties);
+    match puback.reason {
+        reason if !reason.is_failure() => Outcome::Confirmed,
+        ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse => Outcome::Throttled(why(), None),
+        ReasonCode::TopicNameInvalid | ReasonCode::PayloadFormatInvalid => Outcome::Refused(why()),
+        // A right for this one topic may be on its way, as a binding may.
+        _ => Outcome::Unroutable(why()),
+    }
+}
+
+fn refusal(code: ConnectReturnCode) -> Option<Failure> {
+    match code {
+        ConnectReturnCode::Accepted => None,
+        ConnectReturnCode::ServerUnavailable => Some(Failure::broken(code.to_string())),
+        ConnectReturnCode::UnacceptableProtocolVersion => {
+            Some(Failure::denied(format!("{code}; set try_private = false")))
+        }
+        _ => Some(Failure::denied(code.to_string())),
+    }
+}
+
+fn failure(reason: ReasonCode, properties: Properties<'_>) -> Failure {
+    use ReasonCode::{BadUserNameOrPassword, Banned, ClientIdentifierNotValid, NotAuthorized};
+    let text = reason_text(reason, properties);
+    match reason {
+        BadUserNameOrPassword | Banned | ClientIdentifierNotValid | NotAuthorized => Failure::denied(text),
+        _ => Failure::broken(text),
+    }
+}
+
+fn reason_text(reason: ReasonCode, properties: Properties<'_>) -> String {
+    let detail = properties.text(PropertyId::ReasonString).unwrap_or_default();
+    format!("{:#04x} {reason:?} {detail}", reason.number()).trim_end().to_owned()
+}

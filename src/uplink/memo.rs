@@ -1,0 +1,93 @@
+//! What an uplink remembers across restarts, and the loss receipts that it sends to the far end.
+//!
+//! The memo is JSON in the spool's record. A change goes into the same batch as the messages that it speaks of.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Turn;
+use super::parcel::RECEIPT_MARK;
+use crate::broker::SpoolLane;
+use crate::message::Message;
+use crate::time::calendar;
+
+/// See the module's head.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Memo {
+    pub paused: bool,
+    /// When the uplink was found missing from the configuration, by a trusted clock.
+    pub removed_at_ms: Option<u64>,
+    pub replay: Option<Replay>,
+    /// What the far end was told of each receipt: messages, bytes, and when the last of them was received.
+    reported: BTreeMap<String, (u64, u64, u64)>,
+}
+
+/// A replay of readings, and how far it is.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Replay {
+    pub collection: String,
+    /// A topic filter; `None` takes all.
+    pub topic: Option<String>,
+    pub from_ms: i64,
+    /// Exclusive.
+    pub to_ms: i64,
+    /// Where the next page begins; `None` before the first.
+    pub offset: Option<u64>,
+    /// Readings that have entered the spool.
+    pub readings: u64,
+}
+
+/// The body of a loss receipt: what was lost since the last one. The lost messages were received within the two times.
+#[derive(Serialize)]
+struct LossReport<'a> {
+    gateway: &'a str,
+    uplink: &'a str,
+    reason: &'static str,
+    messages: u64,
+    bytes: u64,
+    from: String,
+    to: String,
+}
+
+impl Memo {
+    pub fn read(stored: &[u8]) -> Self {
+        serde_json::from_slice(stored).unwrap_or_default()
+    }
+
+    pub fn write(&self, turn: &mut Turn<'_>) {
+        turn.broker.set_spool_memo(turn.now, turn.spool, serde_json::to_vec(self).expect("plain data"));
+    }
+
+    /// Spools a message for each loss receipt that has grown since the far end was last told.
+    pub fn report_losses(&mut self, turn: &mut Turn<'_>) {
+        let Some(topic) = &turn.config.loss_topic else { return };
+        let before = std::mem::take(&mut self.reported);
+        for receipt in turn.broker.spool_receipts(turn.spool).cloned().collect::<Vec<_>>() {
+            let key = format!("{} {}", receipt.queue, receipt.reason.name());
+            let told = before.get(&key).copied().filter(|(messages, ..)| *messages <= receipt.messages);
+            let (messages, bytes, from_ms) = told.unwrap_or((0, 0, receipt.first_received_at.0));
+            self.reported.insert(key, (receipt.messages, receipt.bytes, receipt.last_received_at.0));
+            if messages == receipt.messages {
+                continue;
+            }
+            let report = LossReport {
+                gateway: &turn.shared.gateway_id,
+                uplink: &turn.config.name,
+                reason: receipt.reason.name(),
+                messages: receipt.messages - messages,
+                bytes: receipt.bytes.saturating_sub(bytes),
+                from: calendar::show(from_ms.cast_signed()),
+                to: calendar::show(receipt.last_received_at.0.cast_signed().saturating_add(1)),
+            };
+            let body = serde_json::to_vec(&report).expect("plain data");
+            let message =
+                Message { exchange: Some(RECEIPT_MARK.into()), ..Message::received(turn.now, topic, &body) };
+            turn.broker.add_to_spool(turn.now, turn.spool, SpoolLane::Receipts, message);
+        }
+        if self.reported != before {
+            self.write(turn);
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! The receiving half of an uplink: commands of a down-link and inbound messages of a bridge.
+//!
+//! Each is published under the ACL as the user `uplink.NAME` or `bridge.NAME`, and acknowledged when its gate opens.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Turn;
+use super::line::Connection;
+use super::link::{Command, Token, Verdict};
+use crate::auth::{Denied, Identity};
+use crate::broker::{Envelope, Gate, Service};
+use crate::config::uplink::Downlink;
+use crate::message::{Assurance, Message, is_reserved};
+use crate::time::Now;
+use crate::topic::TopicName;
+
+/// Commands that are remembered to recognise a repeat.
+const REMEMBERED_MAX: usize = 256;
+/// With so many answers waiting for flash the connection is not read.
+const OWED_MAX: usize = 1024;
+
+/// See the module's head.
+#[derive(Debug, Default)]
+pub(super) struct Receiver {
+    /// By what became of them.
+    pub tally: BTreeMap<&'static str, u64>,
+    owed: VecDeque<(Token, Verdict, Gate)>,
+    /// Fingerprints of commands that were published, with their gates.
+    published: VecDeque<(u64, Gate)>,
+    /// Fingerprints of commands that nobody took the first time.
+    released: VecDeque<u64>,
+}
+
+/// What became of a command: its name in the tally, the answer, and what the answer waits for.
+type Fate = (&'static str, Verdict, Gate);
+
+impl Receiver {
+    pub fn owes_too_much(&self) -> bool {
+        self.owed.len() >= OWED_MAX
+    }
+
+    pub fn owes(&self) -> bool {
+        !self.owed.is_empty()
+    }
+
+    pub fn take(&mut self, turn: &mut Turn<'_>, command: Command) {
+        let token = command.token;
+        let (result, verdict, gate) =
+            self.handle(turn, command).unwrap_or_else(|why| (why, Verdict::Reject, Gate::Open));
+        *self.tally.entry(result).or_default() += 1;
+        self.owed.push_back((token, verdict, gate));
+    }
+
+    /// Sends the answers that are due, in order.
+    pub fn answer(&mut self, turn: &Turn<'_>, connection: &mut Connection) {
+        let persisted = turn.broker.persisted_batch();
+        while let Some((token, verdict, _)) = self.owed.pop_front_if(|(.., gate)| gate.is_due(persisted)) {
+            connection.link.settle(turn.now, token, verdict, &mut connection.wire);
+        }
+    }
+
+    /// The far end sends again what has no answer.
+    pub fn disconnected(&mut self) {
+        self.owed.clear();
+        self.released.clear();
+    }
+
+    fn handle(&mut self, turn: &mut Turn<'_>, mut command: Command) -> Result<Fate, &'static str> {
+        if turn.shared.has_passed_here(&command.message) {
+            return Ok(("looped", Verdict::Accept, Gate::Open));
+        }
+        if let Some(downlink) = &turn.config.downlink {
+            return self.handle_command(turn, downlink, command);
+        }
+        let local = turn.config.topics.iter().find_map(|topic| topic.to_local(&command.message.address));
+        command.message.address = local.ok_or("unwanted")?.into();
+        let (gate, _) = publish(turn, command.message)?;
+        Ok(("published", Verdict::Accept, gate))
+    }
+
+    fn handle_command(
+        &mut self,
+        turn: &mut Turn<'_>,
+        downlink: &Downlink,
+        mut command: Command,
+    ) -> Result<Fate, &'static str> {
+        let fingerprint = fingerprint(&command);
+        if let Some((_, gate)) = self.published.iter().find(|(known, _)| *known == fingerprint) {
+            if gate.batch() == Some(turn.broker.open_batch()) {
+                turn.broker.hurry_batch(turn.now);
+            }
+            return Ok(("repeated", Verdict::Accept, gate.clone()));
+        }
+        let released = self.released.iter().position(|known| *known == fingerprint);
+        let was_released = released.and_then(|at| self.released.remove(at)).is_some();
+        command.waited &= !was_released;
+        let address = format!("{}{}", downlink.topic_prefix, command.message.address);
+        if command.message.address.is_empty() || address.starts_with('$') {
+            return Err("invalid");
+        }
+        // It expires in the session of an actuator that is away, too.
+        let time_to_live_ms = Some(life_left_ms(turn.now, downlink, &command)?);
+        let (address, assurance) = (address.into(), Assurance::AtLeastOnce);
+        let (gate, is_taken) =
+            publish(turn, Message { address, assurance, retain: false, time_to_live_ms, ..command.message })?;
+        match (is_taken, was_released) {
+            (false, true) => return Err("unwanted"),
+            (false, false) => {
+                remember(&mut self.released, fingerprint);
+                return Ok(("released", Verdict::Release, gate));
+            }
+            (true, _) if command.id.is_some() => {
+                remember(&mut self.published, (fingerprint, gate.batch().map_or(Gate::Open, Gate::Batch)));
+            }
+            (true, _) => {}
+        }
+        Ok(("published", Verdict::Accept, gate))
+    }
+}
+
+/// A clock that is not trusted is behind, if anything: it can prove a command old, and cannot prove it young.
+fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<u64, &'static str> {
+    let expire_ms = u64::try_from(downlink.expire.as_millis()).unwrap_or(u64::MAX);
+    let age_ms = command.sent_at.map_or(0, |at| now.wall.0.saturating_sub(at.0));
+    let is_age_known =
+        now.wall_trusted && command.sent_at.is_some_and(|at| at.0 <= now.wall.0.saturating_add(expire_ms));
+    if age_ms >= expire_ms {
+        Err("expired")
+    } else if command.waited && !is_age_known && !downlink.takes_unknown_age {
+        Err("unknown_age")
+    } else {
+        Ok(expire_ms - age_ms)
+    }
+}
+
+/// Routes a message to everybody but this uplink's own spool. Returns its gate, and whether somebody wanted it.
+fn publish(turn: &mut Turn<'_>, message: Message) -> Result<(Gate, bool), &'static str> {
+    if TopicName::parse(&message.address).is_err() || message.body.len() > turn.shared.message_bytes_max {
+        return Err("invalid");
+    }
+    let user = turn.config.path();
+    let identity = Identity { username: Some(&user), client_identifier: &user };
+    if is_reserved(&message.address)
+        || turn.acl.is_some_and(|acl| !acl.may_publish(identity, &message.address))
+    {
+        turn.denials.note(turn.now.wall, Denied::Publish, identity, &message.address);
+        return Err("denied");
+    }
+    turn.broker.mute_spool(turn.spool, true);
+    let routed = turn.broker.publish(
+        turn.now,
+        message,
+        Envelope { waiter: Some(Service::Uplink.into()), ..Envelope::default() },
+    );
+    turn.broker.mute_spool(turn.spool, false);
+    if routed.refused { Err("queue_full") } else { Ok((routed.gate, routed.queues > 0)) }
+}
+
+fn fingerprint(Command { id, message, .. }: &Command) -> u64 {
+    let name = [id.as_deref().unwrap_or_default(), &message.address].join("\0");
+    u64::from(crc32fast::hash(name.as_bytes())) << 32 | u64::from(crc32fast::hash(&message.body))
+}
+
+fn remember<T>(recent: &mut VecDeque<T>, item: T) {
+    if recent.len() == REMEMBERED_MAX {
+        recent.pop_front();
+    }
+    recent.push_back(item);
+}

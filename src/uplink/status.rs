@@ -1,0 +1,272 @@
+//! What the operator sees of an uplink. `status`, the log, the page and metrics all take their words from here.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::link::Step;
+use super::machine::Machine;
+use super::{Turn, UplinkOutput};
+use crate::broker::{Broker, SpoolAccount, SpoolIndex};
+use crate::config::uplink::Uplink;
+use crate::documents::UplinkStatus;
+use crate::time::{Mono, Now, calendar};
+
+/// The log repeats a troubled state so often.
+const REMINDER: Duration = Duration::from_secs(3600);
+/// The log tells of a spool that fills beyond these.
+const FILL_MARKS: [f64; 3] = [0.5, 0.8, 0.95];
+
+/// What an uplink is doing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum State {
+    Running,
+    #[default]
+    Connecting,
+    /// The last connection failed, and no new one is ready.
+    Down,
+    Blocked,
+    Throttled,
+    Paused,
+    /// Closed for lack of work.
+    Idle,
+    Disabled,
+    /// No longer configured; its spool is kept for a week.
+    Removed,
+}
+
+/// What the log was last told.
+#[derive(Debug, Default)]
+pub(super) struct Watch {
+    state: State,
+    since: Option<Mono>,
+    failed_step: Option<Step>,
+    fill_marks: usize,
+    has_parked: bool,
+    told_at: Mono,
+}
+
+impl State {
+    pub const NAMES: [&'static str; 9] =
+        ["running", "connecting", "down", "blocked", "throttled", "paused", "idle", "disabled", "removed"];
+
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+
+    const fn is_troubled(self) -> bool {
+        matches!(self, Self::Down | Self::Blocked | Self::Throttled | Self::Removed)
+    }
+}
+
+/// What to do about a step that failed.
+#[must_use]
+pub const fn advice(step: Step, config: &Uplink) -> &'static str {
+    match step {
+        Step::Name => "check the host in url, and this machine's name server",
+        Step::Tcp => "check the port in url, the route and the firewall",
+        Step::Tls => "check this machine's clock, the host in url, and ca, cert and key of the [tls.*] table",
+        Step::Login if config.protocol.is_mqtt() => "check user, password, client_id and protocol",
+        Step::Login => "check user, password and the virtual host in url",
+        Step::Target if config.protocol.is_mqtt() => "allow the inbound topics at the far end",
+        Step::Target => {
+            "create what is missing at the far end and check the user's rights; declare = true creates the exchange"
+        }
+        Step::Transfer => {
+            "it reconnects by itself; if this is frequent, check the user's rights, the MTU and middleboxes"
+        }
+    }
+}
+
+impl Machine {
+    /// Tells the log of each change, and once an hour of trouble that lasts.
+    pub(super) fn tell_changes(&mut self, turn: &mut Turn<'_>) {
+        let (now, state) = (turn.now.mono, self.state(turn.config));
+        let fill = fill(turn.broker.spool_account(turn.spool), turn.config);
+        let fill_marks = FILL_MARKS.iter().filter(|mark| fill >= **mark).count();
+        let failed_step = self.line.failure.as_ref().map(|(step, _)| *step);
+        let has_parked = !self.sender.tally.parked.is_empty();
+        let watch = &mut self.watch;
+        let is_overdue = state.is_troubled() && now >= watch.told_at + REMINDER;
+        let is_worse = fill_marks > watch.fill_marks
+            || failed_step > watch.failed_step
+            || has_parked != watch.has_parked;
+        let has_changed = state != watch.state;
+        watch.since = watch.since.filter(|_| !has_changed).or(Some(now));
+        if fill < FILL_MARKS[0] / 2.0 {
+            watch.fill_marks = 0;
+        }
+        if has_changed || is_worse || is_overdue {
+            *watch = Watch { state, since: watch.since, failed_step, fill_marks, has_parked, told_at: now };
+            let line = self.status(turn.now, turn.broker, turn.spool, turn.config).line;
+            turn.shared
+                .outputs
+                .push_back(UplinkOutput::Notice { troubled: state.is_troubled() || is_worse, line });
+        }
+        self.wake(state.is_troubled().then(|| self.watch.told_at + REMINDER));
+    }
+
+    pub(super) fn status(
+        &self,
+        now: Now,
+        broker: &Broker,
+        spool: SpoolIndex,
+        config: &Uplink,
+    ) -> UplinkStatus {
+        let (account, tally, state) = (broker.spool_account(spool), &self.sender.tally, self.state(config));
+        let (parked, dropped) = (tally.parked.values().sum(), account.dropped + tally.looped);
+        let parking = broker.named_queue(&config.parking_queue()).and_then(|queue| broker.queue_facts(queue));
+        let parked_waiting = parking.map_or(0, |facts| facts.ready as u64);
+        let oldest_age_ms = account.oldest_received_at.map(|at| now.wall.0.saturating_sub(at.0));
+        let (reason, advice) = self.explain(now, state, config, parked_waiting).unzip();
+        let waits = state == State::Down && self.line.connection.is_none();
+        let fill = fill(account, config);
+        let mut status = UplinkStatus {
+            name: config.name.clone(),
+            protocol: config.protocol.name().to_owned(),
+            url: self.line.url(config).map(ToString::to_string).unwrap_or_default(),
+            state: state.name().to_owned(),
+            state_age_ms: self.watch.since.map_or(0, |since| millis(now.mono.since(since))),
+            troubled: state.is_troubled(),
+            reason,
+            advice: advice.or_else(|| replay_advice(broker, spool, config).filter(|_| account.dropped > 0)),
+            next_try_in_ms: waits.then(|| millis(self.line.not_before.since(now.mono))),
+            waiting_messages: account.waiting,
+            waiting_bytes: account.waiting_bytes,
+            in_flight: self.sender.in_flight() as u64,
+            returned: self.sender.deferred() as u64,
+            oldest_age_ms,
+            fill,
+            full_in_s: oldest_age_ms
+                .filter(|_| config.enabled && state != State::Running)
+                .and_then(|age| full_in_s(age, fill)),
+            entered: account.entered,
+            confirmed: tally.confirmed,
+            parked,
+            dropped,
+            looped: tally.looped,
+            purged: account.entered.saturating_sub(tally.confirmed + parked + dropped + account.waiting),
+            repeated: tally.repeated,
+            parked_waiting,
+            round_trip_ms: tally.round_trip.map(|mean| (mean.as_secs_f64() * 1e6).round() / 1e3),
+            bytes_sent: self.bytes_sent,
+            bytes_received: self.bytes_received,
+            transfers: self.transfers,
+            connections: self.connections,
+            parked_by: owned(&tally.parked),
+            connect_failures: self
+                .line
+                .failures
+                .iter()
+                .map(|(step, count)| (step.name().to_owned(), *count))
+                .collect(),
+            commands: owned(&self.receiver.tally),
+            replaying: self.memo.replay.as_ref().map(|replay| replay.collection.clone()),
+            line: String::new(),
+        };
+        status.line = line(&status);
+        status
+    }
+
+    /// Reason and advice, if there is anything to say.
+    fn explain(&self, now: Now, state: State, config: &Uplink, parked: u64) -> Option<(String, String)> {
+        let name = &config.name;
+        let far_end = || "check the far end's disk, memory, queue bounds and quota".to_owned();
+        Some(match state {
+            State::Down => {
+                let (step, why) = self.line.failure.as_ref()?;
+                let advice =
+                    format!("{}; `gatewayd uplink test {name}` tries each step", advice(*step, config));
+                (format!("{}: {why}", step.name()), advice)
+            }
+            State::Blocked => (self.line.connection.as_ref()?.blocked.as_ref()?.1.clone(), far_end()),
+            State::Throttled => (self.sender.throttle.as_ref()?.reason.clone(), far_end()),
+            State::Paused => ("by the operator".to_owned(), format!("`gatewayd uplink resume {name}`")),
+            State::Removed => (
+                format!(
+                    "not configured; its messages are dropped in {}",
+                    span(millis(self.ends_at?.since(now.mono)))
+                ),
+                format!("configure it again, or `gatewayd queue purge` the queues amq.uplink.{name}/N"),
+            ),
+            _ if parked > 0 || self.sender.deferred() > 0 => (
+                self.sender.tally.last_refusal.clone().unwrap_or_else(|| "messages are parked".to_owned()),
+                format!(
+                    "check the far end's bindings and limits; `gatewayd queue peek {}` shows parked messages, \
+                     `gatewayd uplink flush {name} --parked` sends them again",
+                    config.parking_queue()
+                ),
+            ),
+            _ => return None,
+        })
+    }
+}
+
+/// The command that sends the dropped readings again, if a collection still has them.
+fn replay_advice(broker: &Broker, spool: SpoolIndex, config: &Uplink) -> Option<String> {
+    let from = broker.spool_receipts(spool).map(|receipt| receipt.first_received_at.0).min()?;
+    let to = broker.spool_receipts(spool).map(|receipt| receipt.last_received_at.0).max()?;
+    let [from, to] = [from, to.saturating_add(1)].map(|ms| calendar::show(ms.cast_signed()));
+    let (_, collection) = broker.collections().next()?;
+    Some(format!(
+        "`gatewayd replay {collection} --from {from} --to {to} --uplink {}` sends dropped readings again",
+        config.name
+    ))
+}
+
+fn line(status: &UplinkStatus) -> String {
+    let state = if status.troubled { status.state.to_uppercase() } else { status.state.clone() };
+    let mut head = format!("{}  {state} {}", status.name, span(status.state_age_ms));
+    head.extend(status.reason.as_ref().map(|reason| format!("  {reason}")));
+    head.extend(status.next_try_in_ms.map(|ms| format!(", next try in {}", span(ms))));
+    let mut waiting = format!("waiting {}", status.waiting_messages);
+    waiting.extend(
+        status.oldest_age_ms.map(|ms| format!(", {}, oldest {}", size(status.waiting_bytes), span(ms))),
+    );
+    let mut parts = vec![head, waiting];
+    parts.extend((status.fill >= FILL_MARKS[0]).then(|| format!("{:.0} % full", status.fill * 100.0)));
+    parts.extend(status.full_in_s.map(|s| format!("full in {}", span(s.saturating_mul(1000)))));
+    let counts = [
+        ("confirmed", status.confirmed),
+        ("returned", status.returned),
+        ("parked", status.parked_waiting),
+        ("dropped", status.dropped),
+    ];
+    parts
+        .extend(counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what} {count}")));
+    parts.extend(status.replaying.as_ref().map(|collection| format!("replaying {collection}")));
+    parts.join(" | ")
+}
+
+fn fill(account: SpoolAccount, config: &Uplink) -> f64 {
+    let by_messages = account.waiting as f64 / f64::from(config.messages_max);
+    by_messages.max(account.waiting_bytes as f64 / config.bytes_max as f64).min(1.0)
+}
+
+/// When the spool is full if it goes on filling as it has since its oldest message came.
+fn full_in_s(oldest_age_ms: u64, fill: f64) -> Option<u64> {
+    let left = Duration::try_from_secs_f64((oldest_age_ms / 1000) as f64 * (1.0 - fill) / fill).ok()?;
+    Some(left.as_secs()).filter(|s| *s > 0)
+}
+
+fn owned(counts: &BTreeMap<&str, u64>) -> BTreeMap<String, u64> {
+    counts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// `42s`, `3m07s`, `6d04h`.
+fn span(ms: u64) -> String {
+    match ms / 1000 {
+        s @ ..60 => format!("{s}s"),
+        s @ 60..3600 => format!("{}m{:02}s", s / 60, s % 60),
+        s @ 3600..86_400 => format!("{}h{:02}m", s / 3600, s / 60 % 60),
+        s => format!("{}d{:02}h", s / 86_400, s / 3600 % 24),
+    }
+}
+
+fn size(bytes: u64) -> String {
+    if bytes < 10 << 20 { format!("{} KiB", bytes.div_ceil(1024)) } else { format!("{} MiB", bytes >> 20) }
+}

@@ -1,0 +1,337 @@
+//! A model of the far end: a server of AMQP 0-9-1 or MQTT that records what arrives and answers as it is told.
+
+use std::collections::BTreeMap;
+
+use gatewayd::amqp091::codec::method::{basic, channel, confirm, connection, exchange, queue};
+use gatewayd::amqp091::codec::{
+    self as amqp, Arguments, BasicProperties, FieldTable, FrameType, LongString, Method, ShortString,
+};
+use gatewayd::mqtt::codec::{self as mqtt, ControlPacket, Properties, ProtocolVersion, ReasonCode};
+
+const FRAME_BYTES: u32 = 4096;
+
+/// A message as the far end sees it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Hash)]
+pub struct Arrival {
+    pub connection: u64,
+    pub key: String,
+    pub id: String,
+    pub headers: BTreeMap<String, String>,
+    pub body: String,
+}
+
+/// What the far end does with a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Answer {
+    Confirm,
+    Return,
+    Busy,
+    /// It can never be taken: too large, or an invalid payload.
+    Refuse,
+    /// The connection ends for lack of a right.
+    Forbid,
+    /// Neither stored nor answered, while heartbeats go on.
+    Ignore,
+}
+
+/// What outlives connections.
+pub struct Cloud {
+    pub answer: Box<dyn FnMut(&Arrival) -> Answer>,
+    pub stored: Vec<Arrival>,
+    pub offered: usize,
+    pub refuses_login: bool,
+    pub receive_maximum: u32,
+    /// What the down-link's queue holds when a link opens.
+    pub commands_waiting: u32,
+    /// The gateway's answers to commands.
+    pub verdicts: Vec<&'static str>,
+}
+
+/// The far end of one connection.
+#[derive(Default)]
+pub struct Session {
+    pub output: Vec<u8>,
+    pub number: u64,
+    input: Vec<u8>,
+    is_amqp: bool,
+    version: Option<ProtocolVersion>,
+    is_closed: bool,
+    published: u64,
+    delivered: u16,
+    /// The message that is arriving, its encoded properties, and the size of its body.
+    content: (Arrival, Vec<u8>, u64),
+}
+
+impl Default for Cloud {
+    fn default() -> Self {
+        let (answer, stored, verdicts) = (Box::new(|_: &Arrival| Answer::Confirm), Vec::new(), Vec::new());
+        Self {
+            answer,
+            stored,
+            offered: 0,
+            refuses_login: false,
+            receive_maximum: 10,
+            commands_waiting: 0,
+            verdicts,
+        }
+    }
+}
+
+impl Cloud {
+    pub fn bodies(&self) -> Vec<&str> {
+        self.stored.iter().map(|arrival| arrival.body.as_str()).collect()
+    }
+
+    fn take(&mut self, arrival: Arrival) -> Answer {
+        self.offered += 1;
+        let answer = (self.answer)(&arrival);
+        self.stored.extend((answer == Answer::Confirm).then_some(arrival));
+        answer
+    }
+}
+
+impl Session {
+    pub fn new(number: u64) -> Self {
+        Self { number, ..Self::default() }
+    }
+
+    pub fn receive(&mut self, cloud: &mut Cloud, bytes: &[u8]) {
+        let input = [&self.input, bytes].concat();
+        let mut taken = 0;
+        while !self.is_closed
+            && let Some(consumed) = self.handle(cloud, &input[taken..])
+        {
+            taken += consumed;
+        }
+        self.input = input[taken..].to_vec();
+    }
+
+    /// `connection.blocked` or its end.
+    pub fn block(&mut self, blocked: bool) {
+        match (self.is_amqp && self.published > 0, blocked) {
+            (true, true) => self.send(0, &connection::Blocked { reason: "low on disk" }),
+            (true, false) => self.send(0, &connection::Unblocked {}),
+            (false, _) => {}
+        }
+    }
+
+    /// Sends a command down an AMQP link.
+    pub fn deliver(&mut self, key: &str, body: &str, id: Option<&str>, timestamp: Option<u64>) {
+        self.delivered += 1;
+        let (consumer_tag, exchange, routing_key) = (short("downlink"), short(""), short(key));
+        let delivery_tag = self.delivered.into();
+        self.send(
+            1,
+            &basic::Deliver { consumer_tag, delivery_tag, redelivered: false, exchange, routing_key },
+        );
+        let (mut encoded, message_id) = (Vec::new(), id.map(short));
+        amqp::encode_properties(
+            &mut encoded,
+            &BasicProperties { message_id, timestamp, ..Default::default() },
+        )
+        .unwrap();
+        amqp::encode_content(&mut self.output, 1, &encoded, body.as_bytes(), FRAME_BYTES as usize).unwrap();
+    }
+
+    fn handle(&mut self, cloud: &mut Cloud, input: &[u8]) -> Option<usize> {
+        if self.is_amqp {
+            let amqp::Decoded::Frame { frame, consumed } = amqp::decode(input, FRAME_BYTES as usize).unwrap()
+            else {
+                return None;
+            };
+            self.handle_frame(cloud, frame);
+            return Some(consumed);
+        }
+        if self.version.is_none() && *input.first()? == b'A' {
+            assert_eq!(input.get(..8)?, amqp::PROTOCOL_HEADER);
+            self.is_amqp = true;
+            let (server_properties, mechanisms, locales) =
+                (FieldTable::EMPTY, LongString(b"PLAIN"), LongString(b"en_US"));
+            self.send(
+                0,
+                &connection::Start {
+                    version_major: 0,
+                    version_minor: 9,
+                    server_properties,
+                    mechanisms,
+                    locales,
+                },
+            );
+            return Some(8);
+        }
+        let mqtt::Decoded::Packet { packet, consumed } = mqtt::decode(input, self.version, 1 << 24).unwrap()
+        else {
+            return None;
+        };
+        self.handle_packet(cloud, packet);
+        Some(consumed)
+    }
+
+    fn handle_frame(&mut self, cloud: &mut Cloud, frame: amqp::Frame<'_>) {
+        let (arrival, properties, body_bytes) = &mut self.content;
+        match frame.frame_type {
+            FrameType::Heartbeat => return amqp::encode_heartbeat(&mut self.output),
+            FrameType::Method => return self.handle_method(cloud, frame.method().unwrap()),
+            FrameType::Header => {
+                let header = frame.content_header().unwrap();
+                assert_eq!(header.properties.delivery_mode, Some(2));
+                arrival.id = header.properties.message_id.unwrap().to_string();
+                for (name, value) in header.properties.headers.unwrap().iter() {
+                    arrival.headers.insert(
+                        name.to_string(),
+                        value.as_text().map_or_else(|| format!("{value:?}"), Into::into),
+                    );
+                }
+                (*properties, *body_bytes) = (header.encoded_properties.to_vec(), header.body_bytes);
+            }
+            FrameType::Body => arrival.body += std::str::from_utf8(frame.payload).unwrap(),
+        }
+        if arrival.body.len() as u64 == *body_bytes {
+            self.answer_publish(cloud);
+        }
+    }
+
+    fn handle_method(&mut self, cloud: &mut Cloud, method: Method<'_>) {
+        match method {
+            Method::Connection(connection::Method::StartOk(_)) if cloud.refuses_login => {
+                self.send(
+                    0,
+                    &connection::Close {
+                        reply_code: 403,
+                        reply_text: "ACCESS_REFUSED",
+                        class_id: 0,
+                        method_id: 0,
+                    },
+                );
+            }
+            Method::Connection(connection::Method::StartOk(_)) => {
+                self.send(0, &connection::Tune { channel_max: 0, frame_max: FRAME_BYTES, heartbeat: 60 });
+            }
+            Method::Connection(connection::Method::Open(_)) => self.send(0, &connection::OpenOk {}),
+            Method::Connection(connection::Method::TuneOk(_)) => {}
+            Method::Channel(channel::Method::Open(_)) => self.send(1, &channel::OpenOk {}),
+            Method::Confirm(_) => self.send(1, &confirm::SelectOk {}),
+            Method::Exchange(_) => self.send(1, &exchange::DeclareOk {}),
+            Method::Queue(_) => self.send(
+                1,
+                &queue::DeclareOk { queue: "q", message_count: cloud.commands_waiting, consumer_count: 0 },
+            ),
+            Method::Basic(basic::Method::Qos(_)) => self.send(1, &basic::QosOk {}),
+            Method::Basic(basic::Method::Consume(_)) => {
+                self.send(1, &basic::ConsumeOk { consumer_tag: "downlink" })
+            }
+            Method::Basic(basic::Method::Ack(_)) => cloud.verdicts.push("ack"),
+            Method::Basic(basic::Method::Reject(reject)) => {
+                cloud.verdicts.push(if reject.requeue { "requeue" } else { "reject" })
+            }
+            Method::Basic(basic::Method::Publish(publish)) => {
+                assert!(publish.mandatory);
+                self.content.0 = Arrival {
+                    connection: self.number,
+                    key: publish.routing_key.to_string(),
+                    ..Arrival::default()
+                };
+            }
+            other => panic!("the gateway sent {other:?}"),
+        }
+    }
+
+    fn answer_publish(&mut self, cloud: &mut Cloud) {
+        self.published += 1;
+        let (delivery_tag, multiple) = (self.published, false);
+        let (arrival, properties, _) = std::mem::take(&mut self.content);
+        match cloud.take(arrival.clone()) {
+            Answer::Confirm => self.send(1, &basic::Ack { delivery_tag, multiple }),
+            Answer::Return => {
+                let (reply_text, exchange, routing_key) = (short("NO_ROUTE"), short(""), short(&arrival.key));
+                self.send(1, &basic::Return { reply_code: 312, reply_text, exchange, routing_key });
+                amqp::encode_content(
+                    &mut self.output,
+                    1,
+                    &properties,
+                    arrival.body.as_bytes(),
+                    FRAME_BYTES as usize,
+                )
+                .unwrap();
+                self.send(1, &basic::Ack { delivery_tag, multiple });
+            }
+            Answer::Busy => self.send(1, &basic::Nack { delivery_tag, multiple, requeue: false }),
+            Answer::Refuse => {
+                self.close(406, "PRECONDITION_FAILED - message size 9 is larger than configured max size 8")
+            }
+            Answer::Forbid => self.close(403, "ACCESS_REFUSED"),
+            Answer::Ignore => {}
+        }
+    }
+
+    fn close(&mut self, reply_code: u16, reply_text: &str) {
+        self.is_closed = true;
+        self.send(1, &channel::Close { reply_code, reply_text, class_id: 60, method_id: 40 });
+    }
+
+    fn send(&mut self, channel: u16, method: &impl Arguments) {
+        amqp::encode_method(&mut self.output, channel, method).unwrap();
+    }
+
+    fn handle_packet(&mut self, cloud: &mut Cloud, packet: ControlPacket<'_>) {
+        match packet {
+            ControlPacket::Connect(connect)
+                if *self.version.insert(connect.version) == ProtocolVersion::V5 =>
+            {
+                let mut list = mqtt::PropertyList::new();
+                let properties =
+                    list.number(mqtt::PropertyId::ReceiveMaximum, cloud.receive_maximum).as_properties();
+                let reason =
+                    if cloud.refuses_login { ReasonCode::NotAuthorized } else { ReasonCode::Success };
+                mqtt::encode_connack5(
+                    &mut self.output,
+                    &mqtt::ConnAck5 { session_present: false, reason, properties },
+                )
+                .unwrap();
+            }
+            ControlPacket::Connect(connect) => {
+                mqtt::encode_connack(
+                    &mut self.output,
+                    false,
+                    mqtt::ConnectReturnCode::Accepted,
+                    connect.version,
+                );
+            }
+            ControlPacket::PingReq => mqtt::encode_pingresp(&mut self.output),
+            ControlPacket::Publish(publish) => self.answer_packet(cloud, &publish),
+            other => panic!("the gateway sent {other:?}"),
+        }
+    }
+
+    fn answer_packet(&mut self, cloud: &mut Cloud, publish: &mqtt::Publish<'_>) {
+        let pairs = publish.properties.into_iter().flat_map(Properties::user_properties);
+        let mut headers: BTreeMap<String, String> =
+            pairs.map(|(name, value)| (name.into(), value.into())).collect();
+        let (key, id) = (publish.topic.as_str().into(), headers.remove("message-id").unwrap_or_default());
+        let body = String::from_utf8(publish.payload.to_vec()).unwrap();
+        let reason = match cloud.take(Arrival { connection: self.number, key, id, headers, body }) {
+            Answer::Confirm => ReasonCode::Success,
+            Answer::Ignore => return,
+            // MQTT 3.1.1 cannot refuse.
+            _ if publish.properties.is_none() => return,
+            Answer::Return => ReasonCode::NotAuthorized,
+            Answer::Busy => ReasonCode::QuotaExceeded,
+            Answer::Refuse => ReasonCode::PayloadFormatInvalid,
+            Answer::Forbid => {
+                self.is_closed = true;
+                let end =
+                    mqtt::Disconnect { reason: ReasonCode::NotAuthorized, properties: Properties::NONE };
+                return mqtt::encode_disconnect_reason(&mut self.output, &end).unwrap();
+            }
+        };
+        let puback = mqtt::Acknowledgement {
+            reason,
+            ..mqtt::Acknowledgement::success(publish.packet_identifier.unwrap())
+        };
+        mqtt::encode_acknowledgement(&mut self.output, mqtt::PacketType::PubAck, &puback).unwrap();
+    }
+}
+
+fn short(text: &str) -> ShortString<'_> {
+    text.try_into().unwrap()
+}

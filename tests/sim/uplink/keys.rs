@@ -1,0 +1,41 @@
+//! What the configuration refuses, and that it never shows a password.
+
+use super::site::{AMQP, MQTT5, parse};
+
+#[test]
+fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
+    let bare = "[uplink.cloud]\n";
+    for (table, keys, told) in [
+        (bare, "", "uplink.cloud.url: is missing"),
+        (bare, "url = 'amqp://gw:s3cret@cloud.test'", "set insecure = true"),
+        (bare, "url = 'amqps://gw:s3cret@cloud.test:x'", "the port must be"),
+        (bare, "url = 'mqtt://cloud.test'", "belongs in [bridge.NAME]"),
+        (AMQP, "insecure = true\npassword = 's3cret'", "a password needs a user"),
+        (AMQP, "routing_key = '{room}'", "{room} is unknown"),
+        (AMQP, "user = '{topic}'", "{topic} is unknown"),
+        (AMQP, "bytes_max = '1GiB'", "more than storage.backlog_bytes_max"),
+        (AMQP, "source = '#'\ndownlink.queue = 'q'", "matches the down-link's own commands"),
+        (AMQP, "source = 'a/#/b'", "is no topic filter"),
+        (AMQP, "downlink.expire = '1m'", "downlink.queue: is missing"),
+        (AMQP, "tls = 'x'", "no table [tls.x]"),
+        (AMQP, "auth = 'external'", "cert and key"),
+        (AMQP, "backlog_share = 50", "0 to 1"),
+        (AMQP, "in_flight = 5\nbatch.messages = 6", "no batch could fill"),
+        (AMQP, MQTT5, "each spool needs its own"),
+        (MQTT5, "exchange = 'x'", "unknown key"),
+    ] {
+        let errors = parse(&format!("{table}{keys}")).expect_err(keys);
+        assert!(
+            errors.contains(told) && !errors.contains("s3cret") && errors.lines().count() == 1,
+            "{errors}"
+        );
+    }
+}
+
+#[test]
+fn user_and_password_win_over_the_url_and_no_password_is_shown() {
+    let config = parse("[bridge]\namqp = true\n[uplink.a]\nurl = 'amqps://u:s3cret1@h'\nuser = 'gw-{id}'\npassword = 's3cret2'").unwrap();
+    let uplink = config.uplinks["a"].filled("7", &config.gateway.labels);
+    assert_eq!(uplink.login(&uplink.urls[0]), Some(("gw-7", &b"s3cret2"[..])));
+    assert!(!format!("{config:?}{}", config.show_effective()).contains("s3cret"));
+}

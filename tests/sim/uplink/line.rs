@@ -1,0 +1,128 @@
+//! Connecting, backing off, pausing, reloading, and what a slow or metered line costs.
+
+use gatewayd::uplink::Order;
+
+use super::site::{AMQP, MQTT5, MQTT311, Site};
+use crate::support::driver::World;
+use crate::trace::show;
+
+const DAY_S: u64 = 86_400;
+
+#[test]
+fn a_day_offline_costs_few_attempts_and_a_log_line_an_hour() {
+    let mut site = Site::offline(AMQP, "");
+    site.publish([1]);
+    site.pass(DAY_S + 10);
+    assert!((400..800).contains(&site.attempts.len()), "{}", site.attempts.len());
+    assert_eq!(site.log.len(), 25);
+    assert!(site.log[24].starts_with("cloud  DOWN 1d00h  name: not resolved"), "{}", site.log[24]);
+    site.go_online();
+    assert_eq!(site.cloud.bodies(), ["1"], "the network's return ends the back-off");
+}
+
+#[test]
+fn urls_are_tried_in_order_and_from_the_first_at_each_outage() {
+    let mut site = Site::online("[uplink.cloud]\nurl = ['amqp://gone.test', 'amqp://cloud.test']", "");
+    site.attempts.clear();
+    site.cut_line();
+    site.pass(5);
+    assert_eq!(site.attempts, ["gone.test", "cloud.test"]);
+}
+
+#[test]
+fn a_refused_login_waits_half_a_minute_whatever_the_network_does() {
+    for table in [AMQP, MQTT5] {
+        let mut site = Site::offline(table, "");
+        site.cloud.refuses_login = true;
+        site.go_online();
+        site.pass(29);
+        site.go_online();
+        assert_eq!(site.status().connect_failures["login"], 1);
+        site.cloud.refuses_login = false;
+        site.order(Order::Flush { parked: false });
+        assert_eq!(site.status().state, "running");
+    }
+}
+
+#[test]
+fn a_pause_outlasts_a_power_cut() {
+    let mut site = Site::online(AMQP, "");
+    site.order(Order::Pause);
+    site.publish([1]);
+    site.restart(World::cut_power);
+    site.pass(60);
+    assert!(site.line.is_none() && site.cloud.stored.is_empty());
+    site.order(Order::Resume);
+    assert_eq!(site.cloud.bodies(), ["1"]);
+}
+
+#[test]
+fn only_a_change_reconnects_at_a_reload() {
+    let mut site = Site::online(AMQP, "");
+    site.publish([1]);
+    site.reload(AMQP);
+    assert_eq!(site.status().connections, 1);
+    site.reload(&format!("{AMQP}routing_key = 'new.{{topic}}'"));
+    site.settle();
+    assert_eq!((site.status().connections, site.cloud.stored[0].key.as_str()), (2, "new.sensors.a"));
+}
+
+#[test]
+fn a_removed_uplink_keeps_its_messages_for_a_week() {
+    for (days, arrived, lost) in [(3, 1, 0), (5, 0, 1)] {
+        let mut site = Site::offline(AMQP, "");
+        site.publish([1]);
+        site.reload("");
+        site.pass(3 * DAY_S);
+        site.restart(World::cut_power);
+        assert!(site.status().line.contains("REMOVED"));
+        site.pass(days * DAY_S);
+        site.reload(&format!("{AMQP}loss_topic = ''"));
+        site.go_online();
+        assert_eq!(
+            (site.cloud.stored.len(), site.world.gateway.broker().loss_receipts().count()),
+            (arrived, lost)
+        );
+    }
+}
+
+#[test]
+fn the_bandwidth_cap_holds_and_is_used() {
+    let mut site = Site::online(AMQP, "bandwidth = '8kbit/s'");
+    site.publish(0..1000);
+    site.pass(100);
+    assert!((99_000..101_000).contains(&site.status().bytes_sent), "{:?}", site.status());
+    assert_eq!(site.status().connections, 1);
+}
+
+#[test]
+fn batches_hold_one_key_and_leave_when_full_or_after_their_wait() {
+    let mut site = Site::online(AMQP, "batch = { messages = 3, wait = '5s' }");
+    site.world.send("sensor", "PUBLISH topic=sensors/b qos=1 id=1 payload=0");
+    site.publish(1..=4);
+    site.pass(4);
+    assert_eq!(site.cloud.stored.len(), 1);
+    site.pass(2);
+    let batches: Vec<_> =
+        site.cloud.stored.iter().map(|one| (one.key.as_str(), one.body.lines().count())).collect();
+    assert_eq!(batches, [("sensors.a", 3), ("sensors.b", 1), ("sensors.a", 1)]);
+}
+
+#[test]
+fn an_idle_line_closes_counts_no_failure_and_wakes_nobody() {
+    for table in [AMQP, MQTT5, MQTT311] {
+        let mut site = Site::online(table, "idle_close = '10s'");
+        let failures = site.status().connect_failures;
+        for hour in 0..24 {
+            site.publish([hour]);
+            site.pass(3600);
+            assert_eq!(
+                (site.status().state.as_str(), site.world.gateway.uplinks().poll_timeout()),
+                ("idle", None)
+            );
+        }
+        let status = site.status();
+        show(format_args!("{}: {} bytes a day", status.protocol, status.bytes_sent + status.bytes_received));
+        assert_eq!((status.confirmed, status.connections, status.connect_failures), (24, 24, failures));
+    }
+}

@@ -1,0 +1,13 @@
+//! The uplink's world: the real gateway, a line, and a model of the cloud over AMQP 0-9-1, MQTT 5 and MQTT 3.1.1.
+//!
+//! `seeds` brings misfortune at random; the other files each show a group of rules.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod answers;
+mod cloud;
+mod commands;
+mod keys;
+mod line;
+mod seeds;
+mod site;
+mod spool;

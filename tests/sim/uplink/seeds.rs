@@ -1,0 +1,202 @@
+//! Seeded misfortune: cuts at any byte, lost and late answers, throttling, power cuts, reloads and clock steps.
+//!
+//! `UPLINK_SEED=n` runs one seed, `UPLINK_SEEDS=n` so many.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use gatewayd::random::Random;
+use gatewayd::uplink::{DialEvent, Order};
+
+use super::cloud::{Answer, Arrival};
+use super::site::{AMQP, MQTT5, MQTT311, Site};
+use crate::number;
+use crate::support::driver::{Setup, World};
+
+const STEPS: usize = 500;
+
+struct Run {
+    site: Site,
+    random: Random,
+    config: String,
+    window: usize,
+    /// The cloud confirms whatever reaches it, and the spool drains first in, first out.
+    is_orderly: bool,
+    published: u64,
+    acknowledged: BTreeSet<u64>,
+}
+
+fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
+    choices[usize::try_from(random.below(choices.len() as u64)).unwrap()]
+}
+
+/// The numbers of the readings in a message or a batch, each with its identifier.
+fn readings(arrival: &Arrival) -> Vec<(u64, String)> {
+    if arrival.key.ends_with("loss") {
+        return Vec::new();
+    }
+    let reading = |line: &str| {
+        let value: serde_json::Value = serde_json::from_str(line).unwrap();
+        value.as_u64().map_or_else(
+            || (value["payload"].as_u64().unwrap(), value["id"].to_string()),
+            |n| (n, arrival.id.clone()),
+        )
+    };
+    arrival.body.lines().map(reading).collect()
+}
+
+impl Run {
+    fn new(seed: u64) -> Self {
+        let mut random = Random::new(seed);
+        let (table, window) =
+            (pick(&mut random, &[AMQP, AMQP, MQTT5, MQTT311]), pick(&mut random, &[3, 8, 50]));
+        let drain = pick(&mut random, &["fifo", "fifo", "interleave", "newest_first"]);
+        let extras = [
+            "",
+            "",
+            "messages_max = 30",
+            "batch.messages = 3",
+            "bandwidth = '20kbit/s'",
+            "idle_close = '1s'",
+            "age_max = '5m'",
+        ];
+        let config = format!(
+            "{table}in_flight = {window}\ndrain = '{drain}'\nbackoff.max = '2s'\n{}\n",
+            pick(&mut random, &extras)
+        );
+        let mut site = Site::with(&config, Setup { seed, ..Setup::default() });
+        let odd = pick(
+            &mut random,
+            &[Answer::Confirm, Answer::Confirm, Answer::Busy, Answer::Return, Answer::Ignore],
+        );
+        let mut moods = Random::new(!seed);
+        site.cloud.answer = Box::new(move |_| if moods.below(6) == 0 { odd } else { Answer::Confirm });
+        site.cloud.receive_maximum = pick(&mut random, &[1, 10, 1000]);
+        site.go_online();
+        let is_orderly = odd == Answer::Confirm && drain == "fifo";
+        Self { site, random, config, window, is_orderly, published: 0, acknowledged: BTreeSet::new() }
+    }
+
+    fn step(&mut self) {
+        let Self { site, random, .. } = self;
+        let bytes = pick(random, &[1, 7, 30, 200, 900, usize::MAX, usize::MAX]);
+        match random.below(200) {
+            0..50 => {
+                self.published += 1;
+                site.world.send(
+                    "sensor",
+                    &format!("PUBLISH topic=sensors/a qos=1 id={0} payload={0}", self.published),
+                );
+            }
+            50..105 => drop(site.carry_up(bytes)),
+            105..150 => drop(site.carry_down(bytes)),
+            150..170 => site.world.pass(Duration::from_millis(pick(random, &[5, 300, 2000, 2000, 35_000]))),
+            170..174 => site.cut_line(),
+            174..182 if site.status().in_flight > 0 => {
+                if let Some((dial, session)) = site.abandoned.take() {
+                    site.tell(dial, DialEvent::Received(&session.output));
+                }
+            }
+            182..184 => site.world.hold(),
+            184..186 => site.line.iter_mut().for_each(|(_, session)| session.block(random.below(3) == 0)),
+            186 => site.restart(World::cut_power),
+            187 => site.restart(pick(random, &[World::cut_power, World::stop])),
+            188 => site.world.step_wall(pick(random, &[-86_400_000, 3_600_000])),
+            189 => site.reload(&format!("{}heartbeat = '{}s'", self.config, random.below(90))),
+            190 => {
+                // Long enough for rows to move to the backlog.
+                site.is_online = false;
+                site.cut_line();
+                site.world.pass(Duration::from_secs(800));
+                site.is_online = true;
+            }
+            _ => site.world.release(),
+        }
+        site.round();
+        let lines = site.world.lines_of("sensor");
+        self.acknowledged
+            .extend(lines.iter().filter_map(|line| line.strip_prefix("PUBACK id=")?.parse::<u64>().ok()));
+    }
+
+    /// What was acknowledged is in the cloud, waits, is parked or has a receipt.
+    fn check_nothing_vanished(&self) {
+        let status = self.site.status();
+        let arrived: BTreeSet<u64> =
+            self.site.cloud.stored.iter().flat_map(readings).map(|(n, _)| n).collect();
+        let missing: Vec<_> = self.acknowledged.difference(&arrived).collect();
+        let receipted: u64 =
+            self.site.world.gateway.broker().loss_receipts().map(|receipt| receipt.messages).sum();
+        assert!(
+            missing.len() as u64 <= status.waiting_messages + status.parked_waiting + receipted,
+            "{missing:?}: {status:?}"
+        );
+    }
+
+    fn check_arrivals(&self) {
+        let (mut ids, mut numbers, mut repeats) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for arrival in &self.site.cloud.stored {
+            for (number, id) in readings(arrival) {
+                let is_newest = ids.last_key_value().is_none_or(|(newest, _)| number > *newest);
+                assert!(
+                    id.is_empty() || *numbers.entry(id.clone()).or_insert(number) == number,
+                    "{id} names two readings"
+                );
+                if let Some(earlier) = ids.insert(number, id.clone()) {
+                    assert_eq!(earlier, id, "a reading keeps its identifier");
+                    *repeats.entry(arrival.connection).or_insert(0) += 1;
+                } else {
+                    assert!(is_newest || !self.is_orderly, "{number} is out of order");
+                }
+            }
+        }
+        assert!(repeats.values().sum::<usize>() <= self.window * self.site.attempts.len(), "{repeats:?}");
+        assert!(!self.is_orderly || repeats.values().all(|count| *count <= self.window), "{repeats:?}");
+    }
+}
+
+/// Runs a seed; returns all that the cloud and the log saw.
+fn run(seed: u64) -> (Vec<Arrival>, Vec<String>) {
+    let mut run = Run::new(seed);
+    for step in 0..STEPS {
+        run.step();
+        run.site.status();
+        if step % 20 == 0 {
+            run.check_nothing_vanished();
+        }
+    }
+    run.site.cloud.answer = Box::new(|_| Answer::Confirm);
+    run.site.world.release();
+    run.site.pass(900);
+    run.site.order(Order::Flush { parked: true });
+    run.site.pass(60);
+    let status = run.site.status();
+    assert_eq!((status.waiting_messages, status.parked_waiting), (0, 0), "stuck: {status:?}");
+    run.check_nothing_vanished();
+    run.check_arrivals();
+    (run.site.cloud.stored, run.site.log)
+}
+
+#[test]
+fn seeds_hold_and_repeat_themselves() {
+    let seeds =
+        number("UPLINK_SEED").map_or_else(|| 1..=number("UPLINK_SEEDS").unwrap_or(40), |seed| seed..=seed);
+    let holds = |seed: u64| {
+        std::panic::catch_unwind(|| run(seed)).is_ok_and(|seen| !seed.is_multiple_of(4) || seen == run(seed))
+    };
+    let failed: Vec<u64> = seeds.filter(|seed| !holds(*seed)).collect();
+    assert!(failed.is_empty(), "UPLINK_SEED = {failed:?}");
+}
+
+#[cfg(feature = "mutations")]
+#[test]
+fn each_mutation_of_the_uplink_is_found() {
+    use gatewayd::broker::mutation::{Mutation, make};
+    for mutation in [Mutation::SettleBeforeConfirm, Mutation::CountOldAnswers, Mutation::NoWatchdog] {
+        make(Some(mutation));
+        let found = (1..=300).find(|seed| std::panic::catch_unwind(|| run(*seed)).is_err());
+        make(None);
+        let seed = found.unwrap_or_else(|| panic!("{mutation:?} was not found"));
+        run(seed);
+        crate::trace::show(format_args!("{mutation:?} was found by seed {seed}"));
+    }
+}

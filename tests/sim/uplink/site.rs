@@ -1,0 +1,221 @@
+//! A site: the real gateway on a simulated disk, a sensor, and a line to the model of the cloud.
+
+use std::io::{self, IoSlice};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use gatewayd::config::{Config, ConfigSource};
+use gatewayd::documents::UplinkStatus;
+use gatewayd::uplink::link::Step;
+use gatewayd::uplink::{Dial, DialEvent, Order, UplinkOutput, Uplinks};
+
+use super::cloud::{Cloud, Session};
+use crate::support::driver::{Setup, World};
+
+pub const AMQP: &str = "[uplink.cloud]\nurl = 'amqp://cloud.test'\n";
+pub const MQTT5: &str = "[bridge.cloud]\nurl = 'mqtt://cloud.test'\ntopics = 'sensors/#'\n";
+pub const MQTT311: &str =
+    "[bridge.cloud]\nurl = 'mqtt://cloud.test'\ntopics = 'sensors/#'\nprotocol = 'mqtt311'\n";
+
+pub struct Site {
+    pub world: World,
+    pub cloud: Cloud,
+    /// The connection that is up.
+    pub line: Option<(Dial, Session)>,
+    /// The last connection that the gateway gave up; its answers may still arrive.
+    pub abandoned: Option<(Dial, Session)>,
+    pub is_online: bool,
+    /// The host of each attempt to connect.
+    pub attempts: Vec<String>,
+    pub log: Vec<String>,
+}
+
+struct Text<'a>(&'a str);
+
+impl ConfigSource for Text<'_> {
+    fn read(&self, _: &Path) -> io::Result<Vec<u8>> {
+        Ok(self.0.into())
+    }
+
+    fn list(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
+        Ok(Vec::new())
+    }
+}
+
+/// The configuration, or its mistakes.
+pub fn parse(text: &str) -> Result<Config, String> {
+    let text = format!("{text}\n[storage]\nbytes_per_day_budget = ''");
+    Config::load(None, &Text(&text))
+        .map_err(|errors| errors.iter().map(|error| format!("{error}\n")).collect())
+}
+
+impl Site {
+    /// Started without a network.
+    pub fn offline(table: &str, keys: &str) -> Self {
+        Self::with(&format!("{table}{keys}"), Setup::default())
+    }
+
+    /// Started and connected.
+    pub fn online(table: &str, keys: &str) -> Self {
+        let mut site = Self::offline(table, keys);
+        site.go_online();
+        site
+    }
+
+    pub fn with(config: &str, mut setup: Setup) -> Self {
+        setup.config = parse(config).unwrap();
+        setup.store.backlog_bytes_max = 512 << 20;
+        let (world, cloud) = (World::new(setup), Cloud::default());
+        let mut site = Self {
+            world,
+            cloud,
+            line: None,
+            abandoned: None,
+            is_online: false,
+            attempts: Vec::new(),
+            log: Vec::new(),
+        };
+        site.restart(|_| {});
+        site
+    }
+
+    /// Ends the gateway by [`World::cut_power`] or [`World::stop`], and starts it as the daemon does.
+    pub fn restart(&mut self, end: fn(&mut World)) {
+        end(&mut self.world);
+        (self.line, self.abandoned) = (None, None);
+        self.world.send("sensor", "CONNECT client=sensor");
+        self.configure();
+    }
+
+    pub fn reload(&mut self, config: &str) {
+        self.world.setup.config = parse(config).unwrap();
+        self.configure();
+    }
+
+    fn configure(&mut self) {
+        let World { gateway, setup, now, .. } = &mut self.world;
+        gateway.with_uplinks(*now, |uplinks, context| uplinks.configure(context, &setup.config));
+        self.round();
+    }
+
+    /// The network is back, and the kernel says so.
+    pub fn go_online(&mut self) {
+        self.is_online = true;
+        self.world.gateway.with_uplinks(self.world.now, |uplinks, context| uplinks.nudge(context.now));
+        self.settle();
+    }
+
+    pub fn order(&mut self, order: Order) {
+        self.world.gateway.order_uplink(self.world.now, "cloud", order).unwrap();
+        self.settle();
+    }
+
+    /// The sensor publishes with QoS 1, all in one round.
+    pub fn publish<T: ToString>(&mut self, bodies: impl IntoIterator<Item = T>) {
+        for body in bodies {
+            self.world
+                .queue("sensor", &format!("PUBLISH topic=sensors/a qos=1 id=1 payload={}", body.to_string()));
+        }
+        self.round();
+    }
+
+    pub fn session(&mut self) -> &mut Session {
+        &mut self.line.as_mut().expect("the line is up").1
+    }
+
+    /// The uplink's status, whose account must add up.
+    pub fn status(&self) -> UplinkStatus {
+        let status = self.world.gateway.uplink_status(self.world.now).remove(0);
+        let accounted = status.confirmed + status.parked + status.dropped + status.waiting_messages;
+        assert_eq!(status.entered, accounted, "entered = confirmed + parked + dropped + waiting: {status:?}");
+        status
+    }
+
+    pub fn tell(&mut self, dial: Dial, event: DialEvent<'_>) {
+        self.world
+            .gateway
+            .with_uplinks(self.world.now, |uplinks, context| uplinks.handle(context, dial, event));
+    }
+
+    /// Rounds until the gateway rests; the line carries nothing meanwhile.
+    pub fn round(&mut self) {
+        loop {
+            self.world.settle();
+            let operations = self.world.disk.operations();
+            self.world.gateway.with_uplinks(self.world.now, Uplinks::tend);
+            let memory = self.world.gateway.broker().status().memory_bytes;
+            self.world.settle();
+            let has_read_rows = memory != self.world.gateway.broker().status().memory_bytes;
+            match self.world.gateway.poll_uplink_output() {
+                Some(UplinkOutput::Connect { dial, url, .. }) => self.connect(dial, url.host),
+                Some(UplinkOutput::Close { dial, .. }) => {
+                    self.abandoned = self.line.take_if(|(open, _)| *open == dial)
+                }
+                Some(UplinkOutput::Notice { line, .. }) => self.log.push(line),
+                None if has_read_rows || operations != self.world.disk.operations() => {}
+                None => return,
+            }
+        }
+    }
+
+    fn connect(&mut self, dial: Dial, host: String) {
+        let is_found = self.is_online && host == "cloud.test";
+        self.attempts.push(host);
+        self.line = is_found.then(|| (dial, Session::new(self.attempts.len() as u64)));
+        self.tell(
+            dial,
+            if is_found { DialEvent::Reached(Step::Login) } else { DialEvent::Failed("not resolved") },
+        );
+    }
+
+    pub fn cut_line(&mut self) {
+        if let Some((dial, _)) = self.line {
+            self.tell(dial, DialEvent::Failed("reset"));
+            self.round();
+        }
+    }
+
+    /// Carries at most so many bytes to the cloud. False when there were none.
+    pub fn carry_up(&mut self, most: usize) -> bool {
+        let Some((dial, session)) = &mut self.line else { return false };
+        let (dial, mut first) = (*dial, [IoSlice::new(&[])]);
+        self.world.gateway.uplinks().output(dial).expect("the line is up").slices(&mut first);
+        let count = first[0].len().min(most);
+        session.receive(&mut self.cloud, &first[0][..count]);
+        if count > 0 {
+            self.tell(dial, DialEvent::Sent(count));
+            self.round();
+        }
+        count > 0
+    }
+
+    /// The same, to the gateway.
+    pub fn carry_down(&mut self, most: usize) -> bool {
+        let Some((dial, session)) = self.line.as_mut().filter(|(_, session)| !session.output.is_empty())
+        else {
+            return false;
+        };
+        let (dial, count) = (*dial, session.output.len().min(most));
+        let bytes: Vec<u8> = session.output.drain(..count).collect();
+        self.tell(dial, DialEvent::Received(&bytes));
+        self.round();
+        true
+    }
+
+    /// Carries bytes until nothing moves; no time passes.
+    pub fn settle(&mut self) {
+        self.round();
+        while self.carry_up(usize::MAX) | self.carry_down(usize::MAX) {}
+    }
+
+    /// Seconds pass on a perfect line.
+    pub fn pass(&mut self, seconds: u64) {
+        let end = self.world.now.mono + Duration::from_secs(seconds);
+        self.settle();
+        while self.world.now.mono < end {
+            let next = self.world.gateway.poll_timeout().map_or(end, |at| at.min(end));
+            self.world.pass(next.since(self.world.now.mono));
+            self.settle();
+        }
+    }
+}
