@@ -2,6 +2,8 @@
 //! certificates in the files that it names. What starts the gateway, checks a configuration and changes a running
 //! one is the same [`Settings::load`]: it succeeds as a whole or not at all.
 
+mod rights;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -28,6 +30,8 @@ pub struct Settings {
     pub certificates: BTreeMap<String, Certificates>,
     /// Digest of the password and the ACL file: equal where nothing changed.
     pub lists: [u8; 32],
+    /// What is valid and probably not meant, a line each.
+    pub warnings: Vec<String>,
 }
 
 /// Where settings come from, each time.
@@ -95,7 +99,20 @@ impl Settings {
         match (users, acl, certificates) {
             (Some(users), Some(acl), Ok(certificates)) if errors.is_empty() => {
                 let lists = reader.digest.finalize().into();
-                Ok(Self { config, files: files(path, source), places, users, acl, certificates, lists })
+                let mut warnings = crate::config::warnings(&config, &places, path, source);
+                warnings.extend(
+                    acl.iter().flat_map(|acl| rights::warnings(&config, acl, users.as_ref(), source)),
+                );
+                Ok(Self {
+                    config,
+                    files: files(path, source),
+                    places,
+                    users,
+                    acl,
+                    certificates,
+                    lists,
+                    warnings,
+                })
             }
             _ => Err(errors),
         }

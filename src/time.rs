@@ -2,6 +2,7 @@
 //! reading a real clock is `net`'s business.
 
 pub mod calendar;
+pub mod moment;
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

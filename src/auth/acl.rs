@@ -111,7 +111,7 @@ impl Acl {
         let mut rules = Rules::default();
         let mut user: Option<String> = None;
         let mut errors = Vec::new();
-        for (number, line) in lines(file).map_err(|error| vec![error])? {
+        for (number, line) in lines(&crate::text::normalize(file)).map_err(|error| vec![error])? {
             if let Err((column, problem)) = parse_line((number, line), &mut user, &mut rules) {
                 errors.push(LineError { line: number, column, problem });
             }

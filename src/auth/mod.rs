@@ -69,13 +69,17 @@ impl std::error::Error for LineError {}
 impl fmt::Display for LineProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotUtf8 => f.write_str("the text is not UTF-8"),
+            Self::NotUtf8 => f.write_str("the text is not UTF-8: save the file as UTF-8"),
             Self::NoColon => f.write_str("not a line of the form NAME:HASH"),
             Self::BadUserName => f.write_str("the user name is empty or holds a control character"),
             Self::DuplicateUser { name, first_line } => {
                 write!(f, "user {name} stands on line {first_line} already")
             }
             Self::BadHash(reason) => write!(f, "not a password hash: {reason}"),
+            // The file may be a password file or a key: only what looks like a misspelt keyword is repeated.
+            Self::UnknownWord(word) if word.len() > 10 || !word.chars().all(char::is_alphabetic) => {
+                f.write_str("not a rule: a line starts with user, topic, pattern, queue, exchange or #")
+            }
             Self::UnknownWord(word) => {
                 write!(
                     f,

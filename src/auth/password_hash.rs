@@ -68,7 +68,7 @@ impl PasswordHash {
                 Self::from_parts(Scheme::Pbkdf2 { iterations }, &mut parts)
             }
             (Some(""), Some("argon2id")) => Self::parse_argon2id(&mut parts),
-            (Some(""), Some(other)) => {
+            (Some(""), Some(other)) if other.len() <= 2 || other.starts_with("argon2") => {
                 Err(format!("the scheme ${}$ is none of $6$, $7$, $argon2id$", other.escape_debug()))
             }
             _ => Err("it does not start with $6$, $7$ or $argon2id$; a password in clear text is refused"

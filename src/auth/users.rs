@@ -28,7 +28,7 @@ impl Users {
         let mut users = Self::default();
         let mut first_lines = BTreeMap::new();
         let mut errors = Vec::new();
-        for (number, line) in lines(file).map_err(|error| vec![error])? {
+        for (number, line) in lines(&crate::text::normalize(file)).map_err(|error| vec![error])? {
             match parse_line(line) {
                 Ok(None) => {}
                 Ok(Some((name, hash))) => {

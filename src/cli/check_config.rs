@@ -23,6 +23,9 @@ pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) 
             return Ok(Exit::BadConfiguration);
         }
     };
+    for warning in &loaded.warnings {
+        writeln!(io.err, "warning: {warning}")?;
+    }
     if show_effective {
         io.out.write_all(loaded.config.show_effective().as_bytes())?;
         return Ok(Exit::Ok);

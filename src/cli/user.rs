@@ -62,7 +62,7 @@ fn changed(config: Option<&Path>, command: &UserCommand, io: &mut Io<'_>) -> Res
         None => configured_file(config, io)?,
     };
     let text = match io.files.read(&path) {
-        Ok(bytes) => String::from_utf8(bytes)
+        Ok(bytes) => String::from_utf8(crate::text::normalize(&bytes).into_owned())
             .map_err(|_| failed(format!("{}: the text is not UTF-8", path.display())))?,
         Err(error) if error.kind() == io::ErrorKind::NotFound && command.action == UserAction::Add => {
             String::new()
@@ -95,6 +95,11 @@ fn changed(config: Option<&Path>, command: &UserCommand, io: &mut Io<'_>) -> Res
         .map_err(|error| failed(format!("{}: cannot be written: {error}", path.display())))?;
     let mut told =
         format!("user {name} {done} {}; a running gateway knows after `gatewayd reload`", path.display());
+    if command.action == UserAction::Add
+        && Config::load(config, io.files).is_ok_and(|config| config.auth.password_file.is_none())
+    {
+        told.push_str("\nwarning: this protects nothing yet: name the file as password_file under [auth]");
+    }
     if let Err(errors) = Users::parse(file.text().as_bytes()) {
         for error in errors {
             told.push_str(&format!("\n{}:{error}", path.display()));

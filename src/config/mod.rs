@@ -20,6 +20,7 @@ mod spelling;
 mod syntax;
 pub mod table;
 pub mod uplink;
+mod warnings;
 
 use std::ffi::OsStr;
 use std::io;
@@ -38,6 +39,7 @@ pub use queues::{Overflow, QueueBounds, QueueClasses};
 pub use reader::{Reader, Written};
 pub use secret::{Secret, SecretError, SecretPlace};
 pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
+pub use warnings::warnings;
 
 pub use crate::units::{show_bytes, show_duration};
 
@@ -112,7 +114,7 @@ pub fn files(path: Option<&Path>, source: &dyn ConfigSource) -> Vec<PathBuf> {
 
 /// The files of `gateway.d` beside `main` that end in `.toml` and are not hidden, in lexical order.
 fn drop_ins(main: &Path, source: &dyn ConfigSource, found: &mut Findings) -> Vec<PathBuf> {
-    let folder = main.parent().unwrap_or_else(|| Path::new("")).join("gateway.d");
+    let folder = drop_in_folder(main);
     let mut files = match source.list(&folder) {
         Ok(files) => files,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
@@ -121,12 +123,18 @@ fn drop_ins(main: &Path, source: &dyn ConfigSource, found: &mut Findings) -> Vec
             return Vec::new();
         }
     };
-    files.retain(|path| {
-        let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        path.extension() == Some(OsStr::new("toml")) && !is_hidden
-    });
+    files.retain(|path| is_drop_in(path));
     files.sort();
     files
+}
+
+fn drop_in_folder(main: &Path) -> PathBuf {
+    main.with_file_name("gateway.d")
+}
+
+fn is_drop_in(path: &Path) -> bool {
+    let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    path.extension() == Some(OsStr::new("toml")) && !is_hidden
 }
 
 fn read(
@@ -274,7 +282,7 @@ mod tests {
             "[queue.default]\nmessages_max = 5\noverflow = 'reject'\n[queue.'big*']\nbytes_max = '2 GiB'",
         )])
         .unwrap();
-        let big = config.queues.named["big*"];
+        let big = &config.queues.named["big*"];
         assert_eq!((big.messages_max, big.bytes_max, big.overflow), (5, 2 << 30, Overflow::Reject));
         let session = config.queues.session;
         assert_eq!(

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 
 use super::Config;
 use super::findings::{Findings, join};
-use super::form::{Count, Size, Words};
+use super::form::{Count, OrEmpty, Size, TEXT, Words};
 use super::reader::Reader;
 use super::table::{Shape, table};
 use crate::units::{KIB, MIB, TIB, show_bytes};
 
 table! {
     /// Bounds of one queue, in memory and on flash alike.
-    #[derive(Copy)]
     pub struct QueueBounds {
         /// Messages in one queue.
         messages_max: u64 = 100_000, Count(1, 1_000_000_000);
@@ -21,6 +20,9 @@ table! {
         /// A full queue drops its oldest message and writes a loss receipt, or it rejects the new one.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
+        /// Only in `[queue.session]`: an exchange for messages that an MQTT session does not deliver, because the client
+        /// refused them, or they were too large for it, expired, or were dropped for the bound.
+        dead_letter: Option<String> = None, OrEmpty(TEXT, "none");
     }
 }
 
@@ -68,10 +70,12 @@ impl Shape for QueueClasses {
         names.retain(|name| name != "default" && name != "session");
         let default = reader.built_in("default", QueueBounds::default());
         Self {
+            session: reader.built_in(
+                "session",
+                QueueBounds { messages_max: 4096, bytes_max: 16 * MIB, ..default.clone() },
+            ),
+            named: names.iter().map(|name| (name.clone(), reader.named(name, default.clone()))).collect(),
             default,
-            session: reader
-                .built_in("session", QueueBounds { messages_max: 4096, bytes_max: 16 * MIB, ..default }),
-            named: names.iter().map(|name| (name.clone(), reader.named(name, default))).collect(),
         }
     }
 
@@ -80,10 +84,19 @@ impl Shape for QueueClasses {
     }
 }
 
-/// Each queue must have room for the largest message.
+/// Each queue must have room for the largest message, and only sessions have `dead_letter`.
 pub(super) fn check(config: &mut Config, found: &mut Findings) {
     let message = config.limits.message_bytes_max;
     for (name, bounds) in config.queues.tables() {
+        let key = join(&join("queue", name), "dead_letter");
+        match bounds.dead_letter.as_ref().filter(|_| found.is_written(&key)) {
+            Some(_) if name != "session" => found.refuse(
+                &key,
+                "is for [queue.session]; an AMQP queue is declared with x-dead-letter-exchange",
+            ),
+            Some(exchange) if exchange.len() > 255 => found.refuse(&key, "is longer than 255 bytes"),
+            _ => {}
+        }
         let key = join(&join("queue", name), "bytes_max");
         let is_inherited = config.queues.named.contains_key(name) && !found.is_written(&key);
         if bounds.bytes_max < message && !is_inherited {
@@ -104,7 +117,7 @@ mod tests {
     fn the_closest_table_comes_first() {
         let mut queues = Config::default().queues;
         let names = ["one", "big-red*", "big*", "*"];
-        queues.named = names.map(|name| (name.to_owned(), queues.default)).into();
+        queues.named = names.map(|name| (name.to_owned(), queues.default.clone())).into();
         assert!(queues.closest_first().iter().map(|(name, _)| *name).eq(names));
     }
 }

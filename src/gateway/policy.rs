@@ -56,7 +56,7 @@ pub fn broker_policy(config: &Config, flash_quota_bytes: u64, backlog_quota_byte
         sessions_max: config.limits.sessions_max as usize,
         queues_max: config.limits.queues_max as usize,
         session_expiry_max: Some(config.limits.session_expiry_max).filter(|d| !d.is_zero()),
-        session_dead_letter: None,
+        session_dead_letter: config.queues.session.dead_letter.as_deref().map(Into::into),
         retained_max: config.limits.retained_max as usize,
         retained_bytes_max: config.limits.retained_bytes_max,
         elision_window: config.storage.elision_window,

@@ -1,8 +1,12 @@
 //! The query that a request to a collection stands for: to read, to follow or to delete.
 
+use jiff::tz::TimeZone;
+
 use super::routes::{Call, Operation};
-use crate::series::{Aggregate, Condition, Format, Path, Place, Query, check_filter};
-use crate::time::{Now, calendar};
+use crate::series::{Aggregate, Condition, Format, Path, Place, Query};
+use crate::text::excerpt;
+use crate::time::{Now, moment};
+use crate::{topic, units};
 
 /// Longest stretch of `every`, milliseconds: a century.
 const EVERY_MAX: i64 = 36_525 * 86_400_000;
@@ -19,19 +23,28 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     let mut format = Format::JsonLines;
     let (mut functions, mut field, mut all) = (Vec::new(), None, false);
     for (key, value) in call.parameters.iter().cloned() {
-        let moment =
-            || calendar::parse(&value, now_ms).ok_or_else(|| format!("{key}: `{value}` is no moment"));
+        let wrong = |why: String| format!("{key}: `{}` {why}", excerpt(&value));
+        let moment = || {
+            let moment = moment::parse(&value, now_ms, &TimeZone::UTC).map_err(wrong)?;
+            if call.route.operation == Operation::DeleteReadings {
+                moment.for_deletion().map_err(wrong)
+            } else {
+                Ok(moment.ms)
+            }
+        };
         match key.as_str() {
             "since" => query.since = Some(moment()?),
             "until" => query.until = Some(moment()?),
             "topic" => {
-                check_filter(&value).map_err(|why| format!("topic: `{value}` is no filter: {why}"))?;
+                topic::parse_typed(&value).map_err(wrong)?;
                 query.topic = Some(value.into());
             }
             "where" => query.condition = Some(Condition::parse(&value).map_err(|error| error.to_string())?),
             "every" => {
-                let every = calendar::parse_duration(&value).filter(|every| (1..=EVERY_MAX).contains(every));
-                query.every_ms = Some(every.ok_or_else(|| format!("every: `{value}` is no duration"))?);
+                let every = units::parse_duration(&value).map_err(wrong)?.as_millis();
+                let every = i64::try_from(every).ok().filter(|every| (1..=EVERY_MAX).contains(every));
+                query.every_ms =
+                    Some(every.ok_or_else(|| wrong("is out of range: 1ms to 36525d".to_owned()))?);
             }
             "agg" => functions = listed(&value),
             "field" => {
@@ -130,12 +143,12 @@ mod tests {
             (
                 "DELETE",
                 "/r/readings?topic=sensors%2F%23%2Fold",
-                "400 {\"error\":\"topic: `sensors/#/old` is no filter: # stands alone in the last level\"}",
+                "400 {\"error\":\"topic: `sensors/#/old` has `#` before its last level, so it matches nothing: + stands for one level\"}",
             ),
             (
                 "GET",
                 "/r/query?topic=",
-                "400 {\"error\":\"topic: `` is no filter: a filter has at least one character\"}",
+                "400 {\"error\":\"topic: `` is empty: # is the filter for all topics\"}",
             ),
             (
                 "GET",
@@ -152,7 +165,11 @@ mod tests {
             ("GET", "/r/readings", "405 {\"error\":\"only DELETE is allowed here\"}"),
             ("POST", "/r/query", "405 {\"error\":\"only GET is allowed here\"}"),
             ("GET", "/r/query?every=1m", "400 {\"error\":\"every and by want agg\"}"),
-            ("GET", "/r/query?since=yesterday", "400 {\"error\":\"since: `yesterday` is no moment\"}"),
+            (
+                "GET",
+                "/r/query?since=99999999999999999d",
+                "400 {\"error\":\"since: `99999999999999999d` is too large\"}",
+            ),
             ("GET", "/r/query?colour=1", "400 {\"error\":\"unknown parameter colour\"}"),
             ("GET", "/r/fly", "404 {\"error\":\"no such resource\"}"),
             ("GET", "s", "404 {\"error\":\"no such resource\"}"),

@@ -196,8 +196,12 @@ fn the_bound_holds_on_flash_over_many_restarts() {
 #[test]
 fn a_session_has_the_bounds_of_the_closest_pattern() {
     let mut world = World::new(Setup::with(|setup| {
-        let bounds =
-            |messages_max| QueueBounds { messages_max, bytes_max: 1 << 20, overflow: Overflow::DropOldest };
+        let bounds = |messages_max| QueueBounds {
+            messages_max,
+            bytes_max: 1 << 20,
+            overflow: Overflow::DropOldest,
+            dead_letter: None,
+        };
         for (pattern, messages_max) in [("*", 7), ("big*", 5), ("big-red*", 3), ("big-red-one", 2)] {
             setup.config.queues.named.insert(pattern.into(), bounds(messages_max));
         }

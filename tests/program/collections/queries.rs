@@ -196,7 +196,7 @@ fn forms(daemon: &Daemon) {
     for (parameters, status) in [
         ("agg=avg,p95&every=1m&by=room&format=csv", 200),
         ("agg=median", 400),
-        ("since=yesterday", 400),
+        ("since=lately", 400),
         ("where=value+%3E", 400),
         ("format=xml", 400),
         ("format=line-protocol&limit=3", 200),

@@ -1,0 +1,101 @@
+//! Settings that are valid and probably do not do what their writer expects. None keeps the gateway from starting.
+
+use std::path::Path;
+
+use super::findings::{Places, join};
+use super::ingest::{BUILT_IN_FILTER, BUILT_IN_ROUTE};
+use super::spelling::nearest;
+use super::{Config, ConfigSource, DEFAULT_PATH, drop_in_folder, is_drop_in};
+use crate::text::excerpt;
+use crate::topic::{TopicFilter, covers, doubt};
+use crate::units::{MINUTE, show_duration};
+
+/// A line for each doubt about `config`, which was read from `path`.
+#[must_use]
+pub fn warnings(
+    config: &Config,
+    places: &Places,
+    path: Option<&Path>,
+    source: &dyn ConfigSource,
+) -> Vec<String> {
+    let mut lines = unread_files(path.unwrap_or_else(|| Path::new(DEFAULT_PATH)), source);
+    let mut warn = |key: &str, text: String| lines.push(format!("{}: {text}", places.show(key)));
+    routes(config, &mut warn);
+    collections(config, &mut warn);
+    for name in config.queues.named.keys() {
+        if let Some(meant) = nearest(name, &["default", "session"]).filter(|_| !name.contains('*')) {
+            warn(
+                &join("queue", name),
+                format!("is for one queue of this name; did you mean [queue.{meant}]?"),
+            );
+        } else if name.contains(['#', '+', '^']) {
+            warn(
+                &join("queue", name),
+                "is matched literally: the only wildcard of a queue's name is *".to_owned(),
+            );
+        }
+    }
+    lines
+}
+
+/// Files in `gateway.d` that are passed over, but for those that editors and people set aside on purpose.
+fn unread_files(main: &Path, source: &dyn ConfigSource) -> Vec<String> {
+    const SET_ASIDE: [&str; 8] = ["~", ".bak", ".old", ".orig", ".off", ".disabled", ".example", ".dpkg-old"];
+    let mut files = source.list(&drop_in_folder(main)).unwrap_or_default();
+    files.retain(|file| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        !(is_drop_in(file)
+            || name.starts_with('.')
+            || name.starts_with("README")
+            || SET_ASIDE.iter().any(|end| name.ends_with(end)))
+    });
+    files.sort();
+    files
+        .iter()
+        .map(|file| {
+            format!("{}: is not read: the name of a drop-in ends in .toml, in lower case", file.display())
+        })
+        .collect()
+}
+
+fn routes(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    let mut keeps_built_in = false;
+    for route in &config.routes {
+        keeps_built_in |= route.name == BUILT_IN_ROUTE;
+        for filter in &route.filters {
+            let both = TopicFilter::parse(&filter.plain).ok().zip(TopicFilter::parse(BUILT_IN_FILTER).ok());
+            keeps_built_in |= both.is_some_and(|(own, built_in)| covers(own, built_in));
+            if let Some(doubt) = doubt(&filter.plain) {
+                warn(
+                    &join(&join("ingest", &route.name), "topics"),
+                    format!("\"{}\" {doubt}", excerpt(&filter.text)),
+                );
+            }
+        }
+    }
+    if let Some(first) = config.routes.first().filter(|_| !keeps_built_in) {
+        let text = format!(
+            "switches off the built-in route for {BUILT_IN_FILTER}: add the line [ingest.{BUILT_IN_ROUTE}] to keep it, \
+             or give one of your routes that name"
+        );
+        warn(&join("ingest", &first.name), text);
+    }
+}
+
+fn collections(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    let fed: Vec<&str> = config.routes.iter().map(|route| route.collection.as_str()).collect();
+    for (name, collection) in &config.collections {
+        let path = join("collection", name);
+        if let Some(meant) = nearest(name, &fed).filter(|_| !fed.contains(&name.as_str())) {
+            warn(&path, format!("no route stores readings here; did you mean [collection.{meant}]?"));
+        }
+        // Mosquitto and others write months as m.
+        if let Some(retention) = collection.retention.filter(|retention| *retention <= 24 * MINUTE) {
+            let text = format!(
+                "\"{}\" is minutes: for months write days, such as \"90d\"",
+                show_duration(retention)
+            );
+            warn(&join(&path, "retention"), text);
+        }
+    }
+}

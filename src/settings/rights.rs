@@ -1,0 +1,63 @@
+//! Lines of an ACL file that can match nothing, whatever clients do.
+
+use crate::auth::{Acl, Users, Whose};
+use crate::config::{ClientCert, Config, ConfigSource};
+use crate::text::{excerpt, normalize};
+use crate::topic::doubt;
+
+/// Lines that are named; the others are counted.
+const SHOWN_MAX: usize = 10;
+
+/// A warning for each such line of `acl`.
+pub(super) fn warnings(
+    config: &Config,
+    acl: &Acl,
+    users: Option<&Users>,
+    source: &dyn ConfigSource,
+) -> Vec<String> {
+    let Some(path) = &config.auth.acl_file else { return Vec::new() };
+    let text = String::from_utf8_lossy(&normalize(&source.read(path).unwrap_or_default())).into_owned();
+    let texts: Vec<&str> = text.lines().map(str::trim).collect();
+    let mut warnings = Vec::new();
+    for line in acl.lines() {
+        let text = texts.get(line.number - 1).copied().unwrap_or_default();
+        if let Some(why) = about_filter(text).or_else(|| about_owner(line.whose, config, users)) {
+            warnings.push(format!("{}:{}: `{}` {why}", path.display(), line.number, excerpt(text)));
+        }
+    }
+    if warnings.len() > SHOWN_MAX {
+        let more = warnings.split_off(SHOWN_MAX).len();
+        warnings.push(format!("{}: {more} more lines match nothing", path.display()));
+    }
+    warnings
+}
+
+fn about_filter(line: &str) -> Option<String> {
+    let (word, rest) = line.split_once([' ', '\t'])?;
+    let filter = rest.trim().split_once([' ', '\t']).map_or(rest, |(_access, filter)| filter).trim();
+    match word {
+        "topic" if filter.contains("%u") || filter.contains("%c") => {
+            Some("takes %u and %c literally: begin the line with pattern".to_owned())
+        }
+        "topic" | "pattern" => doubt(filter),
+        _ => None,
+    }
+}
+
+fn about_owner(whose: Whose<'_>, config: &Config, users: Option<&Users>) -> Option<String> {
+    let mut listeners = config.enabled_listeners();
+    match whose {
+        // Uplinks and bridges publish under their own names, and a certificate may have any.
+        Whose::User(name) if name.starts_with("uplink.") || name.starts_with("bridge.") => None,
+        Whose::User(_) if listeners.any(|listener| listener.client_cert != ClientCert::None) => None,
+        Whose::User(name) => match users {
+            Some(users) if users.entry(name).is_some() => None,
+            Some(_) => Some(format!("is for {}, who is not in auth.password_file", excerpt(name))),
+            None => Some(format!("is for {}, but there is no auth.password_file", excerpt(name))),
+        },
+        Whose::Nameless if !listeners.any(|listener| listener.allow_anonymous) => {
+            Some("is for clients without a name, and no listener has allow_anonymous".to_owned())
+        }
+        Whose::Nameless | Whose::Everybody => None,
+    }
+}
