@@ -5,7 +5,10 @@
 //! missing (CVE-2018-12551), and an empty ACL file allows nothing (CVE-2018-12550).
 
 mod acl;
+mod address;
+mod bans;
 mod denials;
+mod history;
 mod password_file;
 mod password_hash;
 mod resource;
@@ -17,7 +20,10 @@ mod users;
 use std::fmt;
 
 pub use acl::{Acl, AclLine, Identity, Whose};
+pub use address::{Network, address_of, is_local_peer};
+pub use bans::{BANS_MAX, Banned, Bans};
 pub use denials::{Denial, Denials, Denied, Report};
+pub use history::{Lockout, Login, LoginHistory};
 pub use password_file::{PasswordFile, check_user_name, replace_private};
 pub use password_hash::{ITERATIONS_DEFAULT, PasswordHash, SALT_BYTES, hash_password};
 pub use resource::{Resource, Right};

@@ -5,9 +5,9 @@
 pub enum Role {
     /// Reads status, lists and metrics.
     Viewer,
-    /// Inspects and purges queues, disconnects and bans clients.
+    /// Inspects and purges queues, disconnects clients, lifts lockouts.
     Operator,
-    /// Reloads, takes backups, deletes readings.
+    /// Reloads, takes backups, deletes readings, bans.
     Admin,
 }
 

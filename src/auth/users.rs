@@ -13,7 +13,7 @@ pub struct Users {
 }
 
 /// The check of one login, to be run where it may take its time.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Challenge {
     hash: PasswordHash,
     is_known: bool,
@@ -65,6 +65,12 @@ impl Users {
         Some(Challenge { hash: hash.clone(), is_known: false })
     }
 
+    /// The users who are missing in `other` or have another password there.
+    pub fn differing<'a>(&'a self, other: Option<&'a Self>) -> impl Iterator<Item = &'a str> {
+        let differs = move |name: &&str| other.and_then(|other| other.entry(name)) != self.entry(name);
+        self.hashes.keys().map(String::as_str).filter(differs)
+    }
+
     /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -79,6 +85,12 @@ impl Users {
 }
 
 impl Challenge {
+    /// False for a name that is not in the file.
+    #[must_use]
+    pub const fn can_succeed(&self) -> bool {
+        self.is_known
+    }
+
     /// Whether `password` is the right one. Slow on purpose.
     #[must_use]
     pub fn verify(&self, password: &[u8]) -> bool {

@@ -79,6 +79,7 @@ pub use routing::exchange::{
 };
 pub use routing::topic_index::{Level, TopicIndex, mqtt_levels, pattern_levels};
 pub use session::wills::Will;
+pub use terms::access::AccessRules;
 pub use terms::client::{
     Client, ConsumeRefused, Credit, CreditPool, Outlet, Service, Settlement, Subscriber,
 };

@@ -165,7 +165,7 @@ impl Broker {
             self.routing.exchanges.matches(&self.routing.index, work, message, also, &mut visit);
         }
         while let Some(share) = self.routing.matching_shares.pop() {
-            self.match_share(share, number, publisher, message.assurance, &mut matches);
+            self.match_share(share, number, publisher, message, &mut matches);
         }
         matches
     }

@@ -201,8 +201,9 @@ impl<'o> Target<'o> {
         if fs::symlink_metadata(&fresh).is_ok_and(|found| !found.is_file()) {
             return Err(refused(format!("{} is in the way, which is no regular file", fresh.display())));
         }
-        let opened =
-            OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
+        // A left-over file would keep its mode, and whoever has it open could read the backup.
+        drop(fs::remove_file(&fresh));
+        let opened = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&fresh)?;
         Ok(Self::File { file: opened, fresh, path })
     }
 

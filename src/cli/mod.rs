@@ -4,6 +4,7 @@
 //! Nothing prints by itself: text goes to the writers of [`Io`].
 
 mod acl_test;
+mod admission;
 mod backup;
 mod cell;
 mod check_config;
@@ -220,7 +221,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
         },
         Some(("doctor", _)) => Invocation::Doctor { config },
         Some(("reload", _)) => Invocation::Reload { config },
-        Some(("user", verb)) => match verb.subcommand() {
+        Some(("user", verb)) if verb.subcommand_name() != Some("unlock") => match verb.subcommand() {
             Some((action, arguments)) => {
                 Invocation::User { config, command: user_command(action, arguments) }
             }

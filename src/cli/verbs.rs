@@ -209,6 +209,7 @@ pub(super) static VERBS: &[Verb] = &[
                 show: Some(Show::Columns(CLIENT_COLUMNS)),
                 ..VERB
             },
+            super::admission::RELEASE,
             Verb {
                 name: "kick",
                 summary: "End the connections of a client; its session stays",
@@ -443,6 +444,7 @@ pub(super) static VERBS: &[Verb] = &[
         }],
         ..VERB
     },
+    super::admission::BAN,
     Verb {
         name: "user",
         summary: "Change who may log in",
@@ -460,6 +462,7 @@ pub(super) static VERBS: &[Verb] = &[
                 arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
                 ..VERB
             },
+            super::admission::UNLOCK,
             Verb { name: "rm", summary: "Remove a user", arguments: &[USER_NAME, PASSWORD_FILE], ..VERB },
         ],
         ..VERB

@@ -87,11 +87,12 @@ impl Gateway {
         if keeps && (self.broker.is_congested() || self.answers.waiting.len() >= WAITING_MAX) {
             return Err(PublishRefused::Congested);
         }
-        let message = Message {
+        let mut message = Message {
             assurance: publish.assurance,
             retain: publish.retain,
             ..Message::received(now, publish.topic, publish.body)
         };
+        message.note_publisher(publish.user_name, "");
         let routed = self.broker.publish(now, message, Envelope::default().awaited_by(Service::Direct));
         self.tally.count_received(Tally::HTTP, 0, 1);
         self.broker.name_publisher(now, "http", publish.user_name, "");

@@ -4,6 +4,8 @@
 //! bytes out by connection, batches to the store and what it answers. Owns the connections, cutting input into
 //! packets, passing deliveries on, deadlines, backpressure and `$SYS`. Reads no clock, knows no socket.
 
+mod access_rules;
+mod admission;
 mod backlog;
 mod connections;
 mod deadlines;
@@ -16,11 +18,13 @@ mod policy;
 mod protocols;
 mod readings;
 mod reconfigure;
+mod refusal;
 mod services;
 mod uplinks;
 
 use std::collections::{BTreeSet, VecDeque};
 
+pub use admission::Entrance;
 pub use connections::{Accept, ConnectionStatus, Protocol};
 use connections::{Connections, Endpoint, Pause};
 use deadlines::Deadlines;
@@ -43,6 +47,7 @@ pub use policy::{GatewayPolicy, broker_policy};
 use readings::Readings;
 pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
+pub use refusal::Refusal;
 pub use services::ServiceEvent;
 
 use crate::auth::{Acl, Challenge, Denied, Identity, Users};

@@ -3,7 +3,7 @@
 
 use super::logins::LoginPolicy;
 use super::readings::collections::collection_plans;
-use super::{Gateway, GatewayPolicy, Pause, broker_policy};
+use super::{Gateway, GatewayPolicy, broker_policy};
 use crate::auth::{Acl, Users};
 use crate::config::Config;
 use crate::ids::ConnectionId;
@@ -21,7 +21,6 @@ impl Gateway {
         anonymous: &[bool],
     ) -> usize {
         self.policy = GatewayPolicy::new(config, self.policy.id.clone());
-        self.logins.set_policy(LoginPolicy::new(&config.auth));
         let quota = self.broker.flash_quota_bytes();
         // What the files may hold stays as it is until the next start.
         self.broker.set_policy(now, broker_policy(config, quota, 0));
@@ -30,13 +29,18 @@ impl Gateway {
         self.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
         self.acl = acl;
         let before = std::mem::replace(&mut self.users, users);
-        self.logins.forget_verified();
+        for (users, other) in [(&before, &self.users), (&self.users, &before)] {
+            for user in users.iter().flat_map(|users| users.differing(other.as_ref())) {
+                self.logins.history.password_changed(now.mono, user);
+            }
+        }
         let mut revoked = 0;
         for id in self.connections.ids() {
             let Some(endpoint) = self.connections.get_mut(id) else { continue };
             let anonymous = anonymous.get(usize::from(endpoint.listener)).copied().unwrap_or(false);
             endpoint.protocol.set_allow_anonymous(anonymous);
-            let known = endpoint.protocol.is_joined() || endpoint.pause == Pause::Verifying;
+            // A name is there from the start of its check, also while an AMQP handshake is half done.
+            let known = endpoint.protocol.is_joined() || endpoint.protocol.identity().username.is_some();
             let stays = match (endpoint.protocol.identity().username, &before, &self.users) {
                 _ if !known || endpoint.protocol.is_vouched_for() => true,
                 (Some(name), Some(before), Some(after)) => {
@@ -51,6 +55,7 @@ impl Gateway {
                 self.revoke(now, id);
             }
         }
+        self.configure_access(now, config);
         self.drain(now);
         revoked
     }
@@ -65,13 +70,5 @@ impl Gateway {
         let Some(endpoint) = self.connections.get(id) else { return };
         let end = endpoint.protocol.kicked();
         self.end(now, id, end);
-    }
-
-    /// The number of the listener that a connection came through, and the user that its certificate proves.
-    #[must_use]
-    pub fn entrance(&self, id: ConnectionId) -> Option<(u16, Option<&str>)> {
-        let endpoint = self.connections.get(id)?;
-        let user = endpoint.protocol.identity().username.filter(|_| endpoint.protocol.is_vouched_for());
-        Some((endpoint.listener, user))
     }
 }

@@ -23,6 +23,11 @@ pub enum Operation {
     Losses,
     Denials,
     AclLines,
+    Bans,
+    AddBan,
+    LiftBan,
+    UnlockUser,
+    ReleaseSession,
     Trace,
     Reload,
     Uplink(super::uplinks::UplinkOperation),
@@ -160,7 +165,7 @@ pub(super) const fn json<D: Document>(
 }
 
 /// The parts of the table.
-static TABLES: &[&[Route]] = &[ROUTES, super::uplinks::ROUTES];
+static TABLES: &[&[Route]] = &[ROUTES, super::admission::ROUTES, super::uplinks::ROUTES];
 
 /// All routes.
 pub fn routes() -> impl Iterator<Item = &'static Route> {

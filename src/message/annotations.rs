@@ -20,6 +20,15 @@ pub struct Annotations {
     pub deaths: Vec<Death>,
     /// What identifies it in the spool of an uplink, for good.
     pub serial: Option<Box<str>>,
+    /// Who asked for it to be retained.
+    pub publisher: Option<Publisher>,
+}
+
+/// A client as the access rules know it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Publisher {
+    pub user: Option<Box<str>>,
+    pub client: Box<str>,
 }
 
 /// A message's deaths in one queue for one reason.
@@ -105,6 +114,7 @@ impl Annotations {
         let texts = |texts: &[Box<str>]| texts.iter().map(|text| text.len() + 10).sum::<usize>();
         let death = |death: &Death| death.queue.len() + death.exchange.len() + texts(&death.addresses) + 64;
         32 + texts(self.serial.as_slice())
+            + self.publisher.as_ref().map_or(0, |by| texts(by.user.as_slice()) + by.client.len())
             + texts(&self.also)
             + texts(&self.hidden)
             + self.deaths.iter().map(death).sum::<usize>()
@@ -116,7 +126,8 @@ impl Annotations {
     }
 
     /// Appends the stored form: delay plus 1 or 0 (integer), further addresses, deaths, and hidden addresses if there are
-    /// any or a serial follows; each list behind its length. Then the serial (bytes), if there is one.
+    /// any or a serial follows; each list behind its length. Then the serial (bytes), if there is one or a publisher
+    /// follows: its client identifier and user name (bytes). Empty stands for none.
     pub fn put(&self, out: &mut Vec<u8>) {
         put_optional(out, self.delay_ms);
         put_texts(out, &self.also);
@@ -130,11 +141,16 @@ impl Annotations {
             put_texts(out, &death.addresses);
             put_optional(out, death.time_to_live_ms);
         }
-        if !self.hidden.is_empty() || self.serial.is_some() {
+        let serial = self.serial.as_deref().or_else(|| self.publisher.as_ref().map(|_| ""));
+        if !self.hidden.is_empty() || serial.is_some() {
             put_texts(out, &self.hidden);
         }
-        if let Some(serial) = &self.serial {
+        if let Some(serial) = serial {
             put_bytes(out, serial.as_bytes());
+        }
+        if let Some(Publisher { user, client }) = &self.publisher {
+            put_bytes(out, client.as_bytes());
+            put_bytes(out, user.as_deref().unwrap_or_default().as_bytes());
         }
     }
 
@@ -159,10 +175,18 @@ impl Annotations {
             annotations.hidden = read_texts(reader)?;
         }
         if !reader.is_empty() {
-            annotations.serial = Some(reader.string()?.into());
+            annotations.serial = unless_empty(reader.string()?);
+        }
+        if !reader.is_empty() {
+            annotations.publisher =
+                Some(Publisher { client: reader.string()?.into(), user: unless_empty(reader.string()?) });
         }
         Some(annotations)
     }
+}
+
+fn unless_empty(text: &str) -> Option<Box<str>> {
+    (!text.is_empty()).then(|| text.into())
 }
 
 fn put_texts(out: &mut Vec<u8>, texts: &[Box<str>]) {

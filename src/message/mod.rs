@@ -9,7 +9,7 @@ mod value;
 
 use std::rc::Rc;
 
-pub use annotations::{Annotations, Death, DeathReason};
+pub use annotations::{Annotations, Death, DeathReason, Publisher};
 use bytes::Bytes;
 pub use value::Value;
 
@@ -128,6 +128,21 @@ impl Message {
         let over_shared = deaths.filter(|death| &*death.exchange == SHARED_EXCHANGE);
         own.into_iter()
             .chain(over_shared.filter_map(|death| death.addresses.first().map(|address| &**address)))
+    }
+
+    /// Notes who publishes it, if it is to be retained.
+    #[inline]
+    pub fn note_publisher(&mut self, user: Option<&str>, client: &str) {
+        if self.retain {
+            self.annotations.get_or_insert_default().publisher =
+                Some(Publisher { user: user.map(Into::into), client: client.into() });
+        }
+    }
+
+    /// Who published a retained message.
+    #[must_use]
+    pub fn publisher(&self) -> Option<&Publisher> {
+        self.annotations.as_ref()?.publisher.as_ref()
     }
 
     /// Bytes that the message is charged against a queue's bound: everything the publisher sent.

@@ -240,6 +240,10 @@ mod tests {
             priority: 3,
             time_to_live_ms: Some(60_000),
             annotations: Some(Box::new(Annotations {
+                publisher: Some(crate::message::Publisher {
+                    user: Some("ann".into()),
+                    client: "boiler".into(),
+                }),
                 delay_ms: Some(5),
                 serial: Some("17".into()),
                 also: vec!["a/b".into()],

@@ -9,7 +9,7 @@ use super::connection::{Connection, Context, End, Next, State, assurance};
 use super::owed::Reply;
 use super::topic::TopicFilter;
 use super::version5::{Version5, relayed};
-use crate::broker::{SessionTerms, Will};
+use crate::broker::{SessionRefused, SessionTerms, Will};
 use crate::limits;
 use crate::message::{Message, PROPERTIES_MQTT5, is_reserved};
 use crate::output::OutputBuffer;
@@ -74,6 +74,12 @@ const TOO_MANY_SESSIONS: Refusal = Refusal {
     code: ConnectReturnCode::ServerUnavailable,
     reason: ReasonCode::ServerBusy,
     text: "sessions_max is reached",
+};
+
+const OTHER_USERS_SESSION: Refusal = Refusal {
+    code: ConnectReturnCode::NotAuthorized,
+    reason: ReasonCode::NotAuthorized,
+    text: "the client identifier belongs to another user; `gatewayd client release` frees it",
 };
 
 const AUTHENTICATION_METHOD: Refusal = Refusal {
@@ -245,9 +251,18 @@ impl Connection {
             // [MQTT-3.1.2-24]: what it says may not be left out.
             return self.refuse(&CONNACK_TOO_LARGE);
         }
-        let opened =
-            context.broker.open_session(context.now, &self.peer.client_identifier, terms, self.peer.id);
-        let Ok(opened) = opened else { return self.refuse(&TOO_MANY_SESSIONS) };
+        let client = (&*self.peer.client_identifier, self.peer.user.as_deref());
+        let opened = match context.broker.open_session_as(context.now, client, terms, self.peer.id) {
+            Ok(opened) => opened,
+            Err(refused) => {
+                let refusal = match refused {
+                    SessionRefused::TooMany => &TOO_MANY_SESSIONS,
+                    SessionRefused::OtherUser => &OTHER_USERS_SESSION,
+                };
+                context.denials.report("session:", self.peer.identity(), refusal.text);
+                return self.refuse(refusal);
+            }
+        };
         self.queue = Some(opened.queue);
         self.will = will.map(|(will, delay_s)| {
             let (client, user) = (self.peer.client_identifier.clone(), self.peer.user.clone());

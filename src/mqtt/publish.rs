@@ -43,6 +43,7 @@ impl Connection {
         let mut message = Message::received(context.now, publish.topic.as_str(), publish.payload);
         message.assurance = assurance(publish.qos);
         message.retain = publish.retain;
+        message.note_publisher(self.peer.user.as_deref(), &self.peer.client_identifier);
         if let Some(version5) = &mut self.version5
             && let Err(error) = read_version5(version5, context, publish, &mut message)
         {

@@ -24,6 +24,7 @@ use tokio::task::{AbortHandle, spawn_local};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::clock::Clock;
+use super::guard::{self, Guard};
 use super::http::BODIES_MAX;
 use super::http::followers::Followers;
 use super::http::places::Rooms;
@@ -35,7 +36,6 @@ use super::socket::stream::Stream;
 use super::stores::series_thread::SeriesThread;
 use super::stores::store_thread::{Answer, Copied, CopyStep, StoreThread};
 use super::uplink;
-use super::workers::PasswordWorkers;
 use crate::broker::BacklogRequest;
 use crate::gateway::{End, Gateway, Output, StoreCondition, Ticket};
 use crate::ids::ConnectionId;
@@ -73,7 +73,7 @@ pub(super) struct Core {
     kept: RefCell<HashMap<Ticket, oneshot::Sender<()>>>,
     /// Who follows topics.
     pub followers: Followers,
-    passwords: PasswordWorkers,
+    pub guard: Guard,
     reloader: RefCell<Option<Rc<Reloader>>>,
     /// Reads that brought something since the last round.
     reads: Cell<u32>,
@@ -105,7 +105,7 @@ impl Core {
         clock: Clock,
         store: StoreThread,
         series: SeriesThread,
-        passwords: PasswordWorkers,
+        guard: Guard,
     ) -> Rc<Self> {
         Rc::new(Self {
             gateway: RefCell::new(gateway),
@@ -122,7 +122,7 @@ impl Core {
             store_answers: Cell::new(true),
             kept: RefCell::new(HashMap::new()),
             followers: Followers::default(),
-            passwords,
+            guard,
             reloader: RefCell::new(None),
             reads: Cell::new(0),
             wake: Notify::new(),
@@ -139,13 +139,6 @@ impl Core {
     /// The way to new settings.
     pub fn reloader(&self) -> Option<Rc<Reloader>> {
         self.reloader.borrow().clone()
-    }
-
-    /// The connections that have layers between their socket and the gateway.
-    pub fn layered(&self) -> Vec<(ConnectionId, Rc<Socket>)> {
-        let sockets = self.sockets.borrow();
-        let layered = sockets.iter().filter(|(_, socket)| socket.layers.borrow().is_some());
-        layered.map(|(id, socket)| (*id, Rc::clone(socket))).collect()
     }
 
     /// A connection's socket joins; `reader` is the task that reads it.
@@ -238,6 +231,7 @@ impl Core {
             self.series.request(readings);
         }
         self.followers.tell(&self.gateway);
+        guard::record_denials(self, None);
         loop {
             while let Some(id) = self.next_dirty() {
                 self.send(id);
@@ -296,13 +290,6 @@ impl Core {
         self.kick();
     }
 
-    /// A password was checked.
-    pub fn password_checked(&self, id: ConnectionId, genuine: bool, password: &[u8]) {
-        let now = self.clock.get().now();
-        self.gateway.borrow_mut().verified(now, id, genuine, password);
-        self.kick();
-    }
-
     fn next_backlog_request(&self, now: Now) -> Option<BacklogRequest> {
         self.gateway.borrow_mut().backlog_request(now)
     }
@@ -315,41 +302,20 @@ impl Core {
         self.gateway.borrow_mut().poll_output()
     }
 
-    fn socket(&self, id: ConnectionId) -> Option<Rc<Socket>> {
+    pub fn socket(&self, id: ConnectionId) -> Option<Rc<Socket>> {
         self.sockets.borrow().get(&id).cloned()
     }
 
     fn act(self: &Rc<Self>, output: Output) {
         match output {
-            Output::VerifyPassword { connection, challenge, password } => {
-                self.passwords.verify(connection, challenge, password);
-            }
-            Output::LockedOut { connection } => {
-                let gateway = self.gateway.borrow();
-                if let Some(client) = gateway.client(connection) {
-                    tracing::warn!(
-                        user = client.user_name.as_deref(),
-                        peer = %client.peer,
-                        "locked out after too many wrong passwords"
-                    );
-                }
-            }
+            Output::VerifyPassword { connection, password, .. } => guard::verify(self, connection, password),
+            Output::LockedOut { connection } => guard::locked_out(self, connection),
             Output::Read { connection } => {
                 if let Some(socket) = self.socket(connection) {
                     socket.readable.notify_one();
                 }
             }
-            Output::Joined { connection } => {
-                let gateway = self.gateway.borrow();
-                if let Some(client) = gateway.client(connection) {
-                    tracing::debug!(
-                        connection = connection.0,
-                        client = %client.client_identifier,
-                        peer = %client.peer,
-                        "client connected"
-                    );
-                }
-            }
+            Output::Joined { connection } => guard::joined(self, connection),
             Output::Close { connection, end } => self.close(connection, &end),
             Output::Kept { ticket } => {
                 let waiter = self.kept.borrow_mut().remove(&ticket);
@@ -443,18 +409,7 @@ impl Core {
     }
 
     fn close(self: &Rc<Self>, id: ConnectionId, end: &End) {
-        {
-            let gateway = self.gateway.borrow();
-            if let Some(client) = gateway.client(id) {
-                tracing::debug!(
-                    connection = id.0,
-                    client = %client.client_identifier,
-                    peer = %client.peer,
-                    reason = %end,
-                    "connection ended"
-                );
-            }
-        }
+        guard::ended(self, id, end);
         let Some(socket) = self.socket(id) else {
             self.gateway.borrow_mut().remove(id);
             return;

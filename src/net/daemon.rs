@@ -3,6 +3,7 @@
 use std::fmt;
 use std::fs;
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,22 +15,22 @@ use tokio::task::{LocalSet, spawn_local};
 
 use super::clock::Clock;
 use super::core::Core;
+use super::guard::{Guard, ban_file, descriptors, passwords};
 use super::http::{self, Door};
 use super::identity;
 use super::reload::Reloader;
 use super::socket::departures;
 use super::socket::farewell;
 use super::socket::listeners::{BindError, Listeners};
-use super::socket::socket_path::SocketPath;
+use super::socket::socket_path::{SocketAccess, SocketPath, unix_peer};
 use super::stores::collections;
 use super::stores::series_thread::SeriesThread;
 use super::stores::store_thread::{Answer, StoreThread};
 use super::systemd::notify;
 use super::systemd::watch;
-use super::workers::PasswordWorkers;
 use crate::broker::Recovered;
 use crate::config::OnCorrupt;
-use crate::gateway::{Facts, Gateway, GatewayPolicy, LoginPolicy, broker_policy};
+use crate::gateway::{Facts, Gateway, GatewayPolicy, broker_policy};
 use crate::ids::RowKey;
 use crate::ingest::Collector;
 use crate::limits;
@@ -113,8 +114,9 @@ impl RunError {
 pub fn run(source: SettingsSource, settings: Settings) -> Result<(), RunError> {
     let clock = Clock::start();
     notify::starting();
+    descriptors::raise_limit();
     let disk = folder(&settings)?;
-    let listeners = Listeners::new(Rc::new(Semaphore::new(http::CONNECTIONS_MAX)));
+    let listeners = Listeners::new();
     // A start that ends here is tried again and again: it leaves the flash alone.
     listeners.reserve(&settings).map_err(RunError::Bind)?;
     let Started { store, gateway, series, .. } = start_gateway(&settings, clock, Arc::new(disk))?;
@@ -240,7 +242,7 @@ fn start_gateway(settings: &Settings, clock: Clock, disk: Arc<dyn store::Disk>) 
     let (users, acl) = (settings.users.clone(), settings.acl.clone());
     crate::uplink::open_spools(began, &mut broker, config, seed);
     let mut gateway = Gateway::new(policy, users, acl, broker, summary, seed, began);
-    gateway.set_login_policy(LoginPolicy::new(&config.auth));
+    gateway.configure_access(began, config);
     gateway.set_facts(Facts {
         recovery_ms: u64::try_from(took_ms).unwrap_or(u64::MAX),
         last_stop,
@@ -294,17 +296,19 @@ async fn serve(
     let mut interrupt = signal(SignalKind::interrupt()).map_err(RunError::System)?;
     // First, so that who reaches a listener reaches this too: a kill leaves its file behind, which refuses.
     let control = Rc::new(bind_control(&settings.config.control_socket())?);
+    ban_file::load(core, &settings.config.storage.path).await;
     let prepared = listeners.prepare(core, &settings).await.map_err(RunError::Bind)?;
     spawn_local(watch::keep_watch(Rc::clone(core)));
     spawn_local(watch::feed_watchdog(Rc::clone(core)));
     super::uplink::configure(core, &settings.config);
     listeners.commit(core, prepared);
     listeners.tell_unused();
+    core.guard.configure(&settings);
     let reloader = Reloader::new(source, settings, Rc::clone(listeners));
     reloader.start(core).map_err(RunError::System)?;
     core.set_reloader(reloader);
     // A room of its own: whoever fills the other must not keep the operator out.
-    let control_room = Rc::new(Semaphore::new(CONTROL_CONNECTIONS_MAX));
+    let control_room = Arc::new(Semaphore::new(CONTROL_CONNECTIONS_MAX));
     spawn_local(accept_control(Rc::clone(core), Rc::clone(&control), control_room));
     core.kick();
     notify::ready();
@@ -329,21 +333,16 @@ fn start_threads(
     (series, collector): Series,
 ) -> Result<(Rc<Core>, Ends), RunError> {
     let (store, answers) = StoreThread::start(store).map_err(RunError::System)?;
-    let (passwords, mut checked) = PasswordWorkers::start().map_err(RunError::System)?;
+    let guard = Guard::start().map_err(RunError::System)?;
     let (series, series_answers) = SeriesThread::start(series, collector).map_err(RunError::System)?;
-    let core = Core::new(gateway, clock, store, series, passwords);
+    let core = Core::new(gateway, clock, store, series, guard);
     let (closed, series) = mpsc::channel(1);
     spawn_local(collections::take_answers(Rc::clone(&core), series_answers, closed));
     let (stopped, store) = mpsc::channel(1);
     spawn_local(Rc::clone(&core).rounds());
     spawn_local(departures::end_all(Rc::clone(&core)));
     spawn_local(take_answers(Rc::clone(&core), answers, stopped));
-    let checks = Rc::clone(&core);
-    spawn_local(async move {
-        while let Some(check) = checked.recv().await {
-            checks.password_checked(check.connection, check.genuine, &check.password);
-        }
-    });
+    passwords::start(&core).map_err(RunError::System)?;
     Ok((core, Ends { store, series }))
 }
 
@@ -352,6 +351,7 @@ async fn stop(core: &Rc<Core>, answers: &mut mpsc::Receiver<Answer>, series_clos
     let now = core.clock.get().now();
     core.gateway.borrow_mut().shut_down(now);
     core.round();
+    core.guard.audit.flush().await;
     write_rest(core).await;
     if tokio::time::timeout(FLUSH_TIMEOUT, collections::flush_all(core)).await.is_err() {
         tracing::error!("the collections did not take the last readings; they stay in the row log");
@@ -415,16 +415,21 @@ fn essential_rows(content: &[u8]) -> impl Iterator<Item = &[u8]> {
 fn bind_control(path: &Path) -> Result<SocketPath, RunError> {
     let failed = |error| RunError::Control { path: path.to_owned(), error };
     if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder).map_err(failed)?;
+        fs::DirBuilder::new().recursive(true).mode(0o755).create(folder).map_err(failed)?;
     }
     // The folder's lock says that no other daemon uses it, so a socket that is there is a leftover.
-    SocketPath::bind_own(path).map_err(failed)
+    let socket = SocketPath::bind_own(path).map_err(failed)?;
+    socket.set_access(SocketAccess::CONTROL).map_err(failed)?;
+    Ok(socket)
 }
 
-async fn accept_control(core: Rc<Core>, socket: Rc<SocketPath>, room: Rc<Semaphore>) {
-    loop {
+async fn accept_control(core: Rc<Core>, socket: Rc<SocketPath>, room: Arc<Semaphore>) {
+    while let Ok(place) = Arc::clone(&room).acquire_owned().await {
         match socket.listener.accept().await {
-            Ok((stream, _)) => http::serve(&core, stream, Door::Control, Rc::clone(&room)),
+            Ok((stream, _)) => {
+                let peer = unix_peer(&stream);
+                http::serve(&core, stream, Door::Control { peer, _place: place });
+            }
             Err(error) => {
                 tracing::warn!(%error, "control connection not accepted");
                 tokio::time::sleep(ACCEPT_PAUSE).await;

@@ -1,13 +1,14 @@
 //! Sockets, threads, clocks and signals: the one place that knows the runtime.
 //!
 //! One core thread owns listeners, sockets and the gateway; one store thread owns the files; two workers check
-//! passwords. `core` has the round, `connection` reads, `store_thread` and `workers` are the other threads, `http`
+//! passwords. `core` has the round, `connection` reads, `store_thread` and `guard` have the other threads, `http`
 //! is the API's way in, `daemon` starts and stops it all.
 
 pub mod client;
 mod clock;
 mod core;
 mod daemon;
+mod guard;
 mod http;
 mod identity;
 pub mod log;
@@ -18,7 +19,6 @@ mod stores;
 mod systemd;
 mod time_sync;
 mod uplink;
-mod workers;
 
 pub use clock::Clock;
 pub use daemon::{RunError, repair, run};

@@ -14,13 +14,14 @@ use tokio::sync::Mutex;
 use tokio::task::{spawn_blocking, spawn_local, yield_now};
 
 use super::core::Core;
+use super::guard::audit::{Actor, Event};
 use super::log;
 use super::socket::listeners::{Active, Listeners};
 use super::systemd::notify;
-use crate::config::{ClientCert, Config, UsernameFromCert};
+use crate::config::Config;
+use crate::gateway::Entrance;
 use crate::settings::{Settings, SettingsSource};
 use crate::time::Now;
-use crate::tls::client_name;
 
 /// The files of certificates are looked at this often.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
@@ -86,8 +87,12 @@ impl Reloader {
 
     async fn take_signals(self: Rc<Self>, core: Rc<Core>, mut hangup: Signal) {
         while hangup.recv().await.is_some() {
-            // What is wrong was logged.
-            drop(self.reload(&core).await);
+            let detail = if self.reload(&core).await.is_ok() { "reload" } else { "reload: failed" };
+            core.guard.audit.record(
+                Event::Administered,
+                Actor { way: "signal", ..Actor::default() },
+                &detail,
+            );
         }
     }
 
@@ -131,6 +136,7 @@ impl Reloader {
         let lists = (settings.users.clone(), settings.acl.clone());
         let anonymous = self.listeners.anonymous();
         let mut ended = core.gateway.borrow_mut().reconfigure(now, &settings.config, lists, &anonymous);
+        core.guard.configure(&settings);
         core.series.reconfigure(&settings.config);
         super::uplink::configure(core, &settings.config);
         log::set_level(settings.config.log.level);
@@ -146,31 +152,13 @@ impl Reloader {
         })
     }
 
-    /// Ends the connections whose certificate no longer opens their listener; answers how many.
+    /// Ends the connections that their listener would no longer let in; answers how many.
     async fn check_clients(&self, core: &Rc<Core>, before: &[Rc<Active>]) -> usize {
-        let active = self.listeners.active();
-        let differs = |old: &Rc<Active>| {
-            let new = active.iter().find(|new| new.index == old.index);
-            new.is_some_and(|new| entrance(old) != entrance(new)).then_some(new).flatten().cloned()
-        };
-        let changed: Vec<Rc<Active>> = before.iter().filter_map(differs).collect();
-        if changed.is_empty() {
-            return 0;
-        }
-        let mut ended = 0;
-        for (number, (id, socket)) in core.layered().into_iter().enumerate() {
-            if number % CHECKED_AT_ONCE == CHECKED_AT_ONCE - 1 {
-                yield_now().await;
-            }
-            let now = core.clock.get().now();
-            let mut gateway = core.gateway.borrow_mut();
-            let Some((index, user)) = gateway.entrance(id) else { continue };
-            let Some(listener) = changed.iter().find(|active| active.index == index) else { continue };
-            let layers = socket.layers.borrow();
-            let chain = layers.as_ref().and_then(|layers| layers.tls()).and_then(|tls| tls.client_chain());
-            if !may_stay(listener, chain.unwrap_or_default(), user) {
-                gateway.revoke(now, id);
-                ended += 1;
+        let mut ended = core.guard.visitors.review(core);
+        for old in before {
+            let current = core.guard.listener(old.index);
+            if current.as_ref().is_none_or(|current| !old.trusts_like(current)) {
+                ended += check_certificates(core, old, current.as_deref()).await;
             }
         }
         ended
@@ -255,6 +243,26 @@ impl Reloader {
     }
 }
 
+/// Ends the MQTT and AMQP connections of a listener whose certificates do not pass any more; answers how many.
+async fn check_certificates(core: &Core, old: &Active, current: Option<&Active>) -> usize {
+    let entered = |(id, entrance): (_, Entrance<'_>)| (entrance.listener == old.index).then_some(id);
+    let ids: Vec<_> = core.gateway.borrow().entrances().filter_map(entered).collect();
+    let mut ended = 0;
+    for some in ids.chunks(CHECKED_AT_ONCE) {
+        for id in some {
+            let Some(socket) = core.socket(*id) else { continue };
+            let layers = socket.layers.borrow();
+            let chain = layers.as_ref().and_then(|layers| layers.tls()?.client_chain());
+            if !old.passes_on(current, chain.unwrap_or_default()) {
+                core.gateway.borrow_mut().revoke(core.clock.get().now(), *id);
+                ended += 1;
+            }
+        }
+        yield_now().await;
+    }
+    ended
+}
+
 /// The smallest number of days that a certificate has come down to; `None` while its end is far.
 fn expiry_level(days_left: i64) -> Option<i64> {
     EXPIRY_DAYS.into_iter().rev().find(|days| days_left <= *days)
@@ -264,34 +272,12 @@ fn days(milliseconds: u64) -> i64 {
     i64::try_from(milliseconds / 86_400_000).unwrap_or(i64::MAX)
 }
 
-/// What decides about clients' certificates at a listener.
-fn entrance(active: &Active) -> (Option<[u8; 32]>, ClientCert, UsernameFromCert) {
-    let fingerprint = active.tls.as_ref().map(|tls| tls.certificates.fingerprint);
-    (fingerprint, active.listener.client_cert, active.listener.username_from_cert)
-}
-
-/// Whether a client with this certificate, known as `user` by it, would be let in again.
-fn may_stay(active: &Active, chain: &[rustls::pki_types::CertificateDer<'_>], user: Option<&str>) -> bool {
-    let Some(tls) = &active.tls else { return user.is_none() };
-    let Some(first) = chain.first() else {
-        return active.listener.client_cert != ClientCert::Required;
-    };
-    match active.listener.client_cert {
-        // It logged in by itself, if it had to.
-        ClientCert::None => user.is_none(),
-        ClientCert::Optional | ClientCert::Required => {
-            let names = user.is_none_or(|user| {
-                client_name(first, active.listener.username_from_cert).as_deref() == Some(user)
-            });
-            names && tls.certificates.takes_client(chain)
-        }
-    }
-}
-
 /// The files of the TLS tables as they are now.
 fn stamps(config: &Config) -> BTreeMap<PathBuf, Stamp> {
     let files = config.tls.values().flat_map(|files| {
-        [Some(&files.cert), Some(&files.key), files.client_ca.as_ref()].into_iter().flatten()
+        [Some(&files.cert), Some(&files.key), files.client_ca.as_ref(), files.crl.as_ref()]
+            .into_iter()
+            .flatten()
     });
     files.map(|file| (file.clone(), stamp(file))).collect()
 }

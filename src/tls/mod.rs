@@ -5,6 +5,7 @@
 
 mod certificate;
 mod client;
+mod revocation;
 
 use std::fmt;
 use std::io;
@@ -24,12 +25,14 @@ pub use certificate::{Validity, client_name};
 pub use client::ClientCertificates;
 
 use crate::config::{ClientCert, ConfigSource, TlsFiles};
+use revocation::Revocations;
 
 /// What a `[tls.*]` table's files hold, understood and matched.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     key: Arc<CertifiedKey>,
     clients: Option<Arc<RootCertStore>>,
+    revocations: Arc<Revocations>,
     /// When the gateway's own certificate holds.
     pub validity: Validity,
     /// The names and addresses that it is for.
@@ -80,17 +83,36 @@ impl Certificates {
             let roots = certificates("client_ca", file, &pem)?;
             root_store(file, roots)
         });
+        let revocations = files.crl.as_ref().map(|file| {
+            Revocations::parse(&read("crl", file)?).map_err(|why| TlsError {
+                key: "crl",
+                file: file.clone(),
+                reason: why.to_owned(),
+            })
+        });
         let mut kept = |error| errors.push(error);
         let chain = chain.map_err(&mut kept).ok();
         let key = key.map_err(&mut kept).ok();
         let clients = clients.transpose().map_err(&mut kept).ok();
-        let (Some(chain), Some(key), Some(clients)) = (chain, key, clients) else { return Err(errors) };
+        let revocations = revocations.transpose().map_err(&mut kept).ok();
+        let (Some(chain), Some(key), Some(clients), Some(revocations)) = (chain, key, clients, revocations)
+        else {
+            return Err(errors);
+        };
+        let revocations = Arc::new(revocations.unwrap_or_default());
         let validity = chain.first().and_then(|first| certificate::validity(first));
         let validity = validity.unwrap_or_default();
         let names = chain.first().map(|first| certificate::server_names(first)).unwrap_or_default();
         let key =
             CertifiedKey::from_der(chain, key, &provider()).map_err(|error| vec![unfit(&error, files)])?;
-        Ok(Self { key: Arc::new(key), clients, validity, names, fingerprint: digest.finalize().into() })
+        Ok(Self {
+            key: Arc::new(key),
+            clients,
+            revocations,
+            validity,
+            names,
+            fingerprint: digest.finalize().into(),
+        })
     }
 
     /// What the handshakes of a listener need.
@@ -136,7 +158,7 @@ impl Certificates {
             ClientCert::Optional => builder(roots()?).allow_unauthenticated().build(),
             ClientCert::Required => builder(roots()?).build(),
         };
-        verifier.map(Some).map_err(|error| error.to_string())
+        verifier.map(|verifier| Some(self.revocations.around(verifier))).map_err(|error| error.to_string())
     }
 }
 

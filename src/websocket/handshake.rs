@@ -4,6 +4,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sha1::{Digest, Sha1};
 
+use super::Site;
+
 /// Bytes of a request's head; a longer one is refused.
 pub const HEAD_BYTES_MAX: usize = 8192;
 
@@ -18,11 +20,39 @@ const PATH: &str = "/mqtt";
 /// Names of the protocol, the standard's first; the other is of clients that know MQTT 3.1 only.
 const PROTOCOLS: [&str; 2] = ["mqtt", "mqttv3.1"];
 
-/// Whom a listener lets in.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Which web pages may connect.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Rules {
-    /// Nobody logs in here, so that no web page from elsewhere may use a browser on this machine to get in.
-    pub only_local_pages: bool,
+    /// The listener's `origins`.
+    pub origins: Vec<String>,
+    /// The listener takes anonymous clients, or the browser showed a certificate: a page would get in on that alone.
+    pub needs_no_password: bool,
+    /// The listener takes anonymous clients because only this machine reaches it.
+    pub trusts_loopback: bool,
+}
+
+impl Rules {
+    fn admit(&self, site: &Site) -> Result<(), Why> {
+        // A page that must know a password gains nothing from the browser that runs it.
+        let takes_any_page = !self.needs_no_password && self.origins.is_empty();
+        if !(takes_any_page
+            || site.is_same_host()
+            || site.is_loopback_page()
+            || site.is_listed(&self.origins))
+        {
+            return Err((
+                FORBIDDEN,
+                "the request comes from a foreign web page: add its Origin to the listener's origins",
+            ));
+        }
+        if self.trusts_loopback && !site.may_use_loopback(&self.origins) {
+            return Err((
+                FORBIDDEN,
+                "only for a loopback Host, or a proxy whose public address is in the listener's origins",
+            ));
+        }
+        Ok(())
+    }
 }
 
 /// What the bytes of a request so far amount to.
@@ -48,7 +78,7 @@ pub struct Refusal {
 
 /// Answers a request of which `bytes` have come.
 #[must_use]
-pub fn answer(bytes: &[u8], rules: Rules) -> Upgrade {
+pub fn answer(bytes: &[u8], rules: &Rules) -> Upgrade {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     match request.parse(bytes) {
@@ -68,8 +98,9 @@ pub fn answer(bytes: &[u8], rules: Rules) -> Upgrade {
 type Why = (&'static str, &'static str);
 
 const BAD_REQUEST: &str = "400 Bad Request";
+const FORBIDDEN: &str = "403 Forbidden";
 
-fn accept(request: &httparse::Request<'_, '_>, rules: Rules) -> Result<String, Why> {
+fn accept(request: &httparse::Request<'_, '_>, rules: &Rules) -> Result<String, Why> {
     let header = |name: &str| {
         let mut found = request.headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
         found.next().and_then(|header| std::str::from_utf8(header.value).ok()).map(str::trim)
@@ -95,12 +126,10 @@ fn accept(request: &httparse::Request<'_, '_>, rules: Rules) -> Result<String, W
     if request.version != Some(1) || header("host").is_none() {
         return Err((BAD_REQUEST, "a WebSocket begins with HTTP/1.1 and a Host"));
     }
-    if rules.only_local_pages && !is_local_page(header("host"), header("origin")) {
-        return Err((
-            "403 Forbidden",
-            "without users, only for a loopback Host and from no page of elsewhere",
-        ));
-    }
+    let raw = |name: &str| {
+        Some(request.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?.value)
+    };
+    rules.admit(&Site::of(raw))?;
     let key = header("sec-websocket-key").unwrap_or_default();
     if BASE64_STANDARD.decode(key).map(|key| key.len()) != Ok(16) {
         return Err((BAD_REQUEST, "Sec-WebSocket-Key is not 16 bytes in base64"));
@@ -114,22 +143,6 @@ fn accept(request: &httparse::Request<'_, '_>, rules: Rules) -> Result<String, W
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
          Sec-WebSocket-Accept: {accepted}\r\nSec-WebSocket-Protocol: {protocol}\r\n\r\n"
     ))
-}
-
-fn is_local_page(host: Option<&str>, origin: Option<&str>) -> bool {
-    host.is_some_and(is_loopback_host)
-        && origin
-            .is_none_or(|origin| origin.split_once("://").is_some_and(|(_, host)| is_loopback_host(host)))
-}
-
-/// Whether `host`, with or without a port, is this machine by a loopback name or address.
-#[must_use]
-pub fn is_loopback_host(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => rest.split_once(']').map_or(rest, |(name, _)| name),
-        None => host.rsplit_once(':').map_or(host, |(name, _)| name),
-    };
-    name == "localhost" || name.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 fn refusal(status: &'static str, why: &'static str) -> Refusal {
@@ -152,7 +165,7 @@ fn refusal(status: &'static str, why: &'static str) -> Refusal {
 mod tests {
     use super::*;
 
-    const OPEN: Rules = Rules { only_local_pages: false };
+    const OPEN: &Rules = &Rules { origins: Vec::new(), needs_no_password: false, trusts_loopback: false };
 
     const REQUEST: &str = "GET /mqtt?x HTTP/1.1\r\nHost: server.example.com\r\nUpgrade: WebSocket\r\n\
         Connection: keep-alive, Upgrade\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\
@@ -201,7 +214,7 @@ mod tests {
 
     #[test]
     fn where_nobody_logs_in_pages_from_elsewhere_are_refused() {
-        let rules = Rules { only_local_pages: true };
+        let rules = &Rules { needs_no_password: true, trusts_loopback: true, ..Rules::default() };
         let local = REQUEST.replace("server.example.com", "127.0.0.1:9001");
         let with = |origin: &str| local.replace("Upgrade: Web", &format!("Origin: {origin}\r\nUpgrade: Web"));
         let is_accepted = |text: &str| matches!(answer(text.as_bytes(), rules), Upgrade::Accepted { .. });
@@ -211,22 +224,5 @@ mod tests {
                 && !is_accepted(&with("https://evil.example"))
                 && !is_accepted(&with("null"))
         );
-    }
-
-    #[test]
-    fn only_loopback_hosts_are_local() {
-        for (host, local) in [
-            ("localhost", true),
-            ("localhost:8380", true),
-            ("127.0.0.1:8380", true),
-            ("[::1]:8380", true),
-            ("127.0.0.1.example.com", false),
-            ("example.com:8380", false),
-            ("localhost.example.com", false),
-            ("192.0.2.1", false),
-            ("", false),
-        ] {
-            assert_eq!(is_loopback_host(host), local, "{host}");
-        }
     }
 }

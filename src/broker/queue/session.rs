@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::entry::{Entry, InFlight};
 use crate::broker::ledger::held::Held;
+use crate::broker::terms::access::SessionUser;
 use crate::broker::terms::subscription::SubscribeOptions;
 use crate::ids::{BatchNumber, ConnectionId, RowKey};
 use crate::time::Stamp;
@@ -50,6 +51,7 @@ pub(crate) struct Session {
     /// The connection that opened the session; it attaches as consumer once its CONNACK may leave.
     pub owner: Option<ConnectionId>,
     pub consumer: Option<Attached>,
+    pub user: SessionUser,
     /// Last known values that a new subscription asked for, delivered before `ready`. They share the retained
     /// values' memory and are bounded by their number, so they are charged only once they are in flight.
     pub replay: VecDeque<Entry>,

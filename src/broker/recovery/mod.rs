@@ -515,6 +515,7 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
     }
     let bounds = broker.policy.bounds_of(&record.name);
     let mut session = Session::new(record.expiry_s);
+    session.user = record.user;
     session.window_batch = broker.ledger.persisted();
     // A session that was connected at the end has been away since this start.
     session.detached = Some(record.detached.unwrap_or_else(|| Stamp::new(now, broker.sessions.boot)));

@@ -9,6 +9,7 @@ pub(crate) mod retained;
 pub(crate) mod share;
 pub(crate) mod shares;
 pub(crate) mod state;
+mod users;
 pub(crate) mod will;
 pub(crate) mod wills;
 
@@ -61,6 +62,11 @@ impl Broker {
     ) -> Result<Opened, SessionRefused> {
         let mut gate = Gate::Open;
         self.expire_if_due(now, name);
+        let replaces = self
+            .queues
+            .sessions
+            .get(name)
+            .is_some_and(|index| self.queue(*index).is_some_and(|queue| queue.durable));
         if let Some(index) = self.queues.sessions.get(name).copied() {
             self.displace(now, index);
             // Displacing ends a session that does not outlive its connection.
@@ -77,7 +83,7 @@ impl Broker {
             gate = Gate::Batch(*batch);
             self.ledger.want(now.mono, Urgency::Now);
         }
-        if self.queues.sessions.len() >= self.policy.sessions_max {
+        if !replaces && !self.has_room_for_session(terms) {
             return Err(SessionRefused::TooMany);
         }
         let id = self.ledger.queue_id();
@@ -371,7 +377,12 @@ impl Broker {
 
     fn replay_retained(&mut self, now: Now, index: QueueIndex, filter: &str, options: SubscribeOptions) {
         let lasts = |held: &&Rc<Held>| self.retained.expires_at(&held.message.address) > now.mono;
-        let found: Vec<_> = self.retained.matching(filter).filter(lasts).map(Rc::clone).collect();
+        let found: Vec<_> = self
+            .retained
+            .matching(filter)
+            .filter(|held| lasts(held) && self.is_upheld(&held.message))
+            .map(Rc::clone)
+            .collect();
         let replayed: BTreeSet<_> = found.iter().map(Rc::as_ptr).collect();
         // What another subscription asked for stays. [MQTT-3.8.4-8] What a start found says no more who asked for it.
         let order = replay_order(filter);

@@ -2,6 +2,7 @@
 
 use super::wills::Will;
 use crate::broker::queue::Queue;
+use crate::broker::terms::access::SessionUser;
 use crate::broker::terms::queue::QueueKind;
 use crate::broker::terms::subscription::{EXPIRY_NEVER, SubscribeOptions};
 use crate::ids::RowKey;
@@ -24,6 +25,7 @@ pub(crate) struct SessionRecord {
     pub sent_up_to: RowKey,
     /// Seconds for which it waits for its client.
     pub expiry_s: u32,
+    pub user: SessionUser,
 }
 
 impl SessionRecord {
@@ -41,6 +43,7 @@ impl SessionRecord {
             tagged: tagged.filter(|(_, key)| *key != RowKey(0)).collect(),
             sent_up_to: session.sent_up_to,
             expiry_s: session.expiry_s,
+            user: session.user.clone(),
             ..bare
         }
     }
@@ -56,6 +59,7 @@ impl SessionRecord {
             tagged: Vec::new(),
             sent_up_to: RowKey(0),
             expiry_s: EXPIRY_NEVER,
+            user: SessionUser::Unclaimed,
         }
     }
 
@@ -82,9 +86,10 @@ impl SessionRecord {
             put_integer(out, key.0);
         }
         put_integer(out, self.sent_up_to.0);
-        if self.expiry_s != EXPIRY_NEVER {
+        if self.expiry_s != EXPIRY_NEVER || self.user != SessionUser::Unclaimed {
             put_integer(out, u64::from(self.expiry_s));
         }
+        self.user.put(out);
     }
 
     pub fn read(content: &[u8]) -> Option<Self> {
@@ -111,6 +116,7 @@ impl SessionRecord {
         if !reader.is_empty() {
             record.expiry_s = reader.integer32()?;
         }
+        record.user = SessionUser::read(&mut reader)?;
         reader.is_empty().then_some(record)
     }
 }

@@ -11,7 +11,7 @@ use crate::broker::routing::exchange::share_code;
 use crate::broker::routing::topic_index::mqtt_levels;
 use crate::broker::terms::queue::{Overflow, QueueIndex};
 use crate::broker::terms::subscription::{SubscribeOptions, shared_filter};
-use crate::message::Assurance;
+use crate::message::{Assurance, Message};
 
 /// Whom a message of a share may go to.
 #[derive(Clone, Copy, Debug)]
@@ -73,10 +73,10 @@ impl Broker {
         number: u32,
         publish_number: u64,
         publisher: Option<QueueIndex>,
-        assurance: Assurance,
+        message: &Message,
         matches: &mut Vec<Match>,
     ) {
-        let Some((member, options)) = self.choose(number, assurance, Among::All) else { return };
+        let Some((member, options)) = self.choose(number, message, Among::All) else { return };
         let own = publisher == Some(member);
         let Some(queue) = self.queues.live_mut(member) else { return };
         if queue.visit.0 == publish_number {
@@ -96,16 +96,18 @@ impl Broker {
     fn choose(
         &mut self,
         number: u32,
-        assurance: Assurance,
+        message: &Message,
         among: Among,
     ) -> Option<(QueueIndex, SubscribeOptions)> {
-        let at = self.best_member(number, assurance, among)?;
+        let at = self.best_member(number, Some(message), among)?;
         let share = self.sessions.shares.shares.get_mut(&number)?;
         share.turn = (at + 1) % share.members.len();
         share.members.get(at).copied()
     }
 
-    fn best_member(&self, number: u32, assurance: Assurance, among: Among) -> Option<usize> {
+    /// Without a message: for one that is not read from the backlog yet.
+    fn best_member(&self, number: u32, message: Option<&Message>, among: Among) -> Option<usize> {
+        let assurance = message.map_or(Assurance::AtLeastOnce, |message| message.assurance);
         let share = self.sessions.shares.shares.get(&number)?;
         let count = share.members.len();
         let mut best: Option<(usize, usize)> = None;
@@ -114,7 +116,9 @@ impl Broker {
             let (member, options) = share.members.get(at)?;
             let Some(queue) = self.queues.live(*member) else { continue };
             let kept = assurance.min(options.assurance_max) != Assurance::AtMostOnce;
-            if !self.may_go_to(*member, kept, among) {
+            if !self.may_go_to(*member, kept, among)
+                || message.is_some_and(|message| !self.may_be_given(queue, message))
+            {
                 continue;
             }
             let waits = match queue.consumer() {

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::shares::Shares;
+use crate::broker::terms::access::AccessRules;
 use crate::ids::BatchNumber;
 use crate::time::Mono;
 
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
+    pub rules: Option<Box<dyn AccessRules>>,
     /// Durable sessions that ended, by name, until the batch that says so is on flash.
     pub ended: BTreeMap<Box<str>, BatchNumber>,
     /// When the next session may expire.

@@ -135,7 +135,9 @@ impl Broker {
         self.drops_will(&will.message);
         self.ledger.touch(now.mono, RecordKey::Will(number.0), Urgency::Now);
         let session = self.queues.sessions.get(&will.client).copied();
-        let message = Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
+        let mut message =
+            Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
+        message.note_publisher(will.user.as_deref(), &will.client);
         self.publish(now, message, Envelope { session, ..Envelope::default() });
     }
 }

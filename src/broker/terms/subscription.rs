@@ -30,11 +30,14 @@ impl SessionTerms {
 pub enum SessionRefused {
     /// `sessions_max` is reached.
     TooMany,
+    /// It belongs to another user.
+    OtherUser,
 }
 
 impl fmt::Display for SessionRefused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::OtherUser => f.write_str("open a session: it belongs to another user"),
             Self::TooMany => f.write_str("open a session: sessions_max is reached"),
         }
     }

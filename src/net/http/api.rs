@@ -12,6 +12,7 @@ use hyper::{Request, StatusCode};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
+use super::admission;
 use super::body::AnswerBody;
 use crate::auth::Role;
 use crate::documents::{self, Collection, Document};
@@ -66,6 +67,11 @@ pub(crate) async fn answer(
         Operation::KickClient => kick(core, call),
         Operation::Losses => ok(&gateway().losses()),
         Operation::Denials => ok(&gateway().denials()),
+        Operation::Bans => admission::bans(core),
+        Operation::AddBan => admission::add_ban(core, call).await,
+        Operation::LiftBan => admission::lift_ban(core, call).await,
+        Operation::UnlockUser => admission::unlock(core, call),
+        Operation::ReleaseSession => admission::release(core, call).await,
         Operation::AclLines => ok(&gateway().acl_lines()),
         Operation::Trace => trace(core, call).await,
         Operation::Uplink(operation) => crate::net::uplink::api::answer(core, operation, call).await,

@@ -129,7 +129,12 @@ impl Parts {
             }
             line.push_str(name);
             line.push('=');
-            line.push_str(value);
+            // A name that a client chose must not pass for further fields.
+            if matches!(*name, "user" | "client" | "detail") && value.contains([' ', '=', '"']) {
+                line.push_str(&format!("{value:?}"));
+            } else {
+                line.push_str(value);
+            }
         }
         line
     }

@@ -15,6 +15,7 @@ use crate::gateway::{Accept, Protocol};
 use crate::ids::ConnectionId;
 use crate::limits::READ_BYTES_MAX;
 use crate::net::core::{Core, Socket};
+use crate::net::guard::{self, audit::Event};
 
 /// Takes an accepted socket into the gateway, or drops it when there are too many.
 pub(crate) fn serve(
@@ -51,6 +52,7 @@ async fn read_all(core: Rc<Core>, socket: Rc<Socket>, id: ConnectionId) {
                 return;
             }
             Ok(count) => {
+                guard::record_denials(&core, Some(id));
                 core.kick();
                 if count == READ_BYTES_MAX {
                     yield_once().await;
@@ -88,8 +90,12 @@ fn receive(core: &Rc<Core>, id: ConnectionId, socket: &Rc<Socket>, bytes: &mut [
     let mut layers = socket.layers.borrow_mut();
     let Some(layers) = layers.as_deref_mut() else { return true };
     let received = layers.receive(bytes, &mut |bytes| core.receive(id, bytes));
-    if let Err(error) = &received {
-        tracing::debug!(connection = id.0, %error, "a layer of the connection failed");
+    match &received {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            guard::record(core, id, Event::Denied, error)
+        }
+        Err(error) => tracing::debug!(connection = id.0, %error, "a layer of the connection failed"),
+        Ok(_) => {}
     }
     let open = matches!(received, Ok(true));
     if layers.wants_write() {

@@ -23,13 +23,11 @@ const TIME: Duration = Duration::from_secs(2);
 const TIME_AT_STOP: Duration = Duration::from_millis(300);
 /// It may send this much meanwhile: more than lies in the buffers of both sides.
 const BYTES_MAX: usize = 16 << 20;
-/// So many sockets are read at once; more are closed as they are. Their connections are forgotten and count no more.
-const SOCKETS_MAX: usize = 256;
 
 /// Ends writing, and has the socket read for a while. It is closed when the last of its owners is gone.
 pub(crate) fn begin(core: &Rc<Core>, socket: Rc<Socket>) {
     socket.stream.borrow().shut_down_write();
-    if core.leaving.get() >= SOCKETS_MAX {
+    if core.leaving.get() >= core.guard.descriptors.farewells {
         return;
     }
     core.leaving.set(core.leaving.get() + 1);

@@ -9,17 +9,15 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
-use rustls::{ServerConfig, ServerConnection};
+use rustls::{HandshakeKind, ServerConnection};
 use tokio::io::{AsyncRead, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 
+use super::listeners::ActiveTls;
 use super::stream::{Parked, Stream};
 use super::tls::{Tls, TryWriter};
-
-/// Handshakes at once; more connections wait in the system's queue. A handshake holds some 20 KiB.
-const HANDSHAKES_MAX: usize = 256;
 
 /// A client must be through within this.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +30,7 @@ const NICENESS: i32 = 5;
 
 struct Job {
     socket: Parked,
-    config: Arc<ServerConfig>,
+    tls: ActiveTls,
     reply: oneshot::Sender<io::Result<(Parked, ServerConnection)>>,
 }
 
@@ -40,11 +38,7 @@ struct Job {
 #[derive(Clone, Debug)]
 pub(crate) struct Handshakes {
     jobs: mpsc::UnboundedSender<Job>,
-    room: Arc<Semaphore>,
 }
-
-/// A place among the handshakes at once.
-pub(crate) type Place = OwnedSemaphorePermit;
 
 impl Handshakes {
     /// Starts the thread.
@@ -52,46 +46,39 @@ impl Handshakes {
     /// # Errors
     /// When the system makes no thread.
     pub fn start() -> io::Result<Self> {
-        // The places bound what is in it.
+        // The lobby of handshakes bounds what is in it.
         let (jobs, mut incoming) = mpsc::unbounded_channel::<Job>();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         thread::Builder::new().name("handshakes".into()).spawn(move || {
             give_way();
             let local = LocalSet::new();
             local.block_on(&runtime, async {
-                while let Some(Job { socket, config, reply }) = incoming.recv().await {
+                while let Some(Job { socket, tls, mut reply }) = incoming.recv().await {
                     spawn_local(async move {
-                        let done = timeout(HANDSHAKE_TIMEOUT, shake(socket, config)).await;
+                        let done = tokio::select! {
+                            done = timeout(HANDSHAKE_TIMEOUT, shake(socket, &tls)) => done,
+                            // It has lost its place.
+                            () = reply.closed() => return,
+                        };
                         // The core that asked may be stopping.
                         drop(reply.send(done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))));
                     });
                 }
             });
         })?;
-        Ok(Self { jobs, room: Arc::new(Semaphore::new(HANDSHAKES_MAX)) })
-    }
-
-    /// Waits for a place. To be asked for before a connection is accepted.
-    pub async fn place(&self) -> Option<Place> {
-        Arc::clone(&self.room).acquire_owned().await.ok()
+        Ok(Self { jobs })
     }
 
     /// Has the handshake of a connection done.
     ///
     /// # Errors
     /// The socket fails, the peer breaks the protocol or shows no certificate that is wanted, or takes too long.
-    pub async fn shake(
-        &self,
-        stream: Stream,
-        config: Arc<ServerConfig>,
-        place: Place,
-    ) -> io::Result<(Stream, Tls)> {
+    pub async fn shake(&self, stream: Stream, tls: &ActiveTls) -> io::Result<(Stream, Tls)> {
         let (reply, answer) = oneshot::channel();
-        let job = Job { socket: stream.park()?, config, reply };
+        let job = Job { socket: stream.park()?, tls: tls.clone(), reply };
         self.jobs.send(job).map_err(|_| io::Error::other("the gateway is stopping"))?;
         let (socket, connection) =
             answer.await.map_err(|_| io::Error::other("the gateway is stopping"))??;
-        drop(place);
         Ok((socket.unpark()?, Tls::new(connection)))
     }
 }
@@ -109,20 +96,26 @@ pub(crate) fn step_aside() {
     thread::yield_now();
 }
 
-async fn shake(socket: Parked, config: Arc<ServerConfig>) -> io::Result<(Parked, ServerConnection)> {
+async fn shake(socket: Parked, tls: &ActiveTls) -> io::Result<(Parked, ServerConnection)> {
     let mut stream = socket.unpark()?;
-    let mut connection = ServerConnection::new(config).map_err(io::Error::other)?;
-    let done = drive(&mut stream, &mut connection).await;
+    let mut connection = ServerConnection::new(Arc::clone(&tls.config)).map_err(io::Error::other)?;
+    let done = drive(&mut stream, &mut connection, tls).await;
     if let Err(error) = done {
         // The alert says why, if the socket still takes it.
-        drop(connection.write_tls(&mut TryWriter(&stream)));
+        if connection.is_handshaking() {
+            drop(connection.write_tls(&mut TryWriter(&stream)));
+        }
         return Err(error);
     }
     Ok((stream.park()?, connection))
 }
 
-async fn drive(stream: &mut Stream, connection: &mut ServerConnection) -> io::Result<()> {
+async fn drive(stream: &mut Stream, connection: &mut ServerConnection, tls: &ActiveTls) -> io::Result<()> {
     loop {
+        // Before the last flight, which holds a new ticket.
+        if !connection.is_handshaking() {
+            check_resumed(connection, tls)?;
+        }
         while connection.wants_write() {
             match connection.write_tls(&mut TryWriter(stream)) {
                 Ok(_) => {}
@@ -154,4 +147,15 @@ async fn drive(stream: &mut Stream, connection: &mut ServerConnection) -> io::Re
             step_aside();
         }
     }
+}
+
+/// A ticket carries the certificate of an earlier handshake, which may have expired since. rustls does not look again.
+fn check_resumed(connection: &ServerConnection, tls: &ActiveTls) -> io::Result<()> {
+    let resumed = connection
+        .peer_certificates()
+        .filter(|_| connection.handshake_kind() == Some(HandshakeKind::Resumed));
+    if resumed.is_some_and(|chain| !tls.certificates.takes_client(chain)) {
+        return Err(io::Error::other("the client certificate of the resumed session is no longer valid"));
+    }
+    Ok(())
 }

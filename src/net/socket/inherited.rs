@@ -1,7 +1,8 @@
-//! Sockets that systemd opened: a socket unit's port is taken by the listener that it names, or whose address it has.
+//! Sockets that systemd opened: a socket unit's port or path is taken by the listener that it names, or whose address it has.
 
 use std::env;
 use std::net::TcpListener;
+use std::os::unix::net::UnixListener;
 
 use listenfd::ListenFd;
 
@@ -10,7 +11,23 @@ use crate::config::Bind;
 /// The sockets that were handed over and that no listener has taken yet.
 #[derive(Debug, Default)]
 pub(crate) struct Inherited {
-    sockets: Vec<(String, TcpListener)>,
+    sockets: Vec<(String, InheritedSocket)>,
+}
+
+/// A listening stream socket.
+#[derive(Debug)]
+pub(in crate::net) enum InheritedSocket {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+impl InheritedSocket {
+    fn bind(&self) -> Option<Bind> {
+        match self {
+            Self::Tcp(socket) => socket.local_addr().ok().map(Bind::Tcp),
+            Self::Unix(socket) => Some(Bind::Unix(socket.local_addr().ok()?.as_pathname()?.to_owned())),
+        }
+    }
 }
 
 impl Inherited {
@@ -23,11 +40,14 @@ impl Inherited {
         let mut sockets = Vec::new();
         for at in 0..handed_over.len() {
             let name = names.next().unwrap_or_default().to_owned();
-            match handed_over.take_tcp_listener(at) {
+            let tcp = handed_over.take_tcp_listener(at).map(|socket| socket.map(InheritedSocket::Tcp));
+            match tcp.or_else(|_| {
+                handed_over.take_unix_listener(at).map(|socket| socket.map(InheritedSocket::Unix))
+            }) {
                 Ok(Some(socket)) => sockets.push((name, socket)),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(%name, %error, "a socket of systemd is no TCP port; it is not used")
+                    tracing::warn!(%name, %error, "a socket of systemd is no ListenStream; it is not used")
                 }
             }
         }
@@ -35,7 +55,7 @@ impl Inherited {
     }
 
     /// The socket for a listener: one with its name, else one with its address.
-    pub fn socket(&mut self, listener: &str, bind: &Bind) -> Option<TcpListener> {
+    pub fn socket(&mut self, listener: &str, bind: &Bind) -> Option<InheritedSocket> {
         let at = self.place(listener, bind)?;
         Some(self.sockets.remove(at).1)
     }
@@ -46,10 +66,11 @@ impl Inherited {
     }
 
     fn place(&self, listener: &str, bind: &Bind) -> Option<usize> {
-        let Bind::Tcp(address) = bind else { return None };
-        let has_name = |(name, _): &(String, TcpListener)| name == listener;
-        let has_address =
-            |(_, socket): &(String, TcpListener)| socket.local_addr().is_ok_and(|own| own == *address);
+        // A port never stands in for a path: a Unix listener counts as local and may take anonymous clients.
+        let has_name = |(name, socket): &(String, InheritedSocket)| {
+            name == listener && matches!(socket, InheritedSocket::Unix(_)) == matches!(bind, Bind::Unix(_))
+        };
+        let has_address = |(_, socket): &(String, InheritedSocket)| socket.bind().as_ref() == Some(bind);
         self.sockets.iter().position(has_name).or_else(|| self.sockets.iter().position(has_address))
     }
 

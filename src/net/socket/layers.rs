@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 
 use super::stream::Stream;
 use super::tls::{PLAIN_BYTES_MAX, Tls};
-use crate::websocket::{self, CloseCode, Frames, Rules, Upgrade};
+use crate::websocket::{self, CloseCode, Frames, PacketFramer, Rules, Upgrade};
 
 /// See the module's head.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(crate) struct Layers {
 enum WebSocket {
     /// The request so far.
     Request(Vec<u8>, Rules),
-    Frames(Frames),
+    Frames(Frames, PacketFramer),
     /// The farewell was sent.
     Closed,
 }
@@ -95,13 +95,16 @@ impl Layers {
     pub fn send(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         let total: usize = slices.iter().map(|slice| slice.len()).sum();
         let taken = total.min(PLAIN_BYTES_MAX);
-        match &self.web_socket {
+        match &mut self.web_socket {
             // Nothing is owed to who has not asked for a WebSocket yet, or has left it: it is dropped.
             Some(WebSocket::Request(..) | WebSocket::Closed) => return Ok(total),
-            Some(WebSocket::Frames(_)) => {
-                let mut header = Vec::with_capacity(websocket::HEADER_BYTES_MAX);
-                websocket::put_data_header(&mut header, taken);
-                self.put(&header)?;
+            Some(WebSocket::Frames(_, framer)) => {
+                let (mut output, mut frames) = (Vec::with_capacity(taken), Vec::new());
+                for slice in slices {
+                    output.extend_from_slice(slice.get(..taken - output.len()).unwrap_or(slice));
+                }
+                let framed = framer.put(&mut frames, &output, PLAIN_BYTES_MAX);
+                return self.put(&frames).map(|()| framed);
             }
             None => {}
         }
@@ -119,7 +122,7 @@ impl Layers {
     /// # Errors
     /// None that is known; rustls' writer may say one.
     pub fn close(&mut self) -> io::Result<()> {
-        if matches!(self.web_socket, Some(WebSocket::Frames(_))) {
+        if matches!(self.web_socket, Some(WebSocket::Frames(..))) {
             self.web_socket = Some(WebSocket::Closed);
             let mut farewell = Vec::new();
             websocket::put_close(&mut farewell, CloseCode::Normal);
@@ -162,22 +165,22 @@ impl WebSocket {
         if let Self::Request(head, rules) = self {
             // More than a head can only be frames that came with it, up to the size of one read.
             head.extend_from_slice(bytes);
-            match websocket::answer(head, *rules) {
+            match websocket::answer(head, rules) {
                 Upgrade::Incomplete => return Ok(()),
                 Upgrade::Refused(refusal) => {
                     replies.extend_from_slice(refusal.response.as_bytes());
                     *self = Self::Closed;
-                    return Err(io::Error::other(refusal.why));
+                    return Err(io::Error::new(io::ErrorKind::PermissionDenied, refusal.why));
                 }
                 Upgrade::Accepted { head_bytes, response } => {
                     replies.extend_from_slice(response.as_bytes());
                     let mut rest = head.split_off(head_bytes);
-                    *self = Self::Frames(Frames::default());
+                    *self = Self::Frames(Frames::default(), PacketFramer::default());
                     return self.receive(&mut rest, replies, data);
                 }
             }
         }
-        let Self::Frames(frames) = self else { return Ok(()) };
+        let Self::Frames(frames, _) = self else { return Ok(()) };
         frames.receive(bytes, replies, data).map_err(|code| {
             *self = Self::Closed;
             io::Error::other(match code {

@@ -11,24 +11,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
 use tokio::net::{TcpListener, TcpSocket};
-use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::connection;
-use super::handshake::{Handshakes, Place};
-use super::inherited::Inherited;
-use super::layers::Layers;
-use super::socket_path::SocketPath;
+use super::entrance::Arrival;
+use super::handshake::Handshakes;
+use super::inherited::{Inherited, InheritedSocket};
+use super::socket_path::{SocketAccess, SocketPath, unix_peer};
 use super::stream::Stream;
-use super::tls::{Tls, TlsStream};
-use crate::config::{Bind, ClientCert, Listener, ListenerKind, UsernameFromCert};
-use crate::gateway::{Accept, CertificateFacts, ListenerFacts, Protocol};
+use crate::config::{Bind, ClientCert, Listener, UsernameFromCert};
+use crate::gateway::{CertificateFacts, ListenerFacts};
 use crate::net::core::Core;
-use crate::net::http::{self, Door, Visitor};
 use crate::settings::Settings;
 use crate::tls::{Certificates, client_name};
-use crate::websocket::Rules;
 
 /// After an accept failed for want of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
@@ -40,7 +36,6 @@ pub(crate) struct Listeners {
     names: RefCell<Vec<String>>,
     /// Its thread exists once a listener speaks TLS.
     handshakes: RefCell<Option<Handshakes>>,
-    http_room: Rc<Semaphore>,
     /// Sockets that systemd opened.
     inherited: RefCell<Inherited>,
     /// Ports that are held for the start and do not listen yet.
@@ -61,13 +56,15 @@ pub(crate) struct Active {
     /// Its number in the gateway.
     pub index: u16,
     pub tls: Option<ActiveTls>,
+    /// Who may connect, if it is a Unix socket.
+    access: SocketAccess,
 }
 
 #[derive(Clone)]
 pub(crate) struct ActiveTls {
     pub certificates: Certificates,
-    config: Arc<ServerConfig>,
-    handshakes: Handshakes,
+    pub config: Arc<ServerConfig>,
+    pub handshakes: Handshakes,
 }
 
 enum Socket {
@@ -106,7 +103,9 @@ impl std::fmt::Display for BindError {
                 f.write_str("no interface of this machine has the address; `ip address` shows what there is")
             }
             (io::ErrorKind::PermissionDenied, Bind::Tcp(_)) => f.write_str(
-                "ports below 1024 need the capability CAP_NET_BIND_SERVICE; choose another port or grant it",
+                "a port below 1024 needs a privilege. Under systemd let a socket unit open it: copy gatewayd.socket, with \
+                 ListenStream= this address and FileDescriptorName= the listener's name. Elsewhere grant \
+                 CAP_NET_BIND_SERVICE, or choose another port",
             ),
             (io::ErrorKind::PermissionDenied, Bind::Unix(_)) => {
                 f.write_str("this user may not write to the folder; choose another or give it to the user")
@@ -120,12 +119,11 @@ impl std::fmt::Display for BindError {
 impl std::error::Error for BindError {}
 
 impl Listeners {
-    pub fn new(http_room: Rc<Semaphore>) -> Rc<Self> {
+    pub fn new() -> Rc<Self> {
         Rc::new(Self {
             served: RefCell::new(Vec::new()),
             names: RefCell::new(Vec::new()),
             handshakes: RefCell::new(None),
-            http_room,
             inherited: RefCell::new(Inherited::take()),
             reserved: RefCell::new(Vec::new()),
         })
@@ -183,7 +181,9 @@ impl Listeners {
             let failed =
                 |key: &str, error| BindError { place: place(key), bind: listener.bind.clone(), error };
             let tls = self.tls(listener, settings).map_err(|why| failed("tls", io::Error::other(why)))?;
-            let active = Active { listener: listener.clone(), index: self.index(&listener.name), tls };
+            let access = SocketAccess::of(listener).map_err(|error| failed("group", error))?;
+            let active =
+                Active { access, listener: listener.clone(), index: self.index(listener, settings), tls };
             let is_bound = self.served.borrow().iter().any(|served| served.bind == listener.bind);
             let socket = if is_bound {
                 None
@@ -195,6 +195,9 @@ impl Listeners {
                 };
                 Some(socket.map_err(|error| failed("bind", error))?)
             };
+            if let Some(Socket::Unix(path)) = &socket {
+                path.set_access(access).map_err(|error| failed("group", error))?;
+            }
             prepared.push((Rc::new(active), socket));
         }
         Ok(Prepared(prepared))
@@ -216,6 +219,11 @@ impl Listeners {
                 if old.active.borrow().listener != active.listener {
                     log(&active.listener, &old.socket, "listening anew");
                 }
+                if let Socket::Unix(path) = &*old.socket
+                    && let Err(error) = path.set_access(active.access)
+                {
+                    tracing::error!(listener = %active.listener.name, %error, "the socket keeps its mode and group");
+                }
                 old.active.replace(active);
                 served.push(old);
             } else if let Some(socket) = socket {
@@ -228,6 +236,7 @@ impl Listeners {
             old.stop();
         }
         self.served.replace(served);
+        core.guard.listeners.replace(self.active());
         self.tell(core);
     }
 
@@ -275,20 +284,31 @@ impl Listeners {
         }
     }
 
-    fn serve(self: &Rc<Self>, core: &Rc<Core>, bind: Bind, active: Rc<Active>, socket: Socket) -> Served {
+    fn serve(&self, core: &Rc<Core>, bind: Bind, active: Rc<Active>, socket: Socket) -> Served {
         let active = Rc::new(RefCell::new(active));
         let socket = Rc::new(socket);
-        let task = accept(Rc::clone(core), Rc::clone(self), Rc::clone(&active), Rc::clone(&socket));
+        let task = accept(Rc::clone(core), Rc::clone(&active), Rc::clone(&socket));
         Served { bind, active, socket, task: spawn_local(task) }
     }
 
-    /// The number of a listener: it keeps it as long as the process lives.
-    fn index(&self, name: &str) -> u16 {
+    /// The number of a listener. A renamed one keeps its number, and so its connections come under its new settings.
+    fn index(&self, listener: &Listener, settings: &Settings) -> u16 {
+        let active = self.active();
+        let is_renamed = |old: &&Rc<Active>| {
+            old.listener.bind == listener.bind
+                && settings.config.enabled_listeners().all(|new| new.name != old.listener.name)
+        };
+        let same = active.iter().find(|old| old.listener.name == listener.name);
+        if let Some(old) = same.or_else(|| active.iter().find(is_renamed)) {
+            return old.index;
+        }
         let mut names = self.names.borrow_mut();
-        let at = names.iter().position(|known| known == name).unwrap_or_else(|| {
-            names.push(name.to_owned());
-            names.len() - 1
-        });
+        let is_free = |at: usize| active.iter().all(|old| usize::from(old.index) != at);
+        let at =
+            (0..names.len()).find(|at| names[*at] == listener.name && is_free(*at)).unwrap_or_else(|| {
+                names.push(listener.name.clone());
+                names.len() - 1
+            });
         u16::try_from(at).unwrap_or(u16::MAX)
     }
 
@@ -358,6 +378,43 @@ impl Listeners {
     }
 }
 
+impl Active {
+    /// The user name that a client's certificate gives it here.
+    pub fn user_of(&self, chain: &[CertificateDer<'_>]) -> Result<Option<String>, &'static str> {
+        let Listener { client_cert, username_from_cert, .. } = self.listener;
+        let asks = client_cert != ClientCert::None && username_from_cert != UsernameFromCert::None;
+        let Some(certificate) = chain.first().filter(|_| asks) else { return Ok(None) };
+        let missing =
+            "the client's certificate has no name that username_from_cert asks for: connection closed";
+        client_name(certificate, username_from_cert).map(Some).ok_or(missing)
+    }
+
+    /// Whether a client that came in under these settings with this chain may stay under `current`, as the same user.
+    /// Where the listener is gone, nothing vouches for a certificate any more.
+    pub fn passes_on(&self, current: Option<&Self>, chain: &[CertificateDer<'_>]) -> bool {
+        let Some(current) = current else { return chain.is_empty() };
+        if self.trusts_like(current) {
+            return true;
+        }
+        if chain.is_empty() {
+            return current.listener.client_cert != ClientCert::Required;
+        }
+        let user = self.user_of(chain);
+        let verifier = current.tls.as_ref().filter(|_| current.listener.client_cert != ClientCert::None);
+        (user == Ok(None) || user == current.user_of(chain))
+            && verifier.is_none_or(|tls| tls.certificates.takes_client(chain))
+    }
+
+    /// Whether both take the same certificates for the same users.
+    pub fn trusts_like(&self, other: &Self) -> bool {
+        let trust = |active: &Self| {
+            let fingerprint = active.tls.as_ref().map(|tls| tls.certificates.fingerprint);
+            (fingerprint, active.listener.client_cert, active.listener.username_from_cert)
+        };
+        trust(self) == trust(other)
+    }
+}
+
 impl Served {
     fn stop(self) {
         self.task.abort();
@@ -377,11 +434,8 @@ impl Socket {
             }
             Self::Unix(socket) => {
                 let (stream, _) = socket.listener.accept().await?;
-                let user = stream.peer_cred().map(|peer| peer.uid());
-                Ok((
-                    Stream::Unix(stream),
-                    user.map_or_else(|_| "unix".to_owned(), |uid| format!("unix:uid={uid}")),
-                ))
+                let peer = unix_peer(&stream);
+                Ok((Stream::Unix(stream), peer))
             }
         }
     }
@@ -402,11 +456,25 @@ fn log(listener: &Listener, socket: &Socket, what: &str) {
         address = %socket.address().unwrap_or_else(|| listener.bind.to_string()),
         "{what}"
     );
+    if matches!(socket, Socket::Unix(path) if path.is_own())
+        && listener.group.is_none()
+        && listener.mode & 0o022 == 0o020
+    {
+        tracing::warn!(
+            listener = %listener.name,
+            "clients of this socket need the gateway's group, which also opens the control socket: set group or mode"
+        );
+    }
 }
 
-fn from_systemd(socket: std::net::TcpListener) -> io::Result<Socket> {
-    socket.set_nonblocking(true)?;
-    TcpListener::from_std(socket).map(Socket::Tcp)
+fn from_systemd(socket: InheritedSocket) -> io::Result<Socket> {
+    match socket {
+        InheritedSocket::Tcp(socket) => {
+            socket.set_nonblocking(true)?;
+            TcpListener::from_std(socket).map(Socket::Tcp)
+        }
+        InheritedSocket::Unix(socket) => SocketPath::inherit(socket).map(Socket::Unix),
+    }
 }
 
 /// Binds a port, at which nobody is served before it listens.
@@ -417,119 +485,22 @@ fn bind_port(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-async fn accept(
-    core: Rc<Core>,
-    listeners: Rc<Listeners>,
-    active: Rc<RefCell<Rc<Active>>>,
-    socket: Rc<Socket>,
-) {
+async fn accept(core: Rc<Core>, active: Rc<RefCell<Rc<Active>>>, socket: Rc<Socket>) {
     loop {
-        // A thousand that come at once take turns with the messages of those that are there, and the connection taken
-        // before has its place among the pages' only once its task has run.
+        // A thousand that come at once take turns with the messages of those that are there.
         tokio::task::yield_now().await;
-        // Those who wait for room wait in the system's queue.
-        if active.borrow().listener.kind == ListenerKind::Http {
-            drop(listeners.http_room.acquire().await);
-        }
-        // Asked for before each connection: the settings may change while it waits.
-        let handshakes = active.borrow().tls.as_ref().map(|tls| tls.handshakes.clone());
-        let place = match handshakes {
-            Some(handshakes) => handshakes.place().await,
-            None => None,
-        };
-        let (stream, peer) = match socket.accept().await {
-            Ok(accepted) => accepted,
+        let accepted = socket.accept().await;
+        let listener = Rc::clone(&active.borrow());
+        match accepted {
+            Ok((stream, peer)) => {
+                stream.set_options();
+                Arrival { core: Rc::clone(&core), listener, peer }.admit(stream).await;
+            }
             Err(error) => {
-                // Out of descriptors: those that are open go on; a tight loop would not help them.
-                tracing::warn!(listener = %active.borrow().listener.name, %error, "connection not accepted");
+                // The system is out of descriptors or memory: a tight loop would not help.
+                tracing::warn!(listener = %listener.listener.name, %error, "connection not accepted");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
             }
-        };
-        stream.set_options();
-        let now = Rc::clone(&active.borrow());
-        match &now.tls {
-            None => welcome(&core, &listeners, &now, stream, None, peer),
-            Some(tls) => {
-                let (core, listeners, tls) = (Rc::clone(&core), Rc::clone(&listeners), tls.clone());
-                let shaking = shake(core, listeners, tls, (Rc::clone(&now), stream, peer), place);
-                spawn_local(shaking);
-            }
-        }
-    }
-}
-
-async fn shake(
-    core: Rc<Core>,
-    listeners: Rc<Listeners>,
-    tls: ActiveTls,
-    (active, stream, peer): (Rc<Active>, Stream, String),
-    place: Option<Place>,
-) {
-    // Without a place the listener began to speak TLS while it waited for this connection.
-    let place = match place {
-        Some(place) => Some(place),
-        None => tls.handshakes.place().await,
-    };
-    let Some(place) = place else { return };
-    match tls.handshakes.shake(stream, tls.config, place).await {
-        Ok((stream, tls)) => welcome(&core, &listeners, &active, stream, Some(tls), peer),
-        Err(error) => {
-            tracing::info!(listener = %active.listener.name, %peer, %error, "TLS handshake failed");
-        }
-    }
-}
-
-/// Hands a connection over to what its listener speaks.
-fn welcome(
-    core: &Rc<Core>,
-    listeners: &Listeners,
-    active: &Active,
-    stream: Stream,
-    tls: Option<Tls>,
-    peer: String,
-) {
-    let listener = &active.listener;
-    let user = match user_of(tls.as_ref(), listener) {
-        Ok(user) => user,
-        Err(why) => {
-            tracing::warn!(listener = %listener.name, %peer, "{why}");
-            return;
-        }
-    };
-    if listener.kind == ListenerKind::Http {
-        let lets_anybody_in = listener.allow_anonymous && !listener.is_local();
-        let door = Door::Tcp(Rc::new(Visitor { peer: peer.into(), user, lets_anybody_in }));
-        let room = Rc::clone(&listeners.http_room);
-        match tls {
-            Some(tls) => http::serve(core, TlsStream::new(stream, tls), door, room),
-            None => http::serve(core, stream, door, room),
-        }
-        return;
-    }
-    let protocol = if listener.kind == ListenerKind::Amqp { Protocol::Amqp } else { Protocol::Mqtt };
-    let only_local_pages =
-        listener.allow_anonymous && matches!(listener.bind, Bind::Tcp(_)) && listener.is_local();
-    let rules = (listener.kind == ListenerKind::Ws).then_some(Rules { only_local_pages });
-    let accept = Accept {
-        allow_anonymous: listener.allow_anonymous,
-        peer: peer.into(),
-        listener: active.index,
-        user: user.map(Into::into),
-    };
-    connection::serve(core, stream, Layers::new(tls, rules), protocol, accept);
-}
-
-/// The user name that a client's certificate gives it.
-fn user_of(tls: Option<&Tls>, listener: &Listener) -> Result<Option<String>, &'static str> {
-    let chain = tls.and_then(Tls::client_chain).and_then(<[_]>::first);
-    let asks =
-        listener.client_cert != ClientCert::None && listener.username_from_cert != UsernameFromCert::None;
-    let Some(certificate) = chain.filter(|_| asks) else { return Ok(None) };
-    match client_name(certificate, listener.username_from_cert) {
-        Some(name) => Ok(Some(name)),
-        None => {
-            Err("the client's certificate has no name that username_from_cert asks for: connection closed")
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Sockets in the file system, mode 0660. What a killed gateway left behind is replaced; a file that is no socket, and a
+//! Sockets in the file system, and who may connect to them. What a killed gateway left behind is replaced; a file that is no socket, and a
 //! socket that somebody else has put there since, stays as it is.
 
 use std::cell::Cell;
@@ -7,16 +7,46 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixSocket, UnixStream};
+
+use crate::config::Listener;
+
+/// The mode and group of a socket's file.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::net) struct SocketAccess {
+    mode: u32,
+    /// `None`: the group that the file was made with.
+    group: Option<u32>,
+}
+
+impl SocketAccess {
+    /// The daemon's own user and group.
+    pub const CONTROL: Self = Self { mode: 0o660, group: None };
+
+    pub fn of(listener: &Listener) -> io::Result<Self> {
+        Ok(Self { mode: listener.mode, group: listener.group.as_deref().map(group_number).transpose()? })
+    }
+}
+
+/// A number, or a name in `/etc/group`: a static program has no other name service.
+fn group_number(group: &str) -> io::Result<u32> {
+    let groups = fs::read_to_string("/etc/group").unwrap_or_default();
+    let listed =
+        groups.lines().find_map(|line| line.strip_prefix(group)?.strip_prefix(':')?.split(':').nth(1));
+    let unknown =
+        |_| io::Error::other(format!("there is no group {group} in /etc/group: add it, or write its number"));
+    listed.unwrap_or(group).parse().map_err(unknown)
+}
 
 /// A socket and the file that leads to it.
 #[derive(Debug)]
 pub(crate) struct SocketPath {
     pub listener: UnixListener,
     path: PathBuf,
-    /// Device and number of the file that was made.
-    file: (u64, u64),
-    removed: Cell<bool>,
+    /// Device and number of the file that was made; `None` once it is removed, and for systemd's.
+    file: Cell<Option<(u64, u64)>>,
+    /// The group that it was made with.
+    group: u32,
 }
 
 impl SocketPath {
@@ -56,26 +86,54 @@ impl SocketPath {
         Self::make(path)
     }
 
+    /// Only the daemon's user may connect until [`Self::set_access`], whatever the umask.
     fn make(path: &Path) -> io::Result<Self> {
-        let listener = UnixListener::bind(path)?;
-        fs::set_permissions(path, fs::Permissions::from_mode(0o660))?;
+        let socket = UnixSocket::new_stream()?;
+        socket.bind(path)?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
         let made = fs::symlink_metadata(path)?;
+        let file = Cell::new(Some((made.dev(), made.ino())));
+        Ok(Self { listener: socket.listen(1024)?, path: path.to_owned(), file, group: made.gid() })
+    }
+
+    /// A socket of systemd, whose unit owns the file with its mode and group.
+    pub fn inherit(socket: std::os::unix::net::UnixListener) -> io::Result<Self> {
+        socket.set_nonblocking(true)?;
         Ok(Self {
-            listener,
-            path: path.to_owned(),
-            file: (made.dev(), made.ino()),
-            removed: Cell::new(false),
+            listener: UnixListener::from_std(socket)?,
+            path: PathBuf::new(),
+            file: Cell::new(None),
+            group: 0,
         })
+    }
+
+    /// Whether the file at the path is the one that was made here.
+    pub fn is_own(&self) -> bool {
+        fs::symlink_metadata(&self.path)
+            .is_ok_and(|found| Some((found.dev(), found.ino())) == self.file.get())
+    }
+
+    /// Says who may connect from now on.
+    pub fn set_access(&self, access: SocketAccess) -> io::Result<()> {
+        if !self.is_own() {
+            return Ok(());
+        }
+        let group = access.group.unwrap_or(self.group);
+        if fs::symlink_metadata(&self.path)?.gid() != group {
+            std::os::unix::fs::lchown(&self.path, None, Some(group)).map_err(|error| {
+                io::Error::other(format!(
+                    "the socket cannot be given to group {group}: {error}. Under systemd use a socket unit with \
+                     SocketGroup=; elsewhere make the gateway's user a member of the group"
+                ))
+            })?;
+        }
+        fs::set_permissions(&self.path, fs::Permissions::from_mode(access.mode))
     }
 
     /// Removes the file, if it is still the one that was made.
     pub fn remove(&self) {
-        if self.removed.replace(true) {
-            return;
-        }
-        let is_own =
-            fs::symlink_metadata(&self.path).is_ok_and(|found| (found.dev(), found.ino()) == self.file);
-        if is_own {
+        if self.is_own() {
+            self.file.set(None);
             // Gone or not, the next start makes its own.
             drop(fs::remove_file(&self.path));
         }
@@ -86,6 +144,11 @@ impl Drop for SocketPath {
     fn drop(&mut self) {
         self.remove();
     }
+}
+
+/// The other end of a connection, by its user.
+pub(in crate::net) fn unix_peer(stream: &UnixStream) -> String {
+    stream.peer_cred().map_or_else(|_| "unix".to_owned(), |peer| format!("unix:uid={}", peer.uid()))
 }
 
 /// Whether a socket is there; false when nothing is.

@@ -76,8 +76,10 @@ fn what_nobody_may_write_reaches_nobody_and_what_nobody_may_read_is_not_delivere
         publish(&daemon, &[user, &["-t", topic, "-m", topic, "-q", "1"]].concat())
     };
 
+    let narrow = watch(&bob, &["-t", "plant/#", "-C", "1", "-q", "1"]);
+    put(&ann, "plant/a/pressure");
     let plant = watch(&ann, &["-t", "plant/#", "-C", "2", "-q", "1"]);
-    put(&bob, "plant/a/temp");
+    put(&bob, "plant/bob/temp");
     put(&ann, "plant/secret");
     put(&ann, "plant/a/temp");
     put(&ann, "plant/b/temp");
@@ -86,29 +88,39 @@ fn what_nobody_may_write_reaches_nobody_and_what_nobody_may_read_is_not_delivere
         ["plant/a/temp", "plant/b/temp"],
         "bob only reads, nobody has plant/secret"
     );
+    assert_eq!(messages(&narrow.succeed()), ["plant/a/temp"], "bob reads temperatures only");
 
-    let own = watch(&bob, &["-i", "probe-7", "-t", "clients/probe-7/#", "-C", "1", "-q", "1"]);
+    let own =
+        watch(&bob, &["-i", "probe-7", "-t", "clients/#", "-t", "plant/end/temp", "-C", "1", "-q", "1"]);
     put(&[&ann[..], &["-i", "probe-8"]].concat(), "clients/probe-7/cmd");
     put(&[&ann[..], &["-i", "probe-8"]].concat(), "clients/probe-8/cmd");
     let twin = [&bob[..], &["-i", "probe-9"]].concat();
     put(&twin, "clients/probe-7/cmd");
+    put(&ann, "plant/end/temp");
+    assert_eq!(messages(&own.succeed()), ["plant/end/temp"], "nothing crosses between identifiers");
     let mine = Tool::python(&daemon, "own_topic.py", &["bob", "b", "probe-7", "clients/probe-7/done"]);
     assert_eq!(
         mine.succeed(),
         "clients/probe-7/done\n",
         "a client reads and writes below its own identifier"
     );
-    drop(own);
 }
 
 #[test]
 fn a_password_file_shuts_out_anonymous_clients_unless_the_listener_lets_them_in() {
+    let open = crate::daemon::free_address();
     let daemon = started(
         "anonymous",
-        "[listener.open]\nkind = \"mqtt\"\nbind = \"127.0.0.1:0\"\nallow_anonymous = true\n",
+        &format!("[listener.open]\nkind = \"mqtt\"\nbind = \"{open}\"\nallow_anonymous = true\n"),
     );
     let refused = Tool::mosquitto(&daemon, "mosquitto_pub", &["-t", "public/a", "-m", "x"]).finish();
-    assert!(!refused.status.success(), "{}", refused.output);
+    assert!(refused.output.contains("not authorised"), "{}", refused.output);
+    let admitted =
+        subscribe(&daemon, &["-p", &open.port().to_string(), "-t", "public/a", "-t", "plant/#", "-E"]);
+    assert!(
+        admitted.succeed().contains("Subscribed (mid: 1): 0, 128"),
+        "under the rules for anonymous clients"
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::daemon::Daemon;
 use crate::http::{curl, get, publish};
-use crate::tool::{Tool, resume, subscribe};
+use crate::tool::{resume, subscribe};
 
 fn row(list: &Value, key: &str, value: &str) -> Value {
     let rows = list.as_array().unwrap();
@@ -83,10 +83,11 @@ fn a_client_is_ended_and_its_session_stays() {
 #[test]
 fn a_foreign_page_may_not_ask() {
     let daemon = Daemon::started("http-foreign", "");
+    let watcher = subscribe(&daemon, &["-t", "a", "-C", "1"]);
     for header in ["Origin: http://evil.example", "Host: evil.example"] {
         let answer = curl(&daemon, "/api/v1/publish?topic=a", &["--header", header, "--data-binary", "x"]);
         assert_eq!(answer.status, 403, "{header}");
     }
-    let quiet = Tool::mosquitto(&daemon, "mosquitto_sub", &["-t", "a", "-W", "1"]);
-    assert!(!quiet.finish().output.contains('x'));
+    assert_eq!(publish(&daemon, "topic=a", "own").status, 200);
+    assert_eq!(crate::tool::messages(&watcher.succeed()), ["own"]);
 }

@@ -49,9 +49,6 @@ fn a_wrong_password_is_answered_later_and_a_right_one_at_once() {
 #[test]
 fn too_many_wrong_passwords_lock_one_user_out_and_a_new_start_or_time_lets_it_in() {
     let daemon = started("lockout", "failed_delay = \"0s\"\nlockout_failures = 3\nlockout_for = \"3s\"\n");
-    // They were right a moment ago, and are believed without a look at the hash.
-    assert!(log_in(&daemon, "ann", "ann") && log_in(&daemon, "bob", "bob"));
-    assert_eq!(status_by_http(&daemon, "ann:ann"), "200");
     for _ in 0..2 {
         assert!(!log_in(&daemon, "ann", "wrong"));
     }

@@ -5,6 +5,7 @@
 pub mod authority;
 mod certificates;
 mod doctor;
+mod guards;
 mod logins;
 mod reload;
 mod storm;

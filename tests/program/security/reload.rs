@@ -263,7 +263,8 @@ fn routes_bounds_and_limits_hold_from_then_on() {
     let got = crate::tool::resume(&daemon, &["-i", "away", "-t", "queue", "-C", "3"]);
     assert_eq!(got, ["2", "3", "4"], "the oldest went");
     // The level holds at once.
-    daemon.wait_for_log("DEBUG client connected");
+    drop(std::net::TcpStream::connect(daemon.mqtt()));
+    daemon.wait_for_log("DEBUG connection closed before a login");
     publish(&daemon, &["-q", "1", "-t", "plant/hall/temp", "-m", "7"]);
     publish(&daemon, &["-q", "1", "-t", "sensors/x", "-m", "8"]);
     let query = |collection| {

@@ -61,69 +61,68 @@ fn reloading_again_and_again_under_load_loses_nothing_and_leaks_nothing() {
     let over = AtomicBool::new(false);
     let config = secured.daemon.folder().join("gateway.toml");
     let sound = fs::read_to_string(&config).expect("it can be read");
-    let (mqtt, before) = (
-        secured.daemon.mqtt(),
-        thread::scope(|scope| {
-            let load = scope.spawn(|| {
-                let mut messages = 0;
-                while !over.load(Ordering::Relaxed) {
-                    let plan = LoadPlan {
-                        user: Some(("user0".to_owned(), "user0".to_owned())),
-                        publishers: 3,
-                        subscribers: 3,
-                        publish_qos: 1,
-                        subscribe_qos: 1,
-                        window: 20,
-                        amount: Amount::Messages(3000),
-                        warm_up: 30,
-                        persistent_subscribers: true,
-                        ..LoadPlan::new(secured.daemon.mqtt())
-                    };
-                    let report = load::run(&plan).expect("no connection is lost");
-                    assert_eq!((report.published, report.delivered, report.lost), (3000, 3000, 0));
-                    messages += report.delivered;
-                }
-                messages
-            });
-            let mut before = (0, 0);
-            for number in 0..reloads {
-                // Something changes each time: rules, bounds, and a listener that comes and goes.
-                replace(&acl, &rules(&format!("user user{}\ntopic read x\n", number % 20)));
-                let more = if number % 2 == 0 {
-                    format!("[queue.session]\nmessages_max = {}\n", 5000 + number)
-                } else {
-                    format!(
-                        "[listener.more]\nkind = \"mqtt\"\nbind = \"unix:{}\"\n",
-                        secured.daemon.folder().join("m").display()
-                    )
+    thread::scope(|scope| {
+        let load = scope.spawn(|| {
+            let mut messages = 0;
+            while !over.load(Ordering::Relaxed) {
+                let plan = LoadPlan {
+                    user: Some(("user0".to_owned(), "user0".to_owned())),
+                    publishers: 3,
+                    subscribers: 3,
+                    publish_qos: 1,
+                    subscribe_qos: 1,
+                    window: 20,
+                    amount: Amount::Messages(3000),
+                    warm_up: 30,
+                    persistent_subscribers: true,
+                    ..LoadPlan::new(secured.daemon.mqtt())
                 };
-                replace(&config, &format!("{sound}{more}"));
-                let done = Command::new("kill").args(["-HUP", &secured.daemon.pid().to_string()]).status();
-                assert!(done.expect("kill is installed").success());
-                let start = Instant::now();
-                while secured.daemon.log().matches("settings reloaded").count() <= number {
-                    assert!(start.elapsed() < crate::daemon::PATIENCE, "reload {number} never came");
-                    thread::sleep(Duration::from_millis(2));
-                }
-                if number + 1 == reloads / 2 {
-                    before =
-                        (descriptors(&secured.daemon), resident_bytes(secured.daemon.pid()).unwrap_or(0));
-                }
+                let report = load::run(&plan).expect("no connection is lost");
+                assert_eq!((report.published, report.delivered, report.lost), (3000, 3000, 0));
+                messages += report.delivered;
             }
-            let after = (descriptors(&secured.daemon), resident_bytes(secured.daemon.pid()).unwrap_or(0));
-            over.store(true, Ordering::Relaxed);
-            let messages = load.join().expect("the load ends");
-            println!(
-                "{reloads} reloads, {messages} messages; descriptors and bytes {before:?} half way, {after:?} at the end"
-            );
-            assert!(messages > 0);
-            // The load's own connections come and go.
-            assert!(after.0 <= before.0 + 16, "descriptors leak: {before:?} {after:?}");
-            assert!(after.1 <= before.1 + 16 * 1024 * 1024, "memory leaks: {before:?} {after:?}");
-            before
-        }),
+            messages
+        });
+        let mut before = (0, 0);
+        for number in 0..reloads {
+            // Something changes each time: rules, bounds, and a listener that comes and goes.
+            replace(&acl, &rules(&format!("user user{}\ntopic read x\n", number % 20)));
+            let more = if number % 2 == 0 {
+                format!("[queue.session]\nmessages_max = {}\n", 5000 + number)
+            } else {
+                format!(
+                    "[listener.more]\nkind = \"mqtt\"\nbind = \"unix:{}\"\n",
+                    secured.daemon.folder().join("m").display()
+                )
+            };
+            replace(&config, &format!("{sound}{more}"));
+            let done = Command::new("kill").args(["-HUP", &secured.daemon.pid().to_string()]).status();
+            assert!(done.expect("kill is installed").success());
+            let start = Instant::now();
+            while secured.daemon.log().matches("settings reloaded").count() <= number {
+                assert!(start.elapsed() < crate::daemon::PATIENCE, "reload {number} never came");
+                thread::sleep(Duration::from_millis(2));
+            }
+            if number + 1 == reloads / 2 {
+                before = (descriptors(&secured.daemon), resident_bytes(secured.daemon.pid()).unwrap());
+            }
+        }
+        let after = (descriptors(&secured.daemon), resident_bytes(secured.daemon.pid()).unwrap());
+        over.store(true, Ordering::Relaxed);
+        let messages = load.join().expect("the load ends");
+        println!(
+            "{reloads} reloads, {messages} messages; descriptors and bytes {before:?} half way, {after:?} at the end"
+        );
+        assert!(messages > 0 && before.0 > 0 && before.1 > 0, "nothing was measured");
+        // The load's own connections come and go.
+        assert!(after.0 <= before.0 + 16, "descriptors leak: {before:?} {after:?}");
+        assert!(after.1 <= before.1 + 16 * 1024 * 1024, "memory leaks: {before:?} {after:?}");
+    });
+    crate::tool::publish(
+        &secured.daemon,
+        &["-u", "user2", "-P", "user2", "-t", "watch", "-m", "still there"],
     );
-    assert!(before.0 > 0 && mqtt.port() > 0);
+    watcher.wait_for("still there");
     let output = watcher.output();
     assert_eq!(output.matches("sending CONNECT").count(), 1, "the TLS client was disconnected: {output}");
 }
@@ -153,13 +152,13 @@ fn a_herd_of_tls_clients_that_comes_back_leaves_others_their_messages_and_memory
     let quiet = others(Duration::from_secs(3 * returns as u64));
     let (host, port) = (secured.mqtts.ip().to_string(), secured.mqtts.port().to_string());
     let (ca, count, times) = (secured.authority.text("ca.pem"), clients.to_string(), returns.to_string());
-    let idle = resident_bytes(secured.daemon.pid()).unwrap_or(0);
+    let idle = resident_bytes(secured.daemon.pid()).unwrap();
     let herd = Tool::python(&secured.daemon, "tls_storm.py", &[&host, &port, &ca, &count, &times]);
     herd.wait_for("all connected once");
-    let settled = resident_bytes(secured.daemon.pid()).unwrap_or(0);
+    let settled = resident_bytes(secured.daemon.pid()).unwrap();
     let stormy = others(Duration::from_secs(5 + 3 * returns as u64));
     let told = herd.succeed();
-    let peak = resident_bytes(secured.daemon.pid()).unwrap_or(0);
+    let peak = resident_bytes(secured.daemon.pid()).unwrap();
     let p99 = |report: &LoadReport| report.delivery_latency.percentile(990);
     println!(
         "{clients} clients: p99 of others {:?} quiet, {:?} in the storm; resident bytes {idle}, {settled} with all, {peak} after. {}",

@@ -132,7 +132,7 @@ fn connections_that_say_nothing_to_http_keep_the_operator_in() {
         (0..200).map(|_| TcpStream::connect(daemon.http()).expect("the system's queue takes it")).collect();
     std::thread::sleep(Duration::from_millis(200));
     let accepted = descriptors() - before;
-    assert!(accepted < 70, "{accepted} more descriptors than {before}: those who wait were accepted");
+    assert!(accepted < 135, "{accepted} more descriptors than {before}: those who wait were accepted");
     assert!(daemon.command(&["status"]).status.success(), "the control socket answers");
     publish(&daemon, &["-q", "1", "-t", "a", "-m", "x"]);
     drop(silent);

@@ -143,8 +143,8 @@ impl Broker {
             }
             return 0;
         };
-        let (assurance, charge) = (first.held.message.assurance, first.charge());
-        if max == 0 || self.best_member(number, assurance, Among::Taking { from, charge }).is_none() {
+        let (message, charge) = (Some(&first.held.message), first.charge());
+        if max == 0 || self.best_member(number, message, Among::Taking { from, charge }).is_none() {
             self.share_waits(number);
             return 0;
         }
@@ -192,7 +192,7 @@ impl Broker {
         self.share_waits(number);
         let taking = Among::Taking { from, charge: 0 };
         if max > 0
-            && self.best_member(number, Assurance::AtLeastOnce, taking).is_some()
+            && self.best_member(number, None, taking).is_some()
             && let Some(cold) = self.queue_mut(from).and_then(|queue| queue.cold.as_mut())
         {
             cold.lending = true;
@@ -284,7 +284,7 @@ impl Broker {
     /// Puts a message into the queue of another member, in the order of publishing. Gives it back when there is none.
     fn hand_on(&mut self, now: Now, entry: Entry, among: Among, moves: &mut Moves) -> Option<Entry> {
         let share = entry.share;
-        let Some((member, options)) = self.choose(share, entry.held.message.assurance, among) else {
+        let Some((member, options)) = self.choose(share, &entry.held.message, among) else {
             return Some(entry);
         };
         let Some(queue) = self.queues.live_mut(member) else { return Some(entry) };

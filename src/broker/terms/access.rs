@@ -1,0 +1,49 @@
+//! What the broker needs to know of users and their rights. The rules themselves are the gateway's.
+
+use std::fmt::Debug;
+
+use crate::message::Message;
+use crate::message::record::{Reader, put_bytes};
+
+/// The access rules that hold now.
+pub trait AccessRules: Debug {
+    /// Whether any MQTT client can have a verified user name.
+    fn has_users(&self) -> bool;
+    /// Whether any MQTT listener takes anonymous clients.
+    fn takes_anonymous(&self) -> bool;
+    /// Whether a client may be given a message.
+    fn may_read(&self, user: Option<&str>, client: &str, message: &Message) -> bool;
+    /// Whether a retained message may still be handed out in its publisher's name.
+    fn upholds(&self, retained: &Message) -> bool;
+}
+
+/// Whom a session belongs to.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) enum SessionUser {
+    /// The next client that opens it: it was made while there were no users, or an operator released it.
+    #[default]
+    Unclaimed,
+    Anonymous,
+    Named(Box<str>),
+}
+
+impl SessionUser {
+    /// The end of a session's record: nothing, or a name that is empty for an anonymous client.
+    pub fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Unclaimed => {}
+            Self::Anonymous => put_bytes(out, b""),
+            Self::Named(name) => put_bytes(out, name.as_bytes()),
+        }
+    }
+
+    pub fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        if reader.is_empty() {
+            return Some(Self::Unclaimed);
+        }
+        Some(match reader.string()? {
+            "" => Self::Anonymous,
+            name => Self::Named(name.into()),
+        })
+    }
+}

@@ -1,0 +1,68 @@
+//! Verbs that change who is let in: `ban`, `user unlock`, `client release`.
+
+use super::request::Show;
+use super::verbs::{Argument, JSON, Kind, VERB, Verb};
+use crate::http::routes::Operation;
+
+const WHO: Argument =
+    Argument { name: "name", kind: Kind::Text, summary: "A user name; either this or --address" };
+const ADDRESS: Argument =
+    Argument { name: "address", kind: Kind::Text, summary: "An address, or a network such as 192.0.2.0/24" };
+
+pub(super) const BAN: Verb = Verb {
+    name: "ban",
+    summary: "Keep users or addresses out for a time",
+    verbs: &[
+        Verb {
+            name: "ls",
+            summary: "List the bans in force",
+            arguments: &[JSON],
+            asks: Some(Operation::Bans),
+            show: Some(Show::Columns(&["address", "name", "remaining_s"])),
+            ..VERB
+        },
+        Verb {
+            name: "add",
+            summary: "Disconnect a user or an address and keep it out",
+            arguments: &[
+                ADDRESS,
+                WHO,
+                Argument {
+                    name: "for",
+                    kind: Kind::Text,
+                    summary: "How long, from 1s to 365d [default: 1h]",
+                },
+            ],
+            asks: Some(Operation::AddBan),
+            show: Some(Show::Count("ended", "banned; ended # connections")),
+            ..VERB
+        },
+        Verb {
+            name: "rm",
+            summary: "Lift a ban",
+            arguments: &[ADDRESS, WHO],
+            asks: Some(Operation::LiftBan),
+            show: Some(Show::Count("lifted", "lifted # ban")),
+            ..VERB
+        },
+    ],
+    ..VERB
+};
+
+pub(super) const UNLOCK: Verb = Verb {
+    name: "unlock",
+    summary: "Lift a user's lockouts after too many wrong passwords",
+    arguments: &[Argument { name: "NAME", kind: Kind::Word, summary: "Name of the user" }],
+    asks: Some(Operation::UnlockUser),
+    show: Some(Show::Count("lifted", "lifted # lockouts")),
+    ..VERB
+};
+
+pub(super) const RELEASE: Verb = Verb {
+    name: "release",
+    summary: "Disconnect a client; the next user to connect with its identifier gets its session",
+    arguments: &[Argument { name: "CLIENT", kind: Kind::Word, summary: "Client identifier" }],
+    asks: Some(Operation::ReleaseSession),
+    show: Some(Show::Count("lifted", "released # session")),
+    ..VERB
+};

@@ -1,0 +1,63 @@
+//! The users and rules of the configuration, as the broker asks about them.
+
+use super::{Gateway, LoginPolicy, Ticket, may_read};
+use crate::auth::{Acl, Identity};
+use crate::broker::AccessRules;
+use crate::config::{ClientCert, Config, Listener, ListenerKind, UsernameFromCert};
+use crate::message::Message;
+use crate::time::Now;
+
+#[derive(Debug)]
+struct Configured {
+    acl: Option<Acl>,
+    has_users: bool,
+    takes_anonymous: bool,
+    checks_retain_source: bool,
+}
+
+impl AccessRules for Configured {
+    fn has_users(&self) -> bool {
+        self.has_users
+    }
+
+    fn takes_anonymous(&self) -> bool {
+        self.takes_anonymous
+    }
+
+    fn may_read(&self, username: Option<&str>, client_identifier: &str, message: &Message) -> bool {
+        self.acl.as_ref().is_none_or(|acl| may_read(acl, Identity { username, client_identifier }, message))
+    }
+
+    fn upholds(&self, retained: &Message) -> bool {
+        // A value that an earlier version stored names no publisher.
+        let (Some(acl), Some(publisher)) = (&self.acl, retained.publisher()) else { return true };
+        let client = Identity { username: publisher.user.as_deref(), client_identifier: &publisher.client };
+        !self.checks_retain_source || acl.may_publish(client, &retained.address)
+    }
+}
+
+impl Gateway {
+    /// Takes what the configuration says about logins, sessions' users and retained messages.
+    pub fn configure_access(&mut self, now: Now, config: &Config) {
+        self.logins.set_policy(LoginPolicy::new(&config.auth));
+        let mqtt = || {
+            config.enabled_listeners().filter(|one| matches!(one.kind, ListenerKind::Mqtt | ListenerKind::Ws))
+        };
+        let certifies = |one: &Listener| {
+            one.client_cert != ClientCert::None && one.username_from_cert != UsernameFromCert::None
+        };
+        let rules = Configured {
+            acl: self.acl.clone(),
+            has_users: self.users.is_some() || mqtt().any(certifies),
+            takes_anonymous: mqtt().any(|listener| listener.allow_anonymous),
+            checks_retain_source: config.auth.check_retain_source,
+        };
+        self.broker.set_access_rules(now, Box::new(rules));
+    }
+
+    /// Frees a session from its user. The ticket is told when that is on flash; `None` when there is no such session.
+    pub fn release_session(&mut self, now: Now, client: &str) -> Option<Ticket> {
+        let gate = self.broker.release_session(now, client)?;
+        Some(self.answer_behind(now, gate))
+    }
+}

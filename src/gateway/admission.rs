@@ -1,0 +1,109 @@
+//! Who may have a connection: the bound on connections, each address's share of those that have not logged in, and bans.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Gateway;
+use super::connections::Endpoint;
+use crate::auth::{Banned, Bans, Denials, Login, address_of};
+use crate::ids::ConnectionId;
+use crate::time::Now;
+
+/// A full gateway ends a connection that has not logged in when its address has so many more of them than a newcomer's.
+const UNFAIR_LEAD: usize = 4;
+
+/// How a connection came in, and as whom.
+#[derive(Clone, Copy, Debug)]
+pub struct Entrance<'a> {
+    /// The listener's number.
+    pub listener: u16,
+    pub peer: &'a str,
+    pub client: &'a str,
+    /// Until the login is through, the name that it claims.
+    pub user: Option<&'a str>,
+}
+
+impl<'a> Entrance<'a> {
+    pub(super) fn of(endpoint: &'a Endpoint) -> Self {
+        let identity = endpoint.protocol.identity();
+        let (client, user) = (identity.client_identifier, identity.username);
+        Self { listener: endpoint.listener, peer: &endpoint.peer, client, user }
+    }
+
+    /// The login that it tries, or has made.
+    #[must_use]
+    pub fn login(self) -> Login<'a> {
+        Login { user: self.user.unwrap_or_default(), peer: self.peer, client: self.client }
+    }
+}
+
+impl Gateway {
+    /// `None` when the connection is gone.
+    #[must_use]
+    pub fn entrance(&self, id: ConnectionId) -> Option<Entrance<'_>> {
+        self.connections.get(id).map(Entrance::of)
+    }
+
+    /// All connections that have not ended.
+    pub fn entrances(&self) -> impl Iterator<Item = (ConnectionId, Entrance<'_>)> {
+        let open = self.connections.iter().filter(|(_, endpoint)| !endpoint.ended);
+        open.map(|(id, endpoint)| (id, Entrance::of(endpoint)))
+    }
+
+    /// Connections that there are, and `limits.connections_max`.
+    #[must_use]
+    pub const fn occupancy(&self) -> (usize, usize) {
+        (self.connections.len(), self.policy.connections_max)
+    }
+
+    /// Ends a connection that has not logged in, if its address has far more of those than `peer`'s. True if it did.
+    pub fn displace_stranger(&mut self, now: Now, peer: &str) -> bool {
+        let mut strangers = BTreeMap::new();
+        for (id, endpoint) in self.connections.iter() {
+            if !endpoint.ended && !endpoint.protocol.is_joined() {
+                strangers.entry(address_of(&endpoint.peer)).or_insert((0, id)).0 += 1;
+            }
+        }
+        let own = strangers.get(address_of(peer)).map_or(0, |(count, _)| *count);
+        let most = strangers.into_values().max_by_key(|(count, _)| *count);
+        let Some((_, id)) = most.filter(|(count, _)| *count >= own + UNFAIR_LEAD) else { return false };
+        self.peer_closed(now, id);
+        true
+    }
+
+    /// Counts a connection that its driver turned away for want of room.
+    pub const fn count_turned_away(&mut self) {
+        self.counters.refused += 1;
+    }
+
+    /// The bans.
+    #[must_use]
+    pub const fn bans(&self) -> &Bans {
+        &self.logins.bans
+    }
+
+    /// Adds a ban and ends the connections that it covers. Answers how many, or `None` when there are too many bans.
+    pub fn ban(&mut self, now: Now, banned: Banned, duration: Duration) -> Option<usize> {
+        let mut alone = Bans::default();
+        alone.add(now.mono, banned.clone(), duration);
+        self.logins.bans.add(now.mono, banned, duration).then_some(())?;
+        let covered =
+            self.entrances().filter(|(_, entrance)| alone.keep_out(now.mono, entrance.peer, entrance.user));
+        let ids: Vec<_> = covered.map(|(id, _)| id).collect();
+        for id in &ids {
+            self.revoke(now, *id);
+        }
+        Some(ids.len())
+    }
+
+    /// Lifts a ban. False when there was none.
+    pub fn lift_ban(&mut self, now: Now, banned: &Banned) -> bool {
+        self.logins.bans.remove(now.mono, banned)
+    }
+
+    /// The refused rights, for the audit log.
+    #[must_use]
+    pub const fn denied_rights(&self) -> &Denials {
+        &self.tally.denials
+    }
+}

@@ -1,0 +1,82 @@
+//! Routes that change who is let in: bans, lockouts, and the user of a session.
+
+use super::routes::{Access, BAD_PARAMETER, FLASH, NOT_FOUND, Operation, Parameter, Route, json, text};
+use crate::documents::documents;
+
+documents! {
+    /// A user or an address that is kept out.
+    pub struct Ban {
+        /// The address or network, if the ban is by address.
+        pub address: Option<String>,
+        /// The user name, if the ban is by user.
+        pub name: Option<String>,
+        /// Seconds until it ends.
+        pub remaining_s: u64,
+    }
+
+    /// What a new ban did.
+    pub struct BanAdded {
+        /// Connections that it ended.
+        pub ended: usize,
+    }
+
+    /// What was lifted.
+    pub struct Lifted {
+        /// The number of bans, of lockouts, or of sessions that belong to no user any more.
+        pub lifted: usize,
+    }
+}
+
+const BANS: &str = "/api/v1/bans";
+const ADDRESS: Parameter =
+    text("address", "An address or a network such as 192.0.2.0/24; either this or name");
+const USER: Parameter = text("name", "A user name; either this or address");
+const NOT_SAVED: (u16, &str) = (503, "The change holds until the next start, but could not be saved");
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        access: Access::Operator,
+        ..json::<Vec<Ban>>(Operation::Bans, BANS, "bans", "The bans in force")
+    },
+    Route {
+        method: "POST",
+        access: Access::Admin,
+        parameters: &[ADDRESS, USER, text("for", "How long, from 1s to 365d [default: 1h]")],
+        errors: &[BAD_PARAMETER, (409, "There are too many bans"), NOT_SAVED],
+        ..json::<BanAdded>(
+            Operation::AddBan,
+            BANS,
+            "addBan",
+            "Disconnects a user or an address and keeps it out for a time",
+        )
+    },
+    Route {
+        method: "DELETE",
+        access: Access::Admin,
+        parameters: &[ADDRESS, USER],
+        errors: &[BAD_PARAMETER, NOT_FOUND, NOT_SAVED],
+        ..json::<Lifted>(Operation::LiftBan, BANS, "liftBan", "Lifts a ban")
+    },
+    Route {
+        method: "DELETE",
+        access: Access::Operator,
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<Lifted>(
+            Operation::UnlockUser,
+            "/api/v1/users/{user}/lockouts",
+            "unlockUser",
+            "Forgets a user's wrong passwords at every address",
+        )
+    },
+    Route {
+        method: "DELETE",
+        access: Access::Operator,
+        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        ..json::<Lifted>(
+            Operation::ReleaseSession,
+            "/api/v1/clients/{client}/user",
+            "releaseSession",
+            "Disconnects a client; the next user to connect with its identifier gets its session",
+        )
+    },
+];

@@ -1,0 +1,212 @@
+//! The audit log: who came and went, who was refused what, and who administered the gateway.
+//!
+//! The core thread only decides whether a line is written; a thread of its own writes it, so a slow journal holds up no
+//! client. Each kind of event has a quota for a minute, and one address gets half of it at most. What is left out is
+//! counted and told at the end of that minute.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::io;
+use std::rc::Rc;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::task::spawn_local;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::auth::address_of;
+use crate::net::socket::listeners::Active;
+
+const WINDOW: Duration = Duration::from_mins(1);
+/// Lines of one kind of event in a window.
+const LINES_MAX: u32 = 200;
+/// Lines that wait for the writer.
+const WAITING_MAX: usize = 512;
+/// Characters of a field: clients choose them.
+const FIELD_CHARS_MAX: usize = 256;
+/// A stop waits so long for the last lines.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What happened.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::net) enum Event {
+    Connected,
+    Disconnected,
+    HandshakeFailed,
+    LoginRefused,
+    LockedOut,
+    Denied,
+    Administered,
+}
+
+impl Event {
+    /// The value of the field `audit`, and the message.
+    const fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Connected => ("login", "client connected"),
+            Self::Disconnected => ("logout", "client disconnected"),
+            Self::HandshakeFailed => ("handshake_failed", "TLS handshake failed"),
+            Self::LoginRefused => ("login_refused", "login refused"),
+            Self::LockedOut => ("locked_out", "locked out after too many wrong passwords"),
+            Self::Denied => ("denied", "access denied"),
+            Self::Administered => ("administration", "administrative action"),
+        }
+    }
+}
+
+/// Who did it. What is empty is left out of the line.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::net) struct Actor<'a> {
+    /// The listener's kind, `control` or `signal`.
+    pub way: &'a str,
+    pub listener: &'a str,
+    pub peer: &'a str,
+    pub user: &'a str,
+    pub client: &'a str,
+}
+
+impl<'a> Actor<'a> {
+    /// A client of a listener, which a reload may have removed.
+    pub fn at(active: Option<&'a Active>, peer: &'a str, user: Option<&'a str>) -> Self {
+        let (way, listener) =
+            active.map_or(("", ""), |active| (active.listener.kind.name(), &active.listener.name));
+        Self { way, listener, peer, user: user.unwrap_or_default(), client: "" }
+    }
+}
+
+enum Job {
+    /// The fields of an [`Actor`] in their order, and the detail.
+    Line(Event, Box<[String; 6]>),
+    LeftOut(Event, u64),
+    Flush(oneshot::Sender<()>),
+}
+
+/// See the module's head.
+#[derive(Clone)]
+pub(in crate::net) struct Audit {
+    writer: mpsc::SyncSender<Job>,
+    quotas: Rc<RefCell<BTreeMap<Event, Quota>>>,
+}
+
+#[derive(Debug, Default)]
+struct Quota {
+    window_end: Option<Instant>,
+    written: u32,
+    by_address: BTreeMap<Box<str>, u32>,
+    left_out: u64,
+}
+
+impl Audit {
+    /// Starts the writer.
+    pub fn start() -> io::Result<Self> {
+        let (writer, jobs) = mpsc::sync_channel(WAITING_MAX);
+        thread::Builder::new().name("audit".into()).spawn(move || jobs.into_iter().for_each(write))?;
+        Ok(Self { writer, quotas: Rc::default() })
+    }
+
+    /// Logs an event, or counts it.
+    pub fn record(&self, event: Event, actor: Actor<'_>, detail: &dyn Display) {
+        let is_within =
+            self.quotas.borrow_mut().entry(event).or_default().take(Instant::now(), address_of(actor.peer));
+        let line = || {
+            let fields =
+                [actor.way, actor.listener, actor.peer, actor.user, actor.client, &detail.to_string()];
+            Job::Line(event, Box::new(fields.map(|text| text.chars().take(FIELD_CHARS_MAX).collect())))
+        };
+        if !is_within || self.writer.try_send(line()).is_err() {
+            self.leave_out(event, 1);
+        }
+    }
+
+    /// Counts events that get no line.
+    pub fn leave_out(&self, event: Event, count: u64) {
+        let mut quotas = self.quotas.borrow_mut();
+        let quota = quotas.entry(event).or_default();
+        if quota.left_out == 0 && count > 0 {
+            let (audit, mut at) = (self.clone(), quota.window_end.unwrap_or_else(Instant::now));
+            spawn_local(async move {
+                sleep_until(at).await;
+                while !audit.tell_left_out(event) {
+                    at += WINDOW;
+                    sleep_until(at).await;
+                }
+            });
+        }
+        quota.left_out += count;
+    }
+
+    /// False when the writer has no room.
+    fn tell_left_out(&self, event: Event) -> bool {
+        let mut quotas = self.quotas.borrow_mut();
+        let quota = quotas.entry(event).or_default();
+        if quota.left_out > 0 && self.writer.try_send(Job::LeftOut(event, quota.left_out)).is_ok() {
+            quota.left_out = 0;
+        }
+        quota.left_out == 0
+    }
+
+    /// Before the process ends: waits a moment until all is written.
+    pub async fn flush(&self) {
+        let events: Vec<_> = self.quotas.borrow().keys().copied().collect();
+        for event in events {
+            self.tell_left_out(event);
+        }
+        let (done, flushed) = oneshot::channel();
+        drop(self.writer.try_send(Job::Flush(done)));
+        drop(timeout(FLUSH_TIMEOUT, flushed).await);
+    }
+}
+
+impl Quota {
+    fn take(&mut self, now: Instant, address: &str) -> bool {
+        if self.window_end.is_none_or(|end| end <= now) {
+            *self = Self { window_end: Some(now + WINDOW), left_out: self.left_out, ..Self::default() };
+        }
+        let own = self.by_address.get(address).copied().unwrap_or(0);
+        let is_within = self.written < LINES_MAX && own < LINES_MAX / 2;
+        if is_within {
+            self.written += 1;
+            self.by_address.insert(address.into(), own + 1);
+        }
+        is_within
+    }
+}
+
+fn write(job: Job) {
+    match job {
+        Job::Line(event, fields) => {
+            let [way, listener, peer, user, client, detail] =
+                fields.each_ref().map(|text| Some(text.as_str()).filter(|text| !text.is_empty()));
+            let address = peer.map(address_of);
+            let port = peer.and_then(|peer| peer.rsplit_once(':')?.1.parse::<u16>().ok());
+            let (audit, message) = event.words();
+            if matches!(event, Event::LoginRefused | Event::LockedOut | Event::Denied) {
+                tracing::warn!(audit, way, listener, address, port, user, client, detail, "{message}");
+            } else {
+                tracing::info!(audit, way, listener, address, port, user, client, detail, "{message}");
+            }
+        }
+        Job::LeftOut(event, count) => {
+            tracing::info!(audit = event.words().0, count, "more events of this kind were not logged");
+        }
+        Job::Flush(done) => drop(done),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_address_leaves_half_of_a_minute_s_lines_to_others() {
+        let (mut quota, now) = (Quota::default(), Instant::now());
+        let mut lines = |now, address| (0..1000).filter(|_| quota.take(now, address)).count();
+        assert_eq!(
+            [lines(now, "a"), lines(now, "b"), lines(now, "c"), lines(now + WINDOW, "c")],
+            [100, 100, 0, 100]
+        );
+    }
+}

@@ -1,0 +1,64 @@
+//! The socket of a client that is turned away: it is read until the reason can be told, and closed.
+
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use super::layers::Layers;
+use super::stream::Stream;
+use crate::gateway::Refusal;
+use crate::net::guard::lobby::{Phase, Place};
+
+/// A client has this long to ask and to read the answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const READ_BYTES: usize = 1024;
+
+/// Tells the client why it gets no connection.
+pub(super) async fn tell(stream: Stream, layers: Option<Box<Layers>>, refusal: Refusal, place: Place) {
+    // A client that does not listen in time is closed all the same.
+    drop(place.hold(timeout(TIMEOUT, converse(stream, layers, refusal, &place))).await);
+}
+
+async fn converse(
+    mut stream: Stream,
+    mut layers: Option<Box<Layers>>,
+    refusal: Refusal,
+    place: &Place,
+) -> io::Result<()> {
+    let (mut input, mut read) = (Vec::new(), Vec::with_capacity(READ_BYTES));
+    let mut sent_bytes = 0;
+    loop {
+        // The first pass takes what came right behind a TLS handshake.
+        match &mut layers {
+            Some(layers) => drop(layers.receive(&mut read, &mut |bytes| input.extend_from_slice(bytes))?),
+            None => input.extend_from_slice(&read),
+        }
+        let mut answer = Vec::new();
+        let is_over = refusal.answer(&input, &mut answer);
+        send(&mut stream, layers.as_deref_mut(), answer.get(sent_bytes..).unwrap_or_default()).await?;
+        sent_bytes = answer.len();
+        read.clear();
+        if is_over || stream.read_buf(&mut read).await? == 0 {
+            break;
+        }
+    }
+    place.set_phase(Phase::Answered);
+    // Closing with unread input would reset the connection, and the answer with it.
+    stream.shut_down_write();
+    while stream.read_buf(&mut read).await? > 0 {
+        read.clear();
+    }
+    Ok(())
+}
+
+async fn send(stream: &mut Stream, layers: Option<&mut Layers>, bytes: &[u8]) -> io::Result<()> {
+    let Some(layers) = layers else { return stream.write_all(bytes).await };
+    layers.send(&[IoSlice::new(bytes)])?;
+    while !layers.flush(stream)? {
+        poll_fn(|cx| stream.poll_write_ready(cx)).await?;
+    }
+    Ok(())
+}
