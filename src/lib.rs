@@ -20,6 +20,7 @@ pub mod gateway;
 pub mod glob;
 pub mod http;
 pub mod ids;
+pub mod influx;
 pub mod ingest;
 pub mod invariant;
 pub mod limits;

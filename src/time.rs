@@ -3,6 +3,7 @@
 
 pub mod calendar;
 pub mod moment;
+pub mod zone;
 
 use std::ops::{Add, Sub};
 use std::time::Duration;

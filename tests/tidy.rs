@@ -28,12 +28,13 @@ const LEAVES: [&str; 12] = [
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.
-const EDGES: [(&str, &[&str]); 22] = [
+const EDGES: [(&str, &[&str]); 23] = [
     ("message", &[]),
     ("store", &[]),
     ("series", &["message", "store"]),
     ("backup", &["message", "series", "store"]),
     ("ingest", &["series"]),
+    ("influx", &["ingest", "series"]),
     ("auth", &[]),
     ("config", &["ingest::route"]),
     ("websocket", &[]),
@@ -66,7 +67,7 @@ const EDGES: [(&str, &[&str]); 22] = [
             "store::Salvaged",
         ],
     ),
-    ("http", &["uplink::State", "auth", "broker", "gateway", "ingest", "series"]),
+    ("http", &["uplink::State", "auth", "broker", "gateway", "influx", "ingest", "series"]),
     (
         "cli",
         &[
@@ -93,6 +94,7 @@ const EDGES: [(&str, &[&str]); 22] = [
             "config",
             "gateway",
             "http",
+            "influx",
             "ingest",
             "message",
             "mqtt",
@@ -179,6 +181,7 @@ const RESERVED: [Reserved; 6] = [
             "src/main.rs",
             "src/store/backend.rs",
             "src/config/source.rs",
+            "src/time/zone.rs",
             "src/auth/password_file.rs",
         ],
         instead: "take a Disk, a ConfigSource or a seed as an argument",

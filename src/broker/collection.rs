@@ -17,7 +17,7 @@ use super::queue::entry::Entry;
 use super::queue::{Offered, Queue, Role};
 use super::routing::topic_index::mqtt_levels;
 use super::terms::counters::LossReason;
-use super::terms::queue::{CollectionPlan, Flushable, QueueIndex, QueueKind};
+use super::terms::queue::{CollectionPlan, Flushable, QueueBounds, QueueIndex, QueueKind};
 use super::terms::subscription::SubscribeOptions;
 use super::turn::Turn;
 use super::turn::receipt::Run;
@@ -55,6 +55,29 @@ impl Broker {
             }
             self.end_if_unwanted(now, index);
         }
+    }
+
+    /// Lets a collection take one more topic, durably, until the next reconciliation. One without a route gets `bounds`.
+    pub fn bind_collection(
+        &mut self,
+        now: Now,
+        name: &str,
+        topic: &str,
+        bounds: QueueBounds,
+    ) -> (QueueIndex, QueueBounds) {
+        let index = match self.queues.collections.get(name) {
+            Some(index) => *index,
+            None => self
+                .create_collection(now, &CollectionPlan { name: name.into(), filters: Vec::new(), bounds }),
+        };
+        self.routing.index.insert(mqtt_levels(topic), index.0, SubscribeOptions::new(Assurance::ExactlyOnce));
+        let queue = self.queue_mut(index).expect("a collection has a queue");
+        let filters = &mut queue.role.collection_mut().expect("the queue is a collection").filters;
+        if filters.is_empty() {
+            queue.bounds = bounds;
+        }
+        filters.insert(topic.into());
+        (index, queue.bounds)
     }
 
     /// Ends the subscriptions of a collection that no route asks for any more; messages that they brought stay.

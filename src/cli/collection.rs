@@ -6,11 +6,26 @@ use std::path::PathBuf;
 use clap::ArgMatches;
 
 use super::request::{Request, Show};
+use super::verbs::{Argument, Kind};
 use crate::config::Config;
 use crate::http::routes::Operation;
-use crate::ingest::collector::origin_of;
-use crate::series::document::Payload;
-use crate::series::{Item, put_json, takes};
+use crate::ingest::{Collector, Taken};
+use crate::series::{EstimatedBy, Item, put_json, takes};
+
+const fn option(name: &'static str, summary: &'static str) -> Argument {
+    Argument { name, kind: Kind::Text, summary }
+}
+
+pub(super) const NEWEST: Argument = option("newest", "Only so many of the newest readings, newest first");
+pub(super) const ZONE: Argument =
+    option("zone", "Days and weeks of this zone: Europe/Berlin, local [default: UTC]");
+pub(super) const TIMEOUT: Argument = option("timeout", "How long it may work without output [default: 60s]");
+pub(super) const SEPARATOR: Argument =
+    Argument { kind: Kind::Choice(&[",", ";", "|", "tab"]), ..option("separator", "Separator of CSV") };
+pub(super) const DECIMAL: Argument =
+    Argument { kind: Kind::Choice(&[".", ","]), ..option("decimal", "Decimal sign of CSV") };
+pub(super) const BOM: Argument =
+    Argument { kind: Kind::Flag, ..option("bom", "Begin CSV with a byte order mark, for Excel") };
 
 /// `ingest test`: what a route would make of a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,6 +33,8 @@ pub struct IngestTest {
     pub config: Option<PathBuf>,
     pub topic: String,
     pub payload: String,
+    /// `payload` is the path of a file that holds it.
+    pub from_file: bool,
 }
 
 /// The request that `query`, `tail`, `export`, `delete` or `storage usage` stands for.
@@ -42,7 +59,21 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
         return Ok(Request::new(Operation::TailTopic, &[], &[("topic", name)], Show::Raw));
     }
     let mut parameters = Vec::new();
-    for key in ["since", "until", "topic", "where", "every", "agg", "by", "field"] {
+    for key in [
+        "since",
+        "until",
+        "topic",
+        "where",
+        "every",
+        "agg",
+        "by",
+        "field",
+        "newest",
+        "zone",
+        "timeout",
+        "separator",
+        "decimal",
+    ] {
         parameters.extend(text(key).map(|value| (key, value)));
     }
     if let Some(limit) = matches.try_get_one::<u32>("limit").ok().flatten() {
@@ -67,6 +98,7 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
     if flag("plot") && format.is_some() {
         return Err("--plot and --format do not go together".to_owned());
     }
+    parameters.extend(flag("bom").then(|| ("bom", "true".to_owned())));
     if flag("all") {
         parameters.push(("all", "true".to_owned()));
     }
@@ -78,6 +110,19 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
 /// # Errors
 /// Writing failed.
 pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> io::Result<bool> {
+    let payload = match test.from_file.then(|| std::fs::read(&test.payload)) {
+        None => test.payload.clone().into_bytes(),
+        Some(Ok(bytes)) => bytes,
+        Some(Err(error)) => return writeln!(out, "{}: {error}", test.payload).map(|()| false),
+    };
+    // Without a clock no time is too far ahead.
+    let message = Taken {
+        topic: test.topic.as_str().into(),
+        payload: payload.into(),
+        estimated: Some(EstimatedBy::ThisStart),
+        ..Taken::default()
+    };
+    let mut collector = Collector::new(config.routes.clone());
     let mut taken = Vec::new();
     for route in &config.routes {
         let takes_it = route.filters.iter().any(|filter| takes(&filter.plain, &test.topic));
@@ -85,23 +130,22 @@ pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> i
             continue;
         }
         taken.push(&route.collection);
-        let origin = origin_of(&config.routes, &route.collection, &test.topic);
-        let item = Item {
-            time: 0,
-            estimated: false,
-            measured: false,
-            origin: &origin,
-            payload: test.payload.as_bytes(),
-        };
-        let mut text = Vec::new();
-        put_json(&mut text, &item);
-        let text = String::from_utf8_lossy(&text).replace("\"_received_at\": 0", "\"_received_at\": (now)");
-        writeln!(out, "route {} -> collection {}: {text}", route.name, route.collection)?;
-        if let Payload::Text(_, Some(why)) = Payload::of(test.payload.as_bytes()) {
-            writeln!(
+        let decoded = collector
+            .decode(&Taken { collection: route.collection.as_str().into(), ..message.clone() }, None);
+        for reading in &decoded.readings {
+            let mut text = Vec::new();
+            put_json(&mut text, &Item { estimated: false, ..reading.item() });
+            let text =
+                String::from_utf8_lossy(&text).replace("\"_received_at\": 0", "\"_received_at\": (now)");
+            writeln!(out, "route {} -> collection {}: {text}", route.name, route.collection)?;
+        }
+        match decoded.fault {
+            Some(("not_json", why)) => writeln!(
                 out,
                 "  the payload looks like JSON and is none ({why}): it is kept as text and counted"
-            )?;
+            )?,
+            Some((name, why)) => writeln!(out, "  {why}: it is kept, and counted as {name}")?,
+            None => {}
         }
     }
     if taken.is_empty() {

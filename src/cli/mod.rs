@@ -232,6 +232,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
                 config,
                 topic: word(arguments, "topic"),
                 payload: word(arguments, "payload"),
+                from_file: arguments.get_flag("file"),
             }),
             None => Invocation::Usage("the verb ingest needs test\n".to_owned()),
         },

@@ -24,9 +24,9 @@ pub(super) struct Plot {
 impl Plot {
     /// Takes a result: a bucket with its aggregates, or a reading with its first number.
     pub fn add(&mut self, row: &Map<String, Value>) {
-        let time = ["_start", "_received_at"].iter().find_map(|key| row.get(*key)?.as_i64());
+        let time = ["_start", "_received_at", "_measured_at"].iter().find_map(|key| row.get(*key)?.as_i64());
         let Some(time) = time else { return };
-        let is_reading = row.contains_key("_received_at");
+        let is_reading = row.contains_key("_received_at") || row.contains_key("_measured_at");
         let mut label: Vec<&str> = Vec::new();
         let mut values: Vec<(&str, f64)> = Vec::new();
         for (name, value) in row {

@@ -245,7 +245,7 @@ fn without_huge(json: &[u8]) -> Vec<u8> {
 /// already is shown with `payload.` before it.
 fn readable(row: Map<String, Value>) -> Vec<(String, String)> {
     let mut shown = Vec::new();
-    for key in ["_start", "_received_at"] {
+    for key in ["_start", "_received_at", "_measured_at"] {
         if let Some(time) = row.get(key).and_then(Value::as_i64) {
             shown.push(("time".to_owned(), calendar::show(time)));
         }
@@ -257,7 +257,7 @@ fn readable(row: Map<String, Value>) -> Vec<(String, String)> {
         shown.extend(tags.iter().map(|(name, value)| (name.clone(), plain(value))));
     }
     for (key, value) in row {
-        let is_shown = matches!(key.as_str(), "_start" | "_received_at" | "_topic")
+        let is_shown = matches!(key.as_str(), "_start" | "_received_at" | "_measured_at" | "_topic")
             || key == "_tags" && value.is_object();
         if is_shown {
             continue;

@@ -3,6 +3,7 @@
 
 use clap::{Arg, ArgAction, Command, value_parser};
 
+use super::collection::{BOM, DECIMAL, NEWEST, SEPARATOR, TIMEOUT, ZONE};
 use super::request::Show;
 use crate::http::routes::Operation;
 
@@ -248,7 +249,7 @@ pub(super) static VERBS: &[Verb] = &[
             Argument {
                 name: "agg",
                 kind: Kind::Text,
-                summary: "Aggregates: count, avg, sum, min, max, first, last, p95; avg(field) for another field",
+                summary: "Aggregates: count, avg, sum, min, max, first, last, increase, rate, p95; avg(field) for another field",
             },
             Argument { name: "by", kind: Kind::Text, summary: "Aggregate by topic, tag or field" },
             Argument {
@@ -256,6 +257,12 @@ pub(super) static VERBS: &[Verb] = &[
                 kind: Kind::Text,
                 summary: "Field that is aggregated [default: value, else payload]",
             },
+            NEWEST,
+            ZONE,
+            TIMEOUT,
+            SEPARATOR,
+            DECIMAL,
+            BOM,
             Argument {
                 name: "limit",
                 kind: Kind::Number { min: 1, max: 4_294_967_295 },
@@ -300,6 +307,10 @@ pub(super) static VERBS: &[Verb] = &[
                 kind: Kind::Choice(&["jsonl", "csv", "line-protocol"]),
                 summary: "Form [default: jsonl]",
             },
+            TIMEOUT,
+            SEPARATOR,
+            DECIMAL,
+            BOM,
         ],
         asks: Some(Operation::QueryCollection),
         ..VERB
@@ -389,6 +400,7 @@ pub(super) static VERBS: &[Verb] = &[
             arguments: &[
                 Argument { name: "topic", kind: Kind::Required, summary: "Topic of the message" },
                 Argument { name: "payload", kind: Kind::Required, summary: "Its payload" },
+                Argument { name: "file", kind: Kind::Flag, summary: "--payload names a file that holds it" },
             ],
             ..VERB
         }],

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use regex_lite::Regex;
-
 use super::Config;
 use super::findings::{Findings, join};
-use super::form::{Count, Labels, List, NAME, OrEmpty, Required, Size, Text, Time, check_name};
+use super::form::{Count, Labels, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words, check_name};
 use super::reader::Reader;
 use super::table::{Shape, keys, table};
-use crate::ingest::route::{Durability, Filter, Route, parse_pattern, references};
+use crate::ingest::route::{
+    Durability, Filter, Path, Pattern, PayloadFormat, Route, TimeFormat, Zone, parse_pattern, references,
+};
+use crate::time::zone;
 use crate::units::{DAY, HOUR, KIB, MIB, MINUTE, TIB, parse_duration, show_duration};
 
 /// The route that exists while none is written, and its filter.
@@ -23,6 +24,32 @@ pub(super) const DURABILITY: Text<Durability> =
 
 const FILTER: Text<Filter> = Text("a topic filter", Filter::parse, |filter| filter.text.clone());
 
+const FIELD: Text<Path> = Text(
+    "a field",
+    |text| Path::parse(text).ok_or_else(|| "is no field such as data.ts".to_owned()),
+    Path::to_string,
+);
+const ZONE: Text<Zone> = Text(
+    "a time zone",
+    |name| Ok(Zone { name: name.to_owned(), rules: zone::named(name)? }),
+    |zone| zone.name.clone(),
+);
+const FORMAT: Words<PayloadFormat> = Words(&[
+    ("json", PayloadFormat::Json),
+    ("line-protocol", PayloadFormat::LineProtocol),
+    ("cbor", PayloadFormat::Cbor),
+    ("sparkplug-b", PayloadFormat::SparkplugB),
+    ("csv", PayloadFormat::Csv),
+]);
+const TIME_FORMAT: Words<TimeFormat> = Words(&[
+    ("auto", TimeFormat::Auto),
+    ("rfc3339", TimeFormat::Rfc3339),
+    ("s", TimeFormat::Unix { unit_ns: 1_000_000_000 }),
+    ("ms", TimeFormat::Unix { unit_ns: 1_000_000 }),
+    ("us", TimeFormat::Unix { unit_ns: 1000 }),
+    ("ns", TimeFormat::Unix { unit_ns: 1 }),
+]);
+
 keys! {
     for Route(name) {
         /// Messages on these topics become readings. A `+` can have a name, which becomes a tag:
@@ -33,11 +60,23 @@ keys! {
         /// Tags made of named levels or groups: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
         tags: BTreeMap<String, String> = BTreeMap::new(), Labels;
         /// Its named groups `(?P<name>...)` are matched against the topic and become tags too.
-        topic_regex: Option<Regex> = None,
-            OrEmpty(Text("a regular expression", parse_pattern, Regex::to_string), "none");
+        topic_regex: Option<Pattern> = None,
+            OrEmpty(Text("a regular expression", parse_pattern, |pattern| pattern.as_str().to_owned()), "none");
         /// With `"ack"` a reading is on flash before it is acknowledged. With an interval such as `"5s"` no
         /// acknowledgement waits, and a power cut may lose the readings of one interval.
         durability: Durability = Durability::Ack, DURABILITY;
+        /// The format of the payloads. One that cannot be read is kept whole and counted in the error lane.
+        format: PayloadFormat = PayloadFormat::Json, FORMAT;
+        /// The names of the columns of CSV. If empty, the first line of each payload has them.
+        columns: Vec<String> = Vec::new(), List(TEXT);
+        /// An array whose elements become a reading each; `"payload"` if the payload is the array.
+        each: Option<Path> = None, OrEmpty(FIELD, "none");
+        /// The field with the reading's time, or several of which the first found counts. If empty, arrival counts.
+        time: Vec<Path> = Vec::new(), List(FIELD);
+        /// How that time is written. With `"auto"` the size of a number tells its unit.
+        time_format: TimeFormat = TimeFormat::Auto, TIME_FORMAT;
+        /// The zone of dates without an offset, such as `"Europe/Berlin"`.
+        time_zone: Zone = Zone { name: "local".to_owned(), rules: zone::local() }, ZONE;
     }
 }
 
@@ -84,6 +123,17 @@ pub(super) fn check(config: &mut Config, found: &mut Findings) {
     for route in &config.routes {
         config.collections.entry(route.collection.clone()).or_default();
         let key = |name| join(&join("ingest", &route.name), name);
+        if matches!(route.format, PayloadFormat::LineProtocol | PayloadFormat::SparkplugB)
+            && !route.time.is_empty()
+        {
+            found.refuse(&key("time"), "this format has times of its own");
+        }
+        if !matches!(route.format, PayloadFormat::Json | PayloadFormat::Cbor) && route.each.is_some() {
+            found.refuse(&key("each"), "only JSON and CBOR have arrays");
+        }
+        if route.format != PayloadFormat::Csv && !route.columns.is_empty() {
+            found.refuse(&key("columns"), "columns need format = \"csv\"");
+        }
         if route.filters.is_empty() {
             found.refuse(&key("topics"), "[] is an empty list");
         }

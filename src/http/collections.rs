@@ -3,13 +3,14 @@
 use jiff::tz::TimeZone;
 
 use super::routes::{Call, Operation};
-use crate::series::{Aggregate, Condition, Format, Path, Place, Query};
+use crate::series::{Aggregate, Alignment, Condition, Dialect, Format, Path, Place, Query};
 use crate::text::excerpt;
-use crate::time::{Now, moment};
+use crate::time::{Now, moment, zone};
 use crate::{topic, units};
 
 /// Longest stretch of `every`, milliseconds: a century.
 const EVERY_MAX: i64 = 36_525 * 86_400_000;
+const WEEK_MS: i64 = 7 * 86_400_000;
 /// Aggregates, or places to group by, of one query.
 const LIST_MAX: usize = 32;
 
@@ -22,10 +23,13 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     let mut query = Query { collection: call.name().into(), ..Query::default() };
     let mut format = Format::JsonLines;
     let (mut functions, mut field, mut all) = (Vec::new(), None, false);
+    let named = |name| zone::named(name).map_err(|why| format!("zone: `{}` {why}", excerpt(name)));
+    query.alignment.zone = call.parameter("zone").map(named).transpose()?;
+    let zone = query.alignment.zone.clone().unwrap_or(TimeZone::UTC);
     for (key, value) in call.parameters.iter().cloned() {
         let wrong = |why: String| format!("{key}: `{}` {why}", excerpt(&value));
         let moment = || {
-            let moment = moment::parse(&value, now_ms, &TimeZone::UTC).map_err(wrong)?;
+            let moment = moment::parse(&value, now_ms, &zone).map_err(wrong)?;
             if call.route.operation == Operation::DeleteReadings {
                 moment.for_deletion().map_err(wrong)
             } else {
@@ -62,6 +66,14 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
                 format = Format::of_name(&value)
                     .ok_or_else(|| format!("format: `{value}` is none of json, jsonl, csv, line-protocol"))?;
             }
+            "newest" => {
+                query.limit = Some(value.parse().map_err(|_| format!("newest: `{value}` is no number"))?);
+                query.newest_first = true;
+            }
+            "timeout" => {
+                query.time_limit = Some(units::parse_duration(&value).map_err(wrong)?.min(units::HOUR))
+            }
+            "zone" | "separator" | "decimal" | "bom" => {}
             "all" => all = value == "true",
             _ => debug_assert!(false, "the route has a parameter {key} that is not read"),
         }
@@ -71,7 +83,7 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     }
     let aggregate = |text: &String| {
         Aggregate::parse(text, field.as_ref()).ok_or_else(|| {
-            format!("agg: `{text}` is none of count, avg, sum, min, max, first, last, p1 to p99")
+            format!("agg: `{text}` is none of count, avg, sum, min, max, first, last, median, spread, stddev, increase, rate, p1 to p99")
         })
     };
     query.aggregates = functions.iter().map(aggregate).collect::<Result<_, _>>()?;
@@ -85,7 +97,34 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     if call.route.operation == Operation::DeleteReadings && is_unbounded && !all {
         return Err("deletion wants since, until or topic, or all=true".to_owned());
     }
-    Ok((query, format))
+    if !query.aggregates.is_empty() && (query.newest_first || format == Format::Prometheus) {
+        return Err(
+            "newest and prometheus are for readings; agg=last has the newest value of each group".to_owned()
+        );
+    }
+    let is_civil =
+        query.alignment.zone.is_some() || call.parameter("every").is_some_and(|every| every.contains('w'));
+    if is_civil && query.every_ms.is_some_and(|every_ms| every_ms % WEEK_MS == 0) {
+        query.alignment.offset_ms = Alignment::MONDAY_MS;
+    }
+    Ok((query, with_dialect(format, call)?))
+}
+
+fn with_dialect(format: Format, call: &Call) -> Result<Format, String> {
+    let decimal_comma = call.parameter("decimal") == Some(",");
+    let separator = match call.parameter("separator").map(str::as_bytes) {
+        Some(b"tab") => b'\t',
+        Some([sign]) => *sign,
+        _ if decimal_comma => b';',
+        _ => b',',
+    };
+    let dialect =
+        Dialect { separator, decimal_comma, byte_order_mark: call.parameter("bom") == Some("true") };
+    match format {
+        Format::Csv(_) => Ok(Format::Csv(dialect)),
+        _ if dialect == Dialect::PLAIN => Ok(format),
+        _ => Err("separator, decimal and bom want format=csv".to_owned()),
+    }
 }
 
 /// A list: its parts stand between commas.
@@ -136,7 +175,11 @@ mod tests {
                 "/r/query?since=1h&topic=a%2F%2B&agg=avg,p95(x.y)",
                 "query r Some(6400000) Some(\"a/+\") JsonLines avg,p95(x.y)",
             ),
-            ("GET", "/r/query?format=csv", "query r None None Csv "),
+            (
+                "GET",
+                "/r/query?format=csv",
+                "query r None None Csv(Dialect { separator: 44, decimal_comma: false, byte_order_mark: false }) ",
+            ),
             ("GET", "/r/tail", "follow r"),
             ("HEAD", "", "overview None"),
             ("HEAD", "/r/query", "query r None None JsonLines "),

@@ -3,6 +3,7 @@
 
 pub mod admission;
 pub mod collections;
+pub mod influx;
 pub mod metrics;
 pub mod openapi;
 pub mod page;

@@ -117,6 +117,9 @@ fn operation(route: &Route) -> Value {
 }
 
 fn failure(route: &Route, status: u16, why: &str) -> Value {
+    if status == 204 {
+        return json!({ "description": why });
+    }
     if route.answer == Answer::Text && status == 503 {
         return json!({ "description": why, "content": content(Answer::Text) });
     }

@@ -65,6 +65,9 @@ pub fn call(route: &'static Route, names: Vec<String>, parameters: &str) -> Resu
     for pair in pairs(parameters) {
         let (key, value) = pair.map_err(|why| Response::error(400, &why))?;
         let Some(parameter) = route.parameters.iter().find(|parameter| parameter.name == key) else {
+            if super::influx::is_influx(route.path) {
+                continue;
+            }
             return Err(Response::error(400, &format!("unknown parameter {key}")));
         };
         check(parameter, &value).map_err(|why| Response::error(400, &why))?;

@@ -36,6 +36,11 @@ pub enum Operation {
     Collections,
     Collection,
     QueryCollection,
+    InfluxPing,
+    InfluxQuery,
+    InfluxForm,
+    InfluxWrite,
+    InfluxWrite2,
     TailCollection,
     TailTopic,
     DeleteReadings,
@@ -165,7 +170,8 @@ pub(super) const fn json<D: Document>(
 }
 
 /// The parts of the table.
-static TABLES: &[&[Route]] = &[ROUTES, super::admission::ROUTES, super::uplinks::ROUTES];
+static TABLES: &[&[Route]] =
+    &[ROUTES, super::admission::ROUTES, super::influx::ROUTES, super::uplinks::ROUTES];
 
 /// All routes.
 pub fn routes() -> impl Iterator<Item = &'static Route> {
@@ -398,9 +404,24 @@ static ROUTES: &[Route] = &[
             TOPIC,
             WHERE,
             text("every", "Aggregate for each stretch of this length: 1m"),
-            text("agg", "Aggregates, between commas: count, avg, sum, min, max, first, last, p1 to p99"),
+            text(
+                "agg",
+                "Aggregates, between commas: count, avg, sum, min, max, first, last, increase, p1 to p99",
+            ),
             text("by", "Aggregate by topic, tag or field, between commas"),
             text("field", "Field that is aggregated [default: value, else payload]"),
+            text("newest", "Only so many of the newest readings, newest first"),
+            text("zone", "Windows follow this zone's calendar: Europe/Berlin, local [default: UTC]"),
+            text("timeout", "How long the query may work without output, up to 1h [default: 60s]"),
+            Parameter {
+                kind: Kind::OneOf(&[",", ";", "|", "tab"]),
+                ..text("separator", "Of CSV [default: ,]")
+            },
+            Parameter {
+                kind: Kind::OneOf(&[".", ","]),
+                ..text("decimal", "Decimal sign of CSV [default: .]")
+            },
+            Parameter { kind: Kind::Flag, ..text("bom", "CSV begins with a byte order mark, for Excel") },
             Parameter {
                 name: "limit",
                 kind: Kind::Integer { min: 0, max: u32::MAX as u64 },
@@ -409,7 +430,7 @@ static ROUTES: &[Route] = &[
             },
             Parameter {
                 name: "format",
-                kind: Kind::OneOf(&["json", "jsonl", "csv", "line-protocol"]),
+                kind: Kind::OneOf(&["json", "jsonl", "csv", "line-protocol", "prometheus"]),
                 required: false,
                 summary: "Form of the results [default: jsonl]",
             },

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::decoder::{Decoded, Decoder, Fault};
 use super::route::Route;
+use super::sparkplug::Births;
 use crate::series::document::{Malformed, Payload};
 use crate::series::{EstimatedBy, Origin, Reading, SeriesStore, takes};
 
@@ -20,7 +22,7 @@ const TOPICS_MAX: usize = 4096;
 const TOPICS_BYTES_MAX: usize = 1 << 20;
 
 /// A message that a collection took.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Taken {
     pub collection: Arc<str>,
     pub sequence: u64,
@@ -34,13 +36,31 @@ pub struct Taken {
     pub payload: Bytes,
 }
 
+impl Taken {
+    pub(super) fn reading(&self, origin: Origin, payload: Bytes, measured_at: Option<i64>) -> Reading {
+        Reading {
+            collection: Arc::clone(&self.collection),
+            sequence: self.sequence,
+            time: self.received_at,
+            estimated: self.estimated,
+            measured_at,
+            replayed: self.replayed,
+            origin,
+            payload,
+        }
+    }
+}
+
+/// Where a reading comes from, and the position of its route.
+type Routed = (Origin, Option<usize>);
+
 /// A payload that was not what it looked like.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Example {
     pub topic: Box<str>,
     pub received_at: i64,
     pub why: Box<str>,
-    /// The beginning of it; what is not UTF-8 is replaced.
+    /// The beginning of it; bytes that are no text are escaped.
     pub payload: Box<str>,
 }
 
@@ -57,7 +77,8 @@ pub struct Lane {
 #[derive(Debug)]
 pub struct Collector {
     routes: Vec<Route>,
-    origins: BTreeMap<(Arc<str>, Box<str>), Origin>,
+    origins: BTreeMap<(Arc<str>, Box<str>), Routed>,
+    births: Births,
     /// Bytes of the origins.
     origins_bytes: usize,
     lanes: BTreeMap<Box<str>, Lane>,
@@ -65,8 +86,14 @@ pub struct Collector {
 
 impl Collector {
     #[must_use]
-    pub const fn new(routes: Vec<Route>) -> Self {
-        Self { routes, origins: BTreeMap::new(), origins_bytes: 0, lanes: BTreeMap::new() }
+    pub fn new(routes: Vec<Route>) -> Self {
+        Self {
+            routes,
+            births: Births::default(),
+            origins: BTreeMap::new(),
+            origins_bytes: 0,
+            lanes: BTreeMap::new(),
+        }
     }
 
     /// New routes: what a topic is tagged with is decided anew.
@@ -80,38 +107,50 @@ impl Collector {
         self.origins_bytes = 0;
     }
 
-    /// Makes a reading of a message and gives it to the store.
+    /// Makes readings of a message and gives them to the store.
     pub fn take(&mut self, taken: Taken, store: &mut SeriesStore) {
-        self.judge(&taken);
-        let origin = self.origin(&taken.collection, &taken.topic);
-        store.push(Reading {
-            collection: taken.collection,
-            sequence: taken.sequence,
-            time: taken.received_at,
-            estimated: taken.estimated,
-            measured_at: None,
-            replayed: taken.replayed,
-            origin,
-            payload: taken.payload,
-        });
+        for reading in self.readings(&taken, store) {
+            store.push(reading);
+        }
     }
 
-    /// Where a reading comes from.
-    pub fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Origin {
+    /// The readings of a message. What is wrong with it goes to the error lane.
+    pub fn readings(&mut self, taken: &Taken, store: &SeriesStore) -> Vec<Reading> {
+        let decoded = self.decode(taken, Some(store));
+        if let Some(fault) = decoded.fault {
+            self.note(taken, fault);
+        }
+        decoded.readings
+    }
+
+    /// What a message becomes. The store has the birth messages of Sparkplug from before this start.
+    pub fn decode(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> Decoded {
+        let newest = |topic: &str| {
+            let on_topic = store?.series().filter(|(_, series)| {
+                *series.collection == *taken.collection
+                    && series.origin.as_ref().is_some_and(|origin| *origin.topic == *topic)
+            });
+            on_topic.filter_map(|(id, _)| store?.newest(id)).max().map(|(_, payload)| payload)
+        };
+        let (origin, route) = self.origin(&taken.collection, &taken.topic);
+        Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, &newest)
+    }
+
+    fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Routed {
         let key = (Arc::clone(collection), topic.into());
         if let Some(origin) = self.origins.get(&key) {
             return origin.clone();
         }
-        let origin = origin_of(&self.routes, collection, topic);
+        let (origin, route) = origin_of(&self.routes, collection, topic);
         if origin.is_long() {
-            return origin;
+            return (origin, route);
         }
         if self.origins.len() >= TOPICS_MAX || self.origins_bytes + origin.bytes() > TOPICS_BYTES_MAX {
             self.forget_origins();
         }
         self.origins_bytes += origin.bytes();
-        self.origins.insert(key, origin.clone());
-        origin
+        self.origins.insert(key, (origin.clone(), route));
+        (origin, route)
     }
 
     /// The error lane of a collection.
@@ -120,8 +159,7 @@ impl Collector {
         self.lanes.get(collection).cloned().unwrap_or_default()
     }
 
-    fn judge(&mut self, taken: &Taken) {
-        let Some((name, why)) = fault(&taken.payload) else { return };
+    fn note(&mut self, taken: &Taken, (name, why): Fault) {
         let lane = self.lanes.entry((&*taken.collection).into()).or_default();
         *lane.counts.entry(name).or_default() += 1;
         if lane.examples.len() >= EXAMPLES_MAX {
@@ -132,17 +170,20 @@ impl Collector {
             topic: taken.topic.clone(),
             received_at: taken.received_at,
             why: why.into(),
-            payload: String::from_utf8_lossy(beginning).into(),
+            payload: beginning
+                .utf8_chunks()
+                .map(|part| format!("{}{}", part.valid(), part.invalid().escape_ascii()))
+                .collect(),
         });
     }
 }
 
 /// Where a reading comes from: its topic, and the tags that the first route of the collection gives it.
-#[must_use]
-pub fn origin_of(routes: &[Route], collection: &str, topic: &str) -> Origin {
-    let mut of_collection = routes.iter().filter(|route| route.collection == collection);
-    let tags = of_collection.find_map(|route| route.tags_of(topic, takes)).unwrap_or_default();
-    Origin { topic: topic.into(), tags }
+fn origin_of(routes: &[Route], collection: &str, topic: &str) -> Routed {
+    let mut of_collection = routes.iter().enumerate().filter(|(_, route)| route.collection == collection);
+    let (route, tags) =
+        of_collection.find_map(|(at, route)| Some((at, route.tags_of(topic, takes)?))).unzip();
+    (Origin { topic: topic.into(), tags: tags.unwrap_or_default() }, route)
 }
 
 /// Why a payload that looks like a document is none: a name for the count, and a text.
@@ -176,11 +217,11 @@ mod tests {
         for n in 0..3000 {
             for len in [10, 1000, 60_000] {
                 let topic = format!("{n:06}{}", "x".repeat(len));
-                assert_eq!(*collector.origin(&collection, &topic).topic, *topic);
+                assert_eq!(*collector.origin(&collection, &topic).0.topic, *topic);
                 if n % 7 != 0 {
                     continue;
                 }
-                let bytes: usize = collector.origins.values().map(Origin::bytes).sum();
+                let bytes: usize = collector.origins.values().map(|(origin, _)| origin.bytes()).sum();
                 assert_eq!(bytes, collector.origins_bytes);
                 most = most.max(bytes);
                 assert!(collector.origins.len() <= TOPICS_MAX);
@@ -195,19 +236,23 @@ mod tests {
         let collection: Arc<str> = "readings".into();
         let bad: [&[u8]; 3] = [b"{\"v\": NaN}", b"{\"v\": \"\xff\"}", &[b'['; 200]];
         for (sequence, payload) in (0..).zip((0..20).flat_map(|_| bad)) {
-            collector.judge(&Taken {
-                collection: Arc::clone(&collection),
-                sequence,
-                topic: "s/a".into(),
-                received_at: 0,
-                estimated: None,
-                replayed: false,
-                payload: Bytes::copy_from_slice(payload),
-            });
+            collector.note(
+                &Taken {
+                    collection: Arc::clone(&collection),
+                    sequence,
+                    topic: "s/a".into(),
+                    received_at: sequence.cast_signed(),
+                    estimated: None,
+                    replayed: false,
+                    payload: Bytes::copy_from_slice(payload),
+                },
+                fault(payload).unwrap(),
+            );
         }
         let lane = collector.lane("readings");
         assert_eq!(lane.counts, BTreeMap::from([("not_json", 20), ("not_utf8", 20), ("too_deep", 20)]));
         assert_eq!(lane.examples.len(), EXAMPLES_MAX);
+        assert!(lane.examples.iter().map(|example| example.received_at).eq(44..60), "the newest stay");
         for fine in [&b"18.9"[..], b"on", b"\xff", b"{}", b""] {
             assert_eq!(fault(fine), None);
         }

@@ -3,9 +3,24 @@
 //! `route` is what the configuration says; `collector` turns messages into readings and keeps an error lane for what
 //! looks like a document and is none. Nothing is refused: such a payload is a reading too, as text.
 
+mod cbor;
 pub mod collector;
+mod csv;
+mod decoder;
+mod json;
+pub mod line_protocol;
 pub mod overview;
 pub mod route;
+mod sparkplug;
+mod timestamp;
 
 pub use collector::{Collector, Lane, Taken, fault};
+pub use decoder::{Decoded, Fault};
 pub use route::{Durability, Route};
+
+/// A write to InfluxDB's API is a message on this topic and the name of its database.
+pub const DATABASE_TOPICS: &str = "influx/";
+
+fn is_write_to(collection: &str, topic: &str) -> bool {
+    topic.strip_prefix(DATABASE_TOPICS) == Some(collection)
+}

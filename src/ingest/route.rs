@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use regex_lite::Regex;
+use jiff::tz::TimeZone;
+
+pub use crate::series::Path;
+pub use crate::series::condition::Pattern;
 
 /// Bytes of a filter, a tag's template or a pattern.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -84,26 +87,51 @@ impl Filter {
 }
 
 /// One `[ingest.NAME]`.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Route {
     pub name: String,
     pub filters: Vec<Filter>,
     pub collection: String,
     /// By name: a text in which `{x}` stands for what was captured as x. Empty: each capture is a tag.
     pub tags: BTreeMap<String, String>,
-    pub topic_regex: Option<Regex>,
+    pub topic_regex: Option<Pattern>,
     pub durability: Durability,
+    pub format: PayloadFormat,
+    /// Names of the columns of CSV.
+    pub columns: Vec<String>,
+    /// An array whose elements are the readings.
+    pub each: Option<Path>,
+    /// Where a reading's time stands: the first of these that it has.
+    pub time: Vec<Path>,
+    pub time_format: TimeFormat,
+    pub time_zone: Zone,
 }
 
-impl PartialEq for Route {
-    fn eq(&self, other: &Self) -> bool {
-        let pattern = |route: &Self| route.topic_regex.as_ref().map(|regex| regex.as_str().to_owned());
-        (&self.name, &self.filters, &self.collection, &self.tags, self.durability, pattern(self))
-            == (&other.name, &other.filters, &other.collection, &other.tags, other.durability, pattern(other))
-    }
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PayloadFormat {
+    Json,
+    LineProtocol,
+    Cbor,
+    SparkplugB,
+    Csv,
 }
 
-impl Eq for Route {}
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TimeFormat {
+    /// A date, or a number whose size tells its unit.
+    Auto,
+    Rfc3339,
+    Unix {
+        unit_ns: i64,
+    },
+}
+
+/// A time zone with the name that the configuration has for it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Zone {
+    pub name: String,
+    pub rules: TimeZone,
+}
 
 impl Route {
     /// Names that something can be captured as: by every filter, and by the pattern.
@@ -161,11 +189,11 @@ impl Route {
 ///
 /// # Errors
 /// What is wrong, as the end of a sentence about the pattern.
-pub fn parse_pattern(text: &str) -> Result<Regex, String> {
+pub fn parse_pattern(text: &str) -> Result<Pattern, String> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(format!("is longer than {TEXT_BYTES_MAX} bytes"));
     }
-    Regex::new(text).map_err(|error| format!("is no regular expression: {error}"))
+    Pattern::new(text).map_err(|error| format!("is no regular expression: {error}"))
 }
 
 /// The names that a tag's template refers to.
@@ -217,6 +245,7 @@ mod tests {
             tags: tags.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect(),
             topic_regex: pattern.map(|pattern| parse_pattern(pattern).unwrap()),
             durability: Durability::Ack,
+            ..Route::default()
         }
     }
 

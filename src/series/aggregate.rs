@@ -278,6 +278,7 @@ impl Cell {
             Function::Average => (self.sum + self.rest) / count as f64,
             Function::Sum => self.sum + self.rest,
             Function::Spread => self.max.number - self.min.number,
+            Function::Deviation if count == 1 => return Value::Null,
             Function::Deviation => (self.squares / (count - 1) as f64).sqrt(),
             Function::Increase => self.increase,
             Function::Rate => {

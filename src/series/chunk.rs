@@ -374,6 +374,11 @@ impl Chunk {
         path.text_in(std::str::from_utf8(&payload).ok()?).map(Box::from)
     }
 
+    /// Readings with the same number here have the same fields, unless they are stored whole.
+    pub fn shape(&self, at: usize) -> u16 {
+        self.places[at].0
+    }
+
     /// About the memory that it takes.
     pub fn bytes(&self) -> usize {
         let column = |column: &Column| size_of::<Column>() + column.texts().map_or(0, Texts::bytes);

@@ -7,13 +7,16 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use super::document::{Payload, unescape};
+use super::lines::Lines;
 use super::path::{Found, Kind, leaves};
 use super::query::{Bucket, Item, Query, Sink};
+use super::value::Value;
 
 /// Text is passed on in pieces of about this size.
 const PIECE_BYTES: usize = 64 << 10;
 /// Readings that decide which columns a CSV has.
 const SAMPLE: usize = 1000;
+const SAMPLE_BYTES: usize = 1 << 20;
 
 /// A form of the results.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,7 +25,9 @@ pub enum Format {
     Json,
     /// One object on each line.
     JsonLines,
-    Csv,
+    Csv(Dialect),
+    /// The newest reading of each series as gauges: see [`super::gauges()`].
+    Prometheus,
     /// For InfluxDB, VictoriaMetrics and the like. Readings only.
     LineProtocol,
 }
@@ -34,7 +39,8 @@ impl Format {
         Some(match name {
             "json" => Self::Json,
             "jsonl" => Self::JsonLines,
-            "csv" => Self::Csv,
+            "csv" => Self::Csv(Dialect::PLAIN),
+            "prometheus" => Self::Prometheus,
             "line-protocol" => Self::LineProtocol,
             _ => return None,
         })
@@ -46,9 +52,51 @@ impl Format {
         match self {
             Self::Json => "application/json",
             Self::JsonLines => "application/x-ndjson",
-            Self::Csv => "text/csv; charset=utf-8",
-            Self::LineProtocol => "text/plain; charset=utf-8",
+            Self::Csv(_) => "text/csv; charset=utf-8",
+            Self::LineProtocol | Self::Prometheus => "text/plain; charset=utf-8",
         }
+    }
+}
+
+/// How CSV is written.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Dialect {
+    pub separator: u8,
+    pub decimal_comma: bool,
+    pub byte_order_mark: bool,
+}
+
+impl Dialect {
+    /// RFC 4180.
+    pub const PLAIN: Self = Self { separator: b',', decimal_comma: false, byte_order_mark: false };
+
+    fn number(self, text: &str) -> String {
+        if self.decimal_comma { text.replace('.', ",") } else { text.to_owned() }
+    }
+
+    fn value(self, value: &Value) -> String {
+        match value {
+            Value::Text(text) => text.to_string(),
+            Value::Null => String::new(),
+            other => self.number(&other.to_string()),
+        }
+    }
+
+    /// What a spreadsheet would run as a formula gets an apostrophe before it.
+    fn line<'v>(self, out: &mut Vec<u8>, values: impl Iterator<Item = &'v str>) {
+        for (at, value) in values.enumerate() {
+            let is_formula = value.trim_start().starts_with(['=', '+', '-', '@'])
+                && value.replace(',', ".").parse::<f64>().is_err();
+            let quote =
+                value.contains([char::from(self.separator), ';', '\t', '"', '\n', '\r']).then_some(b'"');
+            out.extend(
+                [(at > 0).then_some(self.separator), quote, is_formula.then_some(b'\'')]
+                    .into_iter()
+                    .flatten(),
+            );
+            out.extend(value.replace('"', "\"\"").bytes().chain(quote));
+        }
+        out.extend_from_slice(b"\r\n");
     }
 }
 
@@ -67,24 +115,28 @@ pub struct Writer<'o> {
     /// Columns of a CSV of readings, once they are decided.
     columns: Option<Vec<String>>,
     sample: Vec<Vec<(String, String)>>,
-    /// Time and number of the last line: points of one time are told apart by nanoseconds.
-    last: (i64, u32),
+    sample_bytes: usize,
+    dialect: Dialect,
+    lines: Lines,
 }
 
 impl<'o> Writer<'o> {
     #[must_use]
     pub fn new(format: Format, query: &Query, out: &'o mut Out<'o>) -> Self {
+        let dialect = if let Format::Csv(dialect) = format { dialect } else { Dialect::PLAIN };
         Self {
             format,
             collection: query.collection.to_string(),
             by: query.by.iter().map(ToString::to_string).collect(),
             aggregates: query.aggregates.iter().map(ToString::to_string).collect(),
             out,
-            text: Vec::new(),
+            text: Vec::from(if dialect.byte_order_mark { "\u{feff}" } else { "" }),
             results: 0,
             columns: None,
             sample: Vec::new(),
-            last: (i64::MIN, 0),
+            sample_bytes: 0,
+            dialect,
+            lines: Lines::default(),
         }
     }
 
@@ -93,8 +145,8 @@ impl<'o> Writer<'o> {
         match self.format {
             Format::Json if self.results == 0 => self.text.extend_from_slice(b"[]\n"),
             Format::Json => self.text.extend_from_slice(b"\n]\n"),
-            Format::Csv => self.write_sample(),
-            Format::JsonLines | Format::LineProtocol => {}
+            Format::Csv(_) => self.write_sample(),
+            Format::JsonLines | Format::LineProtocol | Format::Prometheus => {}
         }
         if !self.text.is_empty() {
             (self.out)(std::mem::take(&mut self.text));
@@ -127,43 +179,12 @@ impl<'o> Writer<'o> {
             }
         }
         if !columns.is_empty() {
-            csv_line(&mut self.text, columns.iter().map(String::as_str).chain(["_more"]));
+            self.dialect.line(&mut self.text, columns.iter().map(String::as_str).chain(["_more"]));
         }
         for row in std::mem::take(&mut self.sample) {
-            write_row(&mut self.text, &columns, row);
+            write_row(&mut self.text, self.dialect, &columns, row);
         }
         self.columns = Some(columns);
-    }
-
-    fn line(&mut self, item: &Item<'_>) {
-        let mut fields: Vec<u8> = Vec::new();
-        each_field(item.payload, &mut |name, kind, value| {
-            let text = match kind {
-                Kind::Number if value.parse::<f64>().is_ok_and(f64::is_finite) => value.to_owned(),
-                Kind::Word if value != "null" => value.to_owned(),
-                Kind::Word | Kind::Number => return,
-                Kind::String | Kind::Object | Kind::Array => {
-                    format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
-                }
-            };
-            if !fields.is_empty() {
-                fields.push(b',');
-            }
-            fields.extend_from_slice(format!("{}={text}", escaped(name)).as_bytes());
-        });
-        if fields.is_empty() {
-            return;
-        }
-        self.text.extend_from_slice(escaped(&self.collection).as_bytes());
-        self.text.extend_from_slice(format!(",topic={}", escaped(&item.origin.topic)).as_bytes());
-        for (name, value) in item.origin.tags.iter().filter(|(_, value)| !value.is_empty()) {
-            self.text.extend_from_slice(format!(",{}={}", escaped(name), escaped(value)).as_bytes());
-        }
-        self.text.push(b' ');
-        self.text.append(&mut fields);
-        self.last = if self.last.0 == item.time { (item.time, self.last.1 + 1) } else { (item.time, 0) };
-        let nanoseconds = i128::from(item.time) * 1_000_000 + i128::from(self.last.1);
-        self.text.extend_from_slice(format!(" {nanoseconds}\n").as_bytes());
     }
 }
 
@@ -174,14 +195,18 @@ impl Sink for Writer<'_> {
                 self.begin();
                 put_json(&mut self.text, item);
             }
-            Format::LineProtocol => self.line(item),
-            Format::Csv => {
-                let row = row_of(item);
+            Format::Prometheus => unreachable!("gauges are not written reading by reading"),
+            Format::LineProtocol => {
+                self.text.extend(self.lines.line(&self.collection, item).unwrap_or_default().bytes())
+            }
+            Format::Csv(_) => {
+                let row = row_of(item, self.dialect);
                 match &self.columns {
-                    Some(columns) => write_row(&mut self.text, columns, row),
+                    Some(columns) => write_row(&mut self.text, self.dialect, columns, row),
                     None => {
                         self.sample.push(row);
-                        if self.sample.len() >= SAMPLE {
+                        self.sample_bytes += item.payload.len();
+                        if self.sample.len() >= SAMPLE || self.sample_bytes > SAMPLE_BYTES {
                             self.write_sample();
                         }
                     }
@@ -192,16 +217,16 @@ impl Sink for Writer<'_> {
     }
 
     fn bucket(&mut self, bucket: &Bucket<'_>) -> bool {
-        if matches!(self.format, Format::Csv | Format::LineProtocol) {
+        if matches!(self.format, Format::Csv(_) | Format::LineProtocol) {
             let start = bucket.start.map(|start| start.to_string());
             if self.results == 0 {
                 let names = self.by.iter().chain(&self.aggregates).map(String::as_str);
-                csv_line(&mut self.text, start.as_ref().map(|_| "_start").into_iter().chain(names));
+                self.dialect.line(&mut self.text, start.as_ref().map(|_| "_start").into_iter().chain(names));
             }
             self.results += 1;
-            let values: Vec<String> = bucket.values.iter().map(ToString::to_string).collect();
+            let values: Vec<String> = bucket.values.iter().map(|value| self.dialect.value(value)).collect();
             let group = bucket.group.iter().map(|name| &**name);
-            csv_line(
+            self.dialect.line(
                 &mut self.text,
                 start.as_deref().into_iter().chain(group).chain(values.iter().map(String::as_str)),
             );
@@ -221,6 +246,10 @@ impl Sink for Writer<'_> {
         self.text.extend_from_slice(format!("{{{}}}", members.join(", ")).as_bytes());
         self.end()
     }
+}
+
+const fn time_name(item: &Item<'_>) -> &'static str {
+    if item.measured { "_measured_at" } else { "_received_at" }
 }
 
 /// Appends JSON with its line breaks as spaces. In strings there are none: they are escaped there.
@@ -255,9 +284,9 @@ pub fn put_json(out: &mut Vec<u8>, item: &Item<'_>) {
             more.push("\"_encoding\": \"base64\"".to_owned());
         }
     }
-    out.extend_from_slice(
-        format!("\"_topic\": {}, \"_received_at\": {}", quoted(&item.origin.topic), item.time).as_bytes(),
-    );
+    out.extend_from_slice(b"\"_topic\": ");
+    serde_json::to_writer(&mut *out, &*item.origin.topic).expect("memory takes it");
+    write!(out, ", \"{}\": {}", time_name(item), item.time).expect("memory takes it");
     if !item.origin.tags.is_empty() {
         let tags: Vec<_> = item
             .origin
@@ -305,19 +334,24 @@ fn value_text(text: &str, found: Found) -> String {
 }
 
 /// Names and values of a reading, those of every reading first.
-fn row_of(item: &Item<'_>) -> Vec<(String, String)> {
+fn row_of(item: &Item<'_>, dialect: Dialect) -> Vec<(String, String)> {
     let mut row = vec![
-        ("_received_at".to_owned(), item.time.to_string()),
+        (time_name(item).to_owned(), item.time.to_string()),
         ("_topic".to_owned(), item.origin.topic.to_string()),
     ];
     row.extend(item.origin.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())));
-    each_field(item.payload, &mut |name, _, value| row.push((name.to_owned(), value.to_owned())));
+    each_field(item.payload, &mut |name, kind, value| {
+        row.push((
+            name.to_owned(),
+            if kind == Kind::Number { dialect.number(value) } else { value.to_owned() },
+        ));
+    });
     row
 }
 
 /// A line of a CSV; what has no column goes to the last as JSON, as does a field whose column is taken: by what every
 /// reading has, by a tag, or by a field of the same name.
-fn write_row(out: &mut Vec<u8>, columns: &[String], row: Vec<(String, String)>) {
+fn write_row(out: &mut Vec<u8>, dialect: Dialect, columns: &[String], row: Vec<(String, String)>) {
     let mut values: Vec<Option<String>> = vec![None; columns.len()];
     let mut more = Vec::new();
     for (name, value) in row {
@@ -328,34 +362,7 @@ fn write_row(out: &mut Vec<u8>, columns: &[String], row: Vec<(String, String)>) 
     }
     let more = if more.is_empty() { String::new() } else { format!("{{{}}}", more.join(", ")) };
     let values = values.iter().map(|value| value.as_deref().unwrap_or_default());
-    csv_line(out, values.chain([more.as_str()]));
-}
-
-fn csv_line<'v>(out: &mut Vec<u8>, values: impl Iterator<Item = &'v str>) {
-    for (at, value) in values.enumerate() {
-        if at > 0 {
-            out.push(b',');
-        }
-        if value.contains([',', '"', '\n', '\r']) {
-            out.extend_from_slice(format!("\"{}\"", value.replace('"', "\"\"")).as_bytes());
-        } else {
-            out.extend_from_slice(value.as_bytes());
-        }
-    }
-    out.extend_from_slice(b"\r\n");
-}
-
-/// A name or a tag's value of line protocol.
-fn escaped(name: &str) -> String {
-    let mut out = String::new();
-    for c in name.chars() {
-        match c {
-            ',' | '=' | ' ' | '\\' => out.extend(['\\', c]),
-            '\n' | '\r' | '\t' => out.push('_'),
-            c => out.push(c),
-        }
-    }
-    out
+    dialect.line(out, values.chain([more.as_str()]));
 }
 
 fn quoted(text: &str) -> String {
@@ -408,8 +415,10 @@ mod tests {
 
     #[test]
     fn csv_has_a_column_for_each_field() {
-        let text =
-            written(Format::Csv, &[br#"{"a": 1.50, "b": {"c": "x,y"}}"#, br#"{"a": 2, "d": [1, 2]}"#, b"7"]);
+        let text = written(
+            Format::Csv(Dialect::PLAIN),
+            &[br#"{"a": 1.50, "b": {"c": "x,y"}}"#, br#"{"a": 2, "d": [1, 2]}"#, b"7"],
+        );
         let expected = "_received_at,_topic,site,a,b.c,d,payload,_more\r\n\
             1791754335817,s/a b,\"n,1\",1.50,\"x,y\",,,\r\n\
             1791754335817,s/a b,\"n,1\",2,,\"[1, 2]\",,\r\n\
@@ -434,7 +443,7 @@ mod tests {
     fn a_payload_takes_no_column_that_is_not_its_own() {
         let payload =
             br#"{"_topic": "evil", "_received_at": 5, "site": "elsewhere", "_more": 1, "value": 3}"#;
-        let text = written(Format::Csv, &[payload]);
+        let text = written(Format::Csv(Dialect::PLAIN), &[payload]);
         let expected = "_received_at,_topic,site,value,_more\r\n\
             1791754335817,s/a b,\"n,1\",3,\"{\"\"_topic\"\": \"\"evil\"\", \"\"_received_at\"\": \"\"5\"\", \
             \"\"site\"\": \"\"elsewhere\"\", \"\"_more\"\": \"\"1\"\"}\"\r\n";

@@ -164,15 +164,28 @@ pub(super) fn leaves(text: &[u8], leaf: &mut dyn FnMut(&str, Found)) -> bool {
 /// The elements of a valid JSON array, each as it was written; `None` for another value.
 #[must_use]
 pub fn elements(json: &str) -> Option<impl Iterator<Item = &str>> {
-    let inside = json.trim().strip_prefix('[')?.strip_suffix(']')?;
-    let mut walk = Walk { text: inside.as_bytes(), at: 0, slots: 0 };
+    Some(values(json.trim().strip_prefix('[')?.strip_suffix(']')?))
+}
+
+/// Names and values of the members of a valid JSON object; `None` for another value.
+#[must_use]
+pub fn members(json: &str) -> Option<impl Iterator<Item = (String, &str)>> {
+    let mut parts = values(json.trim().strip_prefix('{')?.strip_suffix('}')?);
     Some(std::iter::from_fn(move || {
+        let name = parts.next()?.strip_prefix('"')?.strip_suffix('"')?;
+        Some((unescape(name.as_bytes()), parts.next()?))
+    }))
+}
+
+/// JSON values with a comma or a colon after each.
+fn values(text: &str) -> impl Iterator<Item = &str> {
+    let mut walk = Walk { text: text.as_bytes(), at: 0, slots: 0 };
+    std::iter::from_fn(move || {
         let found = walk.value(&[])?;
         walk.white();
-        // The comma.
         walk.at += 1;
-        inside.get(found.start..found.end)
-    }))
+        text.get(found.start..found.end)
+    })
 }
 
 /// The kind of the value that begins with this byte.

@@ -3,6 +3,7 @@
 //! `walk` reads one series, `merge` puts many in order within bounded memory, `buckets` aggregates. No read
 //! transaction is open while a result is handed out, so a slow reader holds nothing in the file.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -20,9 +21,13 @@ use super::registry::Origin;
 use super::snapshot::{Member, Snapshot};
 use super::store::SeriesStore;
 use super::value::Value;
-use super::walk::{Context, Order};
+use super::walk::{Context, Order, Walk};
 use super::window::Alignment;
 use crate::store::StoreError;
+
+/// Runs and readings of a series that its fields are learnt from.
+const SAMPLED_RUNS_MAX: usize = 16;
+const SAMPLED_READINGS: usize = 1024;
 
 /// What is asked of a collection.
 #[derive(Clone, Debug, Default)]
@@ -38,6 +43,8 @@ pub struct Query {
     pub topic: Option<Box<str>>,
     /// What the caller may read; `None`: everything.
     pub allowed: Option<Allowed>,
+    /// Only these; `None`: any.
+    pub origins: Option<BTreeSet<Origin>>,
     pub condition: Option<Condition>,
     /// Aggregates for each window of so many milliseconds, rather than for all time.
     pub every_ms: Option<i64>,
@@ -55,8 +62,10 @@ pub struct Query {
 
 impl Query {
     /// Whether readings of this origin may be among the results.
-    pub(super) fn takes(&self, origin: &Origin) -> bool {
+    #[must_use]
+    pub fn takes(&self, origin: &Origin) -> bool {
         self.topic.as_deref().is_none_or(|filter| takes(filter, &origin.topic))
+            && self.origins.as_ref().is_none_or(|origins| origins.contains(origin))
             && self.allowed.as_ref().is_none_or(|allowed| allowed.takes(&origin.topic))
             && self.condition.as_ref().is_none_or(|condition| condition.decide(origin) != Some(false))
     }
@@ -251,6 +260,41 @@ impl<'s> Scan<'s> {
             .each_reading(&mut self.0, |batch, row| {
                 each(&batch.item(row), batch.fields.iter().map(|values| values.at(row)).collect())
             })
+    }
+
+    /// Shows a payload of each form among a series' newest readings before the query's end.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn samples(
+        &mut self,
+        member: &Member,
+        query: &Query,
+        each: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), QueryError> {
+        let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(i64::MIN..query.span().end));
+        let (mut payload, mut runs, mut readings) = (Vec::new(), 0, 0);
+        while runs < SAMPLED_RUNS_MAX
+            && readings < SAMPLED_READINGS
+            && let Some((chunk, rows)) = walk.peek(&mut self.0)?
+        {
+            let is_asked = |row: &usize| {
+                chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
+            };
+            let mut shapes = BTreeSet::new();
+            for row in rows.iter().copied().filter(is_asked) {
+                readings += 1;
+                if shapes.insert(chunk.shape(row)) {
+                    payload.clear();
+                    chunk.payload(row, &mut payload);
+                    each(&payload);
+                }
+            }
+            runs += usize::from(!shapes.is_empty());
+            let count = rows.len();
+            walk.advance(count);
+        }
+        Ok(())
     }
 
     /// Shows aggregates, by time and group.

@@ -9,7 +9,7 @@ use super::offsets::Offsets;
 use super::registry::{Extent, SeriesId, read_series};
 use super::store::{FILE_BYTES_MIN, SeriesStore};
 use crate::ids::RowKey;
-use crate::store::{Disk, StoreError};
+use crate::store::{StoreError, set_aside};
 
 /// The offset of the first migrated reading. Chunks of format 1 claim 0, which thus has no entry in the index.
 const MIGRATED_FIRST: u64 = 1;
@@ -110,15 +110,4 @@ fn number(key: &[u8]) -> Option<u32> {
 
 fn eight_bytes(page: &Page, key: &[u8]) -> Result<Option<[u8; 8]>, StoreError> {
     Ok(page.get(key)?.and_then(|value| value.try_into().ok()))
-}
-
-/// Renames a damaged file, and keeps the last three such.
-fn set_aside(disk: &dyn Disk, name: &str) -> std::io::Result<String> {
-    let prefix = format!("{name}.damaged-");
-    let mut numbers: Vec<u64> =
-        disk.list()?.iter().filter_map(|found| found.strip_prefix(&prefix)?.parse().ok()).collect();
-    numbers.sort_unstable();
-    numbers.iter().rev().skip(2).try_for_each(|number| disk.remove(&format!("{prefix}{number}")))?;
-    let aside = format!("{prefix}{}", numbers.last().map_or(1, |last| last.saturating_add(1)));
-    disk.rename(name, &aside).map(|()| aside)
 }

@@ -235,6 +235,10 @@ impl Registry {
         self.series.iter().map(|(id, series)| (*id, series))
     }
 
+    pub fn add_collection(&mut self, name: &str) {
+        self.count.entry(name.into()).or_default();
+    }
+
     /// Names of all collections that have, or had, a series.
     pub fn collections(&self) -> impl Iterator<Item = &str> {
         self.count.keys().map(|name| &**name)

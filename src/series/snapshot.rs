@@ -3,6 +3,7 @@
 //! A snapshot pins nothing in the file. Readings that are flushed later have offsets beyond their series' extent and
 //! are skipped in chunks, so a query sees each reading once, however many flushes pass.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::database::SeriesFile;
@@ -17,6 +18,7 @@ use crate::store::StoreError;
 pub struct Snapshot {
     pub(super) file: Arc<SeriesFile>,
     pub(super) members: Vec<Member>,
+    pub(super) collections: BTreeSet<Box<str>>,
 }
 
 /// One series of a snapshot.
@@ -28,6 +30,11 @@ pub struct Member {
 }
 
 impl Snapshot {
+    /// The names of all collections.
+    pub fn collections(&self) -> impl Iterator<Item = &str> {
+        self.collections.iter().map(|name| &**name)
+    }
+
     #[must_use]
     pub fn members(&self) -> &[Member] {
         &self.members
@@ -58,7 +65,8 @@ impl SeriesStore {
 
     /// The same for readings from `offset` on.
     pub(super) fn snapshot_from(&self, query: &Query, offset: u64) -> Result<Option<Snapshot>, QueryError> {
-        if !query.all_collections && !self.collections().contains(&query.collection) {
+        let collections = self.collections();
+        if !query.all_collections && !collections.contains(&query.collection) {
             return Ok(None);
         }
         let file = self.file().ok_or(StoreError::NotOpen)?;
@@ -72,6 +80,6 @@ impl SeriesStore {
                 && series.origin.as_ref().is_none_or(|origin| query.takes(origin));
             wanted.then(|| Member { id, series: series.clone(), tail: tail.to_vec() })
         });
-        Ok(Some(Snapshot { file, members: members.collect() }))
+        Ok(Some(Snapshot { file, members: members.collect(), collections }))
     }
 }

@@ -30,6 +30,9 @@ use crate::store::{Disk, StoreError};
 /// Least cap of the file. Less would not hold what comes between two flushes beside what they replace.
 pub(super) const FILE_BYTES_MIN: u64 = 16 << 20;
 
+/// Collections that no configuration names, beyond which a write makes no more.
+pub const UNCONFIGURED_MAX: usize = 8;
+
 /// What holds for one collection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Rules {
@@ -475,13 +478,28 @@ impl SeriesStore {
     pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
         let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time).into_iter().cloned().collect();
         let member = Member { id, series: self.registry.get(id)?.clone(), tail };
-        let snapshot = Snapshot { file: self.file()?, members: Vec::new() };
+        let snapshot = Snapshot { file: self.file()?, members: Vec::new(), collections: BTreeSet::new() };
         let (query, mut found) = (Query { newest_first: true, ..Query::default() }, None);
         let read = Scan::new(&snapshot, &mut &*self).readings(&[&member], &query, &mut |item| {
             found = Some((item.time, Bytes::copy_from_slice(item.payload)));
             false
         });
         read.ok().and(found)
+    }
+
+    /// Makes a collection for a write, unless it exists.
+    ///
+    /// # Errors
+    /// There are too many that no configuration names.
+    pub fn admit(&mut self, name: &str) -> Result<(), String> {
+        let known = self.collections();
+        if !known.contains(name) && known.len() - self.options.collections.len() >= UNCONFIGURED_MAX {
+            return Err(format!(
+                "{UNCONFIGURED_MAX} collections exist without configuration; add [collection.{name}] to gateway.toml and reload"
+            ));
+        }
+        self.registry.add_collection(name);
+        Ok(())
     }
 
     /// Names of the collections: those that are configured, and those that hold something.

@@ -8,7 +8,7 @@ use foldhash::quality::FixedState;
 
 use super::chunk::Row;
 use super::clock::EstimatedBy;
-use super::query::QueryError;
+use super::query::{Item, QueryError};
 use super::registry::{Origin, SeriesId};
 use super::retention::{Cause, Removal};
 use super::snapshot::Member;
@@ -34,6 +34,21 @@ pub struct Reading {
     pub replayed: bool,
     pub origin: Origin,
     pub payload: Bytes,
+}
+
+impl Reading {
+    /// As a query would show it.
+    #[must_use]
+    pub fn item(&self) -> Item<'_> {
+        let measured = self.measured_at.is_some();
+        Item {
+            time: self.measured_at.unwrap_or(self.time),
+            estimated: self.estimated.is_some() && !measured,
+            measured,
+            origin: &self.origin,
+            payload: &self.payload,
+        }
+    }
 }
 
 /// A reading in the tail.

@@ -26,8 +26,8 @@ fn route(name: &str, filter: &str, durability: Durability) -> Route {
         filters: vec![Filter::parse(filter).unwrap()],
         collection: "readings".to_owned(),
         tags: BTreeMap::new(),
-        topic_regex: None,
         durability,
+        ..Route::default()
     }
 }
 

@@ -43,8 +43,8 @@ fn config() -> Config {
         filters: vec![Filter::parse(ROUTE).expect("the filter is valid")],
         collection: COLLECTION.to_owned(),
         tags: BTreeMap::new(),
-        topic_regex: None,
         durability: Durability::Ack,
+        ..Route::default()
     }];
     config
 }

@@ -26,10 +26,15 @@ pub(crate) fn collection_plans(config: &Config, flash_quota_bytes: u64) -> Vec<C
             }
         }
     }
-    let bytes_max = flash_quota_bytes / 4 / (filters.len().max(1) as u64);
-    let messages_max = u32::try_from(bytes_max / READING_BYTES_MIN).unwrap_or(u32::MAX);
-    let bounds = QueueBounds { messages_max, bytes_max, overflow: Overflow::DropOldest };
+    let bounds = bounds(flash_quota_bytes, filters.len());
     filters.into_iter().map(|(name, filters)| CollectionPlan { name: name.into(), filters, bounds }).collect()
+}
+
+/// What may wait for each of so many collections.
+pub(super) fn bounds(flash_quota_bytes: u64, collections: usize) -> QueueBounds {
+    let bytes_max = flash_quota_bytes / 4 / (collections.max(1) as u64);
+    let messages_max = u32::try_from(bytes_max / READING_BYTES_MIN).unwrap_or(u32::MAX);
+    QueueBounds { messages_max, bytes_max, overflow: Overflow::DropOldest }
 }
 
 /// The shortest interval of each collection's routes that have one.

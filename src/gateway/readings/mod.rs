@@ -6,6 +6,7 @@
 //! row log when the interval is over, which costs one, and they are flushed with all others.
 
 pub(super) mod collections;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -81,6 +81,11 @@ pub(crate) async fn answer(
         Operation::TailTopic => return tail_topic(core, call, caller),
         Operation::Collections => ok(&all_collections(core).await),
         Operation::Collection => collection(core, call, &caller).await,
+        Operation::InfluxPing
+        | Operation::InfluxQuery
+        | Operation::InfluxForm
+        | Operation::InfluxWrite
+        | Operation::InfluxWrite2 => return super::influx::answer(core, call, caller, request).await,
         Operation::QueryCollection => return query(core, call, caller).await.unwrap_or_else(whole),
         Operation::TailCollection => return tail(core, call, caller).await.unwrap_or_else(whole),
         Operation::DeleteReadings => delete(core, call).await.unwrap_or_else(|refusal| refusal),
@@ -323,7 +328,7 @@ fn too_many() -> hyper::Response<AnswerBody> {
 }
 
 /// What a query finds, in pieces: the first decides about the answer's status.
-async fn found(
+pub(super) async fn found(
     mut pieces: mpsc::Receiver<Piece>,
     content_type: &'static str,
     place: OwnedSemaphorePermit,

@@ -5,6 +5,7 @@ mod admission;
 pub(super) mod api;
 pub(super) mod body;
 pub(super) mod followers;
+mod influx;
 pub(super) mod places;
 mod visitor;
 
@@ -97,6 +98,7 @@ async fn answer(
     if hosts > 1 || hosts == 0 && request.version() == Version::HTTP_11 {
         return Err(Response::error(400, "an HTTP/1.1 request needs exactly one Host header"));
     }
+    let request = influx::with_basic_login(request);
     let (route, names) = routes::find(request.method().as_str(), request.uri().path())?;
     let mut entry = AuditEntry {
         audit: &core.guard.audit,

@@ -73,6 +73,7 @@ pub(crate) async fn take_answers(
                 }
                 core.gateway.borrow_mut().report_damage(now, &damage);
             }
+            SeriesAnswer::Written(bytes) => core.gateway.borrow_mut().flash_written(now, bytes),
             SeriesAnswer::Removed(removals) => core.gateway.borrow_mut().report_removals(now, &removals),
             SeriesAnswer::Closed(result) => {
                 if let Err(error) = result {

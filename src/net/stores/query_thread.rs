@@ -8,7 +8,7 @@ use std::{io, thread};
 use tokio::sync::mpsc;
 
 use super::series_thread::{Failure, PIECES_MAX, Piece, SeriesThread};
-use crate::series::{Format, Out, Query, QueryError, Snapshot, Source, Writer, run};
+use crate::series::{Format, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run};
 
 /// A query may work so long for one piece of its answer, unless it says otherwise. An export that flows has no limit.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
@@ -21,7 +21,8 @@ impl SeriesThread {
     /// When the system makes no thread.
     pub fn query(&self, query: Query, format: Format) -> io::Result<mpsc::Receiver<Piece>> {
         self.work(query.time_limit, move |source, out| {
-            let mut writer = Writer::new(format, &query, out);
+            if format == Format::Prometheus { out(gauges(&query, source)?.into_bytes()); return Ok(()); }
+let mut writer = Writer::new(format, &query, out);
             let report = run(&query, source, &mut writer)?;
             if report.damaged > 0 {
                 tracing::warn!(collection = %query.collection, chunks = report.damaged, "chunks do not verify and were left out");
@@ -38,7 +39,7 @@ impl SeriesThread {
     pub fn work(
         &self,
         limit: Option<Duration>,
-        job: impl FnOnce(&mut dyn Source, &mut Out<'_>) -> Result<(), QueryError> + Send + 'static,
+        job: impl FnOnce(&mut dyn Source, &mut Out<'_>) -> Result<(), Failure> + Send + 'static,
     ) -> io::Result<mpsc::Receiver<Piece>> {
         let (pieces, outgoing) = mpsc::channel(PIECES_MAX);
         let owner = self.clone();
@@ -53,13 +54,21 @@ impl SeriesThread {
                 since.set(Instant::now());
                 is_taken
             });
-            if let Err(error) = done {
-                let status = if matches!(error, QueryError::NoCollection(_)) { 404 } else { 503 };
+            if let Err(failure) = done {
                 // The caller may be gone.
-                drop(pieces.blocking_send(Err(Failure { status, why: error.to_string() })));
+                drop(pieces.blocking_send(Err(failure)));
             }
         })?;
         Ok(outgoing)
+    }
+}
+
+impl From<QueryError> for Failure {
+    fn from(error: QueryError) -> Self {
+        Self {
+            status: if matches!(error, QueryError::NoCollection(_)) { 404 } else { 503 },
+            why: error.to_string(),
+        }
     }
 }
 

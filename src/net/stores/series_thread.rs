@@ -24,8 +24,8 @@ use crate::ingest::route::Route;
 use crate::ingest::{Collector, Taken, overview};
 use crate::series::copy::SeriesBite;
 use crate::series::{
-    Item, Query, QueryError, Removal, Rules, SeriesStore, Snapshot, StreamPage, StreamStart, put_json, takes,
-    wants,
+    Query, QueryError, Reading, Removal, Rules, SeriesStore, Snapshot, StreamPage, StreamStart, put_json,
+    takes, wants,
 };
 use crate::store::StoreError;
 
@@ -53,6 +53,7 @@ pub(crate) struct Failure {
 }
 
 enum Request {
+    Admit(Box<str>, oneshot::Sender<Result<(), String>>),
     Stream(Box<StreamRead>),
     Series(Vec<SeriesRequest>),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
@@ -85,6 +86,8 @@ pub enum SeriesAnswer {
     Failing(String),
     Damaged(Vec<String>),
     Removed(Vec<Removal>),
+    /// Bytes that went to the flash since the last such answer.
+    Written(u64),
     Closed(Result<(), String>),
 }
 
@@ -111,6 +114,7 @@ impl SeriesThread {
             collector,
             followers: Vec::new(),
             readers: Vec::new(),
+            told_bytes: 0,
             correct: None,
             retry_at: None,
             pause: PAUSE_MIN,
@@ -145,6 +149,13 @@ impl SeriesThread {
         let (reply, answer) = oneshot::channel();
         self.send(Request::Stream(Box::new(StreamRead { query, start, wait, reply })));
         answer.await.unwrap_or(Err(QueryError::Gone))
+    }
+
+    /// See [`SeriesStore::admit`].
+    pub async fn admit(&self, collection: &str) -> Result<(), String> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Request::Admit(collection.into(), reply));
+        answer.await.unwrap_or_else(|_| Err("the gateway is stopping".to_owned()))
     }
 
     /// Readings as they come, a line of JSON each.
@@ -212,6 +223,8 @@ struct Owner {
     followers: Vec<(Box<Query>, to_core::Sender<Piece>)>,
     /// Readers of streams that wait at the end.
     readers: Vec<StreamRead>,
+    /// Bytes written that the flash budget knows of.
+    told_bytes: u64,
     /// A correction of times that did not succeed yet.
     correct: Option<i64>,
     /// What failed is tried again then, whatever requests come.
@@ -233,6 +246,7 @@ impl Owner {
                     requests.into_iter().for_each(|request| self.act(request));
                     self.wake_readers();
                 }
+                Ok(Request::Admit(name, reply)) => drop(reply.send(self.store.admit(&name))),
                 Ok(Request::Stream(read)) => {
                     self.readers.retain(|read| !read.reply.is_closed());
                     self.read_stream(*read);
@@ -318,7 +332,7 @@ impl Owner {
             SeriesRequest::Forget { collection, before } => self.store.forget(&collection, before),
             SeriesRequest::Flush { parts, now_ms } => {
                 let flushed = self.store.flush(now_ms, &parts);
-                self.tell_losses();
+                self.tell_core();
                 let answer = match flushed {
                     Ok(()) => SeriesAnswer::Flushed,
                     Err(error) => SeriesAnswer::Failing(error.to_string()),
@@ -336,7 +350,7 @@ impl Owner {
                         "the clock has leapt ahead; retention catches up by a day each hour, so check the date"
                     );
                 }
-                self.tell_losses();
+                self.tell_core();
             }
             SeriesRequest::Correct { ahead_ms } => {
                 tracing::info!("the clock is trusted; estimated times are corrected");
@@ -347,23 +361,16 @@ impl Owner {
     }
 
     fn take(&mut self, taken: Taken) {
-        if !self.followers.is_empty() {
-            self.tell_followers(&taken);
+        for reading in self.collector.readings(&taken, &self.store) {
+            self.tell_followers(&reading);
+            self.store.push(reading);
         }
-        self.collector.take(taken, &mut self.store);
     }
 
-    fn tell_followers(&mut self, taken: &Taken) {
-        let origin = self.collector.origin(&taken.collection, &taken.topic);
-        let item = Item {
-            time: taken.received_at,
-            estimated: taken.estimated.is_some(),
-            measured: false,
-            origin: &origin,
-            payload: &taken.payload,
-        };
+    fn tell_followers(&mut self, reading: &Reading) {
+        let item = reading.item();
         self.followers.retain(|(query, pieces)| {
-            if *query.collection != *taken.collection || !wants(query, &item) {
+            if *query.collection != *reading.collection || !wants(query, &item) {
                 return !pieces.is_closed();
             }
             let mut line = Vec::new();
@@ -378,7 +385,7 @@ impl Owner {
     fn recover(&mut self, what: &'static str, error: &StoreError) {
         tracing::error!(%error, "{what}");
         if self.store.reopen().is_ok() {
-            self.tell_losses();
+            self.tell_core();
         }
         self.retry_if_needed();
     }
@@ -400,7 +407,7 @@ impl Owner {
             tracing::error!(%error, "the file of the collections does not open");
             return self.retry_if_needed();
         }
-        self.tell_losses();
+        self.tell_core();
         self.correct();
     }
 
@@ -415,7 +422,12 @@ impl Owner {
         }
     }
 
-    fn tell_losses(&mut self) {
+    fn tell_core(&mut self) {
+        let written = self.store.counters().bytes_written;
+        let untold = written - std::mem::replace(&mut self.told_bytes, written);
+        if untold > 0 {
+            drop(self.answers.blocking_send(SeriesAnswer::Written(untold)));
+        }
         let removals = self.store.take_removals();
         if !removals.is_empty() {
             drop(self.answers.blocking_send(SeriesAnswer::Removed(removals)));

@@ -3,6 +3,9 @@
 //! a query on the command line and over HTTP.
 
 mod bad_input;
+mod formats;
+mod influx;
 mod ingest;
 mod plant;
 mod queries;
+mod starts;

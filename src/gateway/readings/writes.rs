@@ -1,0 +1,69 @@
+//! Writes of line protocol: each is a message on `influx/DATABASE`, which the collection of that name takes.
+
+use super::collections::bounds;
+use crate::auth::{Identity, Rights};
+use crate::gateway::{DirectPublish, Gateway, PublishRefused, Ticket};
+use crate::ingest::DATABASE_TOPICS;
+use crate::message::Assurance;
+use crate::series::UNCONFIGURED_MAX;
+use crate::time::Now;
+
+/// Bytes of lines that wait for a flush. In memory their readings take several times as much.
+const WAITING_BYTES_MAX: u64 = 1 << 20;
+/// What a message is charged beyond its body, at most.
+const OVERHEAD_BYTES: u64 = 1 << 10;
+
+impl Gateway {
+    /// Asked before a write makes a collection.
+    ///
+    /// # Errors
+    /// The ACL does not let the user publish to the database's topic.
+    pub fn may_write_lines(
+        &mut self,
+        now: Now,
+        database: &str,
+        user_name: Option<&str>,
+    ) -> Result<(), PublishRefused> {
+        let client = Identity { username: user_name, client_identifier: "" };
+        let rights = Rights { acl: self.acl.as_ref(), denials: &self.tally.denials, at: now.wall, client };
+        if rights.publish(&format!("{DATABASE_TOPICS}{database}")) {
+            Ok(())
+        } else {
+            Err(PublishRefused::NotAllowed)
+        }
+    }
+
+    /// Bytes of a message of lines that fits any collection.
+    #[must_use]
+    pub fn lines_bytes_max(&self) -> usize {
+        let collections = self.broker.collections().count().max(UNCONFIGURED_MAX);
+        let half = bounds(self.broker.flash_quota_bytes(), collections).bytes_max / 2;
+        usize::try_from(half).unwrap_or(usize::MAX).min(self.message_bytes_max())
+    }
+
+    /// Publishes lines for a collection, as [`Gateway::publish`] does.
+    ///
+    /// # Errors
+    /// Also [`PublishRefused::Congested`] while the collection has no room: a write never pushes out what was acknowledged.
+    pub fn write_lines(
+        &mut self,
+        now: Now,
+        database: &str,
+        user_name: Option<&str>,
+        lines: &str,
+    ) -> Result<Ticket, PublishRefused> {
+        let topic = format!("{DATABASE_TOPICS}{database}");
+        self.readings.retain(&self.broker);
+        let unconfigured = bounds(self.broker.flash_quota_bytes(), UNCONFIGURED_MAX);
+        let (index, bounds) = self.broker.bind_collection(now, database, &topic, unconfigured);
+        let (messages, bytes, _) = self.broker.unsettled_readings(index);
+        let fits =
+            messages < bounds.messages_max && bytes + lines.len() as u64 + OVERHEAD_BYTES <= bounds.bytes_max;
+        if !fits || bytes > WAITING_BYTES_MAX {
+            self.readings.wanted |= self.readings.flushing.is_none();
+            return Err(PublishRefused::Congested);
+        }
+        let (body, assurance) = (lines.as_bytes(), Assurance::AtLeastOnce);
+        self.publish(now, DirectPublish { user_name, topic: &topic, body, assurance, retain: false })
+    }
+}

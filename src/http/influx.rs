@@ -1,0 +1,136 @@
+//! The routes of InfluxDB 1.x. Its clients send parameters that mean nothing here, so unknown ones are ignored.
+
+use super::query_string::pairs;
+use super::routes::{Access, Answer, Call, Operation, PLAIN, Parameter, Route, text};
+use crate::documents::Shape;
+use crate::influx::{self, DATABASE_OF_ALL};
+use crate::series::Allowed;
+use crate::time::{Now, zone};
+
+/// Characters of a database's name.
+const NAME_CHARS_MAX: usize = 64;
+
+const PRECISION: Parameter = text("precision", "Unit of the lines' times: ns, u, ms, s, m, h [default: ns]");
+
+const QUERY: Route = Route {
+    operation: Operation::InfluxQuery,
+    path: "/query",
+    access: Access::User,
+    name: "influxQuery",
+    summary: "InfluxDB 1.x: answer statements of InfluxQL",
+    parameters: &[
+        text("q", "The statements"),
+        text("db", "A collection [default: gateway, which is all of them]"),
+        text("epoch", "Unit of the answer's times: ns, u, ms, s, m, h [default: RFC 3339]"),
+        text("params", "A JSON object with the values of $name"),
+        text("pretty", "true: a line for each row"),
+    ],
+    answer: Answer::Json(&Shape::Any),
+    errors: &[(400, "No InfluxQL"), (413, "The form is too large"), (503, "Too many queries at once")],
+    ..PLAIN
+};
+
+const WRITE: Route = Route {
+    operation: Operation::InfluxWrite,
+    method: "POST",
+    path: "/write",
+    name: "influxWrite",
+    summary: "InfluxDB 1.x: store lines as readings",
+    parameters: &[text("db", "A collection; the first write makes it"), PRECISION],
+    body: Some("Line protocol, plain or gzip"),
+    errors: &[
+        (204, "All lines are on flash"),
+        (400, "Some lines are wrong; the others are on flash"),
+        (413, "The body is too large"),
+        (503, "Not stored; send it again"),
+    ],
+    ..QUERY
+};
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        operation: Operation::InfluxPing,
+        path: "/ping",
+        access: Access::Public,
+        name: "influxPing",
+        summary: "InfluxDB 1.x: say that the gateway runs",
+        parameters: &[text("verbose", "true: answer 200 with the version")],
+        errors: &[(204, "It runs"), (400, "A parameter cannot be read")],
+        ..QUERY
+    },
+    QUERY,
+    Route {
+        operation: Operation::InfluxForm,
+        method: "POST",
+        name: "influxForm",
+        body: Some("Parameters as a form"),
+        ..QUERY
+    },
+    WRITE,
+    Route {
+        operation: Operation::InfluxWrite2,
+        path: "/api/v2/write",
+        name: "influxWrite2",
+        summary: "InfluxDB 2.x: store lines as readings",
+        parameters: &[text("bucket", "A collection; the first write makes it"), PRECISION],
+        ..WRITE
+    },
+];
+
+/// True for the paths of this module.
+#[must_use]
+pub fn is_influx(path: &str) -> bool {
+    ROUTES.iter().any(|route| route.path == path)
+}
+
+/// The request to `/query` of a URL and a form.
+///
+/// # Errors
+/// What is wrong with a parameter.
+pub fn query(
+    now: Now,
+    call: &Call,
+    form: &[u8],
+    allowed: Option<Allowed>,
+) -> Result<influx::Request, String> {
+    let form: Vec<_> = pairs(&String::from_utf8_lossy(form)).collect::<Result<_, _>>()?;
+    let value = |name: &str| {
+        let mut all = form.iter().chain(&call.parameters);
+        all.find(|(key, value)| key == name && !value.is_empty()).map(|(_, value)| value.clone())
+    };
+    Ok(influx::Request {
+        text: value("q").ok_or("missing required parameter \"q\"")?,
+        parameters: value("params"),
+        database: value("db"),
+        epoch_ns: unit_ns("epoch", value("epoch").as_deref())?,
+        pretty: value("pretty").is_some_and(|pretty| pretty == "true"),
+        now_ms: i64::try_from(now.wall.0).unwrap_or(i64::MAX),
+        allowed,
+        zone: |name| zone::named(name).ok(),
+    })
+}
+
+/// The collection of a write, and the nanoseconds of its precision.
+///
+/// # Errors
+/// What is wrong with a parameter.
+pub fn write(call: &Call) -> Result<(&str, i64), String> {
+    let name =
+        call.parameter("db").or_else(|| call.parameter("bucket")?.split('/').next()).unwrap_or_default();
+    let is_name =
+        name.len() <= NAME_CHARS_MAX && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
+    match name {
+        "" => Err("database is required".to_owned()),
+        DATABASE_OF_ALL => Err(format!("{name} stands for all collections; write to another database")),
+        _ if !is_name => {
+            Err(format!("a database's name has up to {NAME_CHARS_MAX} letters, digits, _ and -"))
+        }
+        _ => Ok((name, unit_ns("precision", call.parameter("precision"))?.unwrap_or(1))),
+    }
+}
+
+fn unit_ns(name: &str, unit: Option<&str>) -> Result<Option<i64>, String> {
+    let read =
+        |unit| influx::unit_ns(unit).ok_or_else(|| format!("{name}: `{unit}` is none of ns, u, ms, s, m, h"));
+    unit.filter(|unit| !matches!(*unit, "" | "rfc3339")).map(read).transpose()
+}

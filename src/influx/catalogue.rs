@@ -1,0 +1,128 @@
+//! Collections in InfluxDB's terms: series with a measurement and tags, and fields with one type each.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::syntax::Names;
+use super::{Error, refuse};
+use crate::ingest::DATABASE_TOPICS;
+use crate::series::{
+    FieldType, MEASUREMENT_TAG, Member, Origin, Path, Place, Query, Scan, Snapshot, field_types,
+};
+
+/// Bytes of the origins that are told apart within shared series.
+const SHARED_BYTES_MAX: usize = 4 << 20;
+/// Fields that are listed.
+const FIELDS_MAX: usize = 1000;
+
+/// The readings of one origin.
+pub(super) struct Series<'s> {
+    member: &'s Member,
+    pub origin: Cow<'s, Origin>,
+}
+
+impl Series<'_> {
+    pub fn measurement(&self) -> &str {
+        self.origin.tag(MEASUREMENT_TAG).unwrap_or_else(|| self.member.collection())
+    }
+
+    /// The topic is a tag, unless it only repeats database and measurement of a write.
+    pub fn tags(&self) -> BTreeMap<&str, &str> {
+        let is_written =
+            self.origin.tag(MEASUREMENT_TAG).is_some() && self.origin.topic.starts_with(DATABASE_TOPICS);
+        let topic = (!is_written).then_some(("topic", &*self.origin.topic));
+        let tags = self.origin.tags.iter().map(|(name, value)| (&**name, &**value));
+        topic
+            .into_iter()
+            .chain(tags.filter(|(name, value)| *name != MEASUREMENT_TAG && !value.is_empty()))
+            .collect()
+    }
+}
+
+/// The series of some measurements; of all, if none is named.
+pub(super) fn series<'s>(
+    snapshot: &'s Snapshot,
+    scan: &mut Scan<'_>,
+    query: &Query,
+    measurements: &[Names],
+) -> Result<Vec<Series<'s>>, Error> {
+    let mut all = Vec::new();
+    for member in snapshot.members() {
+        match member.origin() {
+            Some(origin) => all.push(Series { member, origin: Cow::Borrowed(origin) }),
+            None => all.extend(
+                origins(scan, member, query)?
+                    .into_iter()
+                    .map(|own| Series { member, origin: Cow::Owned(own) }),
+            ),
+        }
+    }
+    all.retain(|series| {
+        measurements.is_empty() || measurements.iter().any(|names| names.has(series.measurement()))
+    });
+    Ok(all)
+}
+
+/// Who has readings in a shared series within the query's span.
+fn origins(scan: &mut Scan<'_>, member: &Member, query: &Query) -> Result<BTreeSet<Origin>, Error> {
+    let (mut origins, mut bytes) = (BTreeSet::new(), 0);
+    scan.fields(&[member], &Query { condition: None, ..query.clone() }, &[], &mut |item, _| {
+        if !origins.contains(item.origin) {
+            bytes += size_of::<Origin>() + item.origin.bytes();
+            origins.insert(item.origin.clone());
+        }
+        bytes <= SHARED_BYTES_MAX
+    })?;
+    if bytes > SHARED_BYTES_MAX {
+        return refuse(format!(
+            "{} has too many series beyond its series_max; ask for a shorter span",
+            member.collection()
+        ));
+    }
+    Ok(origins)
+}
+
+pub(super) fn tag_keys<'a, 's: 'a>(series: impl IntoIterator<Item = &'a Series<'s>>) -> BTreeSet<String> {
+    series.into_iter().flat_map(|series| series.tags().into_keys()).map(str::to_owned).collect()
+}
+
+/// What to ask for to read exactly these series, which are in the order of the snapshot.
+pub(super) fn narrowed<'s>(series: &[&Series<'s>], query: &Query) -> (Vec<&'s Member>, Query) {
+    let mut members: Vec<&Member> = series.iter().map(|series| series.member).collect();
+    members.dedup_by(|one, other| std::ptr::eq(*one, *other));
+    let has_shared = members.iter().any(|member| member.origin().is_none());
+    let origins = has_shared.then(|| series.iter().map(|series| Origin::clone(&series.origin)).collect());
+    (members, Query { origins, ..query.clone() })
+}
+
+/// The fields of the newest readings before the query's end. Where series differ, a number goes before a text.
+pub(super) fn fields(
+    scan: &mut Scan<'_>,
+    series: &[&Series<'_>],
+    query: &Query,
+) -> Result<BTreeMap<String, FieldType>, Error> {
+    let (members, query) = narrowed(series, query);
+    let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
+    for member in members {
+        scan.samples(member, &query, &mut |payload| {
+            field_types(payload, &mut |name, found| {
+                if let Some(known) = fields.get_mut(name) {
+                    *known = found.min(*known);
+                } else if fields.len() < FIELDS_MAX {
+                    fields.insert(name.to_owned(), found);
+                }
+            });
+        })?;
+    }
+    Ok(fields)
+}
+
+/// A field's name is a path, else the name of one member.
+pub(super) fn field_place(name: &str) -> Place {
+    if name == "value" {
+        return Place::default_field();
+    }
+    let mut paths: Vec<Path> = Path::parse(name).into_iter().chain([Path::name(name)]).collect();
+    paths.dedup();
+    Place::Field(paths)
+}

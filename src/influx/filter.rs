@@ -1,0 +1,156 @@
+//! `WHERE`: comparisons of `time` become the span of a query, all else its condition.
+//!
+//! As in InfluxDB a comparison of `time` narrows the span wherever it stands, also under `OR`.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+
+use super::catalogue::field_place;
+use super::syntax::{Cast, Expression, MS, Names};
+use super::{Error, refuse};
+use crate::series::condition::{Arithmetic, Node, Operand, Operator};
+use crate::series::{Condition, Place, Query};
+
+/// What a condition is read against.
+pub(super) struct Filter<'f> {
+    pub now_ms: i64,
+    /// Of dates without an offset; `None`: UTC.
+    pub zone: Option<&'f TimeZone>,
+    /// Names that mean tags; `None`: all do.
+    pub tags: Option<&'f BTreeSet<String>>,
+}
+
+impl Filter<'_> {
+    /// `base` narrowed by a `WHERE`.
+    pub fn apply(&self, base: &Query, condition: Option<&Expression>) -> Result<Query, Error> {
+        let (mut query, mut places) = (base.clone(), Vec::new());
+        if let Some(condition) = condition {
+            query.condition =
+                self.node(condition, &mut query, &mut places)?.map(|root| Condition::of(root, places));
+        }
+        Ok(query)
+    }
+
+    /// `None` for an expression that speaks of time alone.
+    fn node(
+        &self,
+        expression: &Expression,
+        query: &mut Query,
+        places: &mut Vec<Place>,
+    ) -> Result<Option<Node>, Error> {
+        Ok(match expression {
+            Expression::All(parts) | Expression::Any(parts) => {
+                let nodes = parts.iter().filter_map(|part| self.node(part, query, places).transpose());
+                let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
+                let join = if matches!(expression, Expression::All(_)) { Node::All } else { Node::Any };
+                (!nodes.is_empty()).then(|| join(nodes))
+            }
+            Expression::Compare(left, operator, right) if left.is_time() || right.is_time() => {
+                let (operator, moment) =
+                    if left.is_time() { (*operator, right) } else { (mirrored(*operator), left) };
+                narrow(query, operator, self.moment_ns(moment)?)?;
+                None
+            }
+            Expression::Compare(left, operator, right) => {
+                let (left, right) = (self.operand(left, places)?, self.operand(right, places)?);
+                let mut all: Vec<Node> = [&left, &right]
+                    .into_iter()
+                    .filter(|_| *operator == Operator::Unequal)
+                    .map(has_value)
+                    .collect();
+                all.push(Node::Compare(left, *operator, right));
+                Some(Node::All(all))
+            }
+            Expression::Matches(left, positive, pattern) => {
+                let left = self.operand(left, places)?;
+                let (is_there, matches) = (has_value(&left), Node::Matches(left, pattern.clone()));
+                Some(if *positive { matches } else { Node::All(vec![is_there, Node::Not(matches.into())]) })
+            }
+            other => Some(Node::True(self.operand(other, places)?)),
+        })
+    }
+
+    fn operand(&self, expression: &Expression, places: &mut Vec<Place>) -> Result<Operand, Error> {
+        Ok(match expression {
+            Expression::Integer(integer) => Operand::Number(*integer as f64),
+            Expression::Number(number) => Operand::Number(*number),
+            Expression::Text(text) => Operand::Text(text.clone()),
+            Expression::Truth(truth) => Operand::Truth(*truth),
+            Expression::Key(Names::One(name), cast) => {
+                let is_tag = cast.map_or_else(
+                    || self.tags.is_none_or(|tags| tags.contains(name)),
+                    |cast| cast == Cast::Tag,
+                );
+                places.push(if is_tag { Place::Tag(name.as_str().into()) } else { field_place(name) });
+                Operand::Place(places.len() - 1)
+            }
+            Expression::Arithmetic(left, operation, right) => Operand::Arithmetic(
+                self.operand(left, places)?.into(),
+                *operation,
+                self.operand(right, places)?.into(),
+            ),
+            _ => return refuse("a condition compares fields, tags, numbers, texts and booleans"),
+        })
+    }
+
+    fn moment_ns(&self, expression: &Expression) -> Result<i128, Error> {
+        match expression {
+            Expression::Integer(ns) | Expression::Duration(ns) => Ok(i128::from(*ns)),
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "it saturates, and parts of a nanosecond do not count"
+            )]
+            Expression::Number(ns) => Ok(i128::from(*ns as i64)),
+            Expression::Call(name, _) if name == "now" => Ok(i128::from(self.now_ms) * i128::from(MS)),
+            Expression::Arithmetic(left, Arithmetic::Add, right) => {
+                Ok(self.moment_ns(left)? + self.moment_ns(right)?)
+            }
+            Expression::Arithmetic(left, Arithmetic::Subtract, right) => {
+                Ok(self.moment_ns(left)? - self.moment_ns(right)?)
+            }
+            Expression::Text(text) => {
+                let zone = self.zone.cloned().unwrap_or(TimeZone::UTC);
+                let moment =
+                    text.parse::<Timestamp>().or_else(|_| zone.to_timestamp(text.parse::<DateTime>()?));
+                moment
+                    .map(Timestamp::as_nanosecond)
+                    .or_else(|_| refuse(format!("'{text}' is no time such as '2026-01-31T10:00:00Z'")))
+            }
+            _ => refuse("time is compared with now(), a number or a date in single quotes"),
+        }
+    }
+}
+
+/// JSON's `null` is as good as no field.
+fn has_value(operand: &Operand) -> Node {
+    Node::Compare(operand.clone(), Operator::Unequal, Operand::Null)
+}
+
+const fn mirrored(operator: Operator) -> Operator {
+    match operator {
+        Operator::Less => Operator::Greater,
+        Operator::LessOrEqual => Operator::GreaterOrEqual,
+        Operator::Greater => Operator::Less,
+        Operator::GreaterOrEqual => Operator::LessOrEqual,
+        other => other,
+    }
+}
+
+fn narrow(query: &mut Query, operator: Operator, moment_ns: i128) -> Result<(), Error> {
+    // The first whole millisecond after a moment.
+    let after = |ns: i128| i64::try_from(ns.div_euclid(MS.into()) + 1).ok();
+    let (since, until) = match operator {
+        Operator::Greater => (after(moment_ns), None),
+        Operator::GreaterOrEqual => (after(moment_ns - 1), None),
+        Operator::Less => (None, after(moment_ns - 1)),
+        Operator::LessOrEqual => (None, after(moment_ns)),
+        Operator::Equal => (after(moment_ns - 1), after(moment_ns)),
+        Operator::Unequal | Operator::Contains => return refuse("invalid time comparison operator: !="),
+    };
+    query.since = query.since.max(since);
+    query.until = query.until.into_iter().chain(until).min();
+    Ok(())
+}

@@ -1,0 +1,365 @@
+//! InfluxQL from text to statements, by recursive descent of bounded depth. docs/influxdb.md has the grammar.
+
+use serde_json::{Map, Value};
+
+use super::scanner::Scanner;
+use super::syntax::{Cast, Expression, Fill, List, MS, Names, Page, Scope, Select, Show, Statement};
+use super::{Error, Request, refuse};
+use crate::series::condition::{Arithmetic, Operator};
+
+/// Brackets, calls and arithmetic within each other.
+const DEPTH_MAX: usize = 48;
+
+const LISTS: [(&str, List); 7] = [
+    ("DATABASES", List::Databases),
+    ("RETENTION POLICIES", List::RetentionPolicies),
+    ("MEASUREMENTS", List::Measurements),
+    ("FIELD KEYS", List::FieldKeys),
+    ("TAG KEYS", List::TagKeys),
+    ("TAG VALUES", List::TagValues),
+    ("SERIES", List::Series),
+];
+const CASTS: [(&str, Cast); 6] = [
+    ("tag", Cast::Tag),
+    ("field", Cast::Field),
+    ("float", Cast::Float),
+    ("integer", Cast::Integer),
+    ("string", Cast::String),
+    ("boolean", Cast::Boolean),
+];
+const FILLS: [(&str, Fill); 4] =
+    [("null", Fill::Null), ("none", Fill::None), ("previous", Fill::Previous), ("linear", Fill::Linear)];
+const COMPARISONS: [(&str, Operator); 7] = [
+    ("!=", Operator::Unequal),
+    ("<>", Operator::Unequal),
+    ("<=", Operator::LessOrEqual),
+    (">=", Operator::GreaterOrEqual),
+    ("=", Operator::Equal),
+    ("<", Operator::Less),
+    (">", Operator::Greater),
+];
+const SUMS: [(&str, Arithmetic); 2] = [("+", Arithmetic::Add), ("-", Arithmetic::Subtract)];
+const PRODUCTS: [(&str, Arithmetic); 3] =
+    [("*", Arithmetic::Multiply), ("/", Arithmetic::Divide), ("%", Arithmetic::Remainder)];
+
+const USERS: &str = "users are not managed by InfluxQL here: use `gatewayd user` and the ACL file";
+const RETENTION: &str =
+    "retention policies cannot be changed: set `retention` of [collection.NAME] in gateway.toml";
+/// Statements that are refused, with the reason.
+const REFUSED: [(&str, &str); 9] = [
+    ("DROP", "DROP is not supported: use `gatewayd delete`"),
+    ("DELETE", "DELETE is not supported: use `gatewayd delete`"),
+    ("CREATE CONTINUOUS", "continuous queries are not supported"),
+    ("CREATE RETENTION", RETENTION),
+    ("ALTER", RETENTION),
+    ("CREATE USER", USERS),
+    ("SHOW USERS", USERS),
+    ("GRANT", USERS),
+    ("REVOKE", USERS),
+];
+
+pub(super) fn parse(request: &Request) -> Result<Vec<Statement>, Error> {
+    let parameters = request.parameters.as_deref().filter(|text| !text.is_empty()).unwrap_or("null");
+    let parameters: Option<_> =
+        serde_json::from_str(parameters).map_err(|why| Error(format!("params: {why}")))?;
+    let mut parser = Parser {
+        request,
+        text: Scanner::new(&request.text),
+        parameters: parameters.unwrap_or_default(),
+        depth: 0,
+    };
+    let mut statements = Vec::new();
+    loop {
+        statements.push(parser.statement()?);
+        if parser.text.peek().is_some() {
+            parser.text.expect(";")?;
+        }
+        while parser.text.sign(";") {}
+        if parser.text.peek().is_none() {
+            return Ok(statements);
+        }
+    }
+}
+
+struct Parser<'r> {
+    request: &'r Request,
+    text: Scanner<'r>,
+    parameters: Map<String, Value>,
+    depth: usize,
+}
+
+impl Parser<'_> {
+    fn statement(&mut self) -> Result<Statement, Error> {
+        if let Some(why) = self.text.one_of(&REFUSED) {
+            refuse(why)
+        } else if self.text.words("SELECT") {
+            self.select().map(Statement::Select)
+        } else if self.text.words("SHOW") {
+            self.show().map(Statement::Show)
+        } else if self.text.words("CREATE DATABASE") {
+            self.text.name()?;
+            if self.text.words("WITH") { refuse(RETENTION) } else { Ok(Statement::CreateDatabase) }
+        } else {
+            Err(self.text.expected("SELECT, SHOW, CREATE DATABASE"))
+        }
+    }
+
+    fn show(&mut self) -> Result<Show, Error> {
+        let list = self
+            .text
+            .one_of(&LISTS)
+            .ok_or_else(|| self.text.expected(&LISTS.map(|(name, _)| name).join(", ")))?;
+        let mut scope =
+            Scope { database: self.clause("ON", |parser| parser.text.name())?, ..Scope::default() };
+        self.clause("FROM", |parser| parser.sources(&mut scope))?;
+        if self.text.words("WITH MEASUREMENT") {
+            self.text.expect("=~").or_else(|_| self.text.expect("="))?;
+            self.sources(&mut scope)?;
+        }
+        let keys = if list == List::TagValues { self.keys()? } else { (Vec::new(), true) };
+        scope.condition = self.clause("WHERE", Self::expression)?;
+        Ok(Show { list, scope, keys, rows: self.page("LIMIT", "OFFSET")? })
+    }
+
+    fn keys(&mut self) -> Result<(Vec<Names>, bool), Error> {
+        self.text.expect("WITH KEY")?;
+        if self.text.words("IN") {
+            return Ok((self.bracketed(|parser| parser.list(",", Self::names))?, false));
+        }
+        let negated =
+            self.text.one_of(&[("=~", false), ("=", false), ("!~", true), ("!=", true), ("<>", true)]);
+        let negated = negated.ok_or_else(|| self.text.expected("IN, =, =~"))?;
+        Ok((vec![self.names()?], negated))
+    }
+
+    fn select(&mut self) -> Result<Select, Error> {
+        let column =
+            |parser: &mut Self| Ok((parser.expression()?, parser.clause("AS", |parser| parser.text.name())?));
+        let mut select = Select { columns: self.list(",", column)?, ..Select::default() };
+        if self.text.words("INTO") {
+            return refuse("SELECT INTO is not supported: a query does not write");
+        }
+        self.text.expect("FROM")?;
+        self.sources(&mut select.scope)?;
+        select.scope.condition = self.clause("WHERE", Self::expression)?;
+        self.clause("GROUP BY", |parser| parser.list(",", |parser| parser.dimension(&mut select)))?;
+        select.fill = self.clause("fill", |parser| parser.bracketed(Self::fill))?.unwrap_or_default();
+        select.descending = self.clause("ORDER BY", Self::is_descending)?.unwrap_or(false);
+        select.rows = self.page("LIMIT", "OFFSET")?;
+        select.series = self.page("SLIMIT", "SOFFSET")?;
+        if let Some(name) = self.clause("tz", |parser| parser.bracketed(|parser| parser.text.quoted('\'')))? {
+            select.zone = Some(
+                (self.request.zone)(&name)
+                    .ok_or_else(|| Error(format!("unable to find time zone {name}")))?,
+            );
+        }
+        Ok(select)
+    }
+
+    /// Measurements, each perhaps after a database and a retention policy.
+    fn sources(&mut self, scope: &mut Scope) -> Result<(), Error> {
+        if self.text.peek() == Some('(') {
+            return refuse("subqueries are not supported");
+        }
+        let part = |parser: &mut Self| {
+            if parser.text.peek() == Some('.') { Ok(Names::One(String::new())) } else { parser.names() }
+        };
+        for mut parts in self.list(",", |parser| parser.list(".", part))? {
+            scope.measurements.extend(parts.pop());
+            if parts
+                .pop()
+                .is_some_and(|policy| !["", "autogen", "default"].iter().any(|name| policy.has(name)))
+            {
+                return refuse("the only retention policy is autogen; a name with dots needs double quotes");
+            }
+            if let Some(Names::One(name)) = parts.pop()
+                && *scope.database.get_or_insert_with(|| name.clone()) != name
+            {
+                return refuse("a statement reads one database; `gateway` has all collections");
+            }
+        }
+        Ok(())
+    }
+
+    fn dimension(&mut self, select: &mut Select) -> Result<(), Error> {
+        match self.operand()? {
+            key if key.is_time() => return refuse("time() is a function and expects at least one argument"),
+            Expression::Key(names, _) => select.tags.push(names),
+            Expression::Call(name, arguments) if name == "time" => {
+                select.windows = Some(match &arguments[..] {
+                    [Expression::Duration(every @ MS..)] => (every / MS, 0),
+                    [Expression::Duration(every @ MS..), Expression::Duration(offset)] => {
+                        (every / MS, offset / MS)
+                    }
+                    [Expression::Duration(every @ MS..), Expression::Call(name, _)] if name == "now" => {
+                        (every / MS, self.request.now_ms)
+                    }
+                    _ => return refuse("time() takes a duration of at least 1ms, and perhaps an offset"),
+                });
+            }
+            _ => return refuse("only time and tag dimensions allowed"),
+        }
+        Ok(())
+    }
+
+    fn fill(&mut self) -> Result<Fill, Error> {
+        let fill = self.text.one_of(&FILLS).or_else(|| self.operand().ok()?.number().map(Fill::Number));
+        fill.ok_or_else(|| Error("fill takes null, none, previous, linear or a number".to_owned()))
+    }
+
+    fn is_descending(&mut self) -> Result<bool, Error> {
+        let names_time = self.text.words("time") || self.text.sign("\"time\"");
+        let descending =
+            self.text.one_of(&[("ASC", false), ("DESC", true)]).or_else(|| names_time.then_some(false));
+        descending.ok_or_else(|| Error("only ORDER BY time is supported".to_owned()))
+    }
+
+    fn page(&mut self, limit: &str, offset: &str) -> Result<Page, Error> {
+        let count = |parser: &mut Self| match parser.operand()? {
+            Expression::Integer(count @ 0..) => Ok(usize::try_from(count).unwrap_or(usize::MAX)),
+            _ => refuse(format!("{limit} and {offset} take a whole number")),
+        };
+        Ok(Page {
+            limit: self.clause(limit, count)?.unwrap_or(0),
+            offset: self.clause(offset, count)?.unwrap_or(0),
+        })
+    }
+
+    fn expression(&mut self) -> Result<Expression, Error> {
+        let joined = |mut parts: Vec<Expression>, join: fn(_) -> _| {
+            if parts.len() == 1 { parts.remove(0) } else { join(parts) }
+        };
+        let all = |parser: &mut Self| Ok(joined(parser.list("AND", Self::comparison)?, Expression::All));
+        Ok(joined(self.list("OR", all)?, Expression::Any))
+    }
+
+    fn comparison(&mut self) -> Result<Expression, Error> {
+        let sum = |parser: &mut Self| parser.chain(&SUMS, |parser| parser.chain(&PRODUCTS, Self::operand));
+        let left = sum(self)?;
+        if let Some(positive) = self.text.one_of(&[("=~", true), ("!~", false)]) {
+            return Ok(Expression::Matches(left.into(), positive, self.text.pattern()?));
+        }
+        match self.text.one_of(&COMPARISONS) {
+            Some(operator) => Ok(Expression::Compare(left.into(), operator, sum(self)?.into())),
+            None => Ok(left),
+        }
+    }
+
+    fn chain(
+        &mut self,
+        signs: &[(&str, Arithmetic)],
+        part: fn(&mut Self) -> Result<Expression, Error>,
+    ) -> Result<Expression, Error> {
+        let depth = self.depth;
+        let mut left = part(self)?;
+        while let Some(operation) = self.text.one_of(signs) {
+            self.depth += 1;
+            left = Expression::Arithmetic(left.into(), operation, part(self)?.into());
+        }
+        self.depth = depth;
+        Ok(left)
+    }
+
+    fn operand(&mut self) -> Result<Expression, Error> {
+        if self.depth >= DEPTH_MAX {
+            return refuse(format!("an expression is nested deeper than {DEPTH_MAX}"));
+        }
+        self.depth += 1;
+        let operand = match self.text.peek() {
+            Some('(') => self.bracketed(Self::expression),
+            Some('\'') => self.text.quoted('\'').map(Expression::Text),
+            Some('0'..='9' | '.') => self.text.number(),
+            _ if self.text.sign("-") => self.operand().map(negated),
+            _ if self.text.sign("+") => self.operand(),
+            _ if self.text.sign("$") => self.parameter(),
+            _ if self.text.words("true") => Ok(Expression::Truth(true)),
+            _ if self.text.words("false") => Ok(Expression::Truth(false)),
+            _ if self.text.words("distinct") => {
+                self.operand().map(|of| Expression::Call("distinct".to_owned(), vec![of]))
+            }
+            _ => self.key_or_call(),
+        };
+        self.depth -= 1;
+        operand
+    }
+
+    fn key_or_call(&mut self) -> Result<Expression, Error> {
+        let mut names = self.names()?;
+        if let Names::One(name) = &mut names {
+            if self.text.peek() == Some('(') {
+                let arguments = |parser: &mut Self| {
+                    if parser.text.peek() == Some(')') {
+                        Ok(Vec::new())
+                    } else {
+                        parser.list(",", Self::expression)
+                    }
+                };
+                return Ok(Expression::Call(name.to_ascii_lowercase(), self.bracketed(arguments)?));
+            }
+            while self.text.sign(".") {
+                name.extend([".", &self.text.name()?]);
+            }
+        }
+        let cast = |parser: &mut Self| {
+            parser
+                .text
+                .one_of(&CASTS)
+                .ok_or_else(|| parser.text.expected(&CASTS.map(|(name, _)| name).join(", ")))
+        };
+        Ok(Expression::Key(names, self.clause("::", cast)?))
+    }
+
+    fn parameter(&mut self) -> Result<Expression, Error> {
+        let name = self.text.name()?;
+        let value = self.parameters.get(&name).and_then(|value| match value {
+            Value::String(text) => Some(Expression::Text(text.clone())),
+            Value::Bool(truth) => Some(Expression::Truth(*truth)),
+            _ => value.as_i64().map(Expression::Integer).or_else(|| value.as_f64().map(Expression::Number)),
+        });
+        value.ok_or_else(|| Error(format!("missing parameter: {name}")))
+    }
+
+    fn names(&mut self) -> Result<Names, Error> {
+        match self.text.peek() {
+            Some('/') => self.text.pattern().map(Names::Matching),
+            _ if self.text.sign("*") => Ok(Names::All),
+            _ => self.text.name().map(Names::One),
+        }
+    }
+
+    /// What follows `head`, if that is next.
+    fn clause<T>(
+        &mut self,
+        head: &str,
+        read: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        self.text.one_of(&[(head, ())]).map(|()| read(self)).transpose()
+    }
+
+    fn list<T>(
+        &mut self,
+        between: &str,
+        mut read: impl FnMut(&mut Self) -> Result<T, Error>,
+    ) -> Result<Vec<T>, Error> {
+        let mut items = vec![read(self)?];
+        while let Some(item) = self.clause(between, &mut read)? {
+            items.push(item);
+        }
+        Ok(items)
+    }
+
+    fn bracketed<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
+        self.text.expect("(")?;
+        let inside = read(self)?;
+        self.text.expect(")").map(|()| inside)
+    }
+}
+
+fn negated(expression: Expression) -> Expression {
+    match expression {
+        Expression::Integer(integer) => Expression::Integer(integer.saturating_neg()),
+        Expression::Duration(duration) => Expression::Duration(-duration),
+        Expression::Number(number) => Expression::Number(-number),
+        other => Expression::Arithmetic(Expression::Integer(-1).into(), Arithmetic::Multiply, other.into()),
+    }
+}

@@ -1,0 +1,331 @@
+//! The columns of a `SELECT`: their names, the inputs that the store is asked for, and the terms that join them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::catalogue::field_place;
+use super::syntax::{Cast, Expression, Names, Select};
+use super::transform::Transform;
+use super::{Error, refuse};
+use crate::series::condition::Arithmetic;
+use crate::series::{FieldType, Function, Place, Value};
+
+/// Fields and aggregates of one statement.
+const INPUTS_MAX: usize = 1100;
+
+/// What the statement's series have.
+pub(super) struct Schema {
+    pub fields: BTreeMap<String, FieldType>,
+    pub tags: BTreeSet<String>,
+    /// The tags of `GROUP BY`.
+    pub grouped: BTreeSet<String>,
+}
+
+/// A field or tag of each reading, or an aggregate of a field.
+pub(super) struct Input {
+    pub place: Place,
+    pub function: Option<Function>,
+    /// Windows before the span that a transform needs.
+    pub lead: usize,
+    /// All values of a column have one type. Where the schema has none, the first value decides.
+    of_type: std::cell::Cell<Option<Cast>>,
+}
+
+impl Input {
+    /// A value in the column's type; `None` when it has none in it.
+    pub fn typed(&self, value: Value) -> Option<Value> {
+        let own = match value {
+            Value::Number(_) | Value::Large(_) => Cast::Float,
+            Value::Text(ref text) if text.is_empty() && matches!(self.place, Place::Tag(_)) => return None,
+            Value::Text(_) => Cast::String,
+            Value::Truth(_) => Cast::Boolean,
+            _ => return None,
+        };
+        let wanted = self.of_type.get().unwrap_or(own);
+        self.of_type.set(Some(wanted));
+        match wanted {
+            _ if wanted == own => Some(value),
+            Cast::String => Some(Value::Text(value.to_string().into())),
+            Cast::Float => value.number().map(Value::Number),
+            Cast::Integer if matches!(value, Value::Large(_)) => Some(value),
+            Cast::Integer => value.number().map(|number| Value::Number(number.trunc())),
+            _ => None,
+        }
+    }
+}
+
+/// How a column follows from the inputs.
+#[derive(Clone)]
+pub(super) enum Term {
+    Input(usize),
+    /// An input that makes no row by itself.
+    Tag(usize),
+    Constant(f64),
+    Arithmetic(Box<Self>, Arithmetic, Box<Self>),
+    Math(fn(f64) -> f64, Box<Self>),
+    Transform(Transform, Box<Self>),
+}
+
+impl Term {
+    /// The value at `time`. Sets `is_row` if it is a reason for the row to exist.
+    pub fn value(&mut self, time: i64, inputs: &[Option<Value>], is_row: &mut bool) -> Value {
+        let number = match self {
+            Self::Input(at) => {
+                *is_row |= inputs[*at].is_some();
+                return inputs[*at].clone().unwrap_or_default();
+            }
+            Self::Tag(at) => return inputs[*at].clone().unwrap_or_default(),
+            Self::Constant(number) => Some(*number),
+            Self::Arithmetic(left, operation, right) => {
+                let both =
+                    left.value(time, inputs, is_row).number().zip(right.value(time, inputs, is_row).number());
+                // InfluxQL's quotient by zero is zero.
+                both.map(|(left, right)| {
+                    if *operation == Arithmetic::Divide && right == 0.0 {
+                        0.0
+                    } else {
+                        operation.apply(left, right)
+                    }
+                })
+            }
+            Self::Math(function, of) => of.value(time, inputs, is_row).number().map(*function),
+            Self::Transform(transform, of) => {
+                let next = of
+                    .value(time, inputs, &mut false)
+                    .number()
+                    .and_then(|number| transform.next(time, number));
+                *is_row |= next.is_some();
+                next
+            }
+        };
+        number.map_or(Value::Missing, Value::of)
+    }
+}
+
+/// See the module's head.
+pub(super) struct Plan<'p> {
+    pub select: &'p Select,
+    schema: &'p Schema,
+    /// With that of the time first.
+    pub names: Vec<String>,
+    pub terms: Vec<Term>,
+    pub inputs: Vec<Input>,
+}
+
+impl<'p> Plan<'p> {
+    pub fn new(select: &'p Select, schema: &'p Schema) -> Result<Self, Error> {
+        let mut plan =
+            Self { select, schema, names: vec!["time".to_owned()], terms: Vec::new(), inputs: Vec::new() };
+        for (expression, alias) in &select.columns {
+            let name = alias.clone().unwrap_or_else(|| name_of(expression));
+            if expression.is_time() {
+                plan.names[0] = name;
+                continue;
+            }
+            for (expression, name) in schema.expanded(expression, name) {
+                let term = plan.term(&expression, 0)?;
+                plan.terms.push(term);
+                let mut names =
+                    std::iter::once(name.clone()).chain((1..).map(|number| format!("{name}_{number}")));
+                let free = names.find(|name| !plan.names.contains(name));
+                plan.names.extend(free);
+            }
+        }
+        plan.check().map(|()| plan)
+    }
+
+    pub fn functions(&self) -> Vec<Function> {
+        self.inputs.iter().filter_map(|input| input.function).collect()
+    }
+
+    /// True when the only aggregate picks a reading, whose time and other fields can then be shown.
+    pub fn is_lone_selector(&self) -> bool {
+        matches!(self.functions()[..], [Function::Min | Function::Max | Function::First | Function::Last])
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        let functions = self.functions();
+        if functions.is_empty() && !self.inputs.is_empty() && self.select.windows.is_some() {
+            refuse("GROUP BY requires at least one aggregate function")
+        } else if functions.contains(&Function::Distinct) && self.inputs.len() > 1 {
+            refuse("aggregate function distinct() cannot be combined with other functions or fields")
+        } else if (1..self.inputs.len()).contains(&functions.len()) && !self.is_lone_selector() {
+            refuse("mixing aggregate and non-aggregate queries is not supported")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn term(&mut self, expression: &Expression, lead: usize) -> Result<Term, Error> {
+        match expression {
+            Expression::Key(Names::One(name), cast) if self.schema.is_tag(name, *cast) => {
+                self.input(Place::Tag(name.as_str().into()), None, None, 0).map(Term::Tag)
+            }
+            Expression::Key(Names::One(name), cast) => {
+                self.input(field_place(name), None, self.schema.type_of(name, *cast), 0).map(Term::Input)
+            }
+            Expression::Arithmetic(left, operation, right) => Ok(Term::Arithmetic(
+                self.term(left, lead)?.into(),
+                *operation,
+                self.term(right, lead)?.into(),
+            )),
+            Expression::Call(name, arguments) => self.call(name, arguments, lead),
+            other => other
+                .number()
+                .map(Term::Constant)
+                .ok_or_else(|| Error("a column is a field, a function, or arithmetic of those".to_owned())),
+        }
+    }
+
+    fn call(&mut self, name: &str, arguments: &[Expression], lead: usize) -> Result<Term, Error> {
+        let Some((first, more)) = arguments.split_first() else {
+            return refuse(format!("{name}() needs a field"));
+        };
+        if let Some(transform) = Transform::of(name, more, self.select.windows.map(|(every_ms, _)| every_ms))?
+        {
+            let of = self.term(first, lead + transform.lead())?;
+            if self.select.windows.is_none() && !self.functions().is_empty() {
+                return refuse(format!("{name} aggregate requires a GROUP BY interval"));
+            }
+            return Ok(Term::Transform(transform, of.into()));
+        }
+        if let (Some(function), []) = (math(name), more) {
+            return Ok(Term::Math(function, self.term(first, lead)?.into()));
+        }
+        let (function, of) = match (function(name, more)?, first) {
+            (Function::Count, Expression::Call(inner, of)) if inner == "distinct" => {
+                (Function::CountDistinct, of.first())
+            }
+            (function, _) => (function, Some(first)),
+        };
+        let Some(Expression::Key(Names::One(field), cast)) = of else {
+            return refuse(format!("expected field argument in {name}()"));
+        };
+        if let Some(found) = self.schema.fields.get(field).filter(|found| !takes(name, **found)) {
+            return refuse(format!(
+                "{name}() needs numbers, and {field} is a {}: try last() or count()",
+                found.name()
+            ));
+        }
+        let keeps_type = matches!(function, Function::First | Function::Last | Function::Distinct);
+        let of_type = self.schema.type_of(field, *cast).filter(|_| keeps_type);
+        self.input(field_place(field), Some(function), of_type, lead).map(Term::Input)
+    }
+
+    fn input(
+        &mut self,
+        place: Place,
+        function: Option<Function>,
+        of_type: Option<Cast>,
+        lead: usize,
+    ) -> Result<usize, Error> {
+        if self.inputs.len() == INPUTS_MAX {
+            return refuse(format!("more than {INPUTS_MAX} fields and aggregates"));
+        }
+        self.inputs.push(Input { place, function, lead, of_type: of_type.into() });
+        Ok(self.inputs.len() - 1)
+    }
+}
+
+impl Schema {
+    fn is_tag(&self, name: &str, cast: Option<Cast>) -> bool {
+        cast.map_or_else(
+            || self.tags.contains(name) && !self.fields.contains_key(name),
+            |cast| cast == Cast::Tag,
+        )
+    }
+
+    fn type_of(&self, name: &str, cast: Option<Cast>) -> Option<Cast> {
+        let known = self.fields.get(name).map(|known| match known {
+            FieldType::Number => Cast::Float,
+            FieldType::NumberInText | FieldType::Text => Cast::String,
+            FieldType::Truth => Cast::Boolean,
+        });
+        cast.filter(|cast| !matches!(cast, Cast::Field | Cast::Tag)).or(known)
+    }
+
+    /// A column for each key that `*` or a regular expression stands for, with its name.
+    fn expanded(&self, expression: &Expression, name: String) -> Vec<(Expression, String)> {
+        let Some((names, cast, call)) = wildcard(expression, None) else {
+            return vec![(expression.clone(), name)];
+        };
+        let fields = self
+            .fields
+            .iter()
+            .filter(|(_, found)| cast != Some(Cast::Tag) && call.is_none_or(|call| takes(call, **found)));
+        let tags = self
+            .tags
+            .difference(&self.grouped)
+            .filter(|_| call.is_none() && cast.is_none_or(|cast| cast == Cast::Tag));
+        let mut keys: Vec<_> =
+            fields.map(|(key, _)| (key, Cast::Field)).chain(tags.map(|key| (key, Cast::Tag))).collect();
+        keys.sort_by_key(|(key, _)| *key);
+        let column = |(key, cast): (&String, Cast)| {
+            let name = if call.is_some() { format!("{name}_{key}") } else { key.clone() };
+            (with_key(expression, Expression::Key(Names::One(key.clone()), Some(cast))), name)
+        };
+        keys.into_iter().filter(|(key, _)| names.has(key)).map(column).collect()
+    }
+}
+
+/// The wildcard that an expression is, or that its calls are about, with the innermost call.
+fn wildcard<'e>(
+    expression: &'e Expression,
+    call: Option<&'e str>,
+) -> Option<(&'e Names, Option<Cast>, Option<&'e str>)> {
+    match expression {
+        Expression::Key(names @ (Names::All | Names::Matching(_)), cast) => Some((names, *cast, call)),
+        Expression::Call(name, arguments) => wildcard(arguments.first()?, Some(name)),
+        _ => None,
+    }
+}
+
+/// The expression with `key` in place of its wildcard.
+fn with_key(expression: &Expression, key: Expression) -> Expression {
+    let Expression::Call(name, arguments) = expression else { return key };
+    // No function takes more than two, and a third is enough to be refused.
+    let more = arguments.iter().skip(1).take(2).cloned();
+    Expression::Call(name.clone(), std::iter::once(with_key(&arguments[0], key)).chain(more).collect())
+}
+
+fn takes(function: &str, found: FieldType) -> bool {
+    found <= FieldType::NumberInText || matches!(function, "count" | "first" | "last" | "distinct")
+}
+
+fn function(name: &str, more: &[Expression]) -> Result<Function, Error> {
+    match (name, Function::of_name(name), more) {
+        ("percentile", _, [percent]) => {
+            match percent.number().filter(|percent| (0.0..=100.0).contains(percent)) {
+                #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "0 to 100 000")]
+                Some(percent) => Ok(Function::RoundedPercentile((percent * 1000.0).round() as u32)),
+                None => refuse("percentile takes a field and a number from 0 to 100"),
+            }
+        }
+        ("distinct", _, []) => Ok(Function::Distinct),
+        (_, Some(function), []) => Ok(function),
+        ("percentile", ..) | (_, Some(_), _) => refuse(format!("invalid number of arguments for {name}")),
+        _ => refuse(format!("the function {name}() is not supported")),
+    }
+}
+
+fn math(name: &str) -> Option<fn(f64) -> f64> {
+    Some(match name {
+        "abs" => f64::abs,
+        "ceil" => f64::ceil,
+        "floor" => f64::floor,
+        "round" => f64::round,
+        "sqrt" => f64::sqrt,
+        _ => return None,
+    })
+}
+
+fn name_of(expression: &Expression) -> String {
+    match expression {
+        Expression::Key(Names::One(name), _) | Expression::Call(name, _) => name.clone(),
+        Expression::Arithmetic(left, _, right) => [name_of(left), name_of(right)]
+            .into_iter()
+            .filter(|name| !name.is_empty())
+            .collect::<Vec<_>>()
+            .join("_"),
+        _ => String::new(),
+    }
+}

@@ -1,0 +1,149 @@
+//! Statements of InfluxQL as the parser hands them on.
+
+use jiff::tz::TimeZone;
+
+use crate::series::condition::{Arithmetic, Operator, Pattern};
+
+/// Nanoseconds of a millisecond.
+pub(super) const MS: i64 = 1_000_000;
+
+#[derive(Debug)]
+pub(super) enum Statement {
+    Select(Select),
+    Show(Show),
+    CreateDatabase,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Select {
+    /// Each with its alias.
+    pub columns: Vec<(Expression, Option<String>)>,
+    pub scope: Scope,
+    /// Length and offset of `GROUP BY time`, milliseconds.
+    pub windows: Option<(i64, i64)>,
+    pub tags: Vec<Names>,
+    pub fill: Fill,
+    pub descending: bool,
+    pub rows: Page,
+    pub series: Page,
+    pub zone: Option<TimeZone>,
+}
+
+#[derive(Debug)]
+pub(super) struct Show {
+    pub list: List,
+    pub scope: Scope,
+    /// `WITH KEY`, and whether it names the keys to leave out.
+    pub keys: (Vec<Names>, bool),
+    pub rows: Page,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum List {
+    Databases,
+    RetentionPolicies,
+    Measurements,
+    FieldKeys,
+    TagKeys,
+    TagValues,
+    Series,
+}
+
+/// `ON`, `FROM` and `WHERE`.
+#[derive(Debug, Default)]
+pub(super) struct Scope {
+    pub database: Option<String>,
+    /// Empty: all.
+    pub measurements: Vec<Names>,
+    pub condition: Option<Expression>,
+}
+
+/// A name, a regular expression or `*`.
+#[derive(Clone, Debug)]
+pub(super) enum Names {
+    One(String),
+    Matching(Pattern),
+    All,
+}
+
+impl Names {
+    pub fn has(&self, name: &str) -> bool {
+        match self {
+            Self::One(one) => one == name,
+            Self::Matching(pattern) => pattern.is_match(name),
+            Self::All => true,
+        }
+    }
+}
+
+/// `LIMIT` and `OFFSET`. A limit of 0 is none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Page {
+    pub limit: usize,
+    pub offset: usize,
+}
+
+impl Page {
+    /// The position after the last item.
+    pub const fn end(self) -> usize {
+        if self.limit == 0 { usize::MAX } else { self.offset.saturating_add(self.limit) }
+    }
+
+    pub fn of<T>(self, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        items.into_iter().take(self.end()).skip(self.offset)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub(super) enum Fill {
+    #[default]
+    Null,
+    None,
+    Previous,
+    Linear,
+    Number(f64),
+}
+
+/// What follows `::`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Cast {
+    Tag,
+    Field,
+    Float,
+    Integer,
+    String,
+    Boolean,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Expression {
+    Integer(i64),
+    Number(f64),
+    /// Nanoseconds.
+    Duration(i64),
+    Text(String),
+    Truth(bool),
+    Key(Names, Option<Cast>),
+    /// The name in small letters.
+    Call(String, Vec<Self>),
+    Arithmetic(Box<Self>, Arithmetic, Box<Self>),
+    Compare(Box<Self>, Operator, Box<Self>),
+    /// `=~` if true, else `!~`.
+    Matches(Box<Self>, bool, Pattern),
+    All(Vec<Self>),
+    Any(Vec<Self>),
+}
+
+impl Expression {
+    pub fn is_time(&self) -> bool {
+        matches!(self, Self::Key(Names::One(name), None) if name.eq_ignore_ascii_case("time"))
+    }
+
+    pub const fn number(&self) -> Option<f64> {
+        match self {
+            Self::Integer(integer) => Some(*integer as f64),
+            Self::Number(number) => Some(*number),
+            _ => None,
+        }
+    }
+}

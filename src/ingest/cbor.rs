@@ -1,0 +1,119 @@
+//! CBOR to JSON, as RFC 8949 section 6.1 advises: bytes become Base64, tags are dropped, other keys become texts.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+use super::json::{float, quoted};
+use crate::series::document::{DEPTH_MAX, DOCUMENT_BYTES_MAX};
+
+/// The additional information of an item without a length, and the byte that ends it.
+const INDEFINITE: u8 = 31;
+const BREAK: u8 = 0xff;
+
+pub(super) fn to_json(bytes: &[u8]) -> Result<String, String> {
+    let mut reader = Reader { rest: bytes, json: String::new() };
+    match reader.item(0) {
+        Some(()) if reader.rest.is_empty() => Ok(reader.json),
+        _ => Err(format!("not CBOR, or too large or deep, at byte {}", bytes.len() - reader.rest.len())),
+    }
+}
+
+struct Reader<'b> {
+    rest: &'b [u8],
+    json: String,
+}
+
+impl Reader<'_> {
+    /// Major type, additional information and argument.
+    fn head(&mut self) -> Option<(u8, u8, u64)> {
+        let first = *self.rest.split_off_first()?;
+        let (major, information) = (first >> 5, first & 31);
+        let argument = match information {
+            0..24 => u64::from(information),
+            24..28 => self
+                .rest
+                .split_off(..1 << (information - 24))?
+                .iter()
+                .fold(0, |sum, byte| sum << 8 | u64::from(*byte)),
+            INDEFINITE if (2..=5).contains(&major) => 0,
+            _ => return None,
+        };
+        Some((major, information, argument))
+    }
+
+    fn item(&mut self, depth: usize) -> Option<()> {
+        let (major, information, argument) =
+            self.head().filter(|_| depth < DEPTH_MAX && self.json.len() < DOCUMENT_BYTES_MAX)?;
+        let length = (information != INDEFINITE).then_some(argument);
+        let text = match (major, information) {
+            (0, _) => argument.to_string(),
+            (1, _) => (-1 - i128::from(argument)).to_string(),
+            (2, _) => quoted(&BASE64_STANDARD.encode(self.string(major, length)?)),
+            (3, _) => quoted(&String::from_utf8(self.string(major, length)?).ok()?),
+            (4 | 5, _) => return self.container(major == 5, length, depth + 1),
+            (6, _) => return self.item(depth + 1),
+            (_, 20 | 21) => (information == 21).to_string(),
+            (_, 25) => float(half(u16::try_from(argument).ok()?)),
+            (_, 26) => float(f32::from_bits(u32::try_from(argument).ok()?)),
+            (_, 27) => float(f64::from_bits(argument)),
+            _ => "null".to_owned(),
+        };
+        self.json += &text;
+        Some(())
+    }
+
+    fn string(&mut self, major: u8, length: Option<u64>) -> Option<Vec<u8>> {
+        if let Some(length) = length {
+            return self.rest.split_off(..usize::try_from(length).ok()?).map(<[u8]>::to_vec);
+        }
+        let mut all = Vec::new();
+        while !self.take_break() {
+            let (.., length) = self.head().filter(|head| head.0 == major && head.1 != INDEFINITE)?;
+            all.extend(self.string(major, Some(length))?);
+        }
+        Some(all)
+    }
+
+    fn container(&mut self, is_map: bool, length: Option<u64>, depth: usize) -> Option<()> {
+        self.json.push(if is_map { '{' } else { '[' });
+        let mut count = 0;
+        while length.map_or_else(|| !self.take_break(), |length| count < length) {
+            self.json.extend((count > 0).then_some(','));
+            if is_map {
+                self.key(depth)?;
+            }
+            self.item(depth)?;
+            count += 1;
+        }
+        self.json.push(if is_map { '}' } else { ']' });
+        Some(())
+    }
+
+    fn key(&mut self, depth: usize) -> Option<()> {
+        let start = self.json.len();
+        self.item(depth)?;
+        let key = self.json.split_off(start);
+        match key.chars().next()? {
+            '"' => self.json += &key,
+            '{' | '[' => return None,
+            _ => self.json += &quoted(&key),
+        }
+        self.json.push(':');
+        Some(())
+    }
+
+    fn take_break(&mut self) -> bool {
+        self.rest.strip_prefix(&[BREAK]).map(|rest| self.rest = rest).is_some()
+    }
+}
+
+/// IEEE 754 with 16 bits.
+fn half(bits: u16) -> f32 {
+    let fraction = f32::from(bits & 0x3ff);
+    let magnitude = match i32::from(bits >> 10 & 31) {
+        0 => fraction * 2f32.powi(-24),
+        31 => f32::NAN,
+        exponent => (fraction + 1024.0) * 2f32.powi(exponent - 25),
+    };
+    if bits >> 15 == 1 { -magnitude } else { magnitude }
+}

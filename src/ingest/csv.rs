@@ -1,0 +1,72 @@
+//! CSV payloads (RFC 4180): each line becomes an object with the names of the columns.
+//!
+//! The separator is a semicolon or a tab if the first line has one, else a comma. Beside the first two, a comma in a
+//! number is its decimal point.
+
+use std::iter::Peekable;
+use std::str::Chars;
+
+use super::json::{Object, number, quoted};
+
+const COLUMNS_MAX: usize = 1000;
+
+/// The lines as JSON objects. Without `columns` the first line names them; a line that repeats the names is skipped.
+pub(super) fn objects<'t>(
+    text: &'t str,
+    columns: &[String],
+) -> impl Iterator<Item = Result<String, String>> + use<'t> {
+    let first = text.trim_start().lines().next().unwrap_or_default();
+    let is_used = |sign: &char| first.split('"').step_by(2).any(|unquoted| unquoted.contains(*sign));
+    let separator = [';', '\t'].into_iter().find(is_used).unwrap_or(',');
+    let (mut chars, mut names) = (text.chars().peekable(), columns.to_vec());
+    std::iter::from_fn(move || {
+        while chars.peek().is_some() {
+            match line(&mut chars, separator) {
+                Err(why) => return Some(Err(why)),
+                Ok(values) if values == names || values == [""] => {}
+                Ok(values) if names.is_empty() => names = values,
+                Ok(values) => return Some(object(&names, &values, separator)),
+            }
+        }
+        None
+    })
+}
+
+fn line(chars: &mut Peekable<Chars<'_>>, separator: char) -> Result<Vec<String>, String> {
+    let (mut values, mut value, mut is_quoted) = (Vec::new(), String::new(), false);
+    while values.len() < COLUMNS_MAX {
+        match chars.next() {
+            None if is_quoted => return Err("not CSV: a quote is not closed".to_owned()),
+            Some('"') if is_quoted && chars.next_if_eq(&'"').is_some() => value.push('"'),
+            Some('"') if is_quoted || value.trim_end().is_empty() => is_quoted = !is_quoted,
+            Some(next) if is_quoted || (next != separator && next != '\n') => value.push(next),
+            end => {
+                values.push(std::mem::take(&mut value).trim().to_owned());
+                if end != Some(separator) {
+                    return Ok(values);
+                }
+            }
+        }
+    }
+    Err(format!("a line of CSV has more than {COLUMNS_MAX} values"))
+}
+
+fn object(names: &[String], values: &[String], separator: char) -> Result<String, String> {
+    if values.get(names.len()..).is_none_or(|more| more.iter().any(|value| !value.is_empty())) {
+        return Err(format!("a line of CSV has {} values for {} columns", values.len(), names.len()));
+    }
+    let mut object = Object::default();
+    for (name, value) in
+        names.iter().zip(values).filter(|(name, value)| !name.is_empty() && !value.is_empty())
+    {
+        let json = match value.as_bytes() {
+            b"true" | b"false" => Some(value.clone()),
+            // A serial number keeps its zeros.
+            [b'0', b'0'..=b'9', ..] => None,
+            _ if separator == ',' => number(value),
+            _ => number(&value.replace(',', ".")),
+        };
+        object.add(name, &json.unwrap_or_else(|| quoted(value)));
+    }
+    Ok(object.end())
+}

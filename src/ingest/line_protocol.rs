@@ -1,0 +1,129 @@
+//! InfluxDB's line protocol: `measurement,tag=a field=1.5,text="b" 1764000000000000000`, one point a line.
+
+use std::collections::BTreeMap;
+
+use super::json::{Object, number, quoted};
+
+/// Bytes of a text field, as in InfluxDB. This also bounds the search for a closing quote.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+/// What is wrong with a line.
+type Mistake = &'static str;
+
+/// One line.
+#[derive(PartialEq, Eq, Debug)]
+pub struct Point<'t> {
+    pub measurement: String,
+    pub tags: BTreeMap<String, String>,
+    /// A JSON object.
+    pub fields: String,
+    pub time: Option<i64>,
+    /// The line without its time.
+    pub untimed: &'t str,
+}
+
+/// Each line that is neither empty nor a comment, with what it says.
+pub fn points(text: &str) -> impl Iterator<Item = (&str, Result<Point<'_>, Mistake>)> {
+    let mut rest = text.trim_start_matches('\u{feff}');
+    std::iter::from_fn(move || {
+        loop {
+            rest = rest.trim_ascii_start();
+            let (line, after) = rest.split_once('\n').unwrap_or((rest, ""));
+            if line.is_empty() {
+                return None;
+            }
+            let mut reader = Reader(std::mem::replace(&mut rest, after));
+            if !line.starts_with('#') {
+                // A text field may hold line feeds, so a good point may end later than its first line.
+                return Some((line, reader.point().inspect(|_| rest = reader.0)));
+            }
+        }
+    })
+}
+
+/// The text that is left.
+struct Reader<'t>(&'t str);
+
+impl<'t> Reader<'t> {
+    fn point(&mut self) -> Result<Point<'t>, Mistake> {
+        let line = self.0;
+        let measurement = self.name(&[',', ' ']).ok_or("missing measurement")?;
+        let mut tags = BTreeMap::new();
+        while self.take(',') {
+            let key = self.key().ok_or("missing tag key or value")?;
+            if tags.insert(key, self.name(&[',', ' ']).ok_or("missing tag value")?).is_some() {
+                return Err("duplicate tags");
+            }
+        }
+        while self.take(' ') {}
+        let fields = self.fields()?;
+        let (untimed, _) = line.split_at(line.len() - self.0.len());
+        let time = Some(self.until(&['\n']).trim()).filter(|time| !time.is_empty());
+        let time = time.map(str::parse).transpose().map_err(|_| "bad timestamp")?;
+        Ok(Point { measurement, tags, fields, time, untimed })
+    }
+
+    /// In the order of their names: senders that write them in any order still make one skeleton.
+    fn fields(&mut self) -> Result<String, Mistake> {
+        let mut fields = BTreeMap::new();
+        while fields.is_empty() || self.take(',') {
+            fields.insert(self.key().ok_or("missing fields")?, self.value()?);
+        }
+        let mut object = Object::default();
+        fields.iter().for_each(|(name, value)| object.add(name, value));
+        Ok(object.end())
+    }
+
+    /// A field's value as JSON.
+    fn value(&mut self) -> Result<String, Mistake> {
+        if self.take('"') {
+            let text = self.escaped(|c| c == '"', &['"', '\\']);
+            return if self.take('"') {
+                Ok(quoted(&text))
+            } else {
+                Err("unbalanced quotes, or a text of more than 64 KiB")
+            };
+        }
+        match self.until(&[',', ' ', '\r', '\n']) {
+            "" => Err("missing field value"),
+            "t" | "T" | "true" | "True" | "TRUE" => Ok("true".to_owned()),
+            "f" | "F" | "false" | "False" | "FALSE" => Ok("false".to_owned()),
+            word => match word.strip_suffix(['i', 'u']) {
+                Some(digits) => {
+                    digits.parse::<i128>().map(|integer| integer.to_string()).map_err(|_| "invalid integer")
+                }
+                None => number(word).ok_or("invalid number; a text needs double quotes"),
+            },
+        }
+    }
+
+    fn key(&mut self) -> Option<String> {
+        self.name(&[',', ' ', '=']).filter(|_| self.take('='))
+    }
+
+    fn name(&mut self, ends: &[char]) -> Option<String> {
+        let name = self.escaped(|c| c == '\n' || ends.contains(&c), &[',', ' ', '=']);
+        (1..TEXT_BYTES_MAX).contains(&name.len()).then_some(name)
+    }
+
+    /// Text up to a character that `ends` it. A backslash escapes `specials` and otherwise stands for itself.
+    fn escaped(&mut self, ends: impl Fn(char) -> bool, specials: &[char]) -> String {
+        let (mut text, mut chars) = (String::new(), self.0.chars());
+        while let Some(next) = chars.next().filter(|next| !ends(*next) && text.len() < TEXT_BYTES_MAX) {
+            let escapes = next == '\\' && chars.as_str().starts_with(specials);
+            text.extend(if escapes { chars.next() } else { Some(next) });
+            self.0 = chars.as_str();
+        }
+        text
+    }
+
+    fn until(&mut self, ends: &[char]) -> &'t str {
+        let word;
+        (word, self.0) = self.0.split_at(self.0.find(ends).unwrap_or(self.0.len()));
+        word
+    }
+
+    fn take(&mut self, sign: char) -> bool {
+        self.0.strip_prefix(sign).map(|rest| self.0 = rest).is_some()
+    }
+}

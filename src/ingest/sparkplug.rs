@@ -1,0 +1,217 @@
+//! Sparkplug B: metrics in Protocol Buffers, on topics `spBv1.0/GROUP/TYPE/NODE[/DEVICE]`.
+//!
+//! The metrics of one time become one object. A data message may name a metric by an alias and leave out its type; the
+//! birth message has both. The reading of a birth keeps that table as `_metrics`, so it is known after a restart.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+use super::json::{Object, float, quoted};
+use crate::series::Path;
+
+/// Bytes of the births that are remembered; others are looked up again.
+const BIRTHS_BYTES_MAX: usize = 2 << 20;
+const METRICS_MAX: usize = 20_000;
+const NAME_BYTES_MAX: usize = 512;
+const TABLE: &str = "_metrics";
+
+/// Name, alias and data type of each metric of a birth.
+type Table = Vec<(String, Option<u64>, u64)>;
+
+/// Finds the payload of the newest reading on a topic.
+pub type Newest<'n> = dyn Fn(&str) -> Option<bytes::Bytes> + 'n;
+
+#[derive(Debug, Default)]
+struct Birth {
+    names: BTreeMap<u64, String>,
+    types: BTreeMap<String, u64>,
+}
+
+/// What births have said, by their topics.
+#[derive(Debug, Default)]
+pub(super) struct Births {
+    known: BTreeMap<String, Birth>,
+    bytes: usize,
+}
+
+/// A decoded message.
+#[derive(Default)]
+pub(super) struct Metrics {
+    /// By time.
+    pub objects: BTreeMap<Option<u64>, Object>,
+    /// An alias that no birth explains. Its field is called `alias_N`.
+    pub unknown: Option<u64>,
+}
+
+/// The tags that a topic gives.
+pub(super) fn tags(topic: &str) -> impl Iterator<Item = (&str, &str)> {
+    ["", "group", "", "node", "device"].into_iter().zip(topic.split('/')).filter(|(name, _)| !name.is_empty())
+}
+
+/// A host's `STATE` is JSON or text.
+pub(super) fn is_state(topic: &str) -> bool {
+    topic.split('/').take(2).any(|level| level == "STATE")
+}
+
+impl Births {
+    /// `None` when the payload is no Sparkplug B.
+    pub fn decode(&mut self, topic: &str, payload: &[u8], newest: &Newest<'_>) -> Option<Metrics> {
+        let (sent_at, metrics) = read_payload(payload)?;
+        let birth_topic = birth_topic(topic);
+        let is_birth = birth_topic == topic;
+        let mut decoded = Metrics::default();
+        if is_birth {
+            let table: Table =
+                metrics.iter().filter_map(|of| Some((of.name?.to_owned(), of.alias, of.data_type))).collect();
+            decoded
+                .objects
+                .entry(sent_at)
+                .or_default()
+                .add(TABLE, &quoted(&serde_json::to_string(&table).ok()?));
+            self.remember(&birth_topic, table);
+        } else if !self.known.contains_key(&birth_topic) {
+            self.remember(
+                &birth_topic,
+                newest(&birth_topic).and_then(|birth| stored_table(&birth)).unwrap_or_default(),
+            );
+        }
+        let birth = &self.known[&birth_topic];
+        for metric in metrics {
+            let name = match metric.name.or_else(|| birth.names.get(&metric.alias?).map(String::as_str)) {
+                Some(name) => name.to_owned(),
+                None => format!("alias_{}", decoded.unknown.insert(metric.alias?)),
+            };
+            let data_type = if metric.data_type == 0 {
+                birth.types.get(&name).copied().unwrap_or(0)
+            } else {
+                metric.data_type
+            };
+            let time = metric.time.filter(|_| !is_birth).or(sent_at);
+            decoded.objects.entry(time).or_default().add(&name, &metric.json(data_type));
+        }
+        Some(decoded)
+    }
+
+    fn remember(&mut self, topic: &str, table: Table) {
+        if self.bytes > BIRTHS_BYTES_MAX {
+            *self = Self::default();
+        }
+        let mut birth = Birth::default();
+        self.bytes += size_of::<Birth>() + topic.len();
+        for (name, alias, data_type) in table {
+            self.bytes += 2 * (size_of::<(String, u64)>() + name.len());
+            birth.names.extend(alias.map(|alias| (alias, name.clone())));
+            birth.types.insert(name, data_type);
+        }
+        self.known.insert(topic.to_owned(), birth);
+    }
+}
+
+fn birth_topic(topic: &str) -> String {
+    let mut levels: Vec<&str> = topic.split('/').collect();
+    if let Some(kind) = levels.get_mut(2) {
+        *kind = if kind.starts_with('D') { "DBIRTH" } else { "NBIRTH" };
+    }
+    levels.join("/")
+}
+
+fn stored_table(reading: &[u8]) -> Option<Table> {
+    let text: String =
+        serde_json::from_str(Path::name(TABLE).text_in(std::str::from_utf8(reading).ok()?)?).ok()?;
+    serde_json::from_str(&text).ok()
+}
+
+/// A value of Protocol Buffers.
+#[derive(Clone, Copy)]
+enum Wire<'b> {
+    Integer(u64),
+    Float(f32),
+    Double(f64),
+    Bytes(&'b [u8]),
+}
+
+#[derive(Default)]
+struct Metric<'b> {
+    name: Option<&'b str>,
+    alias: Option<u64>,
+    time: Option<u64>,
+    data_type: u64,
+    is_null: bool,
+    /// With the number of its field.
+    value: Option<(u64, Wire<'b>)>,
+}
+
+fn read_payload(mut bytes: &[u8]) -> Option<(Option<u64>, Vec<Metric<'_>>)> {
+    let (mut time, mut metrics) = (None, Vec::new());
+    while !bytes.is_empty() {
+        match field(&mut bytes)? {
+            (1, Wire::Integer(value)) => time = Some(value),
+            (2, Wire::Bytes(metric)) if metrics.len() < METRICS_MAX => metrics.push(Metric::read(metric)?),
+            (0..=2, _) => return None,
+            _ => {}
+        }
+    }
+    (time.is_some() || !metrics.is_empty()).then_some((time, metrics))
+}
+
+impl<'b> Metric<'b> {
+    fn read(mut bytes: &'b [u8]) -> Option<Self> {
+        let mut metric = Self::default();
+        while !bytes.is_empty() {
+            match field(&mut bytes)? {
+                (1, Wire::Bytes([])) => {}
+                (1, Wire::Bytes(name)) => {
+                    metric.name =
+                        Some(std::str::from_utf8(name).ok().filter(|_| name.len() <= NAME_BYTES_MAX)?)
+                }
+                (2, Wire::Integer(alias)) => metric.alias = Some(alias),
+                (3, Wire::Integer(time)) => metric.time = Some(time),
+                (4, Wire::Integer(data_type)) => metric.data_type = data_type,
+                (7, Wire::Integer(is_null)) => metric.is_null = is_null != 0,
+                value @ (10..=19, _) => metric.value = Some(value),
+                _ => {}
+            }
+        }
+        Some(metric)
+    }
+
+    /// Data sets, templates and arrays stay bytes, in Base64.
+    fn json(&self, data_type: u64) -> String {
+        match self.value.filter(|_| !self.is_null) {
+            None => "null".to_owned(),
+            Some((14, Wire::Integer(truth))) => (truth != 0).to_string(),
+            // Int8 to Int64 travel as unsigned numbers.
+            Some((_, Wire::Integer(bits))) if (1..=4).contains(&data_type) => {
+                let unused = 64 - (4 << data_type);
+                ((bits << unused).cast_signed() >> unused).to_string()
+            }
+            Some((_, Wire::Integer(value))) => value.to_string(),
+            Some((_, Wire::Float(value))) => float(value),
+            Some((_, Wire::Double(value))) => float(value),
+            Some((15, Wire::Bytes(text))) => quoted(&String::from_utf8_lossy(text)),
+            Some((_, Wire::Bytes(bytes))) => quoted(&BASE64_STANDARD.encode(bytes)),
+        }
+    }
+}
+
+fn field<'b>(bytes: &mut &'b [u8]) -> Option<(u64, Wire<'b>)> {
+    let key = varint(bytes)?;
+    let value = match key & 7 {
+        0 => Wire::Integer(varint(bytes)?),
+        1 => Wire::Double(f64::from_le_bytes(bytes.split_off(..8)?.try_into().ok()?)),
+        2 => {
+            let length = usize::try_from(varint(bytes)?).ok()?;
+            Wire::Bytes(bytes.split_off(..length)?)
+        }
+        5 => Wire::Float(f32::from_le_bytes(bytes.split_off(..4)?.try_into().ok()?)),
+        _ => return None,
+    };
+    Some((key >> 3, value))
+}
+
+fn varint(bytes: &mut &[u8]) -> Option<u64> {
+    let digits = bytes.split_off(..=bytes.iter().take(10).position(|byte| *byte < 0x80)?)?;
+    Some(digits.iter().rev().fold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f)))
+}

@@ -1,0 +1,199 @@
+//! InfluxDB's routes in the daemon.
+//!
+//! Telegraf drops a batch after any 4xx and sends it again after a 5xx. So whatever may pass is 503.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use hyper::Request;
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{self, HeaderValue};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::api::{Caller, found, whole};
+use super::body::AnswerBody;
+use crate::gateway::PublishRefused;
+use crate::http::query_string::pairs;
+use crate::http::routes::{Call, Operation};
+use crate::http::{self, Response};
+use crate::influx::write::{BODY_BYTES_MAX, Batch, inflate};
+use crate::influx::{self, VERSION};
+use crate::net::core::Core;
+use crate::net::stores::series_thread::Failure;
+
+const JSON: &str = "application/json";
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+const FORM_BYTES_MAX: usize = 64 << 10;
+/// A query waits so long for a place, and a write for room: a dashboard asks twenty things at once.
+const PATIENCE: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Batches that are in memory inflated.
+static BATCHES: Semaphore = Semaphore::const_new(2);
+
+/// Turns InfluxDB's other two ways to log in, `Token user:password` and `u` with `p`, into Basic.
+pub(super) fn with_basic_login(mut request: Request<Incoming>) -> Request<Incoming> {
+    if !http::influx::is_influx(request.uri().path()) {
+        return request;
+    }
+    let parameter = |name: &str| {
+        Some(pairs(request.uri().query()?).flatten().find(|(key, value)| key == name && !value.is_empty())?.1)
+    };
+    let token = || {
+        Some(request.headers().get(header::AUTHORIZATION)?.to_str().ok()?.strip_prefix("Token ")?.to_owned())
+    };
+    let login = parameter("u")
+        .zip(parameter("p"))
+        .map(|(user, password)| format!("{user}:{password}"))
+        .or_else(token);
+    if let Some(Ok(basic)) =
+        login.map(|login| HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(login))))
+    {
+        request.headers_mut().insert(header::AUTHORIZATION, basic);
+    }
+    request
+}
+
+pub(super) async fn answer(
+    core: &Rc<Core>,
+    call: &Call,
+    caller: Caller,
+    request: Request<Incoming>,
+) -> hyper::Response<AnswerBody> {
+    let no_content = || whole(Response::of(204, JSON, ""));
+    let mut answer = match call.route.operation {
+        Operation::InfluxPing if call.parameter("verbose") == Some("true") => {
+            whole(Response::of(200, JSON, format!("{{\"version\":\"{VERSION}\"}}")))
+        }
+        Operation::InfluxPing => no_content(),
+        Operation::InfluxQuery | Operation::InfluxForm => {
+            query(core, call, caller, request).await.unwrap_or_else(whole)
+        }
+        _ => write(core, call, &caller, request).await.map_or_else(whole, |()| no_content()),
+    };
+    answer.headers_mut().insert("x-influxdb-version", HeaderValue::from_static(VERSION));
+    answer
+}
+
+async fn query(
+    core: &Rc<Core>,
+    call: &Call,
+    caller: Caller,
+    request: Request<Incoming>,
+) -> Result<hyper::Response<AnswerBody>, Response> {
+    let form = Body::receive(request, FORM_BYTES_MAX).await?.inflated()?;
+    let request =
+        http::influx::query(core.clock.get().now(), call, &form, caller.allowed.clone()).map_err(bad)?;
+    let place = patiently(|| core.rooms.place(&caller, false))
+        .await
+        .ok_or_else(|| later("too many queries at once"))?;
+    let pieces = core.series.work(None, move |source, out| {
+        influx::answer(&request, source, &mut |piece| out(piece)).map_err(|why| Failure { status: 400, why })
+    });
+    Ok(found(pieces.map_err(later)?, JSON, place).await)
+}
+
+async fn write(
+    core: &Rc<Core>,
+    call: &Call,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<(), Response> {
+    let (database, unit_ns) = http::influx::write(call).map_err(bad)?;
+    let _body = core.body_room.acquire().await.map_err(later)?;
+    let body = Body::receive(request, BODY_BYTES_MAX).await?;
+    let user = caller.user.as_deref();
+    core.gateway.borrow_mut().may_write_lines(core.clock.get().now(), database, user).map_err(refusal)?;
+    let bytes_max = core.gateway.borrow().lines_bytes_max();
+    let place = BATCHES.acquire().await.map_err(later)?;
+    let parsed =
+        spawn_blocking(move || body.inflated().map(|body| (Batch::of(&body, unit_ns, bytes_max), place)));
+    let (batch, place) = parsed.await.map_err(later)??;
+    if !batch.messages.is_empty() {
+        core.series.admit(database).await.map_err(later)?;
+    }
+    // Small batches wait for the flash together.
+    let _place = (batch.messages.len() > 1).then_some(place);
+    for lines in batch.messages {
+        store(core, database, user, &lines).await?;
+    }
+    batch.complaint.map_or(Ok(()), |why| Err(bad(why)))
+}
+
+/// Publishes one message of lines and waits as PUBACK does.
+async fn store(core: &Rc<Core>, database: &str, user: Option<&str>, lines: &str) -> Result<(), Response> {
+    let taken = patiently(|| {
+        let taken = core.gateway.borrow_mut().write_lines(core.clock.get().now(), database, user, lines);
+        core.kick();
+        (taken != Err(PublishRefused::Congested)).then_some(taken)
+    });
+    let ticket = taken.await.unwrap_or(Err(PublishRefused::Congested)).map_err(refusal)?;
+    if core.wait_kept(ticket).await { Ok(()) } else { Err(later("not on flash yet: send it again")) }
+}
+
+async fn patiently<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
+    let attempts = async {
+        loop {
+            match attempt() {
+                Some(done) => return done,
+                None => sleep(PAUSE).await,
+            }
+        }
+    };
+    timeout(PATIENCE, attempts).await.ok()
+}
+
+/// A request's body as it came.
+struct Body {
+    bytes: Bytes,
+    is_gzip: bool,
+    bytes_max: usize,
+}
+
+impl Body {
+    async fn receive(request: Request<Incoming>, bytes_max: usize) -> Result<Self, Response> {
+        let is_gzip =
+            request.headers().get(header::CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip");
+        match timeout(BODY_TIMEOUT, Limited::new(request.into_body(), bytes_max).collect()).await {
+            Ok(Ok(body)) => Ok(Self { bytes: body.to_bytes(), is_gzip, bytes_max }),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large(bytes_max)),
+            _ => Err(later("the body broke off or did not come in time")),
+        }
+    }
+
+    fn inflated(self) -> Result<Bytes, Response> {
+        // influxdb-python announces gzip for requests without a body too.
+        if !self.is_gzip || self.bytes.is_empty() {
+            return Ok(self.bytes);
+        }
+        let inflated =
+            inflate(&self.bytes, self.bytes_max).map_err(|why| bad(format!("the body is no gzip: {why}")))?;
+        inflated.map(Bytes::from).ok_or_else(|| too_large(self.bytes_max))
+    }
+}
+
+fn too_large(bytes_max: usize) -> Response {
+    Response::error(413, &format!("the body has more than {bytes_max} bytes; send it in parts"))
+}
+
+fn refusal(refused: PublishRefused) -> Response {
+    match refused {
+        PublishRefused::NotAllowed => {
+            Response::error(403, "the ACL does not allow writing to the topic influx/DATABASE")
+        }
+        other => later(other),
+    }
+}
+
+fn bad(why: String) -> Response {
+    Response::error(400, &why)
+}
+
+fn later(why: impl ToString) -> Response {
+    Response::error(503, &why.to_string())
+}

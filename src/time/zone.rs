@@ -1,0 +1,59 @@
+//! Time zones by name: from the system's zoneinfo, from a built-in table where a small image has none, or a POSIX rule.
+
+use jiff::tz::TimeZone;
+
+/// Today's rule of every zone, made by `scripts/zone-rules`.
+const RULES: &str = include_str!("zone_rules.txt");
+
+/// The system's zone; UTC if it has none.
+#[must_use]
+pub fn local() -> TimeZone {
+    from_file("local", "/etc/localtime").unwrap_or(TimeZone::UTC)
+}
+
+/// The zone of a name such as `Europe/Berlin` or `local`, or of a rule such as `CET-1CEST,M3.5.0,M10.5.0/3`.
+///
+/// # Errors
+/// There is none, as the end of a sentence about the name.
+pub fn named(name: &str) -> Result<TimeZone, String> {
+    if name == "local" {
+        return Ok(local());
+    }
+    // A POSIX rule counts hours westwards, which nobody means by `UTC+1`.
+    let is_rule = !name.starts_with("UTC") && !name.starts_with("GMT");
+    let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_+-".contains(&byte));
+    let found = is_name.then(|| from_file(name, &format!("/usr/share/zoneinfo/{name}"))).flatten();
+    let found = found.or_else(|| built_in(name)).or_else(|| TimeZone::posix(name).ok().filter(|_| is_rule));
+    found.ok_or_else(|| "is no time zone such as Europe/Berlin, UTC or local".to_owned())
+}
+
+fn from_file(name: &str, path: &str) -> Option<TimeZone> {
+    TimeZone::tzif(name, &std::fs::read(path).ok()?).ok()
+}
+
+fn built_in(name: &str) -> Option<TimeZone> {
+    let mut lines = RULES.lines().filter_map(|line| line.split_once(' '));
+    let (rule, _) =
+        lines.find(|(_, names)| names.split(' ').any(|known| known.eq_ignore_ascii_case(name)))?;
+    TimeZone::posix(rule).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zones_are_known_without_a_zoneinfo_folder() {
+        let july = "2026-07-01T00:00Z".parse().unwrap();
+        for (name, minutes) in
+            [("Europe/Berlin", 120), ("europe/dublin", 60), ("Asia/Kolkata", 330), ("UTC", 0)]
+        {
+            assert_eq!(built_in(name).unwrap().to_offset(july).seconds(), minutes * 60);
+        }
+        assert!(RULES.lines().all(|line| built_in(line.rsplit(' ').next().unwrap()).is_some()));
+        assert!(
+            named("<-03>3").is_ok()
+                && ["", "Mars/Olympus", "../zoneinfo/UTC", "UTC+1"].iter().all(|name| named(name).is_err())
+        );
+    }
+}

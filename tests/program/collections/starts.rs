@@ -1,0 +1,61 @@
+//! Starts on a clock that nobody vouches for, and on a `series.redb` of a later version.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::{fs, io};
+
+use gateway_bench::process::Server;
+use gatewayd::series::copy::Restoring;
+use gatewayd::store::{Disk, FileDisk};
+
+use super::plant::{Publisher, rows};
+use crate::daemon::{Daemon, PATIENCE, program};
+
+/// Starts the gateway where the system's programs give this answer about the kernel's clock.
+fn start_with(daemon: &Daemon, answer: &str) -> io::Result<Server> {
+    for name in ["timedatectl", "ntptime"] {
+        fs::write(daemon.folder().join(name), format!("#!/bin/sh\necho NTPSynchronized={answer}\n"))?;
+        fs::set_permissions(daemon.folder().join(name), fs::Permissions::from_mode(0o755))?;
+    }
+    let folder = daemon.folder().display();
+    let mut server = Server::spawn(
+        &format!("env -i PATH={folder} {} run --config {folder}/gateway.toml", program()),
+        None,
+    )?;
+    server.wait_listening(daemon.mqtt(), PATIENCE)?;
+    Ok(server)
+}
+
+#[test]
+fn a_plausible_date_is_an_estimate_until_the_kernel_is_synchronised() {
+    let daemon = Daemon::new("clock", "");
+    let is_estimate = || rows(&daemon, &["query", "readings"])[0]["_time"] == "estimated";
+    let mut server = start_with(&daemon, "no").unwrap();
+    Publisher::new(&daemon).publish("sensors/a", b"1");
+    assert_eq!(is_estimate(), !Path::new("/run/systemd/timesync/synchronized").exists());
+    server.terminate(PATIENCE).unwrap();
+    // A start waits only briefly for the answer, which a loaded machine may miss.
+    assert!((0..5).any(|_| {
+        let mut server = start_with(&daemon, "yes").unwrap();
+        let is_corrected = !is_estimate();
+        server.terminate(PATIENCE).unwrap();
+        is_corrected
+    }));
+}
+
+#[test]
+fn a_newer_series_file_ends_the_start_with_78_and_stays_as_it_is() {
+    let daemon = Daemon::new("newer-series", "");
+    let state = daemon.folder().join("state");
+    let disk: Arc<dyn Disk> = Arc::new(FileDisk::new(&state).unwrap());
+    let mut file = Restoring::new(&disk, 64 << 20, 0).unwrap();
+    file.take(&[(vec![0], Some(vec![3, 1]))]).unwrap();
+    file.finish().unwrap();
+    drop(disk);
+    let before = fs::read(state.join("series.redb")).unwrap();
+    let output = daemon.command(&["run"]);
+    assert_eq!(output.status.code(), Some(78));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("series.redb has format 3"));
+    assert!(fs::read(state.join("series.redb")).unwrap() == before && !state.join("gateway.redb").exists());
+}
