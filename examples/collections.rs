@@ -1,7 +1,7 @@
 //! Fills collections with made readings, for `scripts/compare-collections`.
 //!
 //! `collections sizes FOLDER` makes a day of each of six kinds of streams and prints what their chunks and files take;
-//! `collections fill FOLDER READINGS` fills `FOLDER/state/series.redb` for the gateway to serve. Each leaves the same
+//! `collections fill FOLDER READINGS [SENSORS]` fills `FOLDER/state/series.redb` for the gateway to serve. Each leaves the same
 //! readings beside it as lines of time, topic and payload with tabs between.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods, reason = "a measurement")]
@@ -30,8 +30,11 @@ fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["sizes", folder] => sizes(Path::new(folder)),
-        ["fill", folder, readings] => fill(Path::new(folder), readings.parse().unwrap()),
-        _ => println!("collections sizes FOLDER | collections fill FOLDER READINGS"),
+        ["fill", folder, readings] => fill(Path::new(folder), readings.parse().unwrap(), 10),
+        ["fill", folder, readings, sensors] => {
+            fill(Path::new(folder), readings.parse().unwrap(), sensors.parse().unwrap())
+        }
+        _ => println!("collections sizes FOLDER | collections fill FOLDER READINGS [SENSORS]"),
     }
 }
 
@@ -160,24 +163,30 @@ fn sizes(folder: &Path) {
     }
 }
 
-/// Ten sensors at one reading a second, as many readings as asked for. Prints seconds and bytes of the file.
-fn fill(folder: &Path, readings: u64) {
+/// Sensors at one reading a second, as many readings as asked for. Prints seconds and bytes of the file.
+fn fill(folder: &Path, readings: u64, sensors: u64) {
     fs::create_dir_all(folder).unwrap();
     let mut store = open(&folder.join("state"));
     let mut random = Random::new(9);
     let mut text = BufWriter::new(File::create(folder.join("readings.tsv")).unwrap());
-    let mut values = [273i64; 10];
+    let mut values = vec![273i64; usize::try_from(sensors).unwrap()];
+    let mut second = Vec::new();
     let (mut making, began) = (Duration::ZERO, Instant::now());
     for n in 0..readings {
         let own = Instant::now();
-        let sensor = usize::try_from(n % 10).unwrap();
+        let sensor = usize::try_from(n % sensors).unwrap();
         // A walk that stays where rooms are.
         values[sensor] = (values[sensor] + step(&mut random)).clamp(150, 350);
-        let time = START + i64::try_from(n / 10 * 1000 + random.below(41)).unwrap();
+        let time = START + i64::try_from(n / sensors * 1000 + random.below(41)).unwrap();
         let (payload, topic) = (tenths(values[sensor]), format!("sensors/{sensor}/temp"));
         writeln!(text, "{time}\t{topic}\t{payload}").unwrap();
         making += own.elapsed();
-        store.push(reading(n, time, &topic, payload));
+        second.push(reading(n / sensors, time, &topic, payload));
+        if (n + 1) % sensors == 0 || n + 1 == readings {
+            // The gateway gets readings in the order of their arrival times.
+            second.sort_by_key(|reading| reading.time);
+            second.drain(..).for_each(|reading| store.push(reading));
+        }
         if n % FLUSH == FLUSH - 1 {
             flush(&mut store, n);
         }

@@ -47,12 +47,16 @@ pub(super) fn run(
             .map(|key| (key.as_str(), tags.get(key.as_str()).copied().unwrap_or_default()));
         measurements.entry(series.measurement()).or_default().entry(set.collect()).or_default().push(series);
     }
-    for (name, sets) in measurements {
-        for (tags, series) in select.series.of(sets) {
-            answer.begin_series(name, &tags, &columns);
-            let (members, query) = catalogue::narrowed(&series, &query);
-            write_rows(&plan, &mut scan, &members, &query, answer)?;
-        }
+    let sets =
+        measurements.into_iter().flat_map(|(name, sets)| select.series.of(sets).map(move |set| (name, set)));
+    let mut sets: Vec<_> = sets.collect();
+    if select.descending {
+        sets.reverse();
+    }
+    for (name, (tags, series)) in sets {
+        answer.begin_series(name, &tags, &columns);
+        let (members, query) = catalogue::narrowed(&series, &query);
+        write_rows(&plan, &mut scan, &members, &query, answer)?;
     }
     Ok(())
 }

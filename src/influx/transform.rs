@@ -48,12 +48,11 @@ impl Transform {
         }))
     }
 
-    /// Values that it needs before its first result.
+    /// Windows before the span that it is given, as in InfluxDB 1.6.
     pub const fn lead(&self) -> usize {
         match self {
-            Self::Step { .. } => 1,
+            Self::Step { .. } | Self::Average { .. } => 1,
             Self::Sum(_) => 0,
-            Self::Average { count, .. } => *count - 1,
         }
     }
 

@@ -125,7 +125,8 @@ def random_statement(dice):
         of_numbers = "" if columns[-3:] in ("(s)", "(b)") or "count" in columns else "|fill(-1)|fill(linear)"
         fill = pick("|fill(none)|fill(previous)" + of_numbers)
     since = T0 + dice.randrange(-20, 400) * 1000
-    span = f"time {pick('>|>=')} {since}ms AND time {pick('<|<=')} {since + dice.randrange(1, 300) * 1000}ms"
+    after = ">=" if kind == AGGREGATES and len(groups) == 1 else pick(">|>=")
+    span = f"time {after} {since}ms AND time {pick('<|<=')} {since + dice.randrange(1, 300) * 1000}ms"
     by = "GROUP BY " + ", ".join(filter(None, groups)) if any(groups) else ""
     rest = f"{pick('||ORDER BY time DESC')} {pick('||LIMIT 3|LIMIT 4 OFFSET 2')}"
     return f"SELECT {columns} FROM m WHERE {pick(CONDITIONS)} AND {span} {by} {fill} {rest}"

@@ -195,7 +195,7 @@ fn forms(daemon: &Daemon) {
     assert_eq!(refused.status.code(), Some(2));
     for (parameters, status) in [
         ("agg=avg,p95&every=1m&by=room&format=csv", 200),
-        ("agg=median", 400),
+        ("agg=middle", 400),
         ("since=lately", 400),
         ("where=value+%3E", 400),
         ("format=xml", 400),

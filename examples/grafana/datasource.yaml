@@ -1,0 +1,16 @@
+# Copy to /etc/grafana/provisioning/datasources/gatewayd.yaml. docs/influxdb.md has the steps.
+apiVersion: 1
+datasources:
+  - name: gatewayd
+    uid: gatewayd
+    type: influxdb
+    access: proxy
+    url: http://127.0.0.1:8380
+    # A gateway without users ignores the login.
+    user: grafana
+    secureJsonData:
+      password: $GATEWAYD_PASSWORD
+    jsonData:
+      dbName: gateway
+      httpMode: POST
+      timeInterval: 1s
