@@ -27,7 +27,7 @@ use crate::series::copy::SeriesEntry;
 use crate::store::copy::{CopiedEntry, CopiedState, Table};
 
 /// Newest format that is read, and the one that is written.
-const FORMAT: u64 = 1;
+const FORMAT: u64 = 2;
 
 /// Bytes of an entry of the archive at most; the writer's runs end far below.
 const ENTRY_BYTES_MAX: u64 = 16 << 20;
@@ -214,7 +214,7 @@ pub fn read<E: From<ArchiveError>>(
     }
     let json: Value = serde_json::from_slice(&first).map_err(|_| damaged("its beginning cannot be read"))?;
     match json.get("format").and_then(Value::as_u64) {
-        Some(FORMAT) => {}
+        Some(1..=FORMAT) => {}
         Some(newer) if newer > FORMAT => return Err(ArchiveError::TooNew(newer).into()),
         _ => return Err(damaged("its beginning names no format").into()),
     }
@@ -425,7 +425,7 @@ mod tests {
             (END, b"{\"last_batch\":1,\"boot\":1,\"min_live_key\":0,\"damaged\":0,\"clean\":true,\"taken_at_ms\":0}".to_vec())
         };
         assert!(back(&forged(&[first(1), end()])).is_ok());
-        assert!(matches!(back(&forged(&[first(2), end()])), Err(ArchiveError::TooNew(2))));
+        assert!(matches!(back(&forged(&[first(3), end()])), Err(ArchiveError::TooNew(3))));
         for name in ["../../etc/passwd", "/etc/passwd", "00000001.exe", "00000002.rows", "gateway.redb", ""] {
             let result = back(&forged(&[first(1), (name, vec![]), end()]));
             assert!(matches!(result, Err(ArchiveError::Damaged(_))), "{name}: {result:?}");

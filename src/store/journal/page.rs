@@ -26,7 +26,7 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 4 | magic `GWJH` |
-//! | 4 | 1 | format version, 1 |
+//! | 4 | 1 | format version, 2 |
 //! | 5 | 1 | 1 after a clean stop, else 0 |
 //! | 6 | 2 | zero |
 //! | 8 | 8 | sequence; the valid slot with the higher one counts |
@@ -43,8 +43,12 @@ use crate::ids::BatchNumber;
 use crate::store::disk::PAGE_BYTES;
 use crate::store::fields::{u16_at, u32_at, u64_at};
 
-/// Newest journal format that is read, and the one that is written.
-pub(crate) const JOURNAL_VERSION: u8 = 1;
+/// Newest journal format that is read, and the one that is written. Every start writes it into a header slot before any
+/// row, so it also stands for the bodies of rows: an older version refuses the folder instead of dropping what it cannot read.
+pub(crate) const JOURNAL_VERSION: u8 = 2;
+
+/// Format of a record page.
+const RECORD_VERSION: u8 = 1;
 
 /// Bytes before the payload of a record page.
 pub(crate) const RECORD_HEADER_BYTES: usize = 40;
@@ -70,7 +74,7 @@ pub(crate) struct RecordPage {
 impl RecordPage {
     /// Reads a page and its payload. `None` when it is no record page or does not verify.
     pub(crate) fn read(page: &[u8]) -> Option<(Self, &[u8])> {
-        if page.first_chunk::<4>() != Some(&RECORD_MAGIC) || *page.get(4)? != JOURNAL_VERSION {
+        if page.first_chunk::<4>() != Some(&RECORD_MAGIC) || *page.get(4)? != RECORD_VERSION {
             return None;
         }
         let used = u16_at(page, 6)?;
@@ -104,7 +108,7 @@ impl RecordPage {
         };
         let mut bytes = Vec::with_capacity(RECORD_HEADER_BYTES);
         bytes.extend_from_slice(&RECORD_MAGIC);
-        bytes.extend_from_slice(&[JOURNAL_VERSION, 0]);
+        bytes.extend_from_slice(&[RECORD_VERSION, 0]);
         bytes.extend_from_slice(&self.used.to_le_bytes());
         bytes.extend_from_slice(&self.number.0.to_le_bytes());
         for field in [self.index, self.pages, self.payload_len, self.payload_crc, 0] {
