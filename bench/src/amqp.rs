@@ -1,7 +1,9 @@
-//! AMQP 0-9-1 loads: one publisher, one queue, one consumer, and what a message costs the server.
+//! AMQP loads: one publisher, one queue, one consumer, and what a message costs the server.
 //!
 //! Two threads, one for each direction, with blocking sockets that read and write in bursts. What is measured lies between
 //! the warm-up and the last delivery.
+
+mod version10;
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -31,6 +33,8 @@ pub struct AmqpPlan {
     /// Where MQTT is spoken, for the bridge.
     pub mqtt: SocketAddr,
     pub row: Row,
+    /// Messages travel by AMQP 1.0; the queue is declared by 0-9-1 all the same.
+    pub version10: bool,
     /// Messages that are not confirmed, or not delivered where nothing is confirmed.
     pub window: u64,
     pub count: u64,
@@ -81,19 +85,26 @@ pub fn run(plan: &AmqpPlan) -> io::Result<AmqpReport> {
     if plan.row == Row::Persistent {
         publisher.call(85, 10, &[&[0]])?;
     }
-    let mut consumer = Wire::open(plan.address)?;
-    if durable {
-        consumer.call(60, 10, &[&[0; 4], &PREFETCH.to_be_bytes(), &[0]])?;
-    }
-    let settled = u8::from(!durable) << 1;
-    consumer.call(60, 20, &[&[0, 0], &*short(QUEUE), &short("c"), &[settled], &[0; 4]])?;
+
     let delivered = Arc::new(AtomicU64::new(0));
     let total = plan.warm_up + plan.count;
     let counting = Arc::clone(&delivered);
     let sender = thread::current();
-    let consuming = thread::spawn(move || consumer.consume(total, durable, &counting, &sender));
+    let consuming = if plan.version10 {
+        let consumer = version10::Link::open(plan.address, true, durable)?;
+        thread::spawn(move || consumer.consume(total, &counting, &sender))
+    } else {
+        let mut consumer = Wire::open(plan.address)?;
+        if durable {
+            consumer.call(60, 10, &[&[0; 4], &PREFETCH.to_be_bytes(), &[0]])?;
+        }
+        let settled = u8::from(!durable) << 1;
+        consumer.call(60, 20, &[&[0, 0], &*short(QUEUE), &short("c"), &[settled], &[0; 4]])?;
+        thread::spawn(move || consumer.consume(total, durable, &counting, &sender))
+    };
+    let link = plan.version10.then(|| version10::Link::open(plan.address, false, durable)).transpose()?;
     let mut sending =
-        Sending { plan, wire: publisher, delivered, next: 1, open: BTreeSet::new(), burst: Vec::new() };
+        Sending { plan, wire: publisher, link, delivered, next: 1, open: BTreeSet::new(), burst: Vec::new() };
     sending.send(plan.warm_up)?;
     let before = (cpu_time(plan.pid)?, process::cpu_time(std::process::id())?, Instant::now());
     sending.send(total)?;
@@ -112,6 +123,8 @@ fn cpu_time(pid: Option<u32>) -> io::Result<Option<CpuTime>> {
 struct Sending<'a> {
     plan: &'a AmqpPlan,
     wire: Wire,
+    /// Publishes in place of `wire`.
+    link: Option<version10::Link>,
     delivered: Arc<AtomicU64>,
     /// Tag of the next publish.
     next: u64,
@@ -147,7 +160,8 @@ impl Sending<'_> {
             } else {
                 self.next - 1 - self.delivered.load(Ordering::Acquire)
             };
-            let room = self.plan.window.saturating_sub(open).min(total + 1 - self.next);
+            let credit = self.link.as_ref().map_or(u64::MAX, version10::Link::room);
+            let room = self.plan.window.saturating_sub(open).min(credit).min(total + 1 - self.next);
             self.burst.clear();
             for tag in self.next..self.next + room {
                 self.burst.extend_from_slice(&message);
@@ -156,8 +170,11 @@ impl Sending<'_> {
                 }
             }
             self.next += room;
-            self.wire.stream.write_all(&self.burst)?;
-            if persistent {
+            match &mut self.link {
+                Some(link) => link.publish(room, self.plan.payload_bytes)?,
+                None => self.wire.stream.write_all(&self.burst)?,
+            }
+            if persistent || credit == 0 {
                 self.take_confirms()?;
             } else if room == 0 {
                 thread::park_timeout(Duration::from_millis(100));
@@ -191,6 +208,9 @@ impl Sending<'_> {
 
     fn take_confirms(&mut self) -> io::Result<()> {
         let open = &mut self.open;
+        if let Some(link) = &mut self.link {
+            return link.take_outcomes(open);
+        }
         self.wire.read_some(|kind, payload, _| match (kind, payload) {
             (1, [0, 60, 0, 80, rest @ ..]) => {
                 let (tag, multiple) = (long_long(rest), rest.get(8).is_some_and(|bits| bits & 1 == 1));

@@ -109,6 +109,7 @@ const AMQP: &[Known] = &[
     HOST,
     ("port", Some("5672"), "broker's port"),
     ("mqtt-port", Some("1883"), "its port for MQTT, for the bridge"),
+    ("amqp10", None, "publish and consume by AMQP 1.0, not 0-9-1"),
     (
         "row",
         Some("persistent"),
@@ -210,7 +211,7 @@ const VERBS: &[Verb] = &[
     ("idle", "memory and wake-ups of idle connections", IDLE, idle_verb),
     ("startup", "time from start to listening, memory of an idle server", STARTUP, startup_verb),
     ("ledger", "acknowledgements against deliveries over kills of the broker", LEDGER, ledger_verb),
-    ("amqp", "AMQP 0-9-1: one publisher, one queue, one consumer", AMQP, amqp_verb),
+    ("amqp", "AMQP: one publisher, one queue, one consumer", AMQP, amqp_verb),
     ("sync-rate", "FILE: 64-byte appends and syncs a second on its file system", SYNC_RATE, sync_rate_verb),
     ("compare", "two brokers side by side, as a markdown table", compare::OPTIONS, compare::verb),
 ];
@@ -503,6 +504,7 @@ fn amqp_verb(options: &Options) -> Result<(), Failure> {
         address: options.address()?,
         mqtt: options.address_of("mqtt-port")?,
         row,
+        version10: options.flag("amqp10"),
         window: options.number("window")?,
         count: options.number("count")?,
         warm_up: options.number("warm-up")?,
