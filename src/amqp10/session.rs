@@ -15,6 +15,7 @@ use super::publisher::{Destination, Incoming};
 use super::transport::{Transport, place_of};
 use super::window::Window;
 use crate::amqp::Context;
+use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Delivery, Gate};
 
 #[derive(Debug)]
@@ -179,6 +180,9 @@ impl Session {
             let consumer = self.consumer_at(run[0].handle).expect("a link's deliveries end with it");
             let settlement = outcome.unwrap_or(consumer.terms.default_settlement);
             context.broker.settle_deliveries(context.now, run.iter().map(|one| one.claim), settlement);
+            if is_made(Mutation::CreditBySettling) {
+                consumer.refund(context.broker, context.now);
+            }
         }
         if !disposition.settled {
             transport.send(

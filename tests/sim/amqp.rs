@@ -1,9 +1,10 @@
-//! An AMQP 0-9-1 client that keeps to the specification, and judges whether the gateway does.
+//! An AMQP client that keeps to the specification, and judges whether the gateway does.
 //!
 //! Channel 1 publishes, with confirms or in transactions; channel 2 consumes. What was published and not confirmed when a
 //! connection ended is published again on the next. It writes frames into `outgoing`, which the world carries.
 
 mod asking;
+mod version10;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -94,6 +95,8 @@ pub struct AmqpClient {
     /// When it was opened, by the world's time.
     opened_us: u64,
     heartbeat_s: u16,
+    /// The present connection speaks AMQP 1.0: every other one of a client without transactions.
+    version10: Option<version10::Version10>,
     input: Vec<u8>,
     script: VecDeque<Step>,
     awaiting: Option<Step>,
@@ -141,6 +144,7 @@ impl AmqpClient {
             link: 0,
             opened_us: 0,
             heartbeat_s: 0,
+            version10: None,
             input: Vec::new(),
             script: VecDeque::new(),
             awaiting: None,
@@ -169,6 +173,10 @@ impl AmqpClient {
         self.heartbeat_s = heartbeat_s;
         self.outgoing.clear();
         self.input.clear();
+        self.version10 = (link % 2 == 1 && !self.profile.transactional).then(Default::default);
+        if self.version10.is_some() {
+            return self.connect10();
+        }
         self.outgoing.extend_from_slice(&PROTOCOL_HEADER);
     }
 
@@ -214,7 +222,7 @@ impl AmqpClient {
             mandatory: false,
             immediate: false,
         };
-        encode_method(&mut self.outgoing, PUBLISHING, &publish).expect("a small method fits");
+
         let delivery_mode = Some(if message.qos > 0 { 2 } else { 1 });
         let mut properties = Vec::new();
         let lasts = message.lasts_ms.map(|ms| ms.to_string());
@@ -223,7 +231,12 @@ impl AmqpClient {
         encode_properties(&mut properties, &basic).expect("two properties fit");
         let body = payload::encode(instance.0, message.bytes);
         let frame_max = usize::try_from(self.profile.frame_max).unwrap_or(4096);
-        encode_content(&mut self.outgoing, PUBLISHING, &properties, &body, frame_max).expect("it is cut");
+        if self.version10.is_some() {
+            self.publish10(message, &body);
+        } else {
+            encode_method(&mut self.outgoing, PUBLISHING, &publish).expect("a small method fits");
+            encode_content(&mut self.outgoing, PUBLISHING, &properties, &body, frame_max).expect("it is cut");
+        }
         self.carried.push(instance);
         if self.profile.transactional {
             self.transaction.push(instance);
@@ -292,6 +305,7 @@ impl AmqpClient {
                 queue.refused(number);
             }
         }
+        self.renew_credit();
     }
 
     fn tell_settled(&self, model: &mut Model, unsettled: &Unsettled, done: bool) {
@@ -311,6 +325,9 @@ impl AmqpClient {
 
     /// Ends a consumer and begins it anew.
     pub fn renew_consumer(&mut self, step: u64, model: &mut Model) {
+        if self.version10.is_some() {
+            return self.renew_channel(step, model);
+        }
         if let Some(queue) = self.profile.consumes.first().copied() {
             self.script.extend([Step::Cancel(queue), Step::Consume(queue)]);
             self.advance(step, model);
@@ -318,6 +335,9 @@ impl AmqpClient {
     }
 
     pub fn recover(&mut self, step: u64, model: &mut Model) {
+        if self.version10.is_some() {
+            return self.renew_channel(step, model);
+        }
         self.script.push_back(Step::Recover);
         self.advance(step, model);
     }
@@ -336,6 +356,9 @@ impl AmqpClient {
     }
 
     pub fn heartbeat(&mut self) {
+        if self.version10.is_some() {
+            return self.outgoing.extend(gatewayd::amqp10::codec::HEARTBEAT);
+        }
         encode_heartbeat(&mut self.outgoing);
     }
 
@@ -378,6 +401,9 @@ impl AmqpClient {
     pub fn receive(&mut self, trace: &mut Trace, model: &mut Model, bytes: &[u8]) -> Check {
         self.input.extend_from_slice(bytes);
         let input = std::mem::take(&mut self.input);
+        if self.version10.is_some() {
+            return self.receive10(trace, model, &input);
+        }
         let mut taken = 0;
         loop {
             let rest = input.get(taken..).unwrap_or_default();
@@ -526,6 +552,7 @@ impl AmqpClient {
         match incoming.asked.and_then(|queue| model.queues.get_mut(queue)) {
             // Only now it is known which message that is.
             Some(queue) => queue.answered(self.link),
+            None if self.version10.is_some() => {}
             None => self.within_credit(incoming.consumer)?,
         }
         let Some(number) = number else {
@@ -644,6 +671,9 @@ impl AmqpClient {
     }
 
     fn ask_on(&mut self, channel: u16, method: &impl Arguments) {
+        if self.version10.is_some() {
+            return self.ask10(channel, method);
+        }
         encode_method(&mut self.outgoing, channel, method).expect("a small method fits");
     }
 

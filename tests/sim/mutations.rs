@@ -66,6 +66,7 @@ mutations! {
     adopting_a_chunk_unseen_is_found => AdoptUnseen
     requeueing_behind_what_waits_is_found => RequeueBehind
     ignoring_credit_is_found => IgnoreCredit
+    link_credit_that_comes_back_by_settling_is_found => CreditBySettling
     confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept
     forgetting_queues_in_the_gate_is_found => ForgetQueuesInGate
     forgetting_that_a_message_came_back_is_found => ForgetReturned
