@@ -34,6 +34,7 @@ pub mod series;
 #[cfg(feature = "net")]
 pub mod settings;
 pub mod store;
+pub mod stream;
 pub mod text;
 pub mod time;
 #[cfg(feature = "net")]

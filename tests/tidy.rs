@@ -43,14 +43,29 @@ const EDGES: [(&str, &[&str]); 23] = [
     ("broker", &["message", "store::batch", "store::chunk", "store::Salvaged", "store::stored_bytes"]),
     ("endpoint", &["auth"]),
     ("mqtt", &["auth", "endpoint", "broker", "message"]),
-    ("amqp", &["auth", "broker", "endpoint", "message"]),
-    ("amqp10", &["amqp", "auth", "broker", "endpoint", "message"]),
-    ("amqp091", &["amqp", "endpoint", "auth", "broker", "message"]),
-    ("uplink", &["amqp091::codec", "auth", "broker", "config", "message", "mqtt::codec"]),
+    ("stream", &["broker", "message", "series"]),
+    ("amqp", &["stream", "auth", "broker", "endpoint", "message"]),
+    ("amqp10", &["stream", "amqp", "auth", "broker", "endpoint", "message"]),
+    ("amqp091", &["stream", "amqp", "endpoint", "auth", "broker", "message"]),
+    (
+        "uplink",
+        &[
+            "amqp091::codec",
+            "amqp10::address",
+            "amqp10::codec",
+            "amqp10::container",
+            "auth",
+            "broker",
+            "config",
+            "message",
+            "mqtt::codec",
+        ],
+    ),
     (
         "gateway",
         &[
             "uplink",
+            "stream",
             "amqp",
             "amqp10",
             "endpoint",
@@ -87,6 +102,7 @@ const EDGES: [(&str, &[&str]); 23] = [
     (
         "net",
         &[
+            "stream",
             "amqp091",
             "auth",
             "backup",

@@ -6,12 +6,14 @@ use crate::auth::{Acl, Denials, Users};
 use crate::broker::{Broker, Gate};
 use crate::endpoint::Peer;
 use crate::message::Message;
+use crate::stream::Streams;
 use crate::time::Now;
 
 /// What a connection may use while it handles an input.
 pub struct Context<'a> {
     pub now: Now,
     pub broker: &'a mut Broker,
+    pub streams: &'a mut Streams,
     /// The users, when there is a password file.
     pub users: Option<&'a Users>,
     /// The rules, when there is an ACL file.

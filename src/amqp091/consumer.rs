@@ -13,6 +13,7 @@ use crate::amqp::rights::{may_receive, may_use};
 use crate::amqp::{Context, REPLY_TO};
 use crate::auth::{Resource, Right};
 use crate::broker::{Broker, ConsumeRefused, Credit, QueueIndex, QueueOptions, Settlement, Subscriber};
+use crate::stream;
 
 /// Consumers of one channel: a peer must not fill memory with them.
 const CONSUMERS_MAX: usize = 10_000;
@@ -43,14 +44,17 @@ impl Channel {
             let text = format!("attempt to reuse consumer tag '{tag}'");
             return Err(Fault::new(ReplyCode::NotAllowed, text));
         }
+        let priority = arguments::consumer_priority(consume.arguments)?;
         let replies = consume.queue == REPLY_TO;
         let queue = if replies {
             self.reply_queue(link, context, consume.no_ack)?
+        } else if stream::exists(context.broker, self.queue_name(consume.queue)?) {
+            self.open_stream(link, context, consume)?
         } else {
             may_use(&link.peer, context, Resource::Queue, Right::Read, self.queue_name(consume.queue)?)?;
             self.queue_for_use(link, context, consume.queue)?
         };
-        let priority = arguments::consumer_priority(consume.arguments)?;
+
         self.last_handle += 1;
         let subscriber = Subscriber {
             client: link.peer.id.into(),
@@ -101,6 +105,9 @@ impl Channel {
         get: basic::Get<'_>,
     ) -> Result<(), Fault> {
         may_use(&link.peer, context, Resource::Queue, Right::Read, self.queue_name(get.queue)?)?;
+        if stream::exists(context.broker, get.queue) {
+            return Err(Fault::not_implemented("basic.get not supported by stream queues"));
+        }
         let queue = self.queue_for_use(link, context, get.queue)?;
         let single = |facts: &crate::broker::QueueFacts<'_>| facts.options.settings.single_active;
         if context.broker.queue_facts(queue).as_ref().is_some_and(single) {

@@ -24,6 +24,9 @@ impl Channel {
         context: &mut Context<'_>,
         declare: &queue::Declare<'_>,
     ) -> Result<(), Fault> {
+        if self.confirm_stream(link, context, declare) {
+            return Ok(());
+        }
         let name = one_line(declare.queue);
         if is_of_replies(&name) {
             return self.reply_queue_declared(link, context, &name, declare.no_wait);

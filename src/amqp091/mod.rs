@@ -19,6 +19,7 @@ mod handshake;
 mod link;
 mod publish;
 mod settlement;
+mod stream;
 mod topology;
 
 pub use arguments::neutral;

@@ -6,6 +6,7 @@ use super::codec::{
 };
 use super::consumer::{Consumer, Terms, settlement};
 use super::fault::Fault;
+use super::filter::Filters;
 use super::management::{self, Responder};
 use super::outbox::Outbox;
 use super::publication::Route;
@@ -17,6 +18,7 @@ use crate::auth::{Resource, Right};
 use crate::broker::{self, BindingArguments, ExchangeIndex, QueueIndex, QueueOptions, Settlement};
 use crate::limits::{SHARED_ADDRESS_BYTES_MAX, TOPIC_LEVELS_MAX};
 use crate::message::{SHARED_EXCHANGE, swap_separators};
+use crate::stream;
 
 const NAME_BYTES_MAX: usize = 1024;
 
@@ -178,6 +180,9 @@ impl Attachment<'_, '_> {
     fn find_source(&mut self, source: &Source<'_>) -> Result<(QueueIndex, Encoded), Fault> {
         let address = source.address.unwrap_or_default();
         let queue = match node(address, source.capabilities) {
+            Some(Address::Queue(name)) if stream::exists(self.context.broker, &name) => {
+                return self.open_stream(&name, source);
+            }
             Some(Address::Queue(name)) => self.find_queue(&name, source)?,
             Some(Address::Exchange { name, key })
                 if name == SHARED_EXCHANGE && source.capabilities.contains("topic") =>
@@ -206,6 +211,15 @@ impl Attachment<'_, '_> {
             return Err(Fault::not_implemented("queue browsers"));
         }
         Ok(queue)
+    }
+
+    fn open_stream(&mut self, name: &str, source: &Source<'_>) -> Result<(QueueIndex, Encoded), Fault> {
+        let (peer, context) = (&self.transport.peer, &mut *self.context);
+        may_use(peer, context, Resource::Queue, Right::Read, name)?;
+        let Filters { start, selector, in_force } =
+            Filters::read(source.filter, context.now).map_err(|why| invalid(&why))?;
+        let opened = context.streams.open(context.broker, context.now, peer.id, name, start, selector);
+        Ok((opened.map_err(|why| Fault::new(condition::RESOURCE_LIMIT_EXCEEDED, why))?, in_force))
     }
 
     /// A JMS topic subscription: a queue of the link's own, bound to amq.topic.

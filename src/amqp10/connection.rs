@@ -299,6 +299,7 @@ impl Connection {
             State::Open | State::Renewing => self.leave(context),
             _ => return,
         }
+        self.transport.has_overflowed = false;
         self.transport.send(0, &Close { error: fault.map(Fault::error) });
         self.transport.peer.last_received = context.now.mono;
         self.state = State::Closing;

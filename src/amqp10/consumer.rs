@@ -215,6 +215,7 @@ impl Consumer {
     /// Messages wait for room in the output, or are being read from flash: a drain must not report an empty queue.
     fn expects_more(&self, context: &mut Context<'_>, available: usize) -> bool {
         available > 0 && (self.pool.outlet.starved.get() || context.broker.awaits_rows(self.terms.queue))
+            || context.streams.is_behind(self.terms.queue)
     }
 }
 

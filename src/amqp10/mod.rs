@@ -15,6 +15,7 @@ mod connection;
 mod consumer;
 pub mod container;
 mod fault;
+mod filter;
 mod handshake;
 pub mod management;
 mod outbox;

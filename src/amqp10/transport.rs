@@ -27,7 +27,7 @@ pub(super) struct Transport {
     pub peer: Peer,
     /// The largest frame that the peer accepts.
     pub frame_bytes_max: usize,
-    /// A frame did not fit `frame_bytes_max` and was left out, so the connection cannot go on.
+    /// A frame did not fit `frame_bytes_max` and was left out, so nothing but `close` may follow.
     pub has_overflowed: bool,
     pub reserve: Reserve,
     /// Outcomes that wait for the flash, over all links.
@@ -58,7 +58,7 @@ impl Transport {
         self.peer.output.append(|out| {
             let start = out.len();
             put_frame(out, channel, performative);
-            if out.len() - start > self.frame_bytes_max {
+            if self.has_overflowed || out.len() - start > self.frame_bytes_max {
                 out.truncate(start);
                 self.has_overflowed = true;
             }

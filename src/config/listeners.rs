@@ -29,6 +29,8 @@ table! {
         /// Whether clients without a user name get in. If not written, it is true on loopback while there is no
         /// `password_file`, else false.
         allow_anonymous: bool = false, Flag;
+        /// The product that AMQP 1.0 clients are told. RabbitMQ's own libraries connect only to `"rabbitmq"`.
+        announces_rabbitmq as "announce": bool = false, Words(&[("gatewayd", false), ("rabbitmq", true)]);
         /// The `[tls.NAME]` table with the listener's certificate.
         tls: Option<String> = None, OrEmpty(NAME, "no TLS");
         /// Whether clients show a certificate that the table's `client_ca` has signed.

@@ -60,6 +60,7 @@ use crate::mqtt::delivery::{Delivered, Delivering};
 use crate::output::OutputBuffer;
 use crate::store::Salvaged;
 use crate::store::batch::{Batch, Persisted};
+use crate::stream::Streams;
 use crate::time::{Mono, Now};
 use crate::uplink::Uplinks;
 
@@ -118,6 +119,7 @@ pub struct Gateway {
     load: Load,
     readings: Readings,
     uplinks: Uplinks,
+    streams: Streams,
     random: crate::random::Random,
     counters: GatewayCounters,
     tally: Tally,
@@ -159,6 +161,7 @@ impl Gateway {
             congested: Vec::new(),
             awaiting_rows: Vec::new(),
             awaiting_store: BTreeSet::new(),
+            streams: Streams::default(),
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
             load: Load::new(now.mono),

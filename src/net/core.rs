@@ -35,6 +35,7 @@ use super::socket::layers::Layers;
 use super::socket::stream::Stream;
 use super::stores::series_thread::SeriesThread;
 use super::stores::store_thread::{Answer, Copied, CopyStep, StoreThread};
+use super::stores::streams::PageTasks;
 use super::uplink;
 use crate::broker::BacklogRequest;
 use crate::gateway::{End, Gateway, Output, StoreCondition, Ticket};
@@ -60,6 +61,7 @@ pub(super) struct Core {
     pub store: StoreThread,
     pub series: SeriesThread,
     pub dialer: uplink::Dialer,
+    page_tasks: PageTasks,
     pub rooms: Rooms,
     /// Bodies that are received at once.
     pub body_room: Semaphore,
@@ -115,6 +117,7 @@ impl Core {
             store,
             series,
             dialer: uplink::Dialer::default(),
+            page_tasks: PageTasks::default(),
             rooms: Rooms::new(),
             body_room: Semaphore::new(BODIES_MAX),
             backup_room: Arc::new(Semaphore::new(1)),
@@ -236,7 +239,7 @@ impl Core {
             while let Some(id) = self.next_dirty() {
                 self.send(id);
             }
-            let Some(output) = self.next_output() else { return };
+            let Some(output) = self.next_output() else { return self.page_tasks.serve(self) };
             self.act(output);
         }
     }

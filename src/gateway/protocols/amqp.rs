@@ -231,6 +231,7 @@ impl Gateway {
         let mut context = Context {
             now,
             broker: &mut self.broker,
+            streams: &mut self.streams,
             users: self.users.as_ref(),
             acl: self.acl.as_ref(),
             message_bytes_max: self.policy.message_bytes_max,

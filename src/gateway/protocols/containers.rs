@@ -37,8 +37,8 @@ pub(crate) fn amqp10_container(message: &Message) -> Cow<'_, [u8]> {
 
 /// A 1.0 message in the making.
 #[derive(Default)]
-struct Draft<'a> {
-    properties: Properties<'a>,
+pub(super) struct Draft<'a> {
+    pub properties: Properties<'a>,
     reply_to: Option<String>,
     annotations: BTreeMap<&'a str, Encoded>,
     application_properties: BTreeMap<&'a str, Encoded>,
@@ -48,7 +48,7 @@ struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     /// Names with `x-` become annotations. Of a repeated name the first counts.
-    fn add(&mut self, name: &'a str, value: Encoded) {
+    pub fn add(&mut self, name: &'a str, value: Encoded) {
         if name.starts_with("x-") && name.is_ascii() {
             self.annotations.entry(name).or_insert(value);
         } else if !matches!(value.value(), Value::List(..) | Value::Map(..)) {
@@ -56,7 +56,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn into_stored(self, body: &[u8]) -> Vec<u8> {
+    pub fn into_stored(self, body: &[u8]) -> Vec<u8> {
         let mut head = Vec::new();
         let properties = Properties {
             reply_to: self.reply_to.as_deref().map_or(Value::Null, Value::string),

@@ -17,10 +17,11 @@ use crate::amqp091::codec::method::{exchange, queue};
 use crate::amqp091::codec::{FieldTable, FieldTableBuilder, FieldValue, ReplyCode};
 use crate::amqp091::{Fault, Topology};
 use crate::auth::{Resource, Right};
-use crate::broker::{Gate, QueueFacts, Target};
+use crate::broker::{Gate, QueueFacts, QueueOptions, Target};
 use crate::endpoint::Peer;
 use crate::limits::SHARED_ADDRESS_BYTES_MAX;
 use crate::message::swap_separators;
+use crate::stream;
 
 /// RabbitMQ's libraries expect each queue to name the nodes that hold it.
 const NODE: &str = "gatewayd";
@@ -94,6 +95,11 @@ impl<'a> Call<'a, '_> {
             arguments: arguments.table(),
         };
         let gate = self.topology.queue(self.context, &queue::Method::Declare(declare))?;
+        if stream::exists(self.context.broker, name) {
+            let options = &QueueOptions { durable: true, ..QueueOptions::default() };
+            let facts = QueueFacts { name, options, owner: None, ready: 0, consumers: 0 };
+            return Ok(Response { status: 200, body: describe_queue(&facts, "stream"), gate });
+        }
         let facts = self.facts(self.topology.last_queue()).ok_or_else(|| Fault::not_found("queue", name))?;
         Ok(Response { status, body: describe_queue(&facts, "classic"), gate })
     }

@@ -5,5 +5,6 @@ pub(super) mod containers;
 pub(super) mod interop;
 mod management;
 pub(super) mod mqtt;
+mod streams;
 mod values;
 pub(super) mod versions;

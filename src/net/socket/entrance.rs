@@ -88,7 +88,11 @@ impl Arrival {
             spawn_local(refusal::tell(stream, layers, refusal, place));
             return;
         }
-        let protocol = if listener.kind == ListenerKind::Amqp { Protocol::Amqp } else { Protocol::Mqtt };
+        let protocol = match listener.kind {
+            ListenerKind::Amqp if listener.announces_rabbitmq => Protocol::AmqpAsRabbitMq,
+            ListenerKind::Amqp => Protocol::Amqp,
+            _ => Protocol::Mqtt,
+        };
         let accept = Accept {
             allow_anonymous: listener.allow_anonymous,
             peer: self.peer.as_str().into(),

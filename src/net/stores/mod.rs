@@ -5,3 +5,4 @@ pub(super) mod collections;
 mod query_thread;
 pub(super) mod series_thread;
 pub(super) mod store_thread;
+pub(super) mod streams;

@@ -1,0 +1,47 @@
+//! Stream readers in the gateway: pages on their way from the driver, and a reading as a message.
+
+use super::containers::Draft;
+use crate::amqp10::codec::{Encoded, Value};
+use crate::gateway::Gateway;
+use crate::message::{Assurance, Message};
+use crate::series::{StreamPage, StreamReading};
+use crate::stream::{PageRequest, ReaderId};
+use crate::time::{Now, Wall};
+
+impl Gateway {
+    /// The pages to fetch; `None` cancels a reader's request. To be asked in every round.
+    pub fn stream_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)> {
+        if self.streams.is_empty() { Vec::new() } else { self.streams.requests(&self.broker) }
+    }
+
+    /// A page was read, or cannot be read now.
+    pub fn stream_answered(&mut self, now: Now, reader: ReaderId, page: Option<StreamPage>) {
+        self.streams.fill(&mut self.broker, now, reader, page, message_of);
+        self.drain(now);
+        self.resume_links(now);
+    }
+}
+
+/// It counts as published to amq.topic, so the rules about topics decide who may have it.
+fn message_of(reading: StreamReading, follows_gap: bool) -> Message {
+    let mut draft = Draft::default();
+    draft.properties.subject = Value::string(&reading.origin.topic);
+    draft.properties.creation_time = Value::Timestamp(reading.time);
+    draft.add("x-stream-offset", Encoded::of(&Value::Long(reading.offset.cast_signed())));
+    draft.add("timestamp_in_ms", Encoded::of(&Value::Long(reading.time)));
+    if follows_gap {
+        draft.add("x-opt-stream-gap", Encoded::of(&true));
+    }
+    for (name, value) in &reading.origin.tags {
+        draft.add(name, Encoded::of(&Value::string(value)));
+    }
+    Message {
+        properties: draft.into_stored(&reading.payload).into(),
+        address: reading.origin.topic,
+        body: reading.payload,
+        assurance: Assurance::AtLeastOnce,
+        received_at: Wall(u64::try_from(reading.time).unwrap_or(0)),
+        received_trusted: !reading.estimated,
+        ..Message::default()
+    }
+}

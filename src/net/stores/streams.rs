@@ -1,0 +1,38 @@
+//! Pages for stream readers: a task for each request waits for the series thread.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use tokio::task::{AbortHandle, spawn_local};
+
+use crate::net::core::Core;
+use crate::stream::{PageRequest, ReaderId};
+
+/// The latest task of each reader.
+#[derive(Debug, Default)]
+pub(crate) struct PageTasks(RefCell<BTreeMap<ReaderId, AbortHandle>>);
+
+impl PageTasks {
+    /// Starts what readers ask for, and ends the tasks of readers that are gone.
+    pub fn serve(&self, core: &Rc<Core>) {
+        for (reader, request) in core.gateway.borrow_mut().stream_requests() {
+            let mut tasks = self.0.borrow_mut();
+            if let Some(request) = request {
+                tasks.insert(reader, spawn_local(fetch(Rc::clone(core), reader, request)).abort_handle());
+            } else if let Some(task) = tasks.remove(&reader) {
+                task.abort();
+            }
+        }
+    }
+}
+
+async fn fetch(core: Rc<Core>, reader: ReaderId, request: PageRequest) {
+    if let Some(delay) = request.delay {
+        tokio::time::sleep(delay).await;
+    }
+    // The series thread logs its own failures.
+    let page = core.series.read_stream(request.query, request.start, request.waits).await.ok();
+    core.gateway.borrow_mut().stream_answered(core.clock.get().now(), reader, page);
+    core.kick();
+}
