@@ -37,6 +37,15 @@ pub(super) struct Incoming<'a> {
 }
 
 impl Incoming<'_> {
+    /// RabbitMQ's Python library writes the null body of a management request first, over the header.
+    pub fn with_null_body_last(mut self) -> Self {
+        const NULL_BODY: [u8; 4] = [0, 0x53, 0x77, 0x40];
+        if self.bytes.starts_with(&NULL_BODY) {
+            self.bytes.to_mut().rotate_left(NULL_BODY.len());
+        }
+        self
+    }
+
     #[inline]
     pub fn sections(&self) -> Result<Sections<'_>, Fault> {
         Sections::decode(&self.bytes)

@@ -137,7 +137,7 @@ impl Session {
                     publisher.owe(transport, id, Gate::Open, Outcome::Accepted);
                 }
                 let name = link.name.clone();
-                self.respond(transport, context, &name, &request)
+                self.respond(transport, context, &name, &request.with_null_body_last())
             }
             Ok(Some(incoming)) => publisher.publish(transport, context, &incoming),
             Ok(None) => Ok(()),

@@ -14,6 +14,7 @@ mod tool;
 
 mod acl_against_mosquitto;
 mod amqp;
+mod amqp10;
 mod backup;
 mod clients;
 mod collections;

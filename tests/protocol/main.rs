@@ -4,6 +4,7 @@
 mod support;
 
 mod amqp091;
+mod amqp10;
 mod codec;
 mod conformance;
 mod exact_values;

@@ -370,7 +370,7 @@ fn broken_frames_close_the_connection_with_their_code_and_no_other() {
 
 #[test]
 fn a_foreign_protocol_is_answered_with_ours() {
-    for first in [b"AMQP\x00\x01\x00\x00", b"GET / HT", b"\x10\x0c\x00\x04MQTT"] {
+    for first in [b"AMQP\x00\x02\x00\x00", b"GET / HT", b"\x10\x0c\x00\x04MQTT"] {
         let mut bench = Bench::new();
         let id = bench.accept();
         bench.gateway.receive(NOW, id, first);

@@ -1,0 +1,94 @@
+"""The collection `plant` as a stream, read by Qpid Proton and by pika."""
+
+import datetime
+import itertools
+import json
+import time
+
+from common import channel, connect, drain, refused, run
+from proton import Described, Message, symbol, timestamp, ulong
+from proton.reactor import Filter
+
+COUNT = 1500
+
+
+def write(numbers):
+    connection = connect()
+    link = connection.create_sender(None).link
+    for n in numbers:
+        last = link.send(Message(json.dumps({"n": n}), address=f"/exchanges/amq.topic/plant.{'abc'[n % 3]}"))
+    connection.wait(lambda: last.settled)
+
+
+def reader(start, kind=None, value=None):
+    filters = {symbol("start"): Described(symbol("rabbitmq:stream-offset-spec"), start)}
+    if kind:
+        filters[symbol("filter")] = Described(symbol(kind), value)
+    connection = connect()
+    return connection, connection.create_receiver("/queues/plant", credit=0, options=Filter(filters))
+
+
+def numbers(messages):
+    return [json.loads(bytes(message.body))["n"] for message in messages]
+
+
+def by_pika(count, **arguments):
+    side = channel()
+    side.queue_declare("plant", durable=True, arguments={"x-queue-type": "stream"})
+    side.basic_qos(prefetch_count=count)
+    deliveries = side.consume("plant", arguments={f"x-stream-{key}": value for key, value in arguments.items()}, inactivity_timeout=30)
+    return [basic.headers["x-stream-offset"] for _, basic, _ in itertools.islice(deliveries, count)]
+
+
+def fill():
+    write(range(COUNT - 2))
+    time.sleep(0.02)
+    write([COUNT - 2, COUNT - 1])
+
+
+def offsets():
+    print(by_pika(COUNT, offset="first"))
+
+
+def starts():
+    messages = drain(*reader("first"), 2 * COUNT)
+    assert numbers(messages) == list(range(COUNT))
+    assert (messages[1].subject, messages[1].properties["line"]) == ("plant/b", "b")
+    all_offsets = [message.annotations["x-stream-offset"] for message in messages]
+    assert all_offsets == sorted(set(all_offsets))
+    for start, first in [("first", 0), ("last", COUNT - 1), ("1h", 0), (0, 0), (all_offsets[700], 700)]:
+        assert numbers(drain(*reader(start), 1)) == [first], start
+        assert by_pika(1, offset=start) == [all_offsets[first]], start
+    assert numbers(drain(*reader(timestamp(messages[-2].properties["timestamp_in_ms"])), 9)) == [COUNT - 2, COUNT - 1]
+    assert by_pika(1, offset=datetime.datetime(2001, 1, 1, tzinfo=datetime.UTC)) == all_offsets[:1]
+    assert by_pika(2, offset="first", filter=["plant.b"], sql="n > 1") == [all_offsets[4], all_offsets[7]]
+
+
+def filters():
+    for kind, value, expected in [
+        ("rabbitmq:stream-filter", "plant/b", [1, 4, 7]),
+        ("rabbitmq:stream-filter", ["line=c", "plant.a"], [0, 2, 3]),
+        ("amqp:properties-filter", {symbol("subject"): "&s:/c"}, [2, 5, 8]),
+        ("amqp:application-properties-filter", {"line": "&p:a", "n": 1200}, [1200]),
+        ("amqp:sql-filter", "n % 500 = 0 AND line <> 'a' AND p.creation_time > UTC() - 3600000", [500, 1000]),
+        ("amqp:sql-filter", "NOT missing = 1", []),
+    ]:
+        assert numbers(drain(*reader("first", kind, value), 3)) == expected, value
+    refused("invalid-field", reader, "first", "amqp:sql-filter", "n >")
+    refused("expected first, last", reader, "yesterday")
+    refused("prefetch count is not set", channel().basic_consume, "plant", print)
+    refused("540", channel().basic_get, "plant")
+
+
+def seam():
+    """One reader is in the past and two are at the end while more arrives."""
+    readers = [reader(start) for start in ("first", "next", ulong(2**63))]
+    assert [numbers(drain(*one, 2)) for one in readers] == [[0, 1], [], []]
+    write(range(COUNT, COUNT + 300))
+    for (_, receiver), first in zip(readers, (2, COUNT, COUNT), strict=True):
+        receiver.link.flow(2 * COUNT)
+        expected = list(range(first, COUNT + 300))
+        assert numbers(receiver.receive() for _ in expected) == expected
+
+
+run(globals())

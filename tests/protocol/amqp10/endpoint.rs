@@ -1,0 +1,302 @@
+//! The server's endpoint in a whole gateway.
+
+use gatewayd::broker::{Broker, RecoverySummary};
+use gatewayd::config::Config;
+use gatewayd::gateway::{Accept, Gateway, GatewayPolicy, Protocol, StoreCondition, broker_policy};
+use gatewayd::ids::{BatchNumber, ConnectionId};
+use gatewayd::random::Random;
+use gatewayd::store::Persisted;
+
+use super::*;
+
+const NOTHING: [&str; 0] = [];
+
+/// A gateway with one client.
+struct Bench {
+    gateway: Gateway,
+    id: ConnectionId,
+    now: Now,
+    next_id: u32,
+}
+
+fn opening(open: &Open<'_>) -> Vec<u8> {
+    [PLAIN_HEADER.into(), frame(open), frame(&Begin { incoming_window: 1 << 20, ..Begin::default() })]
+        .concat()
+}
+
+/// Declares the durable queue q, on handles 254 and 255.
+fn declaration() -> Vec<u8> {
+    let request = Encoded::of(&Properties {
+        subject: Value::string("PUT"),
+        to: Value::string("/queues/q"),
+        ..Properties::default()
+    });
+    let request = [request.as_bytes(), &section(descriptor::AMQP_VALUE, Value::Null)].concat();
+    let request = transfer(
+        &Transfer { handle: 254, delivery_id: Some(u32::MAX), settled: true, ..Transfer::default() },
+        &request,
+    );
+    [
+        attach("m", 254, Role::Sender, "/management"),
+        attach("m", 255, Role::Receiver, "/management"),
+        credit(255, 1),
+        request,
+    ]
+    .concat()
+}
+
+impl Bench {
+    fn accepted(allow_anonymous: bool, user: Option<&str>) -> Self {
+        let config = Config::default();
+        let broker = Broker::new(broker_policy(&config, 1 << 28, 0), 1, START, BatchNumber(0), 1);
+        let mut gateway = Gateway::new(
+            GatewayPolicy::new(&config, "bench".into()),
+            None,
+            None,
+            broker,
+            RecoverySummary::default(),
+            1,
+            START,
+        );
+        let accept = Accept { allow_anonymous, user: user.map(Into::into), ..Accept::default() };
+        Self {
+            id: gateway.accept_protocol(START, Protocol::Amqp, accept).unwrap(),
+            gateway,
+            now: START,
+            next_id: 0,
+        }
+    }
+
+    /// Handle 0 sends to the queue q.
+    fn sending() -> Self {
+        let mut bench = Self::accepted(true, None);
+        let answers = bench.say(
+            &[opening(&Open::default()), declaration(), attach("s", 0, Role::Sender, "/queues/q")].concat(),
+        );
+        assert_eq!(answers, ["open", "begin", "attach", "credit 512", "attach", "attach", "credit 512"]);
+        assert_eq!(bench.persist(), ["transfer"], "a declaration is answered once it is on flash");
+        bench
+    }
+
+    fn say(&mut self, bytes: &[u8]) -> Vec<String> {
+        self.gateway.receive(self.now, self.id, bytes);
+        self.hear()
+    }
+
+    fn hear(&mut self) -> Vec<String> {
+        let mut all = Vec::new();
+        while let bytes @ [_, ..] = &waiting(self.gateway.output(self.id).unwrap())[..] {
+            self.gateway.sent(self.now, self.id, bytes.len());
+            all.extend(bytes);
+        }
+        summary(&all)
+    }
+
+    fn publish(&mut self, handle: u32, count: u32, body: &[u8]) -> Vec<String> {
+        self.next_id += count;
+        let one = |id| {
+            transfer(
+                &Transfer { handle, delivery_id: Some(id), ..Transfer::default() },
+                &section(descriptor::DATA, Value::Binary(body)),
+            )
+        };
+        self.say(&(self.next_id - count..self.next_id).flat_map(one).collect::<Vec<_>>())
+    }
+
+    fn persist(&mut self) -> Vec<String> {
+        while let Some(batch) = self.gateway.close_batch_now() {
+            self.gateway.persisted(
+                self.now,
+                Persisted {
+                    number: batch.number,
+                    bytes_written: 0,
+                    syncs: 1,
+                    live_bytes: 0,
+                    overhead_bytes: 0,
+                },
+            );
+        }
+        self.hear()
+    }
+
+    fn at(&mut self, seconds: u64) -> Vec<String> {
+        self.now = after(seconds);
+        self.gateway.handle_timeout(self.now);
+        self.hear()
+    }
+}
+
+#[test]
+fn the_version_is_found_in_bytes_that_come_one_by_one() {
+    let mut bench = Bench::accepted(true, None);
+    assert_eq!(
+        opening(&Open::default()).iter().flat_map(|byte| bench.say(&[*byte])).collect::<Vec<_>>(),
+        ["open", "begin"]
+    );
+    bench.gateway.shut_down(START);
+    assert_eq!(bench.hear(), ["close amqp:connection:forced"]);
+}
+
+#[test]
+fn a_handshake_has_ten_seconds_whatever_is_sent_meanwhile() {
+    for (first, later) in [(&b"AM"[..], &b"Q"[..]), (&SASL_HEADER, &HEARTBEAT)] {
+        let mut bench = Bench::accepted(true, None);
+        bench.say(first);
+        bench.at(9);
+        bench.say(later);
+        assert!(bench.gateway.wants_read(bench.id));
+        bench.at(10);
+        assert!(!bench.gateway.wants_read(bench.id));
+    }
+}
+
+#[test]
+fn a_listener_for_users_admits_a_certificate_and_nobody_else() {
+    for (certified, mechanism, response, code) in [
+        (Some("ann"), "EXTERNAL", "", 0),
+        (Some("ann"), "EXTERNAL", "bob", 1),
+        (None, "EXTERNAL", "", 1),
+        (None, "ANONYMOUS", "", 1),
+        (None, "PLAIN", "\0guest\0guest", 1),
+    ] {
+        let mut bytes = SASL_HEADER.to_vec();
+        put_sasl_frame(
+            &mut bytes,
+            &SaslInit {
+                mechanism: Value::symbol(mechanism),
+                initial_response: Some(response.as_bytes()),
+                hostname: None,
+            },
+        );
+        let answers = Bench::accepted(false, certified).say(&[bytes, opening(&Open::default())].concat());
+        assert_eq!((&answers[1], answers.len() > 2), (&format!("outcome {code}"), code == 0), "{mechanism}");
+    }
+    assert_eq!(Bench::accepted(false, None).say(&opening(&Open::default())), NOTHING);
+    assert_eq!(Bench::accepted(false, Some("ann")).say(&opening(&Open::default())), ["open", "begin"]);
+}
+
+#[test]
+fn heartbeats_go_out_in_time_and_a_silent_client_is_closed() {
+    let mut bench = Bench::accepted(true, None);
+    bench.say(&opening(&Open { idle_time_out_ms: Some(20_000), ..Open::default() }));
+    assert_eq!(bench.at(8), NOTHING);
+    assert_eq!(bench.at(10), ["heartbeat"]);
+    bench.say(&HEARTBEAT);
+    assert_eq!(bench.at(69), ["heartbeat"]);
+    assert_eq!(bench.at(70), ["close amqp:resource-limit-exceeded"]);
+}
+
+#[test]
+fn accepted_waits_for_flash_and_holds_up_no_other_link() {
+    let mut bench = Bench::sending();
+    assert_eq!(bench.publish(0, 512, b"m"), NOTHING);
+    bench.say(&attach("other", 1, Role::Sender, "/exchanges/amq.direct"));
+    assert_eq!(bench.publish(1, 256, b"m"), ["Released 512..767", "credit 512"]);
+    assert_eq!(bench.persist(), ["Accepted 0..511", "credit 512"]);
+    assert_eq!(bench.publish(0, 514, b"m"), ["detach amqp:link:transfer-limit-exceeded"]);
+}
+
+#[test]
+fn a_failing_flash_shuts_the_window_while_consuming_goes_on() {
+    let mut bench = Bench::sending();
+    bench.gateway.store_condition(StoreCondition::Failing("full".into()));
+    assert_eq!((0..100).find_map(|_| bench.publish(0, 1, &[0; 100_000]).pop()).unwrap(), "window 0");
+    assert_eq!(
+        bench.say(&[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 1)].concat()),
+        ["attach", "transfer"]
+    );
+    bench.publish(0, 6, &[0; 100_000]);
+    assert!(!bench.gateway.wants_read(bench.id), "a client that sends on is not read");
+    bench.gateway.store_condition(StoreCondition::Working);
+    assert!(bench.persist().contains(&"window 2048".into()) && bench.gateway.wants_read(bench.id));
+}
+
+#[test]
+fn a_window_of_one_passes_a_thousand_messages() {
+    let mut bench = Bench::sending();
+    bench.say(
+        &[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 5000), frame(&Flow::default())].concat(),
+    );
+    for _ in 0..2 {
+        bench.publish(0, 500, &[0; 1000]);
+        bench.persist();
+    }
+    for seen in 1..=1000 {
+        assert_eq!(
+            bench.say(&frame(&Flow { next_incoming_id: Some(seen), incoming_window: 1, ..Flow::default() })),
+            ["transfer"]
+        );
+    }
+}
+
+#[test]
+fn endless_messages_are_bounded_singly_and_together() {
+    let part = |handle, bytes| {
+        transfer(
+            &Transfer { handle, delivery_id: Some(handle), more: true, ..Transfer::default() },
+            &vec![0; bytes],
+        )
+    };
+    let mut bench = Bench::sending();
+    assert_eq!(
+        bench.say(&part(0, 1).repeat(1024)),
+        ["window 2048"],
+        "the window is renewed within a message"
+    );
+    assert_eq!(bench.say(&part(0, 100_000).repeat(30)), ["detach amqp:link:message-size-exceeded"]);
+    let refusal = (1..50).find_map(|handle| {
+        bench.say(&attach(&handle.to_string(), handle, Role::Sender, "/queues/q"));
+        bench.say(&part(handle, 100_000).repeat(10)).pop()
+    });
+    assert_eq!(refusal.unwrap(), "detach amqp:resource-limit-exceeded");
+}
+
+#[test]
+fn an_answer_above_the_clients_frame_size_closes_and_nothing_follows() {
+    let mut bench = Bench::accepted(true, None);
+    bench.say(&opening(&Open { max_frame_size: Some(512), ..Open::default() }));
+    assert_eq!(
+        bench.say(&attach(&"n".repeat(600), 0, Role::Sender, "")),
+        ["close amqp:frame-size-too-small"]
+    );
+    assert_eq!(bench.say(&[frame(&End::default()), frame(&Close::default())].concat()), NOTHING);
+    assert!(!bench.gateway.wants_read(bench.id));
+}
+
+#[test]
+fn damaged_conversations_get_well_formed_answers_and_leave_nothing_in_flight() {
+    let fields = Encoded::fields([("x-cc", Encoded::strings(&["k"]).value()), ("x-n", Value::Long(-1))]);
+    let message =
+        [descriptor::MESSAGE_ANNOTATIONS, descriptor::APPLICATION_PROPERTIES, descriptor::AMQP_VALUE]
+            .map(|code| section(code, fields.value()))
+            .concat();
+    let first = Transfer { delivery_id: Some(0), ..Transfer::default() };
+    let steps = [
+        declaration(),
+        attach("s", 0, Role::Sender, "/queues/q"),
+        attach("r", 1, Role::Receiver, "/queues/q"),
+        attach("t", 2, Role::Receiver, "a.#"),
+        credit(1, 9),
+        transfer(&first, &message),
+        transfer(&Transfer { more: true, ..first }, &[]),
+        frame(&Disposition { role: Role::Receiver, first: 0, last: Some(999), settled: true, state: None }),
+        frame(&Flow { handle: Some(1), link_credit: Some(u32::MAX), drain: true, ..Flow::default() }),
+        frame(&Detach { handle: 1, closed: true, error: None }),
+    ];
+    let mut random = Random::new(10);
+    let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).unwrap();
+    for _ in 0..2000 {
+        let mut bench = Bench::accepted(true, None);
+        bench.say(&opening(&Open::default()));
+        for at in 0..16 {
+            let mut bytes = steps[if at < 6 { at } else { 4 + below(6) }].clone();
+            let place = below(bytes.len() * 8);
+            if let Some(byte) = bytes.get_mut(place) {
+                *byte = [0, 0x40, 0xff, *byte ^ (1 << below(8))][below(4)];
+            }
+            bench.say(&bytes);
+        }
+        bench.gateway.peer_closed(START, bench.id);
+        assert!(bench.gateway.broker().queue_status().all(|queue| queue.in_flight == 0));
+    }
+}

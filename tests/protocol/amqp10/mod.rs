@@ -1,0 +1,90 @@
+//! AMQP 1.0 without sockets: what needs a clock, a flash that waits, or much bad input. Conversations that RabbitMQ can
+//! hold too are in `transcripts/amqp10`.
+#![allow(clippy::unwrap_used, reason = "test code")]
+
+mod codec;
+mod endpoint;
+
+use std::io::IoSlice;
+
+use gatewayd::amqp10::codec::*;
+use gatewayd::output::OutputBuffer;
+use gatewayd::time::{Mono, Now, Wall};
+
+const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
+
+const fn after(seconds: u64) -> Now {
+    Now { mono: Mono(START.mono.0 + seconds * 1_000_000), wall: Wall(START.wall.0 + seconds * 1000), ..START }
+}
+
+fn frame<'a>(performative: &impl Field<'a>) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_frame(&mut out, 0, performative);
+    out
+}
+
+fn transfer(transfer: &Transfer<'_>, payload: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_transfer_head(&mut out, 0, transfer, payload.len(), usize::MAX);
+    [&out, payload].concat()
+}
+
+fn section(code: u64, value: Value<'_>) -> Vec<u8> {
+    Encoded::described(Value::Ulong(code), value).as_bytes().into()
+}
+
+fn attach(name: &str, handle: u32, role: Role, address: &str) -> Vec<u8> {
+    let capabilities = Value::symbol("topic");
+    let source = Encoded::of(&Source { address: Some(address), capabilities, ..Source::default() });
+    let target = Encoded::of(&Target { address: Some(address), capabilities, ..Target::default() });
+    frame(&Attach { name, handle, role, source: source.value(), target: target.value(), ..Attach::default() })
+}
+
+fn credit(handle: u32, credit: u32) -> Vec<u8> {
+    frame(&Flow {
+        incoming_window: 1 << 20,
+        handle: Some(handle),
+        link_credit: Some(credit),
+        ..Flow::default()
+    })
+}
+
+fn waiting(output: &OutputBuffer) -> Vec<u8> {
+    let mut slices = [IoSlice::new(&[]); 256];
+    output.slices(&mut slices);
+    slices.iter().flat_map(|slice| slice.iter().copied()).collect()
+}
+
+/// A few words for each frame.
+fn summary(mut bytes: &[u8]) -> Vec<String> {
+    let mut lines = Vec::new();
+    loop {
+        bytes =
+            bytes.strip_prefix(&PLAIN_HEADER).or_else(|| bytes.strip_prefix(&SASL_HEADER)).unwrap_or(bytes);
+        let Decoded::Frame { frame, consumed } = decode(bytes, usize::MAX).unwrap() else { return lines };
+        bytes = &bytes[consumed..];
+        lines.push(if frame.body.is_empty() {
+            "heartbeat".into()
+        } else {
+            words(&Performative::decode(frame.body).unwrap().0)
+        });
+    }
+}
+
+fn words(performative: &Performative<'_>) -> String {
+    let name = format!("{performative:?}").split('(').next().unwrap().to_lowercase();
+    match *performative {
+        Performative::Flow(Flow { link_credit: Some(credit), .. }) => format!("credit {credit}"),
+        Performative::Flow(flow) => format!("window {}", flow.incoming_window),
+        Performative::SaslOutcome(outcome) => format!("outcome {}", outcome.code),
+        Performative::Disposition(Disposition { first, last, state, .. }) => {
+            format!("{:?} {first}..{}", state.unwrap(), last.unwrap_or(first))
+        }
+        Performative::Detach(Detach { error: Some(error), .. })
+        | Performative::End(End { error: Some(error) })
+        | Performative::Close(Close { error: Some(error) }) => {
+            format!("{name} {}", error.condition.as_str().unwrap())
+        }
+        _ => name,
+    }
+}
