@@ -1,11 +1,12 @@
 //! Uplinks as part of the gateway: lends them broker and ACL, and chooses the link for each protocol.
 
-use super::protocols::interop;
+use super::protocols::{containers, interop};
 use super::services::ServiceEvent;
 use super::{Gateway, StoreCondition, Ticket};
 use crate::config::uplink::Protocol;
 use crate::documents::UplinkStatus;
 use crate::time::Now;
+use crate::uplink::link::amqp10::Amqp10Link;
 use crate::uplink::link::amqp091::Amqp091Link;
 use crate::uplink::link::mqtt::MqttLink;
 use crate::uplink::link::{Link, LinkSetup};
@@ -16,7 +17,7 @@ pub(super) const PROTOCOLS: Protocols = Protocols { open_link, header: interop::
 fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {
     match setup.uplink.protocol {
         Protocol::Amqp091 => Box::new(Amqp091Link::new(setup, interop::amqp091_properties)),
-        Protocol::Amqp10 => unreachable!("the configuration refuses it"),
+        Protocol::Amqp10 => Box::new(Amqp10Link::new(setup, containers::amqp10_container)),
         Protocol::Mqtt5 | Protocol::Mqtt311 => Box::new(MqttLink::new(setup, interop::mqtt5_properties)),
     }
 }

@@ -70,8 +70,8 @@ fn check_protocol(uplink: &mut Uplink, is_bridge: bool, report: &mut Report<'_>)
     } else if uplink.protocol.is_mqtt() != is_bridge {
         report.refuse("protocol", elsewhere);
     }
-    if uplink.protocol == Protocol::Amqp10 {
-        report.refuse("protocol", "AMQP 1.0 is not available in this version");
+    if uplink.protocol == Protocol::Amqp10 && uplink.declare {
+        report.refuse("declare", "works over AMQP 0-9-1 only; create the exchange at the far end");
     }
     if uplink.auth == Auth::Sas && uplink.protocol != Protocol::Amqp10 {
         report.refuse("auth", "\"sas\" needs protocol = \"amqp10\"");

@@ -4,6 +4,7 @@
 //! or of retries. Each connection gets a new link, so an answer on an old connection can never settle a message.
 
 pub mod amqp091;
+pub mod amqp10;
 pub mod mqtt;
 
 use std::collections::VecDeque;

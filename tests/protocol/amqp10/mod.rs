@@ -2,6 +2,7 @@
 //! hold too are in `transcripts/amqp10`.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
+mod client;
 mod codec;
 mod endpoint;
 

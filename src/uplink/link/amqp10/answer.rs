@@ -1,0 +1,88 @@
+//! What the far end's outcomes and errors mean to an uplink.
+
+use std::time::Duration;
+
+use crate::amqp10::codec::{DeliveryState, Error, condition};
+use crate::config::uplink::Url;
+use crate::uplink::link::{Failure, FailureKind, Outcome};
+
+/// The uplink's settings are at fault, not a message: nothing is parked for these.
+const DENIALS: [&str; 4] = [
+    condition::NOT_FOUND,
+    condition::UNAUTHORIZED_ACCESS,
+    "com.microsoft:entity-disabled",
+    "com.microsoft:auth-failed",
+];
+
+/// The same message may be accepted later.
+const DELAYS: [&str; 7] = [
+    condition::RESOURCE_LIMIT_EXCEEDED,
+    condition::INTERNAL_ERROR,
+    SERVER_BUSY,
+    "com.microsoft:timeout",
+    "com.microsoft:operation-cancelled",
+    "com.microsoft:device-container-throttled",
+    // RabbitMQ 4.0 rejects without an error when a queue is full.
+    "",
+];
+
+const SERVER_BUSY: &str = "com.microsoft:server-busy";
+
+pub(super) fn condition_of(error: Option<Error<'_>>) -> &str {
+    error.and_then(|error| error.condition.as_str()).unwrap_or_default()
+}
+
+fn text_of(error: Option<Error<'_>>) -> String {
+    match error {
+        Some(Error { description, .. }) => {
+            format!("{:.100} {:.300}", condition_of(error), description.unwrap_or_default())
+        }
+        None => "no reason given".into(),
+    }
+}
+
+/// Only `accepted` confirms; a delivery that is settled without an outcome is sent again.
+pub(super) fn outcome(state: Option<DeliveryState<'_>>) -> Result<Outcome, Failure> {
+    Ok(match state {
+        Some(DeliveryState::Accepted) => Outcome::Confirmed,
+        Some(DeliveryState::Released) => Outcome::Unroutable("released: no queue takes it".into()),
+        Some(DeliveryState::Rejected(rejected)) => return rejection(rejected.error),
+        Some(DeliveryState::Modified(modified)) if modified.undeliverable_here => {
+            Outcome::Refused("modified: undeliverable here".into())
+        }
+        _ => Outcome::Throttled("the far end did not accept it".into(), None),
+    })
+}
+
+fn rejection(error: Option<Error<'_>>) -> Result<Outcome, Failure> {
+    let (condition, text) = (condition_of(error), format!("rejected: {}", text_of(error)));
+    // Service Bus documents a wait for each of its throttling codes.
+    let delay =
+        (condition == SERVER_BUSY).then(|| Duration::from_secs(if text.contains("50009") { 2 } else { 4 }));
+    match condition {
+        _ if DENIALS.contains(&condition) => Err(Failure::denied(text)),
+        _ if DELAYS.contains(&condition) => Ok(Outcome::Throttled(text, delay)),
+        _ => Ok(Outcome::Refused(text)),
+    }
+}
+
+/// The far end at `url` has ended `what`.
+pub(super) fn failure(what: &str, error: Option<Error<'_>>, url: &Url) -> Failure {
+    let kind = match condition_of(error) {
+        "amqp:connection:redirect" | "amqp:link:redirect" => {
+            error.and_then(|error| redirect(&error, url)).unwrap_or(FailureKind::Broken)
+        }
+        condition if DENIALS.contains(&condition) => FailureKind::Denied,
+        _ => FailureKind::Broken,
+    };
+    Failure { kind, reason: format!("the far end ended the {what}: {}", text_of(error)) }
+}
+
+/// Without TLS a redirect may change the port only: the password must not travel in clear to a host that nobody chose.
+fn redirect(error: &Error<'_>, url: &Url) -> Option<FailureKind> {
+    let host = error.info.get("network-host").as_str().or_else(|| error.info.get("hostname").as_str())?;
+    let port = error.info.get("port").as_integer().unwrap_or(url.port);
+    (url.tls || host == url.host).then(|| {
+        FailureKind::Redirect(Box::new(Url { host: host.to_ascii_lowercase(), port, ..url.clone() }))
+    })
+}

@@ -1,0 +1,139 @@
+//! Spooled messages as the far end gets them, and its commands as the gateway publishes them.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use super::plan::{FarEnd, Plan};
+use crate::amqp10::codec::{Encoded, Field, Header, Properties, Sections, Value, descriptor, put_descriptor};
+use crate::amqp10::container::Container;
+use crate::message::{Assurance, Message, swap_separators};
+use crate::time::{Now, Wall};
+use crate::uplink::link::{Command, HeaderValue, Outgoing, Token};
+
+/// The stored form of a [`Container`] for a message of any protocol.
+pub type ContainerOf = fn(&Message) -> Cow<'_, [u8]>;
+
+/// Azure's message-format for a batch: each `data` section holds a whole message.
+pub(super) const BATCH_FORMAT: u32 = 0x8001_3700;
+
+const PARTITION_KEY_BYTES_MAX: usize = 128;
+
+pub(super) fn encode(plan: &Plan, container_of: ContainerOf, outgoing: &Outgoing<'_>) -> Vec<u8> {
+    let message = outgoing.message;
+    let stored = container_of(message);
+    let container = Container::read(&stored).unwrap_or_default();
+    let (own, to) = (container.properties(), plan.to(outgoing));
+    let mut out = Vec::with_capacity(512 + container.head.len() + message.body.len());
+    let ttl_ms = outgoing.time_to_live_ms.map(|ms| u32::try_from(ms).unwrap_or(u32::MAX));
+    Header {
+        durable: Some(true),
+        ttl_ms,
+        first_acquirer: !outgoing.redelivered,
+        ..container.header(message)
+    }
+    .write(&mut out);
+    put_partition_key(&mut out, plan, outgoing.key);
+    let id = Value::string(&outgoing.id);
+    let properties = Properties {
+        message_id: if plan.keeps_publisher_id { or(own.message_id, id) } else { id },
+        // The far end would compare it with the uplink's user.
+        user_id: Value::Null,
+        to: to.as_deref().map_or(Value::Null, Value::string),
+        subject: or(own.subject, Value::string(outgoing.key)),
+        content_type: outgoing.content_type.map_or(own.content_type, Value::symbol),
+        creation_time: or(own.creation_time, Value::Timestamp(message.received_at.0.cast_signed())),
+        ..own
+    };
+    properties.write(&mut out);
+    let mut fields = application_properties(&container, outgoing);
+    if !plan.keeps_publisher_id && !own.message_id.is_null() {
+        fields.insert("x-message-id", own.message_id);
+    }
+    if plan.far_end == FarEnd::Broker {
+        // ActiveMQ Artemis drops repeats by this property.
+        fields.insert("_AMQ_DUPL_ID", id);
+    }
+    put_descriptor(&mut out, descriptor::APPLICATION_PROPERTIES);
+    Encoded::object(fields).value().put(&mut out);
+    out.extend_from_slice(container.body_head());
+    out.extend_from_slice(&message.body);
+    out
+}
+
+const fn or<'a>(value: Value<'a>, default: Value<'a>) -> Value<'a> {
+    if value.is_null() { default } else { value }
+}
+
+/// The publisher's annotations travel here too: a far end would refuse foreign annotations, or act on them.
+fn application_properties<'a>(
+    container: &Container<'a>,
+    outgoing: &'a Outgoing<'_>,
+) -> BTreeMap<&'a str, Value<'a>> {
+    let publishers = container.annotations.entries().chain(container.application_properties().entries());
+    let simple = publishers.filter_map(|(key, value)| match value {
+        Value::List(..) | Value::Map(..) | Value::Array(..) | Value::Described(_) => None,
+        _ => Some((key.as_str()?, value)),
+    });
+    let gateways = outgoing.headers.iter().map(|(name, value)| match value {
+        HeaderValue::Text(text) => (*name, Value::string(text)),
+        HeaderValue::Integer(number) => (*name, Value::Long(*number)),
+        HeaderValue::Flag(flag) => (*name, Value::Boolean(*flag)),
+    });
+    let mut fields: BTreeMap<_, _> = simple.collect();
+    fields.extend(gateways);
+    fields
+}
+
+fn put_partition_key(out: &mut Vec<u8>, plan: &Plan, key: &str) {
+    if plan.has_partition_keys() && !key.is_empty() {
+        let (key, _) = key.split_at(key.floor_char_boundary(PARTITION_KEY_BYTES_MAX));
+        put_descriptor(out, descriptor::MESSAGE_ANNOTATIONS);
+        Encoded::fields([("x-opt-partition-key", Value::string(key))]).value().put(out);
+    }
+}
+
+/// Messages with one key in [`BATCH_FORMAT`].
+pub(super) fn encode_batch(plan: &Plan, container_of: ContainerOf, batch: &[Outgoing<'_>]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_partition_key(&mut out, plan, batch.first().map_or("", |first| first.key));
+    for outgoing in batch {
+        put_descriptor(&mut out, descriptor::DATA);
+        Value::Binary(&encode(plan, container_of, outgoing)).put(&mut out);
+    }
+    out
+}
+
+/// `None` for a malformed message.
+pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Option<Command> {
+    let sections = Sections::decode(bytes).ok()?;
+    let (properties, annotations) =
+        (Properties::from_list(sections.properties).unwrap_or_default(), sections.message_annotations);
+    let key = annotations.get("x-routing-key").as_str().or_else(|| properties.subject.as_str());
+    let topic = key
+        .map(swap_separators)
+        .or_else(|| sections.application_properties.get("x-topic").as_str().map(Into::into));
+    let enqueued = ["x-opt-enqueued-time", "iothub-enqueuedtime", "x-opt-rabbitmq-received-time"]
+        .map(|name| annotations.get(name));
+    let sent_at = std::iter::once(properties.creation_time).chain(enqueued).find_map(|time| match time {
+        Value::Timestamp(ms @ 1..) => Some(Wall(ms.cast_unsigned())),
+        _ => None,
+    });
+    let id = match properties.message_id {
+        Value::Null => None,
+        id => Some(id.as_str().map_or_else(|| format!("{id:?}"), Into::into)),
+    };
+    let message = Message {
+        assurance: Assurance::AtLeastOnce,
+        properties: Container::of(&sections).to_stored().into(),
+        priority: sections.header.priority.unwrap_or(0),
+        time_to_live_ms: sections.header.ttl_ms.map(u64::from),
+        ..Message::received(now, &topic.unwrap_or_default(), sections.payload)
+    };
+    Some(Command {
+        token,
+        message,
+        id,
+        sent_at,
+        waited: waited || sections.header.delivery_count.is_some_and(|count| count > 0),
+    })
+}

@@ -1,0 +1,151 @@
+//! The uplink's client, with the test as a Service Bus and as its clock.
+
+use gatewayd::config::uplink::{Uplink, Url};
+use gatewayd::message::Message;
+use gatewayd::uplink::link::amqp10::Amqp10Link;
+use gatewayd::uplink::link::{
+    FailureKind, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token, Wire,
+};
+
+use super::*;
+
+struct Line {
+    link: Amqp10Link,
+    wire: Wire,
+    now: Now,
+}
+
+fn error(condition: &str) -> Option<Error<'_>> {
+    Some(Error { condition: Value::symbol(condition), ..Error::default() })
+}
+
+fn token_response(status: i32) -> Vec<u8> {
+    let fields = section(
+        descriptor::APPLICATION_PROPERTIES,
+        Encoded::object([("status-code", Value::Int(status))]).value(),
+    );
+    transfer(&Transfer { handle: 8, delivery_id: Some(0), settled: true, ..Transfer::default() }, &fields)
+}
+
+impl Line {
+    /// Logged in, with credit for one message on the far end's handle 9.
+    fn ready() -> Self {
+        let uplink = Uplink { name: "u".into(), heartbeat: std::time::Duration::ZERO, ..Uplink::default() };
+        let url = Url::parse("amqps://rule:key@example.servicebus.windows.net/q").unwrap();
+        let setup = LinkSetup {
+            uplink: &uplink,
+            url: &url,
+            gateway_id: "g",
+            message_bytes_max: 999,
+            is_probe: false,
+        };
+        let mut line = Self {
+            link: Amqp10Link::new(setup, |message| message.properties[..].into()),
+            wire: Wire::default(),
+            now: START,
+        };
+        line.link.open(START, &mut line.wire);
+        let mut sasl = SASL_HEADER.to_vec();
+        put_sasl_frame(&mut sasl, &SaslMechanisms { mechanisms: Value::symbol("MSSBCBS") });
+        put_sasl_frame(&mut sasl, &SaslOutcome::default());
+        let opened =
+            line.say(&[sasl, PLAIN_HEADER.into(), frame(&Open::default()), frame(&Begin::default())]);
+        assert_eq!(opened.unwrap(), ["saslinit", "open", "begin", "attach", "attach"]);
+        let pair =
+            [attach("cbs-1", 7, Role::Receiver, ""), attach("cbs-2", 8, Role::Sender, ""), credit(7, 9)];
+        assert_eq!(line.say(&pair).unwrap(), ["credit 1", "transfer"]);
+        assert_eq!(line.say(&[token_response(202)]).unwrap(), ["attach"]);
+        line.say(&[attach("g.u-3", 9, Role::Receiver, ""), credit(9, 1)]).unwrap();
+        assert_eq!(std::mem::take(&mut line.wire.events), [LinkEvent::LoggedIn, LinkEvent::Ready]);
+        line
+    }
+
+    fn say(&mut self, frames: &[Vec<u8>]) -> Result<Vec<String>, FailureKind> {
+        self.link.receive(self.now, &frames.concat(), &mut self.wire).map_err(|failure| failure.kind)?;
+        Ok(summary(&waiting(&std::mem::take(&mut self.wire.output))))
+    }
+
+    fn offer(&mut self) -> Offer {
+        let outgoing = Outgoing {
+            message: &Message::default(),
+            key: "k",
+            id: "i".into(),
+            headers: Vec::new(),
+            content_type: None,
+            time_to_live_ms: None,
+            redelivered: false,
+        };
+        self.link.offer(self.now, Token(5), &outgoing, &mut self.wire)
+    }
+}
+
+#[test]
+fn a_token_is_renewed_before_it_expires_while_messages_go_on() {
+    let mut line = Line::ready();
+    line.now = after(48 * 60);
+    assert_eq!(line.link.poll_timeout(), Some(line.now.mono));
+    line.link.handle_timeout(line.now, &mut line.wire).unwrap();
+    assert!(String::from_utf8_lossy(&waiting(&line.wire.output)).contains("&se=1700006480&skn=rule"));
+    assert_eq!([line.offer(), line.offer()], [Offer::Taken, Offer::Full]);
+    assert_eq!(line.say(&[token_response(401)]), Err(FailureKind::Denied));
+}
+
+#[test]
+fn idleness_is_no_failure_but_a_detach_with_messages_in_flight_is() {
+    let forced = [frame(&Detach { handle: 9, closed: true, error: error(condition::DETACH_FORCED) })];
+    let [mut resumed, mut closed] = [(); 2].map(|()| {
+        let mut line = Line { now: after(600), ..Line::ready() };
+        assert_eq!(line.say(&forced).unwrap(), ["detach"]);
+        line
+    });
+    assert_eq!(closed.say(&[frame(&Close { error: error(condition::FORCED) })]), Err(FailureKind::Idle));
+    assert_eq!(resumed.offer(), Offer::Full);
+    resumed.say(&[attach("g.u-4", 9, Role::Receiver, ""), credit(9, 1)]).unwrap();
+    resumed.now = after(1200);
+    assert_eq!((resumed.offer(), resumed.say(&forced)), (Offer::Taken, Err(FailureKind::Broken)));
+}
+
+#[test]
+fn only_accepted_confirms() {
+    let rejected = |condition| Some(DeliveryState::Rejected(Rejected { error: error(condition) }));
+    let modified = |undeliverable_here| {
+        Some(DeliveryState::Modified(Modified { undeliverable_here, ..Modified::default() }))
+    };
+    for (state, expected) in [
+        (Some(DeliveryState::Accepted), "confirmed"),
+        (Some(DeliveryState::Released), "unroutable"),
+        (None, "again None"),
+        (modified(false), "again None"),
+        (modified(true), "parked"),
+        (rejected("com.microsoft:server-busy"), "again Some(4s)"),
+        (rejected(condition::RESOURCE_LIMIT_EXCEEDED), "again None"),
+        (rejected(condition::DECODE_ERROR), "parked"),
+        (rejected(condition::NOT_FOUND), "Err(Denied)"),
+    ] {
+        let mut line = Line::ready();
+        line.offer();
+        let said = line.say(&[frame(&Disposition {
+            role: Role::Receiver,
+            first: u32::MAX,
+            last: Some(1 << 30),
+            settled: true,
+            state,
+        })]);
+        let found = match line.wire.events.pop_front() {
+            Some(LinkEvent::Answered(Token(5), Outcome::Confirmed)) => "confirmed".into(),
+            Some(LinkEvent::Answered(_, Outcome::Unroutable(_))) => "unroutable".into(),
+            Some(LinkEvent::Answered(_, Outcome::Refused(_))) => "parked".into(),
+            Some(LinkEvent::Answered(_, Outcome::Throttled(_, delay))) => format!("again {delay:?}"),
+            _ => format!("{said:?}"),
+        };
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn a_redirect_keeps_tls() {
+    let info = Encoded::fields([("network-host", Value::string("other.example")), ("port", Value::Int(99))]);
+    let error = error("amqp:connection:redirect").map(|error| Error { info: info.value(), ..error });
+    let url = Url::parse("amqps://rule:key@other.example:99/q").unwrap();
+    assert_eq!(Line::ready().say(&[frame(&Close { error })]), Err(FailureKind::Redirect(url.into())));
+}
