@@ -28,7 +28,7 @@ const LEAVES: [&str; 12] = [
 
 /// What else a module may use. `a::b` allows that part of `a` only. The order is from the inside out, and no row names a
 /// module below it, so there is no cycle. Protocols never use each other.
-const EDGES: [(&str, &[&str]); 23] = [
+const EDGES: [(&str, &[&str]); 24] = [
     ("message", &[]),
     ("store", &[]),
     ("series", &["message", "store"]),
