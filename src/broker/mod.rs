@@ -160,6 +160,13 @@ impl Broker {
         self.counters.published
     }
 
+    /// A measure of the work done since the start, in which handing over one copy counts 1.
+    #[must_use]
+    pub const fn work(&self) -> u64 {
+        let Counters { delivered, queued, lost, searched, .. } = self.counters;
+        delivered.wrapping_add(searched).wrapping_add(queued << 1).wrapping_add(lost << 3)
+    }
+
     /// The newest batch on flash.
     #[must_use]
     pub const fn persisted_batch(&self) -> BatchNumber {
@@ -183,7 +190,10 @@ impl Broker {
     /// Too much waits for flash, in rows or in readings: publishers of durable messages must be held back.
     #[must_use]
     pub fn is_congested(&self) -> bool {
-        self.ledger.is_congested() || self.readings_congested || self.is_window_filling()
+        self.ledger.is_congested()
+            || self.ledger.is_clogged()
+            || self.readings_congested
+            || self.is_window_filling()
     }
 
     /// More readings wait for a flush that is under way than memory should hold, or no more.
@@ -232,6 +242,7 @@ impl Broker {
             self.wills.due_at,
             self.retained.next_expiry(),
             self.backlog_deadline(),
+            (!self.sessions.replays.is_empty() || self.routing.has_leftovers()).then_some(Mono(0)),
         ];
         all.into_iter().flatten().min()
     }
@@ -248,6 +259,8 @@ impl Broker {
         self.settle_deferred(now);
         self.look_at_queues(now);
         self.tend_backlog(now);
+        self.continue_replay(now);
+        self.sweep_bindings(now);
         self.bury_dead(now);
     }
 

@@ -90,6 +90,7 @@ impl Broker {
         let (mut refused, mut refused_by) = (false, None);
         let matches = self.match_queues(&held.message, envelope);
         let mut queues = matches.len();
+        self.counters.searched += queues as u64;
         let order = self.routing.publish_number;
         let (mut table, mut turn) = self.turn(now);
         for by in &matches {

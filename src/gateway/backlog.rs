@@ -58,7 +58,7 @@ impl Gateway {
     }
 
     /// Lets a connection go on that waits for this.
-    fn end_pause(&mut self, now: Now, id: ConnectionId, pause: Pause) {
+    pub(super) fn end_pause(&mut self, now: Now, id: ConnectionId, pause: Pause) {
         let Some(endpoint) = self.connections.get_mut(id).filter(|endpoint| endpoint.pause == pause) else {
             return;
         };

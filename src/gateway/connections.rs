@@ -40,6 +40,8 @@ pub(super) enum Pause {
     Reading,
     /// A reply must leave first, which waits for the flash.
     Replying,
+    /// Its input has caused a turn's work: others come first.
+    Turn,
     Ended,
 }
 
@@ -66,7 +68,7 @@ pub(super) struct Endpoint {
 impl Endpoint {
     /// True while it is not read because something must come to flash or from it first.
     pub fn is_held_back(&self) -> bool {
-        matches!(self.pause, Pause::Congested | Pause::Reading) || self.protocol.owes_too_much()
+        matches!(self.pause, Pause::Congested | Pause::Reading | Pause::Turn) || self.protocol.owes_too_much()
     }
 
     /// Keeps input for later; room is made for the whole packet at its front.

@@ -20,6 +20,7 @@ mod readings;
 mod reconfigure;
 mod refusal;
 mod services;
+mod turns;
 mod uplinks;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -103,6 +104,7 @@ pub struct Gateway {
     broker: Broker,
     connections: Connections,
     deadlines: Deadlines,
+    turns: turns::Turns,
     outputs: VecDeque<Output>,
     /// Connections with output that nobody was told about yet.
     dirty: Vec<ConnectionId>,
@@ -156,6 +158,7 @@ impl Gateway {
             broker,
             connections: Connections::default(),
             deadlines: Deadlines::default(),
+            turns: turns::Turns::default(),
             outputs: VecDeque::new(),
             dirty: Vec::new(),
             congested: Vec::new(),
@@ -320,6 +323,7 @@ impl Gateway {
         self.publish_system_topics(now);
         self.drain(now);
         self.resume_held_back(now);
+        self.take_turn(now);
     }
 
     /// The gateway stops: every connection ends, and what it leaves is in the next batch.
@@ -385,6 +389,7 @@ impl Gateway {
         [
             self.broker.poll_timeout(),
             self.deadlines.next(),
+            self.turns.deadline(),
             self.system_topics_deadline(),
             self.readings_deadline(),
             self.logins.next(),

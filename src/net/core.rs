@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::task::{AbortHandle, spawn_local};
+use tokio::task::{AbortHandle, spawn_local, yield_now};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::clock::Clock;
@@ -41,10 +41,13 @@ use crate::broker::BacklogRequest;
 use crate::gateway::{End, Gateway, Output, StoreCondition, Ticket};
 use crate::ids::ConnectionId;
 use crate::limits;
-use crate::time::Now;
+use crate::time::{Mono, Now};
 
 /// Pieces of output handed to one write call.
 const SLICES_MAX: usize = 16;
+
+/// Bytes written to one socket before the others are served: each write lets the broker hand over more.
+const SEND_BYTES_MAX: usize = 128 * 1024;
 
 /// An HTTP request waits so long for the flash.
 const KEPT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -201,16 +204,21 @@ impl Core {
                 sleep.as_mut().reset(self.clock.get().instant(at).into());
             }
             armed = next;
+            let mut timed_out = false;
             tokio::select! {
                 biased;
                 () = self.wake.notified() => {}
                 () = &mut sleep, if armed.is_some() => {
-                    armed = None;
+                    (armed, timed_out) = (None, true);
                     let now = self.clock.get().now();
                     self.gateway.borrow_mut().handle_timeout(now);
                 }
             }
             self.round();
+            if timed_out && self.gateway.borrow().poll_timeout() == Some(Mono(0)) {
+                // Work goes on in slices, and a timer that is due at once would never let the runtime look at sockets.
+                yield_now().await;
+            }
         }
     }
 
@@ -357,10 +365,11 @@ impl Core {
         if let Some(layers) = socket.layers.borrow_mut().as_deref_mut() {
             return send_through(layers, &stream, &mut gateway, (now, id));
         }
+        let mut written = 0;
         loop {
             let Some(output) = gateway.output(id) else { return Ok(true) };
-            if output.is_empty() {
-                return Ok(true);
+            if output.is_empty() || written >= SEND_BYTES_MAX {
+                return Ok(output.is_empty());
             }
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
             let filled = output.slices(&mut slices);
@@ -373,6 +382,7 @@ impl Core {
             match sent {
                 Ok(count) => {
                     gateway.sent(now, id, count);
+                    written += count;
                     if count < offered {
                         return Ok(false);
                     }
@@ -386,12 +396,13 @@ impl Core {
     /// Sends as the socket takes it.
     async fn drain(self: Rc<Self>, id: ConnectionId, socket: Rc<Socket>) {
         loop {
+            yield_now().await;
             let taken = match socket.writable().await {
                 Ok(()) => self.try_send(id, &socket),
                 Err(error) => Err(error),
             };
             match taken {
-                Ok(false) => {}
+                Ok(false) => self.kick(),
                 Ok(true) => break,
                 Err(_) => {
                     socket.draining.set(false);
@@ -472,12 +483,14 @@ fn send_through(
     gateway: &mut Gateway,
     (now, id): (Now, ConnectionId),
 ) -> io::Result<bool> {
-    while layers.flush(stream)? {
+    let mut written = 0;
+    while layers.flush(stream)? && written < SEND_BYTES_MAX {
         let Some(output) = gateway.output(id).filter(|output| !output.is_empty()) else { return Ok(true) };
         let mut slices = [IoSlice::new(&[]); SLICES_MAX];
         let filled = output.slices(&mut slices);
         let count = layers.send(slices.get(..filled).unwrap_or_default())?;
         gateway.sent(now, id, count);
+        written += count;
     }
     Ok(false)
 }

@@ -65,7 +65,12 @@ impl FileDisk {
     /// Another process has it, or the file system refuses.
     pub fn new(path: &Path) -> Result<Self, FolderError> {
         let failed = |error| FolderError::Io { path: path.to_owned(), error };
+        let missing = path.ancestors().take_while(|folder| !folder.exists()).count();
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+        for parent in path.ancestors().skip(1).take(missing) {
+            // A new folder's name lasts once its parent is synced. One that may not be read is no reason not to start.
+            drop(StdFile::open(parent.join(".")).and_then(|parent| parent.sync_all()));
+        }
         let folder = StdFile::open(path).map_err(failed)?;
         let mut lock = options().create(true).open(path.join(LOCK)).map_err(failed)?;
         match lock.try_lock() {

@@ -4,6 +4,7 @@
 mod support;
 
 mod backlog;
+mod endurance;
 mod flash_cost;
 mod gates;
 mod named_queues;

@@ -98,12 +98,20 @@ fn bound_often(disk: &SimDisk) -> (Store, Broker, QueueIndex) {
     (store, broker, queue)
 }
 
+/// All bindings are removed while the store takes no batch.
+fn sweep(broker: &mut Broker) {
+    for _ in 0..MANY / 500 {
+        broker.handle_timeout(now(2));
+    }
+}
+
 /// Ending a queue ends its bindings: too many for one batch, and the reply waits for the last of them.
 #[test]
 fn a_queue_with_more_bindings_than_a_batch_has_keys_is_deleted() {
     let disk = SimDisk::new(1);
     let (mut store, mut broker, queue) = bound_often(&disk);
     let (_, gate) = broker.delete_queue(now(2), queue, false, false).unwrap();
+    sweep(&mut broker);
     assert!(keep_one(&mut store, &mut broker, 3));
     assert!(!gate.is_due(broker.persisted_batch()), "one batch cannot hold it");
     keep(&mut store, &mut broker, 4);
@@ -121,6 +129,7 @@ fn a_deletion_that_the_power_cut_off_leaves_nothing_that_works_by_half() {
     let disk = SimDisk::new(2);
     let (mut store, mut broker, queue) = bound_often(&disk);
     let (_, gate) = broker.delete_queue(now(2), queue, false, false).unwrap();
+    sweep(&mut broker);
     assert!(keep_one(&mut store, &mut broker, 3));
     assert!(!gate.is_due(broker.persisted_batch()));
     drop(store);

@@ -108,6 +108,7 @@ impl Broker {
             return false;
         }
         let mut heaviest = self.queues_by_weight(bound);
+        self.counters.searched += (self.queues.sessions.len() + self.queues.named.len()) as u64;
         let mut total: u64 = heaviest.iter().map(|(weight, _)| weight).sum();
         let mut refused = false;
         for _ in 0..DROPS_MAX + 2 * heaviest.len() {

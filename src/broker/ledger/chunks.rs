@@ -28,6 +28,11 @@ impl Ledger {
         }
     }
 
+    /// True until that checkpoint is closed.
+    pub const fn is_clogged(&self) -> bool {
+        self.clogged
+    }
+
     /// The queue has less of a chunk of the backlog than before.
     pub fn touch_part(&mut self, now: Mono, index: QueueIndex, number: ChunkNumber) {
         self.parts.insert((index, number));

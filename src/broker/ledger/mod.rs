@@ -333,7 +333,6 @@ impl Ledger {
     pub const fn is_congested(&self) -> bool {
         self.pending_bytes + self.in_flight_bytes >= limits::UNPERSISTED_BYTES_MAX
             || self.pending_rows >= PENDING_ROWS_MAX
-            || self.clogged
     }
 
     /// Enough waits that closing the batch is worth a commit.

@@ -5,4 +5,5 @@ pub(crate) mod dead_letters;
 pub(crate) mod delivery;
 pub(crate) mod records;
 pub(crate) mod spool;
+mod sweep;
 pub(crate) mod topology;

@@ -4,7 +4,6 @@
 //! with what is asked: here it is created or ended.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -145,6 +144,7 @@ impl Broker {
         index: ExchangeIndex,
         if_unused: bool,
     ) -> Result<Gate, TopologyRefused> {
+        self.sweep_while(now, |_| if_unused);
         let Some(exchange) = self.routing.exchanges.get(index) else { return Ok(Gate::Open) };
         if if_unused && !exchange.is_unbound() {
             return Err(TopologyRefused::InUse);
@@ -153,27 +153,21 @@ impl Broker {
     }
 
     /// Ends an exchange, and those that go with their last binding because of it.
-    fn end_exchange(&mut self, now: Now, index: ExchangeIndex) -> Gate {
+    pub(super) fn end_exchange(&mut self, now: Now, index: ExchangeIndex) -> Gate {
         let mut gate = Gate::Open;
         let mut ending = vec![index];
         while let Some(index) = ending.pop() {
             let Some(exchange) = self.routing.exchanges.remove(index) else { continue };
-            for binding in exchange.bindings.values().flatten().filter(|binding| binding.number != 0) {
-                self.routing.recorded_bindings.remove(&binding.number);
-                self.ledger.touch(now.mono, RecordKey::Binding(binding.number), Urgency::Now);
-            }
             if exchange.options.durable {
                 let record = RecordKey::Exchange(exchange.number);
                 gate = Gate::Batch(self.ledger.touch(now.mono, record, Urgency::Now));
             }
             self.drops(exchange_bytes(&exchange.name, &exchange.options));
-            for ((_, key), alike) in &exchange.bindings {
-                alike.iter().for_each(|binding| self.uncount_binding(key, binding));
-            }
             if let Some(delay_queue) = exchange.delay_queue {
                 self.end_queue(now, delay_queue);
             }
             ending.extend(self.unbind_target(now, Target::Exchange(index)));
+            self.unbind_deleted_exchange(now, exchange);
         }
         gate
     }
@@ -193,6 +187,7 @@ impl Broker {
         if let Some(same) = self.routing.exchanges.binding(source, target, key, &arguments.encoded) {
             return Ok(Gate::Batch(same.record_batch));
         }
+        self.sweep_while(now, |broker| broker.room_to_bind(source, key, &arguments).is_err());
         self.room_to_bind(source, key, &arguments)?;
         let durable = self.routing.exchanges.get(source).is_some_and(|exchange| exchange.options.durable)
             && self.is_durable(target);
@@ -237,21 +232,11 @@ impl Broker {
         else {
             return Gate::Open;
         };
-        self.uncount_binding(key, &binding);
-        let mut gate = Gate::Open;
-        if binding.number != 0 {
-            self.routing.recorded_bindings.remove(&binding.number);
-            gate = Gate::Batch(self.ledger.touch(now.mono, RecordKey::Binding(binding.number), Urgency::Now));
-        }
+        let gate = self.forget_binding(now, key, &binding, Urgency::Now);
         if self.ends_unbound(source) {
             self.end_exchange(now, source);
         }
         gate
-    }
-
-    fn uncount_binding(&mut self, key: &str, binding: &Binding) {
-        self.routing.bindings -= 1;
-        self.drops(binding_bytes(key, &binding.arguments));
     }
 
     /// Creates a named queue under a name that is free; an exclusive one belongs to `client`.
@@ -400,9 +385,7 @@ impl Broker {
         if named.delays.is_none() {
             self.drops(queue_bytes(&queue.name, &named.options));
         }
-        for exchange in self.unbind_target(now, Target::Queue(index)) {
-            self.end_exchange(now, exchange);
-        }
+        self.unbind_deleted_queue(now, index);
         self.counters.discarded += queue.held_copies() as u64;
         queue.end(&mut self.turn(now).1, Urgency::Now).map_or(Gate::Open, Gate::Batch)
     }
@@ -494,28 +477,8 @@ impl Broker {
         }
     }
 
-    /// Takes out what leads to `target`; answers the exchanges that go with their last binding now.
-    pub(super) fn unbind_target(&mut self, now: Now, target: Target) -> Vec<ExchangeIndex> {
-        let mut ending = Vec::new();
-        for (source, bindings) in self.routing.exchanges.unbind_all(&mut self.routing.index, target) {
-            // The implicit bindings of the default exchange are not counted.
-            for (key, binding) in bindings.iter().filter(|_| source != ExchangeIndex::DEFAULT) {
-                self.uncount_binding(key, binding);
-                if binding.number != 0 {
-                    self.routing.recorded_bindings.remove(&binding.number);
-                    let soon = Urgency::Lazy(Duration::from_secs(1));
-                    self.ledger.touch(now.mono, RecordKey::Binding(binding.number), soon);
-                }
-            }
-            if self.ends_unbound(source) {
-                ending.push(source);
-            }
-        }
-        ending
-    }
-
     /// True for an exchange that was to go with its last binding, and has none.
-    fn ends_unbound(&self, index: ExchangeIndex) -> bool {
+    pub(super) fn ends_unbound(&self, index: ExchangeIndex) -> bool {
         let ends = |exchange: &Exchange| exchange.options.auto_delete && exchange.is_unbound();
         !Self::is_predeclared(index) && self.routing.exchanges.get(index).is_some_and(ends)
     }

@@ -112,6 +112,15 @@ impl Queues {
         Some(queue)
     }
 
+    /// Keeps new queues out of the position of a removed one, until [`Queues::release`].
+    pub fn reserve(&mut self, index: QueueIndex) {
+        self.free.retain(|free| *free != index);
+    }
+
+    pub fn release(&mut self, index: QueueIndex) {
+        self.free.push(index);
+    }
+
     /// True when the queue rejects and has no room for `charge` more: queues that reject lose nothing to make room for
     /// others, so together they may hold half.
     pub(crate) fn rejecting_are_crowded(

@@ -262,7 +262,12 @@ impl Recovered {
                 RecordKey::Queue(id) => recover_named(broker, now, *id, content),
                 RecordKey::Binding(number) => {
                     broker.ledger.recovered_id(*number);
-                    BindingRecord::read(content).and_then(|record| broker.recover_binding(*number, record))
+                    BindingRecord::read(content).map(|record| {
+                        if broker.recover_binding(*number, record).is_none() {
+                            // Its queue or exchange was deleted, and the sweep had not come to it.
+                            broker.ledger.touch_soon(now.mono, RecordKey::Binding(*number));
+                        }
+                    })
                 }
                 RecordKey::Session(id) => recover_session(broker, now, *id, content),
                 RecordKey::Loss(number) => broker.losses.recover(*number, content),

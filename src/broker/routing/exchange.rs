@@ -403,10 +403,12 @@ impl Exchanges {
     }
 
     /// Takes every binding that leads to `target` out; answers the exchanges that had one, and what each had, with keys.
+    /// Stops when `budget` is used up, where the rest can wait.
     pub fn unbind_all(
         &mut self,
         shared: &mut TopicIndex<SubscribeOptions>,
         target: Target,
+        budget: &mut usize,
     ) -> Vec<(ExchangeIndex, Vec<Unbound>)> {
         let mut gone = Vec::new();
         for (slot, at) in self.slots.iter_mut().zip(0u32..) {
@@ -416,11 +418,13 @@ impl Exchanges {
                 .bindings
                 .range(from..)
                 .take_while(|((t, _), _)| *t == target)
+                .take(if exchange.tolerates_leftovers() { *budget } else { usize::MAX })
                 .map(|(k, _)| k.clone())
                 .collect();
             if keys.is_empty() {
                 continue;
             }
+            *budget = budget.saturating_sub(keys.len());
             let mut removed = Vec::new();
             for key in keys {
                 let alike = exchange.bindings.remove(&key).unwrap_or_default();
@@ -488,7 +492,13 @@ impl Exchange {
         self.bindings.is_empty()
     }
 
-    fn remove_route(&mut self, shared: &mut TopicIndex<SubscribeOptions>, target: Target, key: &str) {
+    /// False where a binding to a deleted queue would change the way of a message, or keep the exchange alive.
+    fn tolerates_leftovers(&self) -> bool {
+        let options = &self.options;
+        options.alternate.is_none() && !options.auto_delete && options.kind != ExchangeKind::ConsistentHash
+    }
+
+    pub fn remove_route(&mut self, shared: &mut TopicIndex<SubscribeOptions>, target: Target, key: &str) {
         match &mut self.routes {
             Routes::Keys(keys) => {
                 if let Some(targets) = keys.get_mut(key) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::terms::client::Client;
 use super::terms::queue::QueueIndex;
 use super::terms::subscription::SubscribeOptions;
-use exchange::{ExchangeIndex, Exchanges, Target};
+use exchange::{Exchange, ExchangeIndex, Exchanges, Target};
 use topic_index::TopicIndex;
 
 /// Where a message enters the broker, and who sends it.
@@ -68,9 +68,16 @@ pub(crate) struct Routing {
     /// Shared subscriptions that match the message that is being routed.
     pub matching_shares: Vec<u32>,
     pub matches: Vec<Match>,
+    /// Deleted queues and exchanges whose bindings remain to be removed.
+    pub deleted_queues: Vec<QueueIndex>,
+    pub deleted_exchanges: Vec<Exchange>,
 }
 
 impl Routing {
+    pub const fn has_leftovers(&self) -> bool {
+        !self.deleted_queues.is_empty() || !self.deleted_exchanges.is_empty()
+    }
+
     pub fn new(seed: u64) -> Self {
         Self {
             index: TopicIndex::new(seed ^ 1),
@@ -81,6 +88,8 @@ impl Routing {
             exchange_work: Vec::new(),
             matching_shares: Vec::new(),
             matches: Vec::new(),
+            deleted_queues: Vec::new(),
+            deleted_exchanges: Vec::new(),
         }
     }
 }

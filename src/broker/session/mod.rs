@@ -5,6 +5,7 @@
 pub(crate) mod acknowledgements;
 pub(crate) mod delivery;
 pub(crate) mod records;
+mod replay;
 pub(crate) mod retained;
 pub(crate) mod share;
 pub(crate) mod shares;
@@ -13,19 +14,17 @@ mod users;
 pub(crate) mod will;
 pub(crate) mod wills;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::rc::Rc;
 use std::time::Duration;
 
 use super::Broker;
 use super::insight::trace::TraceStep;
 use super::ledger::Urgency;
 use super::ledger::gate::Gate;
-use super::ledger::held::{Held, TAKER_RETAIN, TAKER_SHARED};
+use super::ledger::held::TAKER_SHARED;
 use super::ledger::rows::RecordKey;
 use super::mutation::{Mutation, is_made};
 use super::queue::cold::ChunkRef;
-use super::queue::entry::{Entry, Flight};
+use super::queue::entry::Flight;
 use super::queue::session::{Attached, Session};
 use super::queue::{Queue, Role};
 use super::terms::counters::LossReason;
@@ -217,7 +216,8 @@ impl Broker {
                 self.bury_dead(now);
             }
         } else if replay == Replay::Always || replay == Replay::IfNew && old.is_none() {
-            self.replay_retained(now, index, filter, options);
+            self.replay_retained(now, index, filter);
+            self.bury_dead(now);
             if is_system(filter) {
                 self.want_figures(index, filter);
             }
@@ -374,74 +374,4 @@ impl Broker {
         self.will_is_due(&queue.name);
         self.bury_dead(now);
     }
-
-    fn replay_retained(&mut self, now: Now, index: QueueIndex, filter: &str, options: SubscribeOptions) {
-        let lasts = |held: &&Rc<Held>| self.retained.expires_at(&held.message.address) > now.mono;
-        let found: Vec<_> = self
-            .retained
-            .matching(filter)
-            .filter(|held| lasts(held) && self.is_upheld(&held.message))
-            .map(Rc::clone)
-            .collect();
-        let replayed: BTreeSet<_> = found.iter().map(Rc::as_ptr).collect();
-        // What another subscription asked for stays. [MQTT-3.8.4-8] What a start found says no more who asked for it.
-        let order = replay_order(filter);
-        self.drop_replays(now, index, |entry| {
-            (entry.order == order || entry.order == 0) && replayed.contains(&Rc::as_ptr(&entry.held))
-        });
-        let Some(queue) = self.queues.live(index) else { return };
-        let (id, durable) = (queue.id, queue.durable);
-        let mut twins = queue.held_among(&replayed);
-        let owed = queue.replays().filter(|entry| entry.is_durable(durable));
-        twins.extend(owed.map(|entry| Rc::as_ptr(&entry.held)).filter(|held| replayed.contains(held)));
-        for held in found {
-            let assurance = held.message.assurance.min(options.assurance_max);
-            self.counters.queued += u64::from(assurance != Assurance::AtMostOnce);
-            let expires_at = self.retained.expires_at(&held.message.address);
-            let identifier = options.identifier;
-            let retained = true;
-            let mut entry = Entry { retained, identifier, order, expires_at, ..Entry::new(held, assurance) };
-            if durable && assurance != Assurance::AtMostOnce {
-                let flags = assurance.code() | TAKER_RETAIN;
-                let joined = self.ledger.join_taker(now.mono, &entry.held, id, flags);
-                entry.twin = twins.contains(&Rc::as_ptr(&entry.held));
-                entry.joined = joined || entry.twin;
-            }
-            let Some(queue) = self.queues.live_mut(index) else { return };
-            if entry.joined {
-                queue.joins.set(true);
-            }
-            if let Some(session) = queue.role.sure_session() {
-                session.replay.push_back(entry);
-            }
-        }
-        // Values that were replaced while they waited count too: a client that subscribes again and again gets the
-        // newest only.
-        let waiting = self.queues.live(index).map_or(0, |queue| queue.replays().len());
-        let excess = waiting.saturating_sub(self.policy.retained_max);
-        let mut oldest = 0..excess;
-        self.drop_replays(now, index, |_| oldest.next().is_some());
-        self.dispatch(now, index);
-        self.bury_dead(now);
-    }
-
-    /// Takes back values that wait to be replayed; the subscription that asked for them was made anew.
-    fn drop_replays(&mut self, now: Now, index: QueueIndex, mut unwanted: impl FnMut(&Entry) -> bool) {
-        let Some(session) = self.queues.live_session(index) else { return };
-        let (dropped, kept): (VecDeque<_>, _) =
-            std::mem::take(&mut session.replay).into_iter().partition(|entry| unwanted(entry));
-        session.replay = kept;
-        self.with_queue(now, index, |queue, turn| {
-            for entry in dropped {
-                turn.counters.discarded += u64::from(entry.assurance != Assurance::AtMostOnce);
-                queue.abandon(turn, &entry);
-            }
-        });
-    }
-}
-
-/// What tells the replayed values of one subscription from those of another: FNV-1a of the filter, never 0.
-fn replay_order(filter: &str) -> u64 {
-    let hash = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
-    filter.as_bytes().iter().fold(0xcbf2_9ce4_8422_2325, hash).max(1)
 }

@@ -105,14 +105,17 @@ impl Retained {
         self.values.values()
     }
 
-    /// The values whose address matches `filter`, in MQTT's notation, by address.
-    pub fn matching<'a>(&'a self, filter: &'a str) -> impl Iterator<Item = &'a Rc<Held>> {
+    /// The values from the address `from` on that may match `filter`, by address, each with whether it does.
+    pub fn candidates<'a>(
+        &'a self,
+        filter: &'a str,
+        from: &'a str,
+    ) -> impl Iterator<Item = (&'a Rc<Held>, bool)> {
         let literal = literal_beginning(filter);
         self.values
-            .range::<str, _>((Bound::Included(literal), Bound::Unbounded))
+            .range::<str, _>((Bound::Included(literal.max(from)), Bound::Unbounded))
             .take_while(move |(address, _)| address.starts_with(literal))
-            .filter(move |(address, _)| matches(filter, address))
-            .map(|(_, held)| held)
+            .map(move |(address, held)| (held, matches(filter, address)))
     }
 }
 
@@ -184,7 +187,11 @@ mod tests {
                 all.sort_unstable();
                 all
             };
-            let found: Vec<_> = retained.matching(filter).map(|h| &*h.message.address).collect();
+            let found: Vec<_> = retained
+                .candidates(filter, "")
+                .filter(|(_, matches)| *matches)
+                .map(|(h, _)| &*h.message.address)
+                .collect();
             assert_eq!(found, expected, "{filter}");
         }
     }

@@ -1,10 +1,11 @@
 //! What the broker keeps about sessions beside their queues.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::shares::Shares;
 use crate::broker::terms::access::AccessRules;
-use crate::ids::BatchNumber;
+use crate::broker::terms::queue::QueueIndex;
+use crate::ids::{BatchNumber, QueueId};
 use crate::time::Mono;
 
 #[derive(Debug, Default)]
@@ -18,4 +19,15 @@ pub(crate) struct Sessions {
     pub boot: u32,
     pub boot_began: Mono,
     pub shares: Shares,
+    pub replays: VecDeque<PendingReplay>,
+}
+
+/// A subscription for which retained values remain to be searched.
+#[derive(Debug)]
+pub(crate) struct PendingReplay {
+    pub index: QueueIndex,
+    pub id: QueueId,
+    pub filter: Box<str>,
+    /// The address at which the search goes on; empty before it began.
+    pub from: Box<str>,
 }

@@ -33,6 +33,8 @@ pub struct Counters {
     pub dead_lettered: u64,
     /// Copies that no named queue could take because their address is too long.
     pub address_too_long: u64,
+    /// Queues, bindings and retained values that were gone through.
+    pub searched: u64,
 }
 
 /// Why messages were dropped.

@@ -21,7 +21,11 @@ impl Gateway {
             endpoint.protocol.decide(bytes, is_flash_failing);
         }
         let mut taken = 0;
+        let turn = self.begin_turn();
         while let Some(rest) = bytes.get(taken..).filter(|rest| !rest.is_empty()) {
+            if self.turn_ends(turn, id) {
+                break;
+            }
             let Some(endpoint) = self.connections.get_mut(id) else { return bytes.len() };
             let Some(connection) = endpoint.protocol.as_amqp_mut() else { return 0 };
             if endpoint.pause == Pause::None && !connection.is_ready() {

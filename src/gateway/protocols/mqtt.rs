@@ -16,7 +16,11 @@ impl Gateway {
             return self.handle_frames(now, id, bytes);
         }
         let mut taken = 0;
+        let turn = self.begin_turn();
         while let Some(rest) = bytes.get(taken..).filter(|rest| !rest.is_empty()) {
+            if self.turn_ends(turn, id) {
+                break;
+            }
             let Some(endpoint) = self.connections.get_mut(id) else { return bytes.len() };
             let ProtocolEndpoint::Mqtt(connection) = &mut endpoint.protocol else { return bytes.len() };
             if endpoint.pause != Pause::None || endpoint.blocked || !connection.is_ready() {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::ReadBuf;
-use tokio::task::spawn_local;
+use tokio::task::{spawn_local, yield_now};
 
 use super::layers::Layers;
 use super::stream::Stream;
@@ -48,6 +48,11 @@ async fn read_all(core: Rc<Core>, socket: Rc<Socket>, id: ConnectionId) {
         }
         match poll_fn(|cx| poll_read(cx, &core, id, &socket)).await {
             Ok(0) | Err(_) => {
+                // TLS and WebSocket may bring the last packets and the end in one read.
+                while core.gateway.borrow().awaits_turn(id) {
+                    core.kick();
+                    yield_now().await;
+                }
                 core.departures.announce(id);
                 return;
             }
@@ -55,7 +60,8 @@ async fn read_all(core: Rc<Core>, socket: Rc<Socket>, id: ConnectionId) {
                 guard::record_denials(&core, Some(id));
                 core.kick();
                 if count == READ_BYTES_MAX {
-                    yield_once().await;
+                    // The runtime looks at sockets and timers before this task goes on.
+                    yield_now().await;
                 }
             }
         }
@@ -107,18 +113,4 @@ fn receive(core: &Rc<Core>, id: ConnectionId, socket: &Rc<Socket>, bytes: &mut [
         }
     }
     open
-}
-
-/// Lets the others have their turn: the task goes to the end of the line.
-pub(crate) async fn yield_once() {
-    let mut yielded = false;
-    poll_fn(|cx| {
-        if yielded {
-            return Poll::Ready(());
-        }
-        yielded = true;
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

@@ -14,7 +14,6 @@ use tokio::io::ReadBuf;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
-use super::connection::yield_once;
 use crate::net::core::{Core, Socket};
 
 /// A peer gets this long to read the reason and to close.
@@ -56,7 +55,7 @@ async fn discard(core: &Core, socket: &Socket) {
             Ok(0) | Err(_) => return,
             Ok(count) => left = left.saturating_sub(count),
         }
-        yield_once().await;
+        tokio::task::yield_now().await;
     }
 }
 

@@ -1,0 +1,150 @@
+//! Retained values for a new subscription: searched a slice at a time, so that other clients are served in between.
+//!
+//! Each slice takes the values as they are then. One that was replaced meanwhile is never replayed in its old form.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use super::state::PendingReplay;
+use crate::broker::Broker;
+use crate::broker::ledger::held::{Held, TAKER_RETAIN};
+use crate::broker::queue::Queue;
+use crate::broker::queue::entry::Entry;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::SubscribeOptions;
+use crate::broker::turn::Turn;
+use crate::message::Assurance;
+use crate::time::Now;
+
+/// Values that one slice looks at: all of them with the default `retained_max`.
+const SLICE_VALUES: usize = 10_000;
+
+impl Broker {
+    /// Begins the replay for a subscription that was just made.
+    pub(super) fn replay_retained(&mut self, now: Now, index: QueueIndex, filter: &str) {
+        let Some(id) = self.queues.live(index).map(|queue| queue.id) else { return };
+        let replay = PendingReplay { index, id, filter: filter.into(), from: "".into() };
+        let (queues, pending) = (&self.queues, &mut self.sessions.replays);
+        pending.retain(|other| {
+            other.options(queues.get(other.index)).is_some() && (other.id, &*other.filter) != (id, filter)
+        });
+        if pending.iter().any(|other| other.id == id) {
+            pending.push_back(replay);
+        } else {
+            self.replay_slice(now, replay);
+        }
+    }
+
+    /// Takes the next slice of the replay whose turn it is.
+    pub(crate) fn continue_replay(&mut self, now: Now) {
+        if let Some(replay) = self.sessions.replays.pop_front() {
+            self.replay_slice(now, replay);
+        }
+    }
+
+    fn replay_slice(&mut self, now: Now, replay: PendingReplay) {
+        let Some(options) = replay.options(self.queues.get(replay.index)) else { return };
+        let (entries, next) = self.search_slice(now, &replay, options);
+        self.with_queue(now, replay.index, |queue, turn| {
+            let order = replay_order(&replay.filter);
+            if replay.from.is_empty() && next.is_some() {
+                queue.drop_replays(turn, |entry| entry.order == order);
+            }
+            queue.add_replays(turn, entries, order, replay.from.is_empty());
+            queue.dispatch(turn);
+        });
+        self.sessions.replays.extend(next.map(|from| PendingReplay { from, ..replay }));
+    }
+
+    /// The entries of a slice, and the address at which the next one begins.
+    fn search_slice(
+        &mut self,
+        now: Now,
+        replay: &PendingReplay,
+        options: SubscribeOptions,
+    ) -> (Vec<Entry>, Option<Box<str>>) {
+        let (order, identifier) = (replay_order(&replay.filter), options.identifier);
+        let mut candidates = self.retained.candidates(&replay.filter, &replay.from);
+        let mut searched = 0;
+        let slice = candidates.by_ref().take(SLICE_VALUES).inspect(|_| searched += 1);
+        let entries =
+            slice.filter(|(held, matches)| *matches && self.is_upheld(&held.message)).map(|(held, _)| {
+                let assurance = held.message.assurance.min(options.assurance_max);
+                let expires_at = self.retained.expires_at(&held.message.address);
+                Entry {
+                    retained: true,
+                    identifier,
+                    order,
+                    expires_at,
+                    ..Entry::new(Rc::clone(held), assurance)
+                }
+            });
+        let entries = entries.filter(|entry| entry.expires_at > now.mono).collect();
+        self.counters.searched += searched;
+        (entries, candidates.next().map(|(held, _)| held.message.address.clone()))
+    }
+}
+
+impl PendingReplay {
+    /// `None` when the session or the subscription has ended meanwhile.
+    fn options(&self, queue: Option<&Queue>) -> Option<SubscribeOptions> {
+        queue.filter(|queue| queue.id == self.id)?.session()?.subscriptions.get(&self.filter).copied()
+    }
+}
+
+impl Queue {
+    /// Adds a slice of the subscription `order`, in place of the same values that it asked for earlier.
+    fn add_replays(&mut self, turn: &mut Turn<'_>, entries: Vec<Entry>, order: u64, is_first: bool) {
+        let may_repeat = |entry: &Entry| is_first || entry.order != order;
+        let mut twins = BTreeSet::new();
+        if self.messages > 0 && self.durable || self.replays().any(may_repeat) {
+            let added: BTreeSet<*const Held> = entries.iter().map(|entry| Rc::as_ptr(&entry.held)).collect();
+            let repeats = |entry: &Entry| may_repeat(entry) && added.contains(&Rc::as_ptr(&entry.held));
+            // What another subscription asked for stays. [MQTT-3.8.4-8] Recovered entries have no order.
+            self.drop_replays(turn, |entry| (entry.order == order || entry.order == 0) && repeats(entry));
+            twins = self.held_among(&added);
+            let owed = self.replays().filter(|entry| entry.is_durable(self.durable) && repeats(entry));
+            twins.extend(owed.map(|entry| Rc::as_ptr(&entry.held)));
+        }
+        let Some(session) = self.role.sure_session() else { return };
+        for mut entry in entries {
+            turn.counters.queued += u64::from(entry.assurance != Assurance::AtMostOnce);
+            if entry.is_durable(self.durable) {
+                let flags = entry.assurance.code() | TAKER_RETAIN;
+                entry.twin = twins.contains(&Rc::as_ptr(&entry.held));
+                entry.joined =
+                    turn.ledger.join_taker(turn.now.mono, &entry.held, self.id, flags) || entry.twin;
+                self.joins.set(self.joins.get() || entry.joined);
+            }
+            session.replay.push_back(entry);
+        }
+        // Values that were replaced while they waited count too: a client that subscribes again and again gets the
+        // newest only.
+        let excess = session.replay.len().saturating_sub(turn.policy.retained_max);
+        let oldest = session.replay.drain(..excess).collect();
+        self.discard_replays(turn, oldest);
+    }
+
+    fn drop_replays(&mut self, turn: &mut Turn<'_>, unwanted: impl Fn(&Entry) -> bool) {
+        if self.replays().any(&unwanted)
+            && let Some(session) = self.role.sure_session()
+        {
+            let dropped;
+            (dropped, session.replay) = std::mem::take(&mut session.replay).into_iter().partition(unwanted);
+            self.discard_replays(turn, dropped);
+        }
+    }
+
+    fn discard_replays(&mut self, turn: &mut Turn<'_>, entries: VecDeque<Entry>) {
+        for entry in entries {
+            turn.counters.discarded += u64::from(entry.assurance != Assurance::AtMostOnce);
+            self.abandon(turn, &entry);
+        }
+    }
+}
+
+/// What tells the replayed values of one subscription from those of another: FNV-1a of the filter, never 0.
+fn replay_order(filter: &str) -> u64 {
+    let hash = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
+    filter.as_bytes().iter().fold(0xcbf2_9ce4_8422_2325, hash).max(1)
+}

@@ -1,0 +1,104 @@
+//! Turns: how much work one connection's input may cause before the others are served.
+//!
+//! One read can hold a thousand publishes, each for a thousand queues. A connection that has used up its turn keeps the
+//! rest of its input and goes to the end of a line, from which [`Gateway::handle_timeout`] takes one connection a call.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::Gateway;
+use super::connections::Pause;
+use crate::ids::ConnectionId;
+use crate::time::{Mono, Now};
+
+/// Work of a turn, in the units of [`Broker::work`](crate::broker::Broker::work): about 2 ms on a server.
+const TURN_WORK: u64 = 32_768;
+/// A connection that was not in line gets this part of a turn while others are.
+const NEWCOMER_SHARE: u64 = 16;
+/// Output of unfinished input is collected so long: a write to each subscriber costs more than a turn's copies do.
+const COLLECT_OUTPUT: Duration = Duration::from_millis(10);
+
+#[derive(Debug)]
+pub(super) struct Turns {
+    work_max: u64,
+    /// The length of the next turn that begins.
+    next_work: u64,
+    line: VecDeque<ConnectionId>,
+    /// Connections with collected output, which the driver does not know of yet.
+    collecting: Vec<ConnectionId>,
+    collect_until: Mono,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self {
+            work_max: TURN_WORK,
+            next_work: TURN_WORK,
+            line: VecDeque::new(),
+            collecting: Vec::new(),
+            collect_until: Mono(0),
+        }
+    }
+}
+
+impl Turns {
+    pub fn deadline(&self) -> Option<Mono> {
+        self.line.front().map(|_| Mono(0))
+    }
+}
+
+/// The broker's work at which a turn ends.
+#[derive(Clone, Copy)]
+pub(super) struct TurnEnd(u64);
+
+impl Gateway {
+    /// Sets the work of a turn. The simulator makes it small, to cut input everywhere.
+    pub const fn set_turn_work(&mut self, work: u64) {
+        (self.turns.work_max, self.turns.next_work) = (work, work);
+    }
+
+    /// True while input that was received from the connection waits for its turn.
+    #[must_use]
+    pub fn awaits_turn(&self, id: ConnectionId) -> bool {
+        self.connections.get(id).is_some_and(|endpoint| endpoint.pause == Pause::Turn)
+    }
+
+    pub(super) const fn begin_turn(&self) -> TurnEnd {
+        TurnEnd(self.broker.work() + self.turns.next_work)
+    }
+
+    /// Asked before each packet. True when the connection has to wait.
+    #[inline]
+    pub(super) fn turn_ends(&mut self, end: TurnEnd, id: ConnectionId) -> bool {
+        self.broker.work() > end.0 && self.line_up(id)
+    }
+
+    #[cold]
+    fn line_up(&mut self, id: ConnectionId) -> bool {
+        // It may have ended, or wait for something else.
+        let Some(endpoint) = self.connections.get_mut(id).filter(|endpoint| endpoint.pause == Pause::None)
+        else {
+            return false;
+        };
+        endpoint.pause = Pause::Turn;
+        self.turns.line.push_back(id);
+        self.turns.next_work = self.turns.work_max / NEWCOMER_SHARE;
+        true
+    }
+
+    /// Gives the first connection in line its turn.
+    pub(super) fn take_turn(&mut self, now: Now) {
+        let Some(id) = self.turns.line.pop_front() else { return };
+        if self.turns.collecting.is_empty() {
+            self.turns.collect_until = now.mono + COLLECT_OUTPUT;
+        }
+        let dirty_before = self.dirty.len();
+        self.turns.next_work = self.turns.work_max;
+        self.end_pause(now, id, Pause::Turn);
+        if self.awaits_turn(id) && now.mono < self.turns.collect_until {
+            self.turns.collecting.extend(self.dirty.drain(dirty_before..));
+        } else {
+            self.dirty.append(&mut self.turns.collecting);
+        }
+    }
+}
