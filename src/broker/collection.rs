@@ -275,6 +275,7 @@ impl Queue {
         if durable && unasked && turn.ledger.is_congested() {
             // Nobody can be held back who does not wait for an acknowledgement.
             entry.assurance = Assurance::AtMostOnce;
+            turn.counters.queued += 1;
             self.lose(turn, &entry, LossReason::MemoryBound);
             return Offered::Taken;
         }

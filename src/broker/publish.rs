@@ -115,7 +115,11 @@ impl Broker {
             }
         }
         self.routing.matches = matches;
-        refused |= self.keep_common_bounds(now, held);
+        if self.keep_common_bounds(now, held) {
+            // A refusal frees the identifier of an exactly-once publish, so a repeat would reach its other takers twice.
+            refused |=
+                held.message.assurance != Assurance::ExactlyOnce || queues == 1 && !held.message.retain;
+        }
         Reach { queues, refused, refused_by, elision }
     }
 

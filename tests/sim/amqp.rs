@@ -58,6 +58,8 @@ struct Unsettled {
 /// A consumer, by the number in its tag.
 #[derive(Debug)]
 struct Consumer {
+    /// The prefetch count when it began.
+    limit: u16,
     queue: usize,
     /// Client and gateway surely agree on what is unsettled: since then each delivery stands for one settlement, in order.
     synced: bool,
@@ -628,6 +630,7 @@ impl AmqpClient {
         let all = self.unsettled.iter().filter(|unsettled| unsettled.consumer != 0).count();
         let counted = if self.profile.global { all } else { of_consumer };
         let limit = match self.awaiting {
+            _ if !self.profile.global => self.consumers.get(&consumer).map_or(0, |consumer| consumer.limit),
             Some(Step::Qos(0)) => 0,
             Some(Step::Qos(next)) if self.limit > 0 => self.limit.max(next),
             _ => self.limit,
@@ -638,7 +641,7 @@ impl AmqpClient {
         let quiet = !self.profile.global && self.awaiting.is_none();
         if let Some(consumer) = self.consumers.get_mut(&consumer)
             && quiet
-            && of_consumer == usize::from(self.limit)
+            && of_consumer == usize::from(limit)
         {
             consumer.synced = true;
             consumer.settled.clear();

@@ -227,7 +227,7 @@ impl AmqpClient {
         }
         self.last_consumer += 1;
         let tag = format!("c{}", self.last_consumer);
-        let consumer = Consumer { queue, synced: false, settled: VecDeque::new() };
+        let consumer = Consumer { limit: self.limit, queue, synced: false, settled: VecDeque::new() };
         self.consumers.insert(self.last_consumer, consumer);
         let consume = basic::Consume {
             queue: state.name,
