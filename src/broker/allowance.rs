@@ -1,6 +1,6 @@
 //! What clients may keep here without sending messages: subscriptions, wills, identifiers of exactly-once publishes that
 //! they do not release, and what they declare. It is state: in memory, and on flash as far as it is durable, where a
-//! quarter of the quota is for it. And how much the queues that reject may hold.
+//! quarter of the quota is for it.
 //!
 //! Owns the account and the decision; what a refused client is answered is the protocol's.
 

@@ -6,8 +6,8 @@
 //!       └──────── no password to check ─────────────^
 //! ```
 //!
-//! Owns the connection's state, keep-alive, its will and the order of its replies. Joining is in `connecting`,
-//! publishing in `publishing`, subscribing in `subscribing`, what goes to the client in `delivering`, and what only
+//! Owns the connection's state, keep-alive, its will and the order of its replies. Joining is in `connect`,
+//! publishing in `publish`, subscribing in `subscription`, what goes to the client in `delivery`, and what only
 //! version 5 has in `version5`. Leaves cutting bytes into packets to `gateway`, which calls [`Connection::handle`]
 //! for each and [`Connection::deliver`] for each delivery.
 

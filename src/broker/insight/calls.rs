@@ -9,12 +9,12 @@ use crate::broker::ledger::held::Held;
 use crate::broker::queue::Queue;
 use crate::broker::queue::named::Named;
 use crate::broker::routing::Envelope;
-use crate::broker::session::retained::matches;
 use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::broker::turn::event::{Delivery, Event};
 use crate::broker::turn::receipt::LossReceipt;
 use crate::message::Message;
 use crate::time::{Now, Wall};
+use crate::topic::matches_text;
 
 /// New subscriptions that may wait for their first figures, and bytes of their filters. Those beyond wait for the next
 /// figures of all.
@@ -101,7 +101,7 @@ impl Broker {
         if consumer.blocked {
             return false;
         }
-        if !matches(&wanted.filter, &figure.address) {
+        if !matches_text(&wanted.filter, &figure.address) {
             return true;
         }
         let identifier = options.identifier;

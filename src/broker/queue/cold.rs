@@ -1,6 +1,6 @@
 //! The part of a queue that is on flash only: chunks of its messages, and what stands between and behind them.
 //!
-//! Plain data with its invariants, like `queue`; what moves there is `cooling`'s, what comes back `warming`'s. A queue
+//! Plain data with its invariants, like `queue`; what moves there is `eviction`'s, what comes back `read_back`'s. A queue
 //! has a *region* for each of its priorities of which something is cold:
 //!
 //! ```text

@@ -38,6 +38,7 @@ use crate::ids::{ConnectionId, QueueId};
 use crate::invariant::Sure;
 use crate::message::Assurance;
 use crate::time::{Mono, Now, Stamp};
+use crate::topic::matches_text;
 
 /// No session expires sooner after a start, or the expiry itself when that is shorter: that its client was connected
 /// when the power went is written lazily.
@@ -123,7 +124,7 @@ impl Broker {
         }
     }
 
-    /// The subscription identifiers that several, from [`SEVERAL_IDENTIFIERS`](super::SEVERAL_IDENTIFIERS) on, stands
+    /// The subscription identifiers that several, from [`SEVERAL_IDENTIFIERS`](crate::broker::SEVERAL_IDENTIFIERS) on, stands
     /// for: of all subscriptions of a session that match `address` and brought the message.
     pub fn subscription_identifiers<'a>(
         &'a self,
@@ -135,8 +136,7 @@ impl Broker {
         let with = subscriptions.filter(|(_, options)| options.identifier != 0);
         let matching = with.filter(move |(filter, options)| {
             let shared = shared_filter(filter);
-            options.is_meant(shared.is_some(), several)
-                && retained::matches(shared.unwrap_or(filter), address)
+            options.is_meant(shared.is_some(), several) && matches_text(shared.unwrap_or(filter), address)
         });
         matching.map(|(_, options)| options.identifier)
     }

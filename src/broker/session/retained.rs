@@ -9,6 +9,7 @@ use crate::broker::ledger::held::Held;
 use crate::broker::terms::queue::NEVER;
 use crate::ids::BatchNumber;
 use crate::time::Mono;
+use crate::topic::matches_text;
 
 /// The values, in the order of their addresses: a pattern's literal beginning limits the walk.
 #[derive(Debug, Default)]
@@ -115,7 +116,7 @@ impl Retained {
         self.values
             .range::<str, _>((Bound::Included(literal.max(from)), Bound::Unbounded))
             .take_while(move |(address, _)| address.starts_with(literal))
-            .map(move |(address, held)| (held, matches(filter, address)))
+            .map(move |(address, held)| (held, matches_text(filter, address)))
     }
 }
 
@@ -129,24 +130,6 @@ fn literal_beginning(filter: &str) -> &str {
     } else {
         beginning
     }
-}
-
-/// [MQTT-4.7.1-1 to 3], [MQTT-4.7.2-1]
-pub(crate) fn matches(filter: &str, address: &str) -> bool {
-    if address.starts_with('$') && filter.starts_with(['+', '#']) {
-        return false;
-    }
-    let mut levels = address.split('/');
-    for pattern in filter.split('/') {
-        if pattern == "#" {
-            return true;
-        }
-        match levels.next() {
-            Some(level) if pattern == "+" || pattern == level => {}
-            _ => return false,
-        }
-    }
-    levels.next().is_none()
 }
 
 #[cfg(test)]
@@ -183,7 +166,7 @@ mod tests {
             ["#", "+", "a/#", "a", "a/b", "a/+", "+/b", "$SYS/#", "a/+/c", "+/+/c", "/+", "+/#", "ab/#"]
         {
             let expected: Vec<_> = {
-                let mut all: Vec<_> = addresses.into_iter().filter(|a| matches(filter, a)).collect();
+                let mut all: Vec<_> = addresses.into_iter().filter(|a| matches_text(filter, a)).collect();
                 all.sort_unstable();
                 all
             };

@@ -1,7 +1,7 @@
 //! Shared subscriptions: each message goes to one member's session, and moves on when that member is away.
 //!
 //! A share is named by its whole filter, `$share/{name}/{filter}`; its members are sessions. Owns the table and choosing a
-//! member; what waits for one that is away moves in `moving`. MQTT 5 section 4.8.2.
+//! member; what waits for one that is away moves in `moves`. MQTT 5 section 4.8.2.
 
 mod moves;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::retained::matches;
 use crate::broker::queue::Queue;
 use crate::broker::routing::exchange::SHARE_MAX;
 use crate::broker::terms::queue::QueueIndex;
 use crate::broker::terms::subscription::{SHARE_PREFIX, SubscribeOptions, shared_filter};
+use crate::topic::matches_text;
 
 #[derive(Debug)]
 pub(crate) struct Share {
@@ -48,7 +48,7 @@ impl Shares {
         let brings = |number: &&u32| {
             let name = self.shares.get(number).map(|share| &*share.name);
             let filter = name.and_then(shared_filter);
-            filter.is_some_and(|filter| matches(filter, address))
+            filter.is_some_and(|filter| matches_text(filter, address))
         };
         numbers.iter().find(brings).copied().unwrap_or(0)
     }

@@ -1,5 +1,6 @@
 //! The bounds that the operator sets for the broker.
 
+use crate::glob;
 use std::time::Duration;
 
 use super::queue::QueueBounds;
@@ -39,56 +40,16 @@ impl Policy {
     }
 
     pub(crate) fn bounds_of(&self, name: &str) -> QueueBounds {
-        let named = self.named_bounds.iter().find(|(pattern, _)| name_matches(pattern, name));
+        let named = self.named_bounds.iter().find(|(pattern, _)| glob::matches(pattern, name));
         named.map_or(self.session_bounds, |(_, bounds)| *bounds)
     }
 
     pub(crate) fn named_bounds_of(&self, name: &str) -> QueueBounds {
-        let named = self.named_bounds.iter().find(|(pattern, _)| name_matches(pattern, name));
+        let named = self.named_bounds.iter().find(|(pattern, _)| glob::matches(pattern, name));
         named.map_or(self.queue_bounds, |(_, bounds)| *bounds)
     }
 
     pub(crate) fn elision_window_us(&self) -> u64 {
         u64::try_from(self.elision_window.as_micros()).unwrap_or(u64::MAX)
-    }
-}
-
-/// `*` in a pattern stands for any characters.
-fn name_matches(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let first = parts.next().unwrap_or_default();
-    let Some(mut rest) = name.strip_prefix(first) else { return false };
-    let mut parts = parts.peekable();
-    if parts.peek().is_none() {
-        return rest.is_empty();
-    }
-    while let Some(part) = parts.next() {
-        if parts.peek().is_none() {
-            return rest.ends_with(part);
-        }
-        let Some(at) = rest.find(part) else { return false };
-        rest = rest.get(at + part.len()..).unwrap_or_default();
-    }
-    true
-}
-
-#[cfg(test)]
-mod tests {
-    use super::name_matches;
-
-    #[test]
-    fn star_stands_for_any_characters() {
-        for (pattern, name, expected) in [
-            ("big*", "big-1", true),
-            ("big*", "abig", false),
-            ("*big", "abig", true),
-            ("a*b*c", "a-b-b-c", true),
-            ("a*b*c", "a-c", false),
-            ("exact", "exact", true),
-            ("exact", "exactly", false),
-            ("*", "", true),
-        ] {
-            assert_eq!(name_matches(pattern, name), expected, "{pattern} {name}");
-        }
     }
 }

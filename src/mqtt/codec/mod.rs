@@ -41,9 +41,7 @@ pub use error::{EncodeError, Fault, ProtocolError};
 pub use fixed_header::FixedHeader;
 pub use properties::{Place, Properties, PropertyId, PropertyType, PropertyValue};
 pub use property_list::PropertyList;
-pub use publish::{
-    Publish, encode_publish, encode_publish_head, patch_duplicate, patch_packet_identifier, publish_bytes,
-};
+pub use publish::{Publish, encode_publish, encode_publish_head, publish_bytes};
 pub use reason::ReasonCode;
 pub use suback::{SubscribeReturnCode, encode_suback, encode_unsuback, encode_unsuback5};
 pub use subscribe::{RetainHandling, Subscribe, SubscriptionRequest, Subscriptions};

@@ -122,39 +122,23 @@ pub fn publish_bytes(publish: &Publish<'_>) -> usize {
     variable_bytes(remaining_length).saturating_add(1).saturating_add(remaining_length)
 }
 
-/// Appends a whole PUBLISH and returns where its packet identifier lies, if it has one, counted from the start
-/// of the packet: a packet encoded once for many receivers is patched there ([`patch_packet_identifier`]).
-pub fn encode_publish(out: &mut Vec<u8>, publish: &Publish<'_>) -> Result<Option<usize>, EncodeError> {
-    let identifier_at = encode_head(out, publish, publish.payload.len())?;
+/// Appends a whole PUBLISH.
+pub fn encode_publish(out: &mut Vec<u8>, publish: &Publish<'_>) -> Result<(), EncodeError> {
+    encode_head(out, publish, publish.payload.len())?;
     out.extend_from_slice(publish.payload);
-    Ok(identifier_at)
+    Ok(())
 }
 
 /// Appends a PUBLISH up to its payload, which the caller sends right behind; otherwise as [`encode_publish`].
-pub fn encode_publish_head(out: &mut Vec<u8>, publish: &Publish<'_>) -> Result<Option<usize>, EncodeError> {
+pub fn encode_publish_head(out: &mut Vec<u8>, publish: &Publish<'_>) -> Result<(), EncodeError> {
     encode_head(out, publish, 0)
-}
-
-/// Overwrites the packet identifier of an encoded PUBLISH at the place that its encoding returned. Without effect
-/// when `identifier_at` lies outside `packet`.
-pub fn patch_packet_identifier(packet: &mut [u8], identifier_at: usize, identifier: PacketIdentifier) {
-    if let Some(place) = packet.get_mut(identifier_at..).and_then(<[u8]>::first_chunk_mut) {
-        *place = identifier.number().to_be_bytes();
-    }
-}
-
-/// Sets DUP in an encoded PUBLISH of QoS 1 or 2.
-pub fn patch_duplicate(packet: &mut [u8]) {
-    if let Some(first) = packet.first_mut() {
-        *first |= DUP;
-    }
 }
 
 fn encode_head(
     out: &mut Vec<u8>,
     publish: &Publish<'_>,
     payload_bytes_here: usize,
-) -> Result<Option<usize>, EncodeError> {
+) -> Result<(), EncodeError> {
     let topic = publish.topic.as_str().as_bytes();
     let packet_identifier = match (publish.qos, publish.packet_identifier) {
         (QualityOfService::AtMostOnce, _) => None,
@@ -171,7 +155,7 @@ fn encode_head(
         .saturating_add(identifier_bytes)
         .saturating_add(properties_bytes(publish.properties));
     let remaining_length = head_bytes.saturating_add(publish.payload.len());
-    let start = out.len();
+
     put_fixed_header(
         out,
         first_byte(publish),
@@ -180,13 +164,11 @@ fn encode_head(
     )?;
     out.extend_from_slice(&topic_length.to_be_bytes());
     out.extend_from_slice(topic);
-    let mut identifier_at = None;
+
     if let Some(packet_identifier) = packet_identifier {
-        identifier_at = Some(out.len().saturating_sub(start));
         out.extend_from_slice(&packet_identifier.number().to_be_bytes());
     }
-    publish.properties.map_or(Ok(()), |properties| put_properties(out, properties))?;
-    Ok(identifier_at)
+    publish.properties.map_or(Ok(()), |properties| put_properties(out, properties))
 }
 
 fn first_byte(publish: &Publish<'_>) -> u8 {

@@ -97,7 +97,7 @@ impl Model {
             Self::Connect(connect) => encode_connect(&mut out, connect).unwrap(),
             Self::ConnAck(present, code) => encode_connack(&mut out, *present, *code, version),
             Self::ConnAck5(connack) => encode_connack5(&mut out, connack).unwrap(),
-            Self::Publish(publish) => drop(encode_publish(&mut out, publish).unwrap()),
+            Self::Publish(publish) => encode_publish(&mut out, publish).unwrap(),
             Self::Ack(packet_type, acknowledgement) => {
                 encode_acknowledgement(&mut out, *packet_type, acknowledgement).unwrap();
             }

@@ -3,8 +3,7 @@
 
 use gatewayd::mqtt::codec::client::decode_server_packet;
 use gatewayd::mqtt::codec::{
-    Decoded, Fault, FixedHeader, PacketIdentifier, ProtocolVersion, decode, encode_publish,
-    encode_publish_head, patch_duplicate, patch_packet_identifier, publish_bytes,
+    Decoded, Fault, FixedHeader, ProtocolVersion, decode, encode_publish, encode_publish_head, publish_bytes,
 };
 
 use crate::codec::mqtt_packets::Model;
@@ -102,27 +101,17 @@ fn a_stream_split_anywhere_yields_the_same_packets() {
 }
 
 #[test]
-fn a_publish_sent_in_two_parts_or_patched_equals_one_encoded_anew() {
+fn a_publish_sent_in_two_parts_equals_a_whole_one() {
     let mut random = Random::new(seed("CODEC_SEED", 6));
     for round in 0..PACKETS {
         let version = VERSIONS[round % 3];
         let model = Model::from_server(&mut random, version);
-        let Model::Publish(mut publish) = model else { continue };
+        let Model::Publish(publish) = model else { continue };
         assert_eq!(publish_bytes(&publish), Model::Publish(publish).encode(version).len());
         let (mut whole, mut head) = (Vec::new(), b"earlier output".to_vec());
-        let identifier_at = encode_publish(&mut whole, &publish).unwrap();
-        assert_eq!(encode_publish_head(&mut head, &publish).unwrap(), identifier_at);
+        encode_publish(&mut whole, &publish).unwrap();
+        encode_publish_head(&mut head, &publish).unwrap();
         head.extend_from_slice(publish.payload);
         assert_eq!(head.strip_prefix(b"earlier output"), Some(whole.as_slice()));
-
-        assert_eq!(identifier_at.is_some(), publish.packet_identifier.is_some());
-        if let Some(identifier_at) = identifier_at {
-            let other = PacketIdentifier::new(4711).unwrap();
-            patch_packet_identifier(&mut whole, identifier_at, other);
-            patch_duplicate(&mut whole);
-            publish.packet_identifier = Some(other);
-            publish.duplicate = true;
-            assert_eq!(whole, Model::Publish(publish).encode(version));
-        }
     }
 }
