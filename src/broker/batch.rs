@@ -24,7 +24,7 @@ pub(crate) struct View<'a> {
 
 impl Ground for View<'_> {
     fn queue(&self, index: QueueIndex) -> Option<&impl Settler> {
-        self.queues.get(index)
+        self.queues.live(index)
     }
 
     fn durable_queues(&self) -> Vec<QueueIndex> {

@@ -24,6 +24,7 @@ use crate::broker::terms::queue::{NEVER, Overflow, QueueIndex};
 use crate::broker::turn::Turn;
 use crate::broker::turn::chunks::{BacklogRequest, Moving};
 use crate::ids::{BatchNumber, ChunkNumber, RowKey};
+use crate::invariant::Sure;
 use crate::store::chunk::{BacklogChanged, CHUNK_BYTES, ChunkPlan};
 use crate::time::{Mono, Now};
 
@@ -395,7 +396,7 @@ impl Broker {
         let chunk = Rc::new(moving.chunk);
         let takers = chunk.takers.borrow().clone();
         for ((index, taker), expires_at) in moving.queues.iter().zip(takers).zip(expires) {
-            let Some(queue) = self.queue_mut(*index) else { continue };
+            let Some(queue) = self.queues.live_mut(*index) else { continue };
             let level = queue.level_of(chunk.priority);
             let part = ChunkRef {
                 chunk: Rc::clone(&chunk),
@@ -415,7 +416,7 @@ impl Broker {
 
     /// When the first of the rows expires in a queue.
     fn first_expiry(&self, index: QueueIndex, moving: &Moving) -> Mono {
-        let Some(queue) = self.queue(index) else { return NEVER };
+        let Some(queue) = self.queues.live(index) else { return NEVER };
         let known = moving.chunk.known_since;
         let expiries = moving.rows.iter().map(|held| expiry_at(known, queue, held));
         expiries.min().unwrap_or(NEVER)
@@ -562,7 +563,7 @@ fn take_out(queue: &mut Queue, rows_max: usize, moved: impl Fn(RowKey) -> bool) 
             keep_rest(&mut region.kept, front, is_moved);
             continue;
         }
-        let Some(list) = queue.level_mut(level) else { continue };
+        let Some(list) = queue.level_mut(level).sure("the queue has this level") else { continue };
         let (Some(first), Some(last)) = (list.iter().position(is_moved), last_moved(list)) else {
             continue;
         };

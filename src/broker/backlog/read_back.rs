@@ -19,6 +19,7 @@ use crate::broker::terms::queue::{NEVER, QueueIndex, QueueKind};
 use crate::broker::terms::subscription::SEVERAL_IDENTIFIERS;
 use crate::broker::turn::chunks::{BacklogRequest, Reading};
 use crate::ids::{ChunkNumber, RowKey};
+use crate::invariant::Sure;
 use crate::message::{Assurance, DeathReason};
 use crate::store::chunk::{ChunkRead, ChunkRows};
 use crate::time::{Mono, Now};
@@ -128,10 +129,10 @@ impl Broker {
     /// Puts rows where they belong and goes on with what waited for them.
     fn take_rows(&mut self, now: Now, index: QueueIndex, level: u8, number: ChunkNumber, rows: ChunkRows) {
         let memory = Rc::clone(&self.memory);
-        let Some(queue) = self.queues.get_mut(index) else { return };
+        let Some(queue) = self.queues.live_mut(index) else { return };
         let (identifier, shares) = (identifier_of(queue), self.sessions.shares.of(queue));
         let part = queue.cold.as_mut().and_then(|cold| cold.take_chunk(level, number));
-        let Some(mut part) = part else { return };
+        let Some(mut part) = part.sure("the caller found the part") else { return };
         let mut entries = Vec::with_capacity(rows.rows.len());
         for (place, kind, body) in rows.rows {
             if RowKind::from_code(kind) != Some(RowKind::Message) || !part.wants(place.key) {
@@ -156,7 +157,7 @@ impl Broker {
         let bytes: u64 = entries.iter().map(|(_, entry)| entry.charge()).sum();
         part.messages = part.messages.saturating_sub(count);
         part.bytes = part.bytes.saturating_sub(bytes);
-        let Some(cold) = &mut queue.cold else { return };
+        let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
         cold.needed = false;
         if count > 0 {
             let open = OpenChunk { chunk: Rc::clone(&part.chunk), messages: 0, bytes: 0 };
@@ -181,11 +182,11 @@ impl Broker {
     /// over. What stays is not put in memory.
     fn sift(&mut self, now: Now, index: QueueIndex, number: ChunkNumber, rows: ChunkRows) {
         let memory = Rc::clone(&self.memory);
-        let Some(queue) = self.queues.get_mut(index) else { return };
+        let Some(queue) = self.queues.live_mut(index) else { return };
         let lends = queue.lendable_part().is_some_and(|(part, _)| part == number);
-        let Some(cold) = &mut queue.cold else { return };
+        let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
         let lending = lends && std::mem::take(&mut cold.lending);
-        let Some(part) = cold.take_chunk(0, number) else { return };
+        let Some(part) = cold.take_chunk(0, number).sure("the caller found the part") else { return };
         let begun_at = part.next();
         let shares = if lending { self.sessions.shares.of(queue) } else { Vec::new() };
         let mut expired = Vec::new();
@@ -206,7 +207,7 @@ impl Broker {
         let (lent, staying) = if lending { self.lend(now, index, staying) } else { (Vec::new(), staying) };
         if lending && lent.is_empty() && !staying.iter().any(|entry| self.is_taken_over(entry.share)) {
             // Nobody who is there takes anything of it: on with the next.
-            if let Some(cold) = self.queue_mut(index).and_then(|queue| queue.cold.as_mut()) {
+            if let Some(cold) = self.queues.live_mut(index).and_then(|queue| queue.cold.as_mut()) {
                 cold.lends_from = RowKey(begun_at.0.saturating_add(1));
                 cold.lending = true;
             }
@@ -242,7 +243,7 @@ impl Broker {
             bytes: unread.bytes.saturating_sub(part.bytes),
             ..unread
         };
-        let Some(cold) = self.queue_mut(index).and_then(|queue| queue.cold.as_mut()) else { return };
+        let Some(cold) = self.queues.live_mut(index).and_then(|queue| queue.cold.as_mut()) else { return };
         if gone > 0 {
             let open = OpenChunk { chunk: Rc::clone(&part.chunk), messages: 0, bytes: 0 };
             let open = cold.open.entry(part.chunk.number).or_insert(open);
@@ -252,7 +253,7 @@ impl Broker {
         if part.messages > 0 {
             cold.insert_chunk(0, part);
         }
-        if let Some(queue) = self.queue_mut(index) {
+        if let Some(queue) = self.queues.live_mut(index) {
             expired.iter().chain(&lent).for_each(|entry| queue.discharge(entry));
         }
         for entry in expired {
@@ -268,7 +269,7 @@ impl Broker {
 
     /// Sees to it that a session is looked over once something cold in it may have expired.
     pub(crate) fn look_at_cold(&mut self, now: Mono, index: QueueIndex) {
-        let Some(queue) = self.queue(index).filter(|queue| queue.kind() == QueueKind::Session) else {
+        let Some(queue) = self.queues.live(index).filter(|queue| queue.kind() == QueueKind::Session) else {
             return;
         };
         let Some(at) = queue.cold.as_ref().and_then(|cold| cold.first_expiry()) else { return };
@@ -277,7 +278,7 @@ impl Broker {
 
     /// A session was looked over: the chunks of which something may have expired are sifted.
     pub(crate) fn sift_expired(&mut self, now: Mono, index: QueueIndex) {
-        let Some(queue) = self.queue_mut(index) else { return };
+        let Some(queue) = self.queues.live_mut(index) else { return };
         let expiring = queue.expired_part(now).is_some();
         if let Some(cold) = &mut queue.cold {
             cold.expiring = expiring;
@@ -341,14 +342,15 @@ impl Broker {
 
     /// Nobody takes from the queue any more: what was read back for its consumers is not kept in memory.
     pub(crate) fn give_back(&mut self, index: QueueIndex) {
-        let Some(queue) = self.queue_mut(index).filter(|queue| !queue.has_taker() && queue.may_cool()) else {
+        let Some(queue) = self.queues.live_mut(index).filter(|queue| !queue.has_taker() && queue.may_cool())
+        else {
             return;
         };
         let beyond = queue.handed_out_order();
         let is_named = queue.named().is_some();
         for level in queue.levels() {
             let returns = |entry: &Entry| entry.is_cold() && entry.returns == 0;
-            let Some(list) = queue.level_mut(level) else { continue };
+            let Some(list) = queue.level_mut(level).sure("the queue has this level") else { continue };
             let first = if is_named { list.partition_point(|entry| entry.order <= beyond) } else { 0 };
             if !list.range(first..).any(returns) {
                 continue;
@@ -369,7 +371,7 @@ impl Broker {
 
     /// True when something cold may have expired: it is to be read back.
     pub(crate) fn awaits_expiry(&mut self, now: Mono, index: QueueIndex) -> bool {
-        let Some(queue) = self.queue(index) else { return false };
+        let Some(queue) = self.queues.live(index) else { return false };
         let due = queue.cold_expiry().is_some_and(|at| at <= now);
         if !due || queue.level_running_low().is_none() {
             return false;
@@ -384,7 +386,7 @@ fn give_back_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl
     let order = list.first().map_or(0, |entry| entry.order.saturating_sub(1));
     let mut kept = Vec::new();
     let mut standing = Standing::new();
-    let Some(cold) = &mut queue.cold else { return };
+    let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
     for entry in list.into_iter().rev() {
         let stand = standing.of(&entry);
         let key = entry.held.place.get().key;

@@ -128,7 +128,7 @@ impl Broker {
         if self.insight.wanted_figures.len() >= WANTED_MAX || bytes + filter.len() > WANTED_BYTES_MAX {
             return;
         }
-        let Some(id) = self.queue(index).map(|queue| queue.id) else { return };
+        let Some(id) = self.queues.live(index).map(|queue| queue.id) else { return };
         let waits = |wanted: &WantedFigures| wanted.id == id && *wanted.filter == *filter;
         if !self.insight.wanted_figures.iter().any(waits) {
             self.insight.wanted_figures.push(WantedFigures { queue: index, id, filter: filter.into() });

@@ -14,6 +14,7 @@ use crate::broker::terms::counters::LossReason;
 use crate::broker::terms::queue::QueueIndex;
 use crate::broker::turn::agenda::{Dead, Origin};
 use crate::broker::turn::receipt::Run;
+use crate::invariant::Sure;
 use crate::message::Message;
 use crate::time::Now;
 
@@ -102,7 +103,7 @@ impl Broker {
     /// Forgets the last known values that have expired.
     pub(crate) fn expire_retained(&mut self, now: Now) {
         while let Some(address) = self.retained.expired(now.mono) {
-            let Some(old) = self.retained.remove(&address) else { return };
+            let Some(old) = self.retained.remove(&address).sure("an expiry has its value") else { return };
             self.unretain(now.mono, &old);
         }
     }

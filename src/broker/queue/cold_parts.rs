@@ -10,6 +10,7 @@ use crate::broker::ledger::summary::Chunk;
 use crate::broker::terms::counters::LossReason;
 use crate::broker::turn::Turn;
 use crate::broker::turn::chunks::Backlog;
+use crate::invariant::Sure;
 
 impl Queue {
     /// Puts the queue in line for rows, if it runs low and somebody wants them. `short`: memory is short.
@@ -38,7 +39,7 @@ impl Queue {
         let Some(mut region) = self.cold.as_mut().and_then(|cold| cold.regions.remove(&level)) else {
             return;
         };
-        let Some(list) = self.level_mut(level) else { return };
+        let Some(list) = self.level_mut(level).sure("the queue has this level") else { return };
         let over = region.advance(list);
         let Some(cold) = &mut self.cold else { return };
         if !over {
@@ -51,7 +52,7 @@ impl Queue {
 
     /// A message that was read back is settled.
     pub fn settle_cold(&mut self, turn: &mut Turn<'_>, held: &Held) {
-        let Some(chunk) = held.chunk() else { return };
+        let Some(chunk) = held.chunk().sure("a cold message has its chunk") else { return };
         if let Some(cold) = &mut self.cold
             && let Some(open) = cold.open.get_mut(&chunk.number)
         {
@@ -107,7 +108,7 @@ impl Queue {
     pub fn lose_front(&mut self, turn: &mut Turn<'_>, reason: LossReason) -> bool {
         let Some(level) = self.oldest_level() else { return false };
         let part = self.cold.as_mut().and_then(|cold| cold.pop_chunk(level));
-        let Some(part) = part else { return false };
+        let Some(part) = part.sure("the level has a chunk") else { return false };
         self.lose_part(turn, &part, reason);
         self.advance(level);
         true
@@ -118,7 +119,7 @@ impl Queue {
     pub fn shed(&mut self, turn: &mut Turn<'_>) -> bool {
         let Some(level) = self.oldest_level() else { return false };
         let front = self.cold.as_ref().and_then(|cold| cold.regions.get(&level)?.front());
-        let Some(front) = front else { return false };
+        let Some(front) = front.sure("the level has a chunk") else { return false };
         let over = self.messages.saturating_sub(self.bounds.messages_max);
         let over_bytes = self.bytes.saturating_sub(self.bounds.bytes_max);
         if over >= front.messages || over_bytes >= front.bytes {

@@ -24,6 +24,7 @@ use crate::broker::terms::queue::{NEVER, QueueIndex};
 use crate::broker::turn::chunks::Adopted;
 use crate::broker::turn::receipt::Run;
 use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
+use crate::invariant::Sure;
 use crate::store::batch::Place;
 use crate::time::{Mono, Now};
 
@@ -168,7 +169,7 @@ impl ColdRows {
         part: Option<&ColdPart>,
     ) {
         let memory = Rc::clone(&broker.memory);
-        let Some(queue) = broker.queue_mut(index) else { return };
+        let Some(queue) = broker.queues.live_mut(index) else { return };
         let mut part = ChunkRef {
             chunk: Rc::clone(chunk),
             from: part.map_or(chunk.first, |part| part.from),
@@ -325,7 +326,9 @@ impl Broker {
     pub(crate) fn settle_recovered(&mut self) {
         for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
             self.give_back(index);
-            let Some(queue) = self.queue_mut(index).filter(|queue| queue.cold.is_some()) else { continue };
+            let Some(queue) = self.queues.live_mut(index).filter(|queue| queue.cold.is_some()) else {
+                continue;
+            };
             let offset = queue.cold.as_ref().map_or(0, |cold| u64::from(cold.messages()));
             if let Some(named) = queue.role.named_mut() {
                 named.skip_orders(offset);
@@ -341,7 +344,7 @@ fn split_level(queue: &mut Queue, level: u8, offset: u64) {
     let Some(region) = queue.cold.as_ref().and_then(|cold| cold.regions.get(&level)) else { return };
     let Some(first) = region.front().map(ChunkRef::next) else { return };
     let last = region.chunks().map(|part| part.chunk.last).max().unwrap_or(first);
-    let Some(list) = queue.level_mut(level) else { return };
+    let Some(list) = queue.level_mut(level).sure("the queue has this level") else { return };
     let key = |entry: &Entry| entry.held.place.get().key;
     let (ready, rest): (VecDeque<_>, VecDeque<_>) =
         std::mem::take(list).into_iter().partition(|entry| key(entry) < first);

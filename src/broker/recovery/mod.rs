@@ -31,6 +31,7 @@ use super::terms::queue::{NEVER, QueueIndex, QueueKind, UNBOUNDED};
 use super::terms::subscription::{SEVERAL_IDENTIFIERS, is_system};
 use super::turn::chunks::Adopted;
 use crate::ids::{BatchNumber, QueueId, RowKey};
+use crate::invariant::Sure;
 use crate::message::{Assurance, Message};
 use crate::store::batch::Place;
 use crate::store::stored_bytes;
@@ -398,8 +399,11 @@ impl Recovered {
 
     /// Gives a queue its messages: those that were routed to it by key, the values to replay in their own order.
     fn fill(&self, broker: &mut Broker, now: Now, id: QueueId, mut entries: Vec<Entry>) {
-        let Some(index) = broker.queues.durable.get(&id).copied() else { return };
-        let Some(queue) = broker.queue_mut(index) else { return };
+        let Some(index) = broker.queues.durable.get(&id).copied().sure("only durable queues have claims")
+        else {
+            return;
+        };
+        let Some(queue) = broker.queues.live_mut(index) else { return };
         if queue.kind() == QueueKind::Named {
             entries.sort_by_key(|entry| entry.held.place.get().key);
             broker.refill(now, index, entries);
@@ -584,7 +588,8 @@ impl Broker {
     pub fn essentials(&self) -> Vec<Vec<u8>> {
         let mut all = Vec::new();
         for index in self.queues.durable.values() {
-            let Some(queue) = self.queue(*index).filter(|queue| queue.kind() != QueueKind::Named) else {
+            let Some(queue) = self.queues.live(*index).filter(|queue| queue.kind() != QueueKind::Named)
+            else {
                 continue;
             };
             let mut content = Vec::new();
@@ -627,9 +632,9 @@ impl Broker {
     /// Gives a named queue its messages, in their order. What was there when the gateway stopped may have been
     /// delivered.
     fn refill(&mut self, now: Now, index: QueueIndex, entries: Vec<Entry>) {
-        let Some(queue) = self.queues.get_mut(index) else { return };
+        let Some(queue) = self.queues.live_mut(index) else { return };
         for mut entry in entries {
-            let Some(named) = queue.role.named_mut() else { return };
+            let Some(named) = queue.role.sure_named() else { return };
             entry.redelivered = true;
             entry.returns = named.returned.remove(&entry.held.place.get().key).unwrap_or(0);
             entry.expires_at =

@@ -11,6 +11,7 @@ use crate::broker::routing::exchange::share_code;
 use crate::broker::routing::topic_index::mqtt_levels;
 use crate::broker::terms::queue::{Overflow, QueueIndex};
 use crate::broker::terms::subscription::{SubscribeOptions, shared_filter};
+use crate::invariant::Sure;
 use crate::message::{Assurance, Message};
 
 /// Whom a message of a share may go to.
@@ -43,7 +44,9 @@ impl Broker {
             return;
         };
         let number = self.sessions.shares.number(filter);
-        let Some(share) = self.sessions.shares.shares.get_mut(&number) else { return };
+        let Some(share) = self.sessions.shares.shares.get_mut(&number).sure("a number has its share") else {
+            return;
+        };
         match share.members.iter_mut().find(|(member, _)| *member == index) {
             Some((_, old)) => *old = options,
             None => share.members.push((index, options)),
@@ -57,8 +60,13 @@ impl Broker {
             self.routing.index.remove(mqtt_levels(filter), index.0);
             return;
         };
-        let Some(number) = self.sessions.shares.numbers.get(filter).copied() else { return };
-        let Some(share) = self.sessions.shares.shares.get_mut(&number) else { return };
+        let Some(number) = self.sessions.shares.numbers.get(filter).copied().sure("a member has its share")
+        else {
+            return;
+        };
+        let Some(share) = self.sessions.shares.shares.get_mut(&number).sure("a number has its share") else {
+            return;
+        };
         share.members.retain(|(member, _)| *member != index);
         if share.members.is_empty() {
             self.sessions.shares.shares.remove(&number);

@@ -6,6 +6,7 @@ use crate::broker::ledger::rows::RecordKey;
 use crate::broker::terms::counters::LossReason;
 use crate::broker::terms::queue::QueueKind;
 use crate::ids::RowKey;
+use crate::invariant::Sure;
 use crate::message::Message;
 use crate::message::record::{Reader, put_bytes, put_integer};
 use crate::time::Wall;
@@ -147,7 +148,9 @@ impl Losses {
     }
 
     fn fold_oldest(&mut self) -> Vec<RecordKey> {
-        let Some((number, old)) = self.receipts.pop_first() else { return Vec::new() };
+        let Some((number, old)) = self.receipts.pop_first().sure("the receipts are at their bound") else {
+            return Vec::new();
+        };
         self.numbers.remove(&(old.queue.clone(), old.reason));
         let rest = match self.numbers.get(&(Box::from("*"), old.reason)) {
             Some(rest) => *rest,

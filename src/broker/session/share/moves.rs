@@ -15,6 +15,7 @@ use crate::broker::queue::cold::Behind;
 use crate::broker::queue::entry::{Entry, Flight};
 use crate::broker::terms::queue::{NEVER, QueueIndex};
 use crate::ids::RowKey;
+use crate::invariant::Sure;
 use crate::message::Assurance;
 use crate::time::Now;
 
@@ -58,7 +59,10 @@ impl Broker {
 
     /// A session that is there becomes a member.
     pub(crate) fn share_is_joined(&mut self, now: Now, index: QueueIndex, filter: &str) {
-        let Some(number) = self.sessions.shares.numbers.get(filter).copied() else { return };
+        let Some(number) = self.sessions.shares.numbers.get(filter).copied().sure("a member has its share")
+        else {
+            return;
+        };
         self.lends_anew(number);
         if self.takes_over(index)
             && let Some(session) = self.queues.live_session(index)
