@@ -4,6 +4,7 @@
 
 mod access;
 mod certificates;
+mod uplinks;
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -67,6 +68,7 @@ pub fn doctor(config: &Config, now: Now, ask: &AskGateway<'_>, io: &mut Io<'_>) 
             running(status, &mut found);
             write_rate(status, &mut found);
             routes(config, ask, &mut found);
+            uplinks::look(config, ask, &mut found);
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),
     }

@@ -127,7 +127,9 @@ impl Machine {
 
     fn send(&mut self, turn: &mut Turn<'_>) {
         let now = turn.now.mono;
-        let drops = Some(turn.broker.spool_account(turn.spool).dropped);
+        let account = turn.broker.spool_account(turn.spool);
+        self.sender.throttle.take_if(|_| account.waiting == 0);
+        let drops = Some(account.dropped);
         if drops != self.reported_drops && self.is_due(now, Some(self.report_not_before)) {
             (self.reported_drops, self.report_not_before) = (drops, now + REPORT_INTERVAL);
             self.memo.report_losses(turn);

@@ -66,11 +66,14 @@ impl Receiver {
     }
 
     fn handle(&mut self, turn: &mut Turn<'_>, mut command: Command) -> Result<Fate, &'static str> {
-        if turn.shared.has_passed_here(&command.message) {
-            return Ok(("looped", Verdict::Accept, Gate::Open));
+        if command.message.address.is_empty() {
+            return Err("invalid");
         }
         if let Some(downlink) = &turn.config.downlink {
             return self.handle_command(turn, downlink, command);
+        }
+        if turn.shared.has_passed_here(&command.message) {
+            return Ok(("looped", Verdict::Accept, Gate::Open));
         }
         let local = turn.config.topics.iter().find_map(|topic| topic.to_local(&command.message.address));
         command.message.address = local.ok_or("unwanted")?.into();
@@ -95,7 +98,7 @@ impl Receiver {
         let was_released = released.and_then(|at| self.released.remove(at)).is_some();
         command.waited &= !was_released;
         let address = format!("{}{}", downlink.topic_prefix, command.message.address);
-        if command.message.address.is_empty() || address.starts_with('$') {
+        if address.starts_with('$') {
             return Err("invalid");
         }
         // It expires in the session of an actuator that is away, too.

@@ -41,7 +41,8 @@ pub(super) struct Watch {
     since: Option<Mono>,
     failed_step: Option<Step>,
     fill_marks: usize,
-    has_parked: bool,
+    /// It has parked a message or dropped a loop.
+    has_set_aside: bool,
     told_at: Mono,
 }
 
@@ -85,19 +86,20 @@ impl Machine {
         let fill = fill(turn.broker.spool_account(turn.spool), turn.config);
         let fill_marks = FILL_MARKS.iter().filter(|mark| fill >= **mark).count();
         let failed_step = self.line.failure.as_ref().map(|(step, _)| *step);
-        let has_parked = !self.sender.tally.parked.is_empty();
+        let has_set_aside = !self.sender.tally.parked.is_empty() || self.sender.tally.looped > 0;
         let watch = &mut self.watch;
         let is_overdue = state.is_troubled() && now >= watch.told_at + REMINDER;
         let is_worse = fill_marks > watch.fill_marks
             || failed_step > watch.failed_step
-            || has_parked != watch.has_parked;
+            || has_set_aside != watch.has_set_aside;
         let has_changed = state != watch.state;
         watch.since = watch.since.filter(|_| !has_changed).or(Some(now));
         if fill < FILL_MARKS[0] / 2.0 {
             watch.fill_marks = 0;
         }
         if has_changed || is_worse || is_overdue {
-            *watch = Watch { state, since: watch.since, failed_step, fill_marks, has_parked, told_at: now };
+            *watch =
+                Watch { state, since: watch.since, failed_step, fill_marks, has_set_aside, told_at: now };
             let line = self.status(turn.now, turn.broker, turn.spool, turn.config).line;
             turn.shared
                 .outputs
@@ -196,6 +198,10 @@ impl Machine {
                      `gatewayd uplink flush {name} --parked` sends them again",
                     config.parking_queue()
                 ),
+            ),
+            _ if self.sender.tally.looped > 0 => (
+                format!("{} messages had passed this gateway before", self.sender.tally.looped),
+                "break the forwarding loop, or give each gateway its own gateway.id".to_owned(),
             ),
             _ => return None,
         })

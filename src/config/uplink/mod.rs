@@ -148,6 +148,8 @@ uplink_tables! {
         try_private: bool = true, Flag;
         /// Passes the retain flag on.
         retain: bool = true, Flag;
+        /// A larger outbound packet is parked. MQTT 3.1.1 needs this, as its brokers disconnect without saying why.
+        packet_bytes_max: Option<u64> = None, OrEmpty(Size(KIB, 256 * MIB), "what the far end announces");
         /// The ALPN protocol, such as `"x-amzn-mqtt-ca"` for AWS IoT Core on port 443.
         alpn: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
     }

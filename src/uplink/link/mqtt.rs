@@ -16,9 +16,9 @@ use crate::limits;
 use crate::message::{Assurance, Message, PROPERTIES_MQTT5};
 use crate::mqtt::codec::client::{self, Acknowledgement, ConnAck5, Connect, Publish, ServerPacket, SubAck};
 use crate::mqtt::codec::{
-    ConnectReturnCode, Decoded, PacketIdentifier, PacketType, Properties, PropertyId, PropertyList,
-    PropertyValue, ProtocolVersion, QualityOfService, ReasonCode, RetainHandling, SubscribeReturnCode,
-    SubscriptionRequest, publish_bytes,
+    ConnectReturnCode, Decoded, FixedHeader, PacketIdentifier, PacketType, Properties, PropertyId,
+    PropertyList, PropertyValue, ProtocolVersion, QualityOfService, ReasonCode, RetainHandling,
+    SubscribeReturnCode, SubscriptionRequest, publish_bytes,
 };
 use crate::time::{Mono, Now};
 use crate::topic::{TopicFilter, TopicName};
@@ -52,10 +52,13 @@ pub struct MqttLink {
     /// When a PINGREQ left after which nothing was heard.
     pinged_at: Option<Mono>,
     receive_maximum: u16,
-    outbound_bytes_max: usize,
+    outbound_bytes_max: u64,
     retains: bool,
     last_identifier: u16,
-    unconfirmed: BTreeMap<u16, Token>,
+    /// With the bytes of each payload.
+    unconfirmed: BTreeMap<u16, (Token, usize)>,
+    /// The rest of an inbound message that is too large.
+    bytes_to_skip: usize,
 }
 
 impl MqttLink {
@@ -75,7 +78,8 @@ impl MqttLink {
             spoke_at: Mono(0),
             pinged_at: None,
             receive_maximum: RECEIVE_MAXIMUM_311,
-            outbound_bytes_max: usize::MAX,
+            outbound_bytes_max: setup.uplink.packet_bytes_max.unwrap_or(u64::MAX),
+            bytes_to_skip: 0,
             retains: setup.uplink.retain,
             last_identifier: 0,
             unconfirmed: BTreeMap::new(),
@@ -97,6 +101,31 @@ impl MqttLink {
         }
     }
 
+    /// Handles the packet at the front of `input`. Returns the bytes taken, 0 when more must come first.
+    fn take_packet(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
+        if self.bytes_to_skip == 0
+            && let Ok(Some((header, header_bytes))) = FixedHeader::decode(input, Some(self.version))
+            && self.connected
+            && header.packet_type == PacketType::Publish
+            && header_bytes + header.remaining_length > self.inbound_bytes_max
+        {
+            // Disconnecting would only have the far end send it again, for ever.
+            let Some(command) = oversized(header, &input[header_bytes..]) else { return Ok(0) };
+            wire.tell(LinkEvent::Command(Box::new(command)));
+            self.bytes_to_skip = header_bytes + header.remaining_length;
+        }
+        if self.bytes_to_skip > 0 {
+            let skipped = self.bytes_to_skip.min(input.len());
+            self.bytes_to_skip -= skipped;
+            return Ok(skipped);
+        }
+        match client::decode_server_packet(input, self.version, self.inbound_bytes_max) {
+            Ok(Decoded::Packet { packet, consumed }) => self.handle(now, packet, wire).map(|()| consumed),
+            Ok(Decoded::Incomplete { .. }) => Ok(0),
+            Err(error) => Err(Failure::broken(format!("the far end sent a malformed packet: {error}"))),
+        }
+    }
+
     fn handle(&mut self, now: Now, packet: ServerPacket<'_>, wire: &mut Wire) -> Result<(), Failure> {
         match (self.connected, packet) {
             (false, ServerPacket::ConnAck(connack)) => {
@@ -112,7 +141,7 @@ impl MqttLink {
                 wire.tell(LinkEvent::Ready);
             }
             (true, ServerPacket::PubAck(puback)) => {
-                if let Some(token) = self.unconfirmed.remove(&puback.packet_identifier.number()) {
+                if let Some((token, _)) = self.unconfirmed.remove(&puback.packet_identifier.number()) {
                     wire.tell(LinkEvent::Answered(token, outcome(&puback)));
                 }
             }
@@ -123,7 +152,14 @@ impl MqttLink {
                 wire.output.append(|out| client::encode_pubcomp(out, release.packet_identifier));
             }
             (true, ServerPacket::PingResp) => {}
-            (_, ServerPacket::Disconnect(end)) => return Err(failure(end.reason, end.properties)),
+            (_, ServerPacket::Disconnect(end)) => {
+                let failure = failure(end.reason, end.properties);
+                let largest = self.unconfirmed.values().max_by_key(|(_, bytes)| bytes);
+                if let Some((token, _)) = largest.filter(|_| end.reason == ReasonCode::PacketTooLarge) {
+                    wire.tell(LinkEvent::Answered(*token, Outcome::Refused(failure.reason.clone())));
+                }
+                return Err(failure);
+            }
             _ => return Err(Failure::broken("the far end sent an unexpected packet")),
         }
         Ok(())
@@ -137,8 +173,10 @@ impl MqttLink {
             return Err(Failure::denied("the far end allows QoS 0 only, so it would confirm nothing"));
         }
         self.receive_maximum = properties.number16(PropertyId::ReceiveMaximum).unwrap_or(u16::MAX);
-        self.outbound_bytes_max =
-            properties.number(PropertyId::MaximumPacketSize).map_or(usize::MAX, |max| max as usize);
+        self.outbound_bytes_max = properties
+            .number(PropertyId::MaximumPacketSize)
+            .map_or(u64::MAX, u64::from)
+            .min(self.outbound_bytes_max);
         self.retains &= properties.number(PropertyId::RetainAvailable) != Some(0);
         if let Some(seconds) = properties.number(PropertyId::ServerKeepAlive) {
             self.keep_alive = Duration::from_secs(seconds.into());
@@ -237,7 +275,7 @@ impl MqttLink {
             properties: properties.as_ref().map(PropertyList::as_properties),
             payload: &outgoing.message.body,
         };
-        if publish_bytes(&publish) > self.outbound_bytes_max {
+        if publish_bytes(&publish) as u64 > self.outbound_bytes_max {
             return Err(format!(
                 "larger than the far end's Maximum Packet Size of {}",
                 self.outbound_bytes_max
@@ -291,14 +329,9 @@ impl Link for MqttLink {
             return Err(Failure::denied("the far end does not speak MQTT 5; set protocol = \"mqtt311\""));
         }
         self.pinged_at = None;
-        let malformed = |error| Failure::broken(format!("the far end sent a malformed packet: {error}"));
         let mut taken = 0;
-        while let Decoded::Packet { packet, consumed } =
-            client::decode_server_packet(&input[taken..], self.version, self.inbound_bytes_max)
-                .map_err(malformed)?
-        {
+        while let consumed @ 1.. = self.take_packet(now, &input[taken..], wire)? {
             taken += consumed;
-            self.handle(now, packet, wire)?;
         }
         Ok(taken)
     }
@@ -311,7 +344,7 @@ impl Link for MqttLink {
         match self.publish(identifier, outgoing, wire) {
             Ok(()) => {
                 self.spoke_at = now.mono;
-                self.unconfirmed.insert(identifier.number(), token);
+                self.unconfirmed.insert(identifier.number(), (token, outgoing.message.body.len()));
             }
             Err(why) => wire.tell(LinkEvent::Answered(token, Outcome::Refused(why))),
         }
@@ -353,6 +386,24 @@ impl Link for MqttLink {
 }
 
 /// The token of a command is its QoS and its packet identifier, 0 for none.
+fn token(qos: u8, identifier: u16) -> Token {
+    Token(u64::from(qos) << 16 | u64::from(identifier))
+}
+
+/// A PUBLISH that is too large, as a command without an address. `None` until `body` reaches its packet identifier.
+fn oversized(header: FixedHeader, body: &[u8]) -> Option<Command> {
+    let number_at = |at: usize| body.get(at..)?.first_chunk().copied().map(u16::from_be_bytes);
+    let qos = header.flags >> 1 & 0b11;
+    let identifier = if qos == 0 { 0 } else { number_at(2 + usize::from(number_at(0)?))? };
+    Some(Command {
+        token: token(qos, identifier),
+        message: Message::default(),
+        id: None,
+        sent_at: None,
+        waited: false,
+    })
+}
+
 fn command(now: Now, publish: &Publish<'_>) -> Command {
     let properties = publish.properties.unwrap_or(Properties::NONE);
     let mut kept = PropertyList::from_encoded(vec![PROPERTIES_MQTT5]);
@@ -373,8 +424,7 @@ fn command(now: Now, publish: &Publish<'_>) -> Command {
         ..Message::received(now, publish.topic.as_str(), publish.payload)
     };
     let identifier = publish.packet_identifier.map_or(0, PacketIdentifier::number);
-    let token = Token(u64::from(u8::from(publish.qos)) << 16 | u64::from(identifier));
-    Command { token, message, id: None, sent_at: None, waited: false }
+    Command { token: token(publish.qos.into(), identifier), message, id: None, sent_at: None, waited: false }
 }
 
 fn outcome(puback: &Acknowledgement<'_>) -> Outcome {

@@ -5,7 +5,7 @@ use std::fs;
 use super::{QUICK, bodies, cloud, drain, get, sense, verb, wait_until};
 use crate::daemon::{Daemon, free_address};
 use crate::security::authority::Secured;
-use crate::tool::subscribe;
+use crate::tool::{publish, subscribe};
 
 /// An edge and a far gatewayd whose queue `all` takes everything.
 fn pair(keys: &str) -> (Daemon, Daemon) {
@@ -55,6 +55,8 @@ fn the_test_names_the_step_that_fails_and_the_status_agrees() {
         verb(&far.daemon, "client ls --json").unwrap().contains("\"edge\""),
         "the certificate is the login"
     );
+    let doctor = verb(&edge, "doctor").unwrap_or_else(|text| text);
+    assert!(doctor.contains("uplink cloud: a month of heartbeats costs about 23.2 MB"), "{doctor}");
     let metrics = get(&edge, "/metrics").unwrap();
     assert!(metrics.contains("gatewayd_uplink_state{uplink=\"cloud\",state=\"running\"} 1\n"), "{metrics}");
     assert!(metrics.contains("gatewayd_uplink_confirmed_total{uplink=\"cloud\"} 6\n"));
@@ -108,6 +110,19 @@ fn a_source_queue_keeps_what_the_spool_has_no_room_for() {
     let arrived = drain(&edge, far.amqp(), "all");
     assert_eq!(bodies(&arrived), (0..300).map(|number| number.to_string()).collect::<Vec<_>>());
     assert_eq!(arrived[0]["headers"]["x-message-id"], "0");
+}
+
+#[test]
+fn a_message_above_the_limit_of_a_second_gatewayd_is_parked() {
+    let far = Daemon::started("uplink-far", "[limits]\nmessage_bytes_max = '1KiB'");
+    let uplink = format!("[uplink.cloud]\nurl = 'amqp://{}'", far.amqp());
+    let bridge = format!("[bridge.cloud]\nurl = 'mqtt://{}'\ntopics = 'sensors/#'", far.mqtt());
+    for table in [uplink, bridge] {
+        let edge = Daemon::started("uplink-edge", &format!("{table}\n{QUICK}"));
+        publish(&edge, &["-t", "sensors/a", "-q", "1", "-m", &"x".repeat(2000)]);
+        sense(&edge, "sensors/a", 0..1);
+        wait_until(&edge, |uplink| uplink["parked"] == 1 && uplink["confirmed"] == 1);
+    }
 }
 
 #[test]

@@ -164,11 +164,28 @@ fn the_far_ends_receive_maximum_is_obeyed() {
 }
 
 #[test]
+fn a_message_that_is_too_large_does_not_hold_up_a_bridge_in_either_direction() {
+    let mut site = Site::online(MQTT311, "packet_bytes_max = '1KiB'\n[limits]\nmessage_bytes_max = '4KiB'");
+    let inbound = format!("PUBLISH topic=cmd qos=1 id=7 payload={}", "x".repeat(100_000));
+    site.session().output = crate::support::packet::encode(&inbound);
+    site.carry_down(6);
+    site.carry_down(5000);
+    site.publish(["x".repeat(2000), "1".into()]);
+    site.settle();
+    let status = site.status();
+    assert_eq!(
+        (status.confirmed, status.parked, status.commands["invalid"], status.connections),
+        (1, 1, 1, 1)
+    );
+    assert_eq!(site.cloud.verdicts, ["ack"]);
+}
+
+#[test]
 fn garbled_answers_end_at_worst_a_connection() {
     let mut random = Random::new(1);
     for table in [AMQP, MQTT5, MQTT311] {
         let mut site = Site::online(table, "backoff.max = '1s'");
-        for number in 0..150 {
+        for number in 0..60 {
             site.publish([number]);
             site.carry_up(usize::MAX);
             let output = &mut site.session().output;

@@ -297,6 +297,8 @@ impl Session {
                     connect.version,
                 );
             }
+            ControlPacket::PubComp(_) => {}
+            ControlPacket::PubAck(_) => cloud.verdicts.push("ack"),
             ControlPacket::PingReq => mqtt::encode_pingresp(&mut self.output),
             ControlPacket::Publish(publish) => self.answer_packet(cloud, &publish),
             other => panic!("the gateway sent {other:?}"),

@@ -193,7 +193,7 @@ fn each_mutation_of_the_uplink_is_found() {
     use gatewayd::broker::mutation::{Mutation, make};
     for mutation in [Mutation::SettleBeforeConfirm, Mutation::CountOldAnswers, Mutation::NoWatchdog] {
         make(Some(mutation));
-        let found = (1..=300).find(|seed| std::panic::catch_unwind(|| run(*seed)).is_err());
+        let found = (1..=1000).find(|seed| std::panic::catch_unwind(|| run(*seed)).is_err());
         make(None);
         let seed = found.unwrap_or_else(|| panic!("{mutation:?} was not found"));
         run(seed);

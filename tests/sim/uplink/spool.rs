@@ -126,6 +126,20 @@ fn a_power_cut_in_a_fast_drain_repeats_at_most_a_window() {
 }
 
 #[test]
+fn a_failing_flash_does_not_stop_the_drain() {
+    let mut site = Site::offline(AMQP, "in_flight = 20");
+    site.publish(0..500);
+    site.world.fail(crate::support::disk::Fault::Io);
+    site.go_online();
+    site.pass(1);
+    assert_eq!(site.cloud.stored.len(), 500);
+    site.world.heal();
+    site.pass(1);
+    site.restart(World::cut_power);
+    assert_eq!(site.status().waiting_messages, 0);
+}
+
+#[test]
 fn a_message_that_has_passed_this_gateway_is_not_sent_again() {
     let mut site = Site::online(AMQP, "");
     site.world.send("other", "CONNECT client=other version=5");

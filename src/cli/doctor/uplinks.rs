@@ -1,0 +1,73 @@
+//! What each uplink's line costs in a month, at the rate since the start.
+
+use serde::Deserialize;
+
+use super::{AskGateway, DAY_S, Found, Level, RATE_SINCE_S};
+use crate::config::Config;
+use crate::config::uplink::Uplink;
+use crate::documents::UplinkStatus;
+
+const MONTH_S: u64 = 30 * DAY_S;
+/// IPv4 and TCP headers of a packet and of its acknowledgement.
+const PACKET_BYTES: u64 = 2 * 52;
+const PACKET_PAYLOAD_BYTES: u64 = 1400;
+const TLS_RECORD_BYTES: u64 = 22;
+/// Name, TCP handshake and close.
+const CONNECTION_BYTES: u64 = 600;
+/// A handshake with a usual chain of certificates.
+const TLS_HANDSHAKE_BYTES: u64 = 5000;
+
+pub(super) fn look(config: &Config, ask: &AskGateway<'_>, found: &mut Found) {
+    for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
+        let gateway = ask("/api/v1/status").unwrap_or_default();
+        let all = Vec::<UplinkStatus>::deserialize(&gateway["uplinks"]).unwrap_or_default();
+        let Some(status) = all.iter().find(|status| status.name == uplink.name) else {
+            found.push((
+                Level::Note,
+                format!("uplink {}: not running; reload the configuration", uplink.name),
+            ));
+            continue;
+        };
+        let uptime_s = gateway["uptime_s"].as_u64().unwrap_or(0);
+        let traffic = if uptime_s < RATE_SINCE_S {
+            "all traffic is estimated after 10 minutes".to_owned()
+        } else {
+            let bytes = line_bytes(
+                uplink,
+                status.bytes_sent + status.bytes_received,
+                status.transfers,
+                status.connections,
+            );
+            format!(
+                "all traffic about {} at the rate so far",
+                megabytes(bytes.saturating_mul(MONTH_S) / uptime_s)
+            )
+        };
+        let idle = megabytes(idle_month_bytes(uplink));
+        found.push((
+            Level::Note,
+            format!("uplink {}: a month of heartbeats costs about {idle}; {traffic}", uplink.name),
+        ));
+    }
+}
+
+/// The protocol's bytes with an estimate of what TLS, TCP and IP add.
+fn line_bytes(uplink: &Uplink, bytes: u64, transfers: u64, connections: u64) -> u64 {
+    let tls = u64::from(uplink.urls.iter().any(|url| url.tls));
+    let packets = transfers.max(bytes / PACKET_PAYLOAD_BYTES);
+    bytes
+        + packets * (PACKET_BYTES + tls * TLS_RECORD_BYTES)
+        + connections * (CONNECTION_BYTES + tls * TLS_HANDSHAKE_BYTES)
+}
+
+/// In each interval MQTT sends a ping and its answer, and AMQP two frames each way.
+fn idle_month_bytes(uplink: &Uplink) -> u64 {
+    let stays_open = uplink.idle_close.is_zero() || uplink.receives();
+    let intervals = MONTH_S.checked_div(uplink.heartbeat_s().into()).filter(|_| stays_open).unwrap_or(0);
+    let (frames, frame_bytes) = if uplink.protocol.is_mqtt() { (2, 2) } else { (4, 8) };
+    intervals * line_bytes(uplink, frames * frame_bytes, frames, 0)
+}
+
+fn megabytes(bytes: u64) -> String {
+    format!("{:.1} MB", bytes as f64 / 1e6)
+}
