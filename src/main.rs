@@ -1,13 +1,16 @@
 //! The program: reads the command line and the environment, and ends with the documented exit status.
 
 use std::env;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use gatewayd::cli::{self, Exit, Invocation, Io, Request, Shower, StorageCommand};
+use gatewayd::cli::remote::Remote;
+use gatewayd::cli::{self, Exit, Invocation, Io, Request, Show, StorageCommand};
 use gatewayd::config::{Config, Files, default_state_path};
+use gatewayd::net::client::Client;
+use gatewayd::net::target::Target;
 use gatewayd::net::{self, log};
 use gatewayd::settings::SettingsSource;
 
@@ -15,7 +18,7 @@ use gatewayd::settings::SettingsSource;
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    let invocation = cli::parse(env::args_os());
+    let (invocation, remote) = cli::parse(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };
     let mut ask = |prompt: &str| rpassword::prompt_password(prompt);
@@ -26,23 +29,10 @@ fn main() -> ExitCode {
         ask: if io::stdin().is_terminal() { Some(&mut ask) } else { None },
         files: &files,
     };
-    let exit = match &invocation {
-        Invocation::Run { config } => return run(config.as_deref(), &files, &mut io),
-        Invocation::Status { config, json, watch: true, .. } => {
-            watch(&mut io, *json, |io| status(config.as_deref(), *json, false, io))
-        }
-        Invocation::Status { config, json, check, watch: false } => {
-            status(config.as_deref(), *json, *check, &mut io)
-        }
-        Invocation::Doctor { config } => doctor(config.as_deref(), &mut io),
-        Invocation::Reload { config } => reload(config.as_deref(), &mut io),
-        Invocation::Ask { config, request } if request.watch => {
-            watch(&mut io, request.show == cli::Show::Raw, |io| ask_gateway(config.as_deref(), request, io))
-        }
-        Invocation::Backup { config, file } => backup(config.as_deref(), file, &mut io),
-        Invocation::Storage { config, command } => storage(config.as_deref(), *command, &files, &mut io),
-        Invocation::Ask { config, request } => ask_gateway(config.as_deref(), request, &mut io),
-        _ => cli::run_local(&invocation, &mut io).map(|exit| exit.unwrap_or(Exit::Usage)),
+    let exit = match (&invocation, &remote) {
+        (Invocation::Run { config }, None) => return run(config.as_deref(), &files, &mut io),
+        (_, None) => locally(&invocation, &files, &mut io),
+        (_, Some(remote)) => remotely(&invocation, remote, &mut io),
     };
     // Whoever read the output has gone away: nothing is left to say to.
     exit.unwrap_or(Exit::Failed).into()
@@ -70,68 +60,72 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
     }
 }
 
-fn ask_gateway(config: Option<&Path>, request: &Request, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Some(loaded) = load(config, io)? else { return Ok(Exit::BadConfiguration) };
-    let socket = control_socket(config, &loaded, io)?;
-    let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
-    let mut shower = Shower::new(request.show, io.out, io.err, terminals);
-    let mut began = false;
-    let mut piece = |bytes: &[u8]| {
-        began = true;
-        shower.piece(bytes)
+/// A verb for the gateway of this machine.
+fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Result<Exit> {
+    let named = match invocation {
+        Invocation::Storage { config, command: StorageCommand::Repair } => {
+            return repair(config.as_deref(), files, io);
+        }
+        Invocation::Status { config, .. }
+        | Invocation::Doctor { config }
+        | Invocation::Reload { config }
+        | Invocation::Ask { config, .. }
+        | Invocation::Backup { config, .. }
+        | Invocation::Storage { config, .. } => config.as_deref(),
+        _ => return cli::run_local(invocation, io).map(|exit| exit.unwrap_or(Exit::Usage)),
     };
-    match net::client::stream(&socket, request.method, &request.target, &mut piece) {
-        Ok((200, _)) => {
-            shower.finish()?;
-            Ok(Exit::Ok)
+    let Some(config) = load(named, io)? else {
+        if matches!(invocation, Invocation::Reload { .. }) {
+            writeln!(io.err, "nothing has changed")?;
         }
-        Ok((_, body)) => {
-            let value: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
-            let why =
-                value.get("error").and_then(serde_json::Value::as_str).unwrap_or_else(|| body.trim_end());
-            writeln!(io.err, "{why}")?;
-            Ok(Exit::Failed)
-        }
-        Err(error) if began => {
-            writeln!(io.err, "the answer broke off: {error}")?;
-            Ok(Exit::Failed)
-        }
-        Err(error) => no_answer(&loaded, &socket, &error, io),
+        return Ok(Exit::BadConfiguration);
+    };
+    if matches!(invocation, Invocation::Storage { command: StorageCommand::Compact, .. }) {
+        return cli::compact(&config, io);
     }
+    let target = Target { client: Client::local(control_socket(named, &config, io)?), config: Some(config) };
+    repeated(invocation, io, |io| target.run(invocation, io))
 }
 
-fn backup(config: Option<&Path>, file: &str, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Some(loaded) = load(config, io)? else { return Ok(Exit::BadConfiguration) };
-    let socket = control_socket(config, &loaded, io)?;
-    let mut online = |piece: &mut dyn FnMut(&[u8]) -> io::Result<()>| {
-        net::client::stream(&socket, "GET", "/api/v1/backup", piece)
+/// A verb for the gateways of `--url`, one after the other. The exit status is the highest of theirs.
+fn remotely(invocation: &Invocation, remote: &Remote, io: &mut Io<'_>) -> io::Result<Exit> {
+    let prepared = targets(invocation, remote, io)
+        .and_then(|targets| Ok((targets, cli::remote::request(invocation, io)?)));
+    let (targets, on_its_files) = match prepared {
+        Ok(prepared) => prepared,
+        Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Usage),
     };
-    cli::backup(&loaded, file, &mut online, io)
-}
-
-fn storage(
-    config: Option<&Path>,
-    command: StorageCommand,
-    files: &Files,
-    io: &mut Io<'_>,
-) -> io::Result<Exit> {
-    let Some(loaded) = load(config, io)? else { return Ok(Exit::BadConfiguration) };
-    match command {
-        StorageCommand::Verify => {
-            match net::client::read(&control_socket(config, &loaded, io)?, "/api/v1/backup") {
-                Ok((200, body)) => cli::verify(&loaded, Some(Box::new(body)), io),
-                Ok((status, mut body)) => {
-                    let mut text = String::new();
-                    body.read_to_string(&mut text)?;
-                    writeln!(io.err, "gatewayd answered {status}: {}", text.trim_end())?;
-                    Ok(Exit::Failed)
-                }
-                Err(_) => cli::verify(&loaded, None, io),
+    repeated(invocation, io, |io| {
+        let mut worst = Exit::Ok;
+        for target in &targets {
+            if targets.len() > 1 {
+                let out: &mut dyn Write = if prints_json(invocation) { io.err } else { io.out };
+                writeln!(out, "== {}", target.client)?;
             }
+            worst = worst.max(match &on_its_files {
+                Some((request, body)) => target.report(request, body, io)?,
+                None => target.run(invocation, io)?,
+            });
         }
-        StorageCommand::Compact => cli::compact(&loaded, io),
-        StorageCommand::Repair => repair(config, files, io),
-    }
+        Ok(worst)
+    })
+}
+
+fn targets(invocation: &Invocation, remote: &Remote, io: &mut Io<'_>) -> Result<Vec<Target>, String> {
+    remote.check(invocation)?;
+    let login =
+        remote.login(env::var_os("GATEWAYD_PASSWORD").and_then(|text| text.into_string().ok()), io)?;
+    let sends_password = login.is_some() || matches!(invocation, Invocation::User { .. });
+    let targets = remote.urls.iter().map(|url| {
+        let client = Client::remote(url, remote, login.as_ref(), io.files)?;
+        if sends_password && client.is_exposed() && !remote.allow_plaintext {
+            return Err(format!(
+                "{client} would get the password unencrypted: use https://, or --allow-plaintext"
+            ));
+        }
+        Ok(Target { client, config: None })
+    });
+    targets.collect()
 }
 
 fn repair(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> io::Result<Exit> {
@@ -172,40 +166,6 @@ fn repair(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> io::Result<E
     }
 }
 
-fn reload(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Some(loaded) = load(config, io)? else {
-        writeln!(io.err, "nothing has changed")?;
-        return Ok(Exit::BadConfiguration);
-    };
-    let socket = control_socket(config, &loaded, io)?;
-    let mut body = Vec::new();
-    let mut piece = |bytes: &[u8]| {
-        body.extend_from_slice(bytes);
-        Ok(())
-    };
-    match net::client::stream(&socket, "POST", "/api/v1/reload", &mut piece) {
-        Ok((200, _)) => {
-            io.out.write_all(cli::render_reload(&body).as_bytes())?;
-            Ok(Exit::Ok)
-        }
-        Ok((status, body)) => {
-            let value: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
-            let errors = value.get("errors").and_then(serde_json::Value::as_array);
-            let lines = errors.into_iter().flatten().filter_map(serde_json::Value::as_str);
-            for line in lines {
-                writeln!(io.err, "{line}")?;
-            }
-            if status == 422 {
-                writeln!(io.err, "nothing has changed")?;
-                return Ok(Exit::BadConfiguration);
-            }
-            writeln!(io.err, "gatewayd answered {status}: {}", body.trim_end())?;
-            Ok(Exit::Failed)
-        }
-        Err(error) => no_answer(&loaded, &socket, &error, io),
-    }
-}
-
 /// The configuration; `None` when it is wrong, which was said. The password file is not read: who may ask the gateway
 /// need not be able to read it.
 fn load(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Option<Config>> {
@@ -220,11 +180,6 @@ fn load(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Option<Config>> {
     }
 }
 
-fn no_answer(config: &Config, socket: &Path, error: &io::Error, io: &mut Io<'_>) -> io::Result<Exit> {
-    writeln!(io.err, "{}", cli::no_answer(config, socket, error))?;
-    Ok(Exit::Unreachable)
-}
-
 /// The gateway that a verb asks. One that systemd runs is found by users whose own state lies elsewhere, who are told so;
 /// not by a configuration that was named.
 fn control_socket(named: Option<&Path>, config: &Config, io: &mut Io<'_>) -> io::Result<PathBuf> {
@@ -236,52 +191,39 @@ fn control_socket(named: Option<&Path>, config: &Config, io: &mut Io<'_>) -> io:
     Ok(socket)
 }
 
-/// The configuration is looked at here, the rest of it by the gateway that runs.
-fn doctor(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Some(loaded) = load(config, io)? else { return Ok(Exit::BadConfiguration) };
-    let socket = control_socket(config, &loaded, io)?;
-    let ask = |path: &str| match net::client::get(&socket, path) {
-        Ok((200, body)) => Ok(serde_json::from_str(&body).unwrap_or_default()),
-        Ok((status, body)) => Err(format!("it answered {status}: {}", body.trim_end())),
-        Err(error) => Err(format!("none answers on {}: {error}; is it running?", socket.display())),
-    };
-    cli::doctor(&loaded, net::Clock::start().now(), &ask, io)
+fn prints_json(invocation: &Invocation) -> bool {
+    match invocation {
+        Invocation::Status { json, .. } => *json,
+        Invocation::Ask { request, .. } => {
+            matches!(request.show, Show::Raw | Show::Export | Show::TableOnTerminal)
+        }
+        _ => false,
+    }
 }
 
-/// Shows something again and again, until it is interrupted or nobody reads.
-fn watch(io: &mut Io<'_>, json: bool, show: impl Fn(&mut Io<'_>) -> io::Result<Exit>) -> io::Result<Exit> {
+/// Shows something once, or with `--watch` until it is interrupted or nobody reads.
+fn repeated(
+    invocation: &Invocation,
+    io: &mut Io<'_>,
+    show: impl Fn(&mut Io<'_>) -> io::Result<Exit>,
+) -> io::Result<Exit> {
+    if !matches!(
+        invocation,
+        Invocation::Status { watch: true, .. } | Invocation::Ask { request: Request { watch: true, .. }, .. }
+    ) {
+        return show(io);
+    }
+    let json = prints_json(invocation);
     let clears = io::stdout().is_terminal() && !json;
     loop {
         if clears {
             io.out.write_all(b"\x1b[H\x1b[2J")?;
         }
-        if show(io)? == Exit::BadConfiguration {
-            return Ok(Exit::BadConfiguration);
-        }
+        show(io)?;
         if !clears && !json {
             writeln!(io.out)?;
         }
         io.out.flush()?;
         net::client::pause(WATCH_INTERVAL);
     }
-}
-
-fn status(config: Option<&Path>, json: bool, check: bool, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Some(loaded) = load(config, io)? else { return Ok(Exit::BadConfiguration) };
-    let socket = control_socket(config, &loaded, io)?;
-    let body = match net::client::get(&socket, "/api/v1/status") {
-        Ok((200, body)) => body,
-        Ok((status, body)) => {
-            writeln!(io.err, "gatewayd answered {status}: {}", body.trim_end())?;
-            return Ok(Exit::Failed);
-        }
-        Err(error) => return no_answer(&loaded, &socket, &error, io),
-    };
-    let status: gatewayd::documents::Status = serde_json::from_str(&body).unwrap_or_default();
-    if json {
-        io.out.write_all(body.as_bytes())?;
-    } else {
-        io.out.write_all(cli::render_status(&status).as_bytes())?;
-    }
-    Ok(if check && !status.healthy { Exit::Failed } else { Exit::Ok })
 }

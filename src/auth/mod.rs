@@ -27,7 +27,7 @@ pub use history::{Lockout, Login, LoginHistory};
 pub use password_file::{PasswordFile, check_user_name, replace_private};
 pub use password_hash::{ITERATIONS_DEFAULT, PasswordHash, SALT_BYTES, hash_password};
 pub use resource::{Resource, Right};
-pub use rights::{DEFAULT_EXCHANGE, Rights};
+pub use rights::{DEFAULT_EXCHANGE, DELAY_EXCHANGE, Rights};
 pub use role::Role;
 pub use users::{Challenge, Users};
 

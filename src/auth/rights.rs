@@ -6,6 +6,9 @@ use crate::time::Wall;
 /// RabbitMQ's name for the default exchange in permissions. The right to write it opens every queue.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
 
+/// Holds delayed HTTP publishes. It leads to `amq.topic`, so writing to it needs the right to every topic.
+pub const DELAY_EXCHANGE: &str = "amq.http.delay";
+
 /// One client's rights under the current rules. Make one for each question: a reload replaces the rules.
 #[derive(Clone, Copy, Debug)]
 pub struct Rights<'a> {
@@ -60,6 +63,9 @@ impl Rights<'_> {
     }
 
     fn has(&self, resource: Resource, right: Right, name: &str) -> bool {
+        if (resource, right, name) == (Resource::Exchange, Right::Write, DELAY_EXCHANGE) {
+            return self.acl.is_none_or(|acl| acl.may_publish_everything(self.client));
+        }
         self.acl.is_none_or(|acl| acl.may_use(self.client, resource, right, name))
     }
 
@@ -75,6 +81,16 @@ impl Rights<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_delay_exchange_is_no_way_around_the_topic_rules() {
+        for (rules, allowed) in [("exchange *\ntopic own/#", false), ("exchange *\ntopic #", true)] {
+            let (acl, denials) = (Acl::parse(rules.as_bytes()).unwrap(), Denials::default());
+            let client = Identity { username: None, client_identifier: "" };
+            let rights = Rights { acl: Some(&acl), denials: &denials, at: Wall(0), client };
+            assert_eq!(rights.resource(Resource::Exchange, Right::Write, DELAY_EXCHANGE), allowed, "{rules}");
+        }
+    }
 
     #[test]
     fn any_queue_needs_a_rule_for_all_queues_or_the_default_exchange() {

@@ -26,11 +26,16 @@ const BITE_BYTES: usize = 1 << 20;
 /// What a start would repair stays in memory, up to this.
 pub(super) const SHADOW_BYTES_MAX: usize = 96 << 20;
 
-/// Writes a backup to `file`, `-` being standard output.
+/// Writes a backup to `file`, `-` being standard output. If no gateway answers, the state folder of `config` is read.
 ///
 /// # Errors
 /// Writing to the terminal failed.
-pub fn backup(config: &Config, file: &str, online: &mut Online<'_>, io: &mut Io<'_>) -> io::Result<Exit> {
+pub fn backup(
+    config: Option<&Config>,
+    file: &str,
+    online: &mut Online<'_>,
+    io: &mut Io<'_>,
+) -> io::Result<Exit> {
     let mut target = match Target::open(file, io.out) {
         Ok(target) => target,
         Err(error) => {
@@ -62,7 +67,13 @@ pub fn backup(config: &Config, file: &str, online: &mut Online<'_>, io: &mut Io<
             writeln!(io.err, "the backup broke off: {error}; the gateway's log says why")?;
             Exit::Failed
         }
-        Err(_) => offline(config, &mut target, file, io.err)?,
+        Err(error) => match config {
+            Some(config) => offline(config, &mut target, file, io.err)?,
+            None => {
+                writeln!(io.err, "no gateway answers: {error}")?;
+                Exit::Unreachable
+            }
+        },
     };
     if exit != Exit::Ok {
         target.discard();

@@ -9,6 +9,9 @@ use crate::time::calendar;
 
 /// `uptime_ms` is shown as `uptime`, with its unit at the number.
 pub(super) fn label(name: &str) -> String {
+    if let Some(counted) = name.strip_suffix("_per_s") {
+        return format!("{counted}/s");
+    }
     let name = ["_bytes", "_ms", "_s", "_count", "_identifier"]
         .iter()
         .find_map(|unit| name.strip_suffix(unit))

@@ -32,9 +32,19 @@ pub(super) const BOM: Argument =
 pub struct IngestTest {
     pub config: Option<PathBuf>,
     pub topic: String,
-    pub payload: String,
+    pub payload: Vec<u8>,
     /// `payload` is the path of a file that holds it.
     pub from_file: bool,
+}
+
+impl IngestTest {
+    pub(super) fn read_payload(&self) -> Result<Vec<u8>, String> {
+        if !self.from_file {
+            return Ok(self.payload.clone());
+        }
+        let path = String::from_utf8_lossy(&self.payload);
+        std::fs::read(&*path).map_err(|error| format!("{path}: {error}"))
+    }
 }
 
 /// The request that `query`, `tail`, `export`, `delete` or `storage usage` stands for.
@@ -110,10 +120,9 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
 /// # Errors
 /// Writing failed.
 pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> io::Result<bool> {
-    let payload = match test.from_file.then(|| std::fs::read(&test.payload)) {
-        None => test.payload.clone().into_bytes(),
-        Some(Ok(bytes)) => bytes,
-        Some(Err(error)) => return writeln!(out, "{}: {error}", test.payload).map(|()| false),
+    let payload = match test.read_payload() {
+        Ok(bytes) => bytes,
+        Err(why) => return writeln!(out, "{why}").map(|()| false),
     };
     // Without a clock no time is too far ahead.
     let message = Taken {

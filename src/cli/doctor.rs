@@ -12,9 +12,10 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::cell::cell;
+use super::cell::{about_bytes, printable};
 use super::{Exit, Io};
-use crate::config::{Config, show_bytes};
+use crate::config::{Config, ConfigSource, show_bytes};
+use crate::documents::{Finding, Status};
 use crate::http::query_string::encoded;
 use crate::series;
 use crate::time::Now;
@@ -38,9 +39,9 @@ impl Level {
 
     const fn word(self) -> &'static str {
         match self {
-            Self::Ok => "ok     ",
-            Self::Note => "note   ",
-            Self::Problem => "PROBLEM",
+            Self::Ok => "ok",
+            Self::Note => "note",
+            Self::Problem => "problem",
         }
     }
 }
@@ -55,14 +56,34 @@ pub type AskGateway<'a> = dyn Fn(&str) -> Result<Value, String> + 'a;
 /// # Errors
 /// Writing failed.
 pub fn doctor(config: &Config, now: Now, ask: &AskGateway<'_>, io: &mut Io<'_>) -> io::Result<Exit> {
+    show_findings(&findings(config, now, ask, io.files), io)
+}
+
+/// Prints findings. Failure when one is a problem.
+///
+/// # Errors
+/// Writing failed.
+pub fn show_findings(findings: &[Finding], io: &mut Io<'_>) -> io::Result<Exit> {
+    let is_problem = |finding: &Finding| finding.level == Level::Problem.word();
+    for finding in findings {
+        let word = if is_problem(finding) { "PROBLEM" } else { &finding.level };
+        writeln!(io.out, "{}", printable(&format!("{word:7}  {}", finding.text)))?;
+    }
+    Ok(if findings.iter().any(is_problem) { Exit::Failed } else { Exit::Ok })
+}
+
+/// Examines the machine that this runs on. The daemon does it for the page and for `--url`.
+pub fn findings(config: &Config, now: Now, ask: &AskGateway<'_>, files: &dyn ConfigSource) -> Vec<Finding> {
     let mut found = Vec::new();
     clock(now, &mut found);
     disk(config, &mut found);
     modes(config, &mut found);
-    certificates::look(config, now.wall, io.files, &mut found);
-    let status = ask("/api/v1/status");
+    certificates::look(config, now.wall, files, &mut found);
+    let status = ask("/api/v1/status").and_then(|status| {
+        serde_json::from_str::<Status>(&status.to_string()).map_err(|error| error.to_string())
+    });
     let acl = if status.is_ok() { ask("/api/v1/acl").ok() } else { None };
-    access::look(config, acl.as_ref(), io.files, &mut found);
+    access::look(config, acl.as_ref(), files, &mut found);
     match &status {
         Ok(status) => {
             running(status, &mut found);
@@ -72,11 +93,7 @@ pub fn doctor(config: &Config, now: Now, ask: &AskGateway<'_>, io: &mut Io<'_>) 
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),
     }
-    for (level, what) in &found {
-        writeln!(io.out, "{}  {what}", level.word())?;
-    }
-    let well = found.iter().all(|(level, _)| *level != Level::Problem);
-    Ok(if well { Exit::Ok } else { Exit::Failed })
+    found.into_iter().map(|(level, text)| Finding { level: level.word().to_owned(), text }).collect()
 }
 
 fn clock(now: Now, found: &mut Found) {
@@ -137,44 +154,38 @@ fn mode(file: &Path) -> Option<u32> {
 }
 
 /// What the gateway says of itself.
-fn running(status: &Value, found: &mut Found) {
-    let healthy = status.get("healthy") == Some(&Value::Bool(true));
-    let text = if healthy { "gateway: healthy" } else { "gateway: not healthy, see gatewayd status" };
-    found.push((Level::problem_unless(healthy), text.to_owned()));
-    let warnings = status.get("warnings").and_then(Value::as_array).into_iter().flatten();
-    for warning in warnings.filter_map(Value::as_str) {
-        // The clock and the certificates are looked at here.
-        if !warning.starts_with("the clock ") && !warning.starts_with("certificate ") {
-            found.push((Level::Problem, format!("gateway: {warning}")));
-        }
+fn running(status: &Status, found: &mut Found) {
+    let text = if status.healthy { "gateway: healthy" } else { "gateway: not healthy, see gatewayd status" };
+    found.push((Level::problem_unless(status.healthy), text.to_owned()));
+    // The clock and the certificates have findings of their own.
+    for problem in
+        status.problems.iter().filter(|problem| !matches!(&*problem.subject, "clock" | "certificate"))
+    {
+        found.push((Level::Problem, format!("gateway: {}; {}", problem.what, problem.advice)));
     }
-    for (kind, count) in status.get("denied").and_then(Value::as_object).into_iter().flatten() {
-        if count.as_u64().unwrap_or(0) > 0 {
-            found.push((
-                Level::Problem,
-                format!("rights: {count} times denied to {kind}, see /api/v1/denials and gatewayd acl test"),
-            ));
-        }
+    for (kind, count) in status.denied.iter().filter(|(_, count)| **count > 0) {
+        let text =
+            format!("rights: {count} times denied to {kind}, see /api/v1/denials and gatewayd acl test");
+        found.push((Level::Problem, text));
     }
-    let lost = status.pointer("/lost/messages").and_then(Value::as_u64).unwrap_or(0);
-    let then = if lost == 0 { "" } else { ", see gatewayd status and /api/v1/losses" };
-    let text = format!("losses: {lost} messages since the start{then}");
-    found.push((Level::problem_unless(lost == 0), text));
+    let then = match status.lost.unacknowledged {
+        0 => String::new(),
+        count => format!(", {count} unacknowledged: see gatewayd losses ls"),
+    };
+    let text = format!("losses: {} messages since the start{then}", status.lost.messages);
+    found.push((Level::problem_unless(then.is_empty()), text));
 }
 
 /// What the flash is written, and what it would be in a day if that went on.
-fn write_rate(status: &Value, found: &mut Found) {
-    let number = |path: &str| status.pointer(path).and_then(Value::as_u64);
-    let (written, uptime_s) =
-        (number("/flash/bytes_written").unwrap_or(0), number("/uptime_s").unwrap_or(0).max(1));
-    let bytes = |bytes: u64| cell("bytes", &bytes.into());
-    let budget = number("/flash/budget_bytes_per_day");
+fn write_rate(status: &Status, found: &mut Found) {
+    let (written, uptime_s) = (status.flash.bytes_written, status.uptime_s.max(1));
+    let budget = status.flash.budget_bytes_per_day;
     let of_budget = match budget {
-        Some(budget) => format!(" of {} (storage.bytes_per_day_budget)", bytes(budget)),
+        Some(budget) => format!(" of {} (storage.bytes_per_day_budget)", about_bytes(budget)),
         None => String::new(),
     };
     if uptime_s < RATE_SINCE_S {
-        let today = bytes(number("/flash/bytes_today").unwrap_or(0));
+        let today = about_bytes(status.flash.bytes_today);
         found.push((Level::Ok, format!("write rate: {today} today{of_budget}; too early to foretell a day")));
         return;
     }
@@ -186,7 +197,7 @@ fn write_rate(status: &Value, found: &mut Found) {
     } else {
         ": commits will be spread; send less with QoS 1, or raise the budget if the flash can take it"
     };
-    let text = format!("write rate: {} a day as it goes now{of_budget}{then}", bytes(a_day));
+    let text = format!("write rate: {} a day as it goes now{of_budget}{then}", about_bytes(a_day));
     found.push((Level::problem_unless(within), text));
 }
 

@@ -1,4 +1,4 @@
-//! Manual pages, made from the table of verbs: gatewayd(8), and gatewayd-VERB(8) for each verb; and gateway.toml(5).
+//! Manual pages, made from the table of verbs: gatewayd(8), and gatewayd-VERB(8) for each verb at every depth; and gateway.toml(5).
 
 use std::fs;
 use std::io;
@@ -7,6 +7,15 @@ use std::path::Path;
 use clap_mangen::Man;
 
 use super::{Exit, Io, settings_page, verbs};
+
+/// The last sections of every page.
+const CLOSING: &str = "\
+.SH EXIT STATUS
+0 success, 1 failure, 2 wrong usage, 3 no gateway answers, 78 bad configuration.
+.SH SEE ALSO
+.BR gatewayd (8),
+.BR gateway.toml (5)
+";
 
 /// Writes the pages into `folder`, which is made if need be.
 ///
@@ -29,17 +38,20 @@ fn pages(folder: &Path) -> io::Result<usize> {
     fs::create_dir_all(folder)?;
     let mut command = verbs::command();
     command.build();
-    let mut commands = vec![command.clone()];
-    commands.extend(command.get_subcommands().cloned());
-    for command in &commands {
-        let name = match command.get_name() {
-            "gatewayd" => "gatewayd".to_owned(),
-            verb => format!("gatewayd-{verb}"),
-        };
-        let mut page = Vec::new();
-        Man::new(command.clone()).title(name.clone()).section("8").manual("gatewayd").render(&mut page)?;
-        fs::write(folder.join(format!("{name}.8")), page)?;
-    }
     fs::write(folder.join("gateway.toml.5"), settings_page::page())?;
-    Ok(commands.len() + 1)
+    Ok(1 + verb_pages(folder, &command, "gatewayd")?)
+}
+
+/// Writes the page of a verb and those of the verbs below it; answers how many.
+fn verb_pages(folder: &Path, command: &clap::Command, name: &str) -> io::Result<usize> {
+    let source = concat!("gatewayd ", env!("CARGO_PKG_VERSION"));
+    let mut page = Vec::new();
+    let man = Man::new(command.clone().after_help(None::<&str>));
+    man.title(name).section("8").source(source).manual("gatewayd").render(&mut page)?;
+    page.extend_from_slice(CLOSING.as_bytes());
+    fs::write(folder.join(format!("{name}.8")), page)?;
+    let below = command
+        .get_subcommands()
+        .map(|verb| verb_pages(folder, verb, &format!("{name}-{}", verb.get_name())));
+    Ok(1 + below.sum::<io::Result<usize>>()?)
 }

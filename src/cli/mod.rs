@@ -15,6 +15,7 @@ mod manual;
 mod mosquitto;
 mod plot;
 mod reload;
+pub mod remote;
 mod request;
 mod restore;
 mod settings_page;
@@ -41,13 +42,14 @@ pub use backup::{Online, backup};
 pub use check_config::check_config;
 pub use collection::{IngestTest, ingest_test};
 pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
-pub use doctor::doctor;
+pub use doctor::{doctor, findings, show_findings};
 pub use mosquitto::{MosquittoImport, import_mosquitto};
 pub use reload::render_reload;
+use remote::Remote;
 pub use request::{Request, Show, Shower};
 pub use restore::{Restore, restore};
 pub use status::render_status;
-pub use storage::{StorageCommand, compact, own_state, refuse_repair, verify};
+pub use storage::{StorageCommand, compact, own_state, refuse_repair, verify, verify_running};
 pub use user::{UserAction, UserCommand, user};
 
 /// What the command line asks for.
@@ -66,6 +68,7 @@ pub enum Invocation {
         config: Option<PathBuf>,
         json: bool,
         check: bool,
+        ignore_losses: bool,
         watch: bool,
     },
     /// Have the running gateway read its configuration anew.
@@ -106,14 +109,14 @@ pub enum Invocation {
     Completions {
         shell: String,
     },
-    /// Help or the version, to standard output.
+    /// Help, the version or the API's description, to standard output.
     Help(String),
     /// What is wrong with the command line, to standard error.
     Usage(String),
 }
 
 /// How the process ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exit {
     Ok = 0,
     Failed = 1,
@@ -143,15 +146,15 @@ pub struct Io<'a> {
     pub files: &'a dyn ConfigSource,
 }
 
-/// What `args`, the program's name first, ask for.
-pub fn parse(args: impl IntoIterator<Item = OsString>) -> Invocation {
+/// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
+pub fn parse(args: impl IntoIterator<Item = OsString>) -> (Invocation, Option<Remote>) {
     match verbs::command().try_get_matches_from(args) {
-        Ok(matches) => invocation(&matches),
+        Ok(matches) => (invocation(&matches), Remote::of(&matches)),
         Err(error) => {
             let text = error.render().to_string();
             match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Invocation::Help(text),
-                _ => Invocation::Usage(text),
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => (Invocation::Help(text), None),
+                _ => (Invocation::Usage(text), None),
             }
         }
     }
@@ -217,6 +220,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             config,
             json: verb.get_flag("json"),
             check: verb.get_flag("check"),
+            ignore_losses: verb.get_flag("ignore-losses"),
             watch: verb.get_flag("watch"),
         },
         Some(("doctor", _)) => Invocation::Doctor { config },
@@ -231,7 +235,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             Some((_, arguments)) => Invocation::IngestTest(IngestTest {
                 config,
                 topic: word(arguments, "topic"),
-                payload: word(arguments, "payload"),
+                payload: word(arguments, "payload").into_bytes(),
                 from_file: arguments.get_flag("file"),
             }),
             None => Invocation::Usage("the verb ingest needs test\n".to_owned()),
@@ -272,6 +276,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             Invocation::Storage { config, command }
         }
         Some(("manual", verb)) => Invocation::Manual { folder: PathBuf::from(word(verb, "FOLDER")) },
+        Some(("openapi", _)) => Invocation::Help(format!("{:#}\n", crate::http::openapi::description())),
         Some(("completions", verb)) => Invocation::Completions { shell: word(verb, "SHELL") },
         Some((name, verb)) => asking(config, verbs::VERBS, name, verb),
         None => Invocation::Run { config },
@@ -329,7 +334,7 @@ mod tests {
     use super::*;
 
     fn parsed(line: &str) -> Invocation {
-        parse(line.split(' ').map(OsString::from))
+        parse(line.split(' ').map(OsString::from)).0
     }
 
     #[test]
@@ -345,7 +350,7 @@ mod tests {
         );
         assert_eq!(
             parsed("gatewayd status --json --check"),
-            Invocation::Status { config: None, json: true, check: true, watch: false }
+            Invocation::Status { config: None, json: true, check: true, ignore_losses: false, watch: false }
         );
         let command = UserCommand {
             action: UserAction::Add,
@@ -382,7 +387,7 @@ mod tests {
             watch: false,
         };
         let arguments = ["gatewayd", "client", "kick", "plc 7"].map(OsString::from);
-        assert_eq!(parse(arguments), Invocation::Ask { config: None, request });
+        assert_eq!(parse(arguments).0, Invocation::Ask { config: None, request });
         assert_eq!(parsed("gatewayd user rm ada"), Invocation::User { config: None, command });
         assert_eq!(parsed("gatewayd completions fish"), Invocation::Completions { shell: "fish".to_owned() });
     }

@@ -1,9 +1,11 @@
-//! A line chart in a terminal, drawn with Braille dots: two by four to a character.
+//! A line chart in a terminal, drawn with Braille dots: two by four to a character. Several series are told apart by
+//! colour, or by a symbol each where there is no colour.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
+use super::cell::printable;
 use crate::time::calendar;
 
 /// Points that are kept; further ones thin out what is there.
@@ -13,15 +15,36 @@ const LINES_MAX: usize = 8;
 /// The first Braille character; its low eight bits are the dots.
 const BRAILLE: u32 = 0x2800;
 
+/// ANSI colours of the lines.
+const COLOURS: [u8; LINES_MAX] = [32, 33, 34, 35, 36, 31, 39, 90];
+const SYMBOLS: [char; LINES_MAX] = ['*', 'o', '+', 'x', '#', '=', '@', '%'];
+
+/// A character of the chart: its dots, and the last line that passed it.
+type Cell = (u8, usize);
+
 /// Points by line: the group, and which aggregate.
 #[derive(Debug, Default)]
 pub(super) struct Plot {
     lines: BTreeMap<String, Vec<(i64, f64)>>,
     points: usize,
     left_out: usize,
+    has_colour: bool,
 }
 
 impl Plot {
+    pub fn new(has_colour: bool) -> Self {
+        Self { has_colour, ..Self::default() }
+    }
+
+    fn glyph(&self, (dots, line): Cell) -> String {
+        let braille = char::from_u32(BRAILLE + u32::from(dots)).unwrap_or(' ');
+        match (dots == 0 || self.lines.len() == 1, self.has_colour) {
+            (true, _) => braille.to_string(),
+            (false, true) => format!("\x1b[{}m{braille}\x1b[0m", COLOURS[line]),
+            (false, false) => SYMBOLS[line].to_string(),
+        }
+    }
+
     /// Takes a result: a bucket with its aggregates, or a reading with its first number.
     pub fn add(&mut self, row: &Map<String, Value>) {
         let time = ["_start", "_received_at", "_measured_at"].iter().find_map(|key| row.get(*key)?.as_i64());
@@ -71,15 +94,15 @@ impl Plot {
         let (across, down) = (width * 2, height * 4);
         let span = ((to - from) as f64).max(1.0);
         let range = if high > low { high - low } else { 1.0 };
-        let mut dots = vec![vec![0u8; width]; height];
-        let mut mark = |x: usize, y: usize| {
+        let mut dots = vec![vec![Cell::default(); width]; height];
+        let mut mark = |number: usize, x: usize, y: usize| {
             let bit = match (x % 2, y % 4) {
                 (0, 3) => 6,
                 (1, 3) => 7,
                 (column, row) => column * 3 + row,
             };
             if let Some(cell) = dots.get_mut(y / 4).and_then(|line| line.get_mut(x / 2)) {
-                *cell |= 1 << bit;
+                *cell = (cell.0 | 1 << bit, number);
             }
         };
         let place = |(time, value): (i64, f64)| {
@@ -87,7 +110,7 @@ impl Plot {
             let y = ((high - value) / range * (down - 1) as f64).round() as usize;
             (x, y.min(down - 1))
         };
-        for points in self.lines.values() {
+        for (number, points) in self.lines.values().enumerate() {
             let mut last: Option<(usize, usize)> = None;
             for point in points {
                 let (x, y) = place(*point);
@@ -97,10 +120,10 @@ impl Plot {
                         let at = |a: usize, b: usize| {
                             (a as f64 + (b as f64 - a as f64) * step as f64 / steps as f64).round() as usize
                         };
-                        mark(at(from_x, x), at(from_y, y));
+                        mark(number, at(from_x, x), at(from_y, y));
                     }
                 } else {
-                    mark(x, y);
+                    mark(number, x, y);
                 }
                 last = Some((x, y));
             }
@@ -114,8 +137,7 @@ impl Plot {
                 _ if at + 1 == height => labels[1].as_str(),
                 _ => "",
             };
-            let cells: String =
-                line.iter().filter_map(|dots| char::from_u32(BRAILLE + u32::from(*dots))).collect();
+            let cells: String = line.iter().map(|cell| self.glyph(*cell)).collect();
             out.push_str(&format!("{label:>margin$} |{cells}\n"));
         }
         let (first, last) = (calendar::show(from), calendar::show(to));
@@ -124,8 +146,10 @@ impl Plot {
             "",
             rest = width.saturating_sub(first.len()) + 1
         ));
-        for line in self.lines.keys() {
-            out.push_str(&format!("{:margin$} {line}\n", ""));
+        for (number, (line, points)) in self.lines.iter().enumerate() {
+            let (key, name) = (self.glyph((0b0011_0110, number)), printable(line));
+            let last = points.last().map(|(_, value)| short(&format!("{value:.6}"))).unwrap_or_default();
+            out.push_str(&format!("{:margin$} {key} {name}, last {last}\n", ""));
         }
         if self.left_out > 0 {
             out.push_str(&format!(
@@ -145,6 +169,23 @@ fn short(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn several_series_can_be_told_apart() {
+        let drawn = |has_colour| {
+            let mut plot = Plot::new(has_colour);
+            for (start, topic, avg) in [(0, "a", 9), (0, "b", 1), (1000, "a", 9), (1000, "b", 1)] {
+                plot.add(
+                    serde_json::json!({ "_start": start, "topic": topic, "avg": avg }).as_object().unwrap(),
+                );
+            }
+            plot.draw(4, 2)
+        };
+        let plain = drawn(false);
+        assert!(plain.starts_with("9 |****\n1 |oooo\n"), "{plain}");
+        assert!(plain.ends_with("  * a avg, last 9\n  o b avg, last 1\n"), "{plain}");
+        assert_eq!(["\x1b[32m", "\x1b[33m"].map(|colour| drawn(true).matches(colour).count()), [5, 5]);
+    }
 
     #[test]
     fn a_line_goes_from_corner_to_corner() {

@@ -104,7 +104,8 @@ impl<'o> Shower<'o> {
             Show::TableOnTerminal => Show::Raw,
             show => show,
         };
-        let (table, plot) = (Table::default(), Plot::default());
+        let (table, plot) =
+            (Table::default(), Plot::new(is_terminal && std::env::var_os("NO_COLOR").is_none()));
         Self { show, out, err, rest: Vec::new(), table, plot, lines: 0, unread: 0, progress }
     }
 
@@ -283,7 +284,10 @@ fn usage_row(row: &Value) -> Vec<(String, String)> {
     let number = |key: &str| row.get(key).and_then(Value::as_u64).unwrap_or(0);
     let (readings, bytes) = (number("readings"), number("bytes"));
     #[expect(clippy::cast_precision_loss, reason = "shown with two decimals")]
-    let each = if readings == 0 { String::new() } else { format!("{:.2}", bytes as f64 / readings as f64) };
+    let each = match readings.saturating_sub(number("unflushed")) {
+        0 => String::new(),
+        compressed => format!("{:.2}", bytes as f64 / compressed as f64),
+    };
     shown.extend([
         ("readings".to_owned(), readings.to_string()),
         ("bytes".to_owned(), bytes.to_string()),

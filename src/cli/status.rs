@@ -18,12 +18,20 @@ const COLLECTION_COLUMNS: [&str; 6] = ["name", "readings", "bytes", "series_coun
 #[must_use]
 pub fn render_status(status: &Status) -> String {
     let mut out = String::new();
-    let health = if status.healthy { "healthy" } else { "NOT HEALTHY" };
+    let health = match (status.healthy, status.lost.dropping, status.lost.unacknowledged) {
+        (false, ..) => "NOT HEALTHY",
+        (true, 1.., _) => "DROPPING MESSAGES",
+        (true, 0, 1..) => "MESSAGES LOST",
+        (true, 0, 0) => "healthy",
+    };
     let clock = if status.clock.trusted { "" } else { "   clock not trusted" };
     let up = about_time(status.uptime_s.saturating_mul(1000));
     push_line(&mut out, &format!("{}   gatewayd {}   {health}   up {up}{clock}", status.id, status.version));
     for warning in &status.warnings {
         push_line(&mut out, &format!("! {warning}"));
+        if let Some(problem) = status.problems.iter().find(|problem| problem.what == *warning) {
+            push_line(&mut out, &format!("  {}", problem.advice));
+        }
     }
     out.push('\n');
     for (name, text) in [

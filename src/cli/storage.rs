@@ -31,15 +31,11 @@ const BITE_BYTES: usize = 1 << 20;
 const FILES: [&str; 5] =
     ["gateway.journal", "gateway.redb", "backlog.redb", "series.redb", "gateway.essentials"];
 
-/// Reads everything that is stored and says what does not verify. `online` is the backup of the gateway that runs, if one does:
-/// then all that is live is read through it.
+/// Reads all files of a stopped gateway and says what does not verify.
 ///
 /// # Errors
 /// Writing to the terminal failed.
-pub fn verify(config: &Config, online: Option<Box<dyn Read>>, io: &mut Io<'_>) -> io::Result<Exit> {
-    if let Some(source) = online {
-        return verify_running(source, io);
-    }
+pub fn verify(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
     let disk = match take(config, io)? {
         Ok(disk) => disk,
         Err(exit) => return Ok(exit),
@@ -65,7 +61,11 @@ pub fn verify(config: &Config, online: Option<Box<dyn Read>>, io: &mut Io<'_>) -
     Ok(Exit::Failed)
 }
 
-fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit> {
+/// Verifies what a running gateway hands out as its backup.
+///
+/// # Errors
+/// Writing to the terminal failed.
+pub fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit> {
     match restore::check(BufReader::new(source)) {
         Ok(contents) => {
             let restore::Contents { ending, rows, parts, series } = contents;

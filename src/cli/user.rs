@@ -121,7 +121,7 @@ fn configured_file(config: Option<&Path>, io: &Io<'_>) -> Result<PathBuf, (Exit,
     })
 }
 
-fn password(command: &UserCommand, io: &mut Io<'_>) -> Result<String, String> {
+pub(super) fn password(command: &UserCommand, io: &mut Io<'_>) -> Result<String, String> {
     let password = if command.password_stdin {
         password_of_input(io.input)?
     } else {

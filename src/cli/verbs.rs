@@ -105,11 +105,58 @@ const QUEUE_COLUMNS: &[&str] = &[
     "consumers",
     "overflow",
     "dropped",
+    "in_per_s",
+    "out_per_s",
+    "state",
 ];
 const MESSAGE_COLUMNS: &[&str] =
     &["sequence", "address", "assurance", "in_flight", "redelivered", "received_at_ms", "payload"];
-const CLIENT_COLUMNS: &[&str] =
-    &["connection", "client_identifier", "user_name", "protocol", "peer", "output_bytes"];
+const CLIENT_COLUMNS: &[&str] = &[
+    "connection",
+    "client_identifier",
+    "user_name",
+    "protocol",
+    "peer",
+    "output_bytes",
+    "in_per_s",
+    "out_per_s",
+    "connected_at_ms",
+];
+
+const SEARCH: Argument =
+    Argument { name: "search", kind: Kind::Text, summary: "Only names that contain these words" };
+const LOSS_COLUMNS: &[&str] = &[
+    "queue",
+    "reason",
+    "messages",
+    "unacknowledged",
+    "bytes",
+    "first_received_at_ms",
+    "last_received_at_ms",
+];
+const LOSSES: Verb = Verb {
+    name: "losses",
+    summary: "See what was dropped, and acknowledge it",
+    verbs: &[
+        Verb {
+            name: "ls",
+            summary: "List the loss receipts",
+            arguments: &[JSON],
+            asks: Some(Operation::Losses),
+            show: Some(Show::Columns(LOSS_COLUMNS)),
+            ..VERB
+        },
+        Verb {
+            name: "ack",
+            summary: "Acknowledge losses, so that monitoring stops reporting them",
+            arguments: &[Argument { name: "queue", kind: Kind::Text, summary: "Only those of this queue" }],
+            asks: Some(Operation::AcknowledgeLosses),
+            show: Some(Show::Count("acknowledged", "acknowledged the loss of # messages")),
+            ..VERB
+        },
+    ],
+    ..VERB
+};
 
 pub(super) static VERBS: &[Verb] = &[
     Verb { name: "run", summary: "Run the gateway (the default)", arguments: &[], ..VERB },
@@ -131,7 +178,12 @@ pub(super) static VERBS: &[Verb] = &[
             Argument {
                 name: "check",
                 kind: Kind::Flag,
-                summary: "For monitoring: exit 0 when healthy, 1 when not, 3 when unreachable",
+                summary: "For monitoring: exit 0 when healthy, 1 when not or while a loss is unacknowledged, 3 when unreachable",
+            },
+            Argument {
+                name: "ignore-losses",
+                kind: Kind::Flag,
+                summary: "With --check, for a probe that restarts the gateway: losses do not count",
             },
             Argument { name: "watch", kind: Kind::Flag, summary: "Show it again every two seconds" },
         ],
@@ -151,7 +203,7 @@ pub(super) static VERBS: &[Verb] = &[
             Verb {
                 name: "ls",
                 summary: "List queues, sessions and collections, the fullest first",
-                arguments: &[JSON],
+                arguments: &[SEARCH, JSON],
                 asks: Some(Operation::Queues),
                 show: Some(Show::Columns(QUEUE_COLUMNS)),
                 ..VERB
@@ -186,6 +238,7 @@ pub(super) static VERBS: &[Verb] = &[
     },
     super::uplink::UPLINK,
     super::uplink::REPLAY,
+    LOSSES,
     Verb {
         name: "trace",
         summary: "Say where messages of a topic go, step by step with counts and examples, and what to change",
@@ -205,7 +258,7 @@ pub(super) static VERBS: &[Verb] = &[
             Verb {
                 name: "ls",
                 summary: "List the clients that are connected",
-                arguments: &[JSON],
+                arguments: &[SEARCH, JSON],
                 asks: Some(Operation::Clients),
                 show: Some(Show::Columns(CLIENT_COLUMNS)),
                 ..VERB
@@ -489,6 +542,7 @@ pub(super) static VERBS: &[Verb] = &[
         }],
         ..VERB
     },
+    Verb { name: "openapi", summary: "Print the OpenAPI description of the HTTP API", ..VERB },
     Verb {
         name: "completions",
         summary: "Print the completions of a shell",
@@ -507,12 +561,20 @@ pub(super) fn command() -> Command {
         .value_parser(value_parser!(std::path::PathBuf))
         .global(true)
         .help("Configuration file [default: /etc/gateway.toml, which need not exist]");
+    let url = Arg::new("url")
+        .long("url")
+        .value_name("URL")
+        .action(ArgAction::Append)
+        .value_delimiter(',')
+        .help("Run the verb against the gateway at https://HOST:PORT; repeat it for several");
+    let remote = super::remote::OPTIONS.iter().map(|option| argument(option).requires("url"));
     Command::new("gatewayd")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Edge IoT gateway: durable MQTT broker for embedded Linux boards")
+        .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
         .after_help(EXIT_CODES)
         .disable_help_subcommand(true)
         .arg(config)
+        .args([url].into_iter().chain(remote).map(|arg| arg.help_heading("Other gateways (before the verb)")))
         .subcommands(VERBS.iter().map(subcommand))
 }
 

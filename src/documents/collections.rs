@@ -49,6 +49,8 @@ documents! {
         pub first: Option<i64>,
         /// Time of the newest reading.
         pub last: Option<i64>,
+        /// Readings that are not compressed yet.
+        pub unflushed: u64,
     }
 
     /// Payloads of a collection that could not be parsed.
@@ -75,5 +77,19 @@ documents! {
     pub struct Deleted {
         /// Readings deleted.
         pub deleted: u64,
+    }
+
+    /// The newest reading of a topic.
+    pub struct LatestReading {
+        /// Topic that the reading was published to.
+        pub topic: String,
+        /// Fields of the topic's newest reading; absent for a payload above 8 KiB.
+        pub reading: Option<serde_json::Value>,
+        /// Size of its payload.
+        pub payload_bytes: usize,
+        /// Time of the topic's oldest reading.
+        pub first_at_ms: i64,
+        /// Time of the topic's newest reading.
+        pub last_at_ms: i64,
     }
 }

@@ -37,6 +37,12 @@ documents! {
         pub overflow: String,
         /// Messages that it dropped since the start.
         pub dropped: u64,
+        /// `dropping` if it lost messages within the last minute, `full` if it is at its limit, else `ok`.
+        pub state: String,
+        /// Messages a second that entered it, over the last ten seconds.
+        pub in_per_s: f64,
+        /// Messages a second that were consumed from it, over the last ten seconds.
+        pub out_per_s: f64,
     }
 
     /// A connected client.
@@ -53,6 +59,14 @@ documents! {
         pub output_bytes: usize,
         /// Protocol that it speaks.
         pub protocol: String,
+        /// Protocol and version that it speaks.
+        pub protocol_version: String,
+        /// When it connected.
+        pub connected_at_ms: u64,
+        /// Messages a second that it published, over the last ten seconds.
+        pub in_per_s: f64,
+        /// Messages a second delivered to it, over the last ten seconds.
+        pub out_per_s: f64,
     }
 
     /// A message in a queue.
@@ -115,6 +129,8 @@ documents! {
         pub first_received_at_ms: u64,
         /// When the gateway received the last dropped message.
         pub last_received_at_ms: u64,
+        /// Messages whose loss no operator has acknowledged; expired messages need no acknowledgement.
+        pub unacknowledged: u64,
     }
 
     /// An operation that the password file or the ACL denied.
@@ -157,5 +173,23 @@ documents! {
     pub struct Kicked {
         /// Connections closed.
         pub ended: usize,
+    }
+
+    /// A minute of a queue's history.
+    pub struct QueueMinute {
+        /// Start of the minute.
+        pub start_at_ms: u64,
+        /// Messages that entered the queue in this minute.
+        pub entered: u32,
+        /// Messages that were consumed or purged in this minute.
+        pub left: u32,
+        /// Messages ready or unacknowledged at the end of this minute.
+        pub messages: u32,
+    }
+
+    /// The answer to an acknowledgement of losses.
+    pub struct Acknowledged {
+        /// Lost messages that it covers.
+        pub acknowledged: u64,
     }
 }

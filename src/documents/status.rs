@@ -51,6 +51,8 @@ documents! {
         pub lost: Lost,
         /// Collections, without their series.
         pub collections: Vec<Collection>,
+        /// The warnings with what to do, the critical ones first.
+        pub problems: Vec<Problem>,
     }
 
     /// The gateway's wall clock.
@@ -251,5 +253,21 @@ documents! {
         pub messages: u64,
         /// The same by reason.
         pub by_reason: BTreeMap<String, u64>,
+        /// Lost messages that no operator has acknowledged, those of earlier runs included.
+        pub unacknowledged: u64,
+        /// Queues that lost messages within the last minute.
+        pub dropping: usize,
+    }
+
+    /// A condition that needs attention.
+    pub struct Problem {
+        /// What it is about, such as `flash`, `loss`, `queue`, `clock` or `certificate`.
+        pub subject: String,
+        /// Messages are being lost or held up; otherwise it is a warning.
+        pub critical: bool,
+        /// The condition.
+        pub what: String,
+        /// What to do.
+        pub advice: String,
     }
 }

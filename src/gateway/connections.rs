@@ -63,9 +63,23 @@ pub(super) struct Endpoint {
     pub ended: bool,
     /// When the list of deadlines looks at it next.
     pub check_at: Option<Mono>,
+    /// When it was accepted.
+    pub since: Mono,
+    /// Messages that it published, and that were pushed to it. They wrap around.
+    pub messages_in: u32,
+    pub messages_out: u32,
 }
 
 impl Endpoint {
+    #[expect(clippy::cast_possible_truncation, reason = "the counter wraps around")]
+    pub const fn count_published(&mut self, messages: u64) {
+        self.messages_in = self.messages_in.wrapping_add(messages as u32);
+    }
+
+    pub const fn count_delivered(&mut self) {
+        self.messages_out = self.messages_out.wrapping_add(1);
+    }
+
     /// True while it is not read because something must come to flash or from it first.
     pub fn is_held_back(&self) -> bool {
         matches!(self.pause, Pause::Congested | Pause::Reading | Pause::Turn) || self.protocol.owes_too_much()
@@ -123,6 +137,9 @@ impl Connections {
             dirty: false,
             ended: false,
             check_at: None,
+            since: now,
+            messages_in: 0,
+            messages_out: 0,
         }));
         self.len += 1;
         id

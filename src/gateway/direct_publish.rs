@@ -7,7 +7,7 @@ use super::insight::tally::Tally;
 use super::{Gateway, Output};
 use crate::auth::{Denied, Identity};
 use crate::broker::{Envelope, Gate, Service, WillNumber};
-use crate::message::{Assurance, Message, is_reserved};
+use crate::message::{Annotations, Assurance, Message, is_reserved};
 use crate::mqtt::topic::TopicName;
 use crate::time::Now;
 
@@ -15,7 +15,7 @@ use crate::time::Now;
 const WAITING_MAX: usize = 4096;
 
 /// A message as it is handed over.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct DirectPublish<'a> {
     /// Who publishes; `None` where nobody has to log in.
     pub user_name: Option<&'a str>,
@@ -23,6 +23,9 @@ pub struct DirectPublish<'a> {
     pub body: &'a [u8],
     pub assurance: Assurance,
     pub retain: bool,
+    pub time_to_live_ms: Option<u64>,
+    /// It is kept for this long before it is routed.
+    pub delay_ms: Option<u64>,
 }
 
 /// Names an answer that waits.
@@ -87,13 +90,21 @@ impl Gateway {
         if keeps && (self.broker.is_congested() || self.answers.waiting.len() >= WAITING_MAX) {
             return Err(PublishRefused::Congested);
         }
+        self.sample_load(now);
+        let mut envelope = Envelope::default().awaited_by(Service::Direct);
+        let delay_ms = publish.delay_ms;
+        if delay_ms.is_some() {
+            envelope.exchange = self.delay_exchange(now).ok_or(PublishRefused::Congested)?;
+        }
         let mut message = Message {
+            time_to_live_ms: publish.time_to_live_ms,
+            annotations: delay_ms.map(|_| Box::new(Annotations { delay_ms, ..Annotations::default() })),
             assurance: publish.assurance,
             retain: publish.retain,
             ..Message::received(now, publish.topic, publish.body)
         };
         message.note_publisher(publish.user_name, "");
-        let routed = self.broker.publish(now, message, Envelope::default().awaited_by(Service::Direct));
+        let routed = self.broker.publish(now, message, envelope);
         self.tally.count_received(Tally::HTTP, 0, 1);
         self.broker.name_publisher(now, "http", publish.user_name, "");
         if routed.refused {

@@ -81,6 +81,7 @@ impl Gateway {
             counters.connections,
             counters.joined,
         ];
+        self.sample_activity(self.load.sampled, now.mono);
         self.load.sample(now.mono, counts);
     }
 }

@@ -22,6 +22,7 @@ mod refusal;
 mod services;
 mod turns;
 mod uplinks;
+mod workers;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -33,11 +34,14 @@ use direct_publish::DirectAnswers;
 pub use direct_publish::{DirectPublish, PublishRefused, Ticket};
 pub use endpoint::End;
 use endpoint::ProtocolEndpoint;
+use insight::activity::Activity;
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
     fill, full_in_s,
 };
 pub use insight::followers::followed_json;
+pub use insight::losses::LossReport;
+use insight::losses::LossWatch;
 use insight::system_topics::SystemTopics;
 pub use insight::tally::{PROTOCOLS, Tally};
 pub use insight::trace::add_series;
@@ -50,6 +54,8 @@ pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
 pub use refusal::Refusal;
 pub use services::ServiceEvent;
+use workers::Workers;
+pub use workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource};
 
 use crate::auth::{Acl, Challenge, Denied, Identity, Users};
 use crate::broker::{Broker, Client, Event, RecoverySummary};
@@ -119,6 +125,9 @@ pub struct Gateway {
     logins: Logins,
     system_topics: SystemTopics,
     load: Load,
+    activity: Activity,
+    loss_watch: LossWatch,
+    workers: Workers,
     readings: Readings,
     uplinks: Uplinks,
     streams: Streams,
@@ -155,6 +164,7 @@ impl Gateway {
             policy,
             users,
             acl,
+            loss_watch: LossWatch::new(&broker),
             broker,
             connections: Connections::default(),
             deadlines: Deadlines::default(),
@@ -168,6 +178,8 @@ impl Gateway {
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
             load: Load::new(now.mono),
+            activity: Activity::default(),
+            workers: Workers::default(),
             readings,
             random: crate::random::Random::new(seed),
             counters: GatewayCounters::default(),
@@ -577,6 +589,7 @@ impl Gateway {
             Delivered::NoTopic => return self.withdraw(now, delivery),
             Delivered::TooLarge => return self.broker.lose_too_large(now, delivery),
         }
+        endpoint.count_delivered();
         self.tally.sent_mqtt += 1;
         self.trace_delivered(now, delivery);
         self.mark_dirty(now, id);

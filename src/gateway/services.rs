@@ -21,7 +21,11 @@ impl Gateway {
         match service {
             Service::Direct => self.release_answers(),
 
-            Service::Workers => {}
+            Service::Workers => match event {
+                ServiceEvent::Deliver(delivery) => self.deliver_to_worker(now, delivery),
+                ServiceEvent::ConsumerEnded { consumer } => self.worker_queue_ended(consumer),
+                ServiceEvent::GatesMayBeDue => {}
+            },
 
             Service::Uplink => self.serve_uplinks(now, event),
         }

@@ -34,7 +34,7 @@ pub struct Family(pub &'static str, pub Type, pub &'static [&'static str], pub &
 
 use Type::{Counter, Gauge};
 
-/// Every family that is written, in the order in which they are written.
+/// Every family that is written.
 #[rustfmt::skip]
 pub const FAMILIES: &[Family] = &[
     Family("gatewayd_info", Gauge, &["id", "version"], "Always 1; the labels say which gateway this is"),
@@ -45,6 +45,9 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_messages_received_total", Counter, &["protocol"], "Messages that publishers handed over"),
     Family("gatewayd_messages_sent_total", Counter, &["protocol"], "Copies handed to consumers, repeats included"),
     Family("gatewayd_messages_dropped_total", Counter, &["class", "reason"], "Copies that were dropped, by kind of queue and reason"),
+    Family("gatewayd_losses_unacknowledged_messages", Gauge, &[], "Lost messages until gatewayd losses ack; survives a restart"),
+    Family("gatewayd_queues_dropping", Gauge, &[], "Queues that lost messages within the last minute"),
+    Family("gatewayd_queues_full", Gauge, &["class"], "Queues at their limit, whether they drop or not"),
     Family("gatewayd_messages_refused_total", Counter, &[], "Copies that a full queue refused"),
     Family("gatewayd_messages_unrouted_total", Counter, &[], "Messages that no queue wanted"),
     Family("gatewayd_messages_queued_total", Counter, &[], "Copies put into queues"),
@@ -99,7 +102,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_recovery_seconds", Gauge, &[], "How long the start took to read what is on flash"),
     Family("gatewayd_recovered_items", Gauge, &["kind"], "What the start found: sessions, queues, messages, retained, wills"),
     Family("gatewayd_recovery_unreadable_rows", Gauge, &[], "Rows that the start could not read"),
-    Family("gatewayd_collection_readings", Gauge, &["collection"], "Readings that a collection holds on flash"),
+    Family("gatewayd_collection_readings", Gauge, &["collection"], "Readings that a collection holds, compressed or not"),
     Family("gatewayd_collection_bytes", Gauge, &["collection"], "Bytes that they take"),
     Family("gatewayd_collection_series", Gauge, &["collection"], "Series of a collection"),
     Family("gatewayd_collection_unflushed_readings", Gauge, &["collection"], "Readings that still wait in the row log or in memory"),
@@ -186,6 +189,8 @@ pub fn render(
     gateway_metrics(&mut page, &figures);
     certificate_metrics(&mut page, gateway);
     message_metrics(&mut page, &figures);
+    page.family(named!("gatewayd_losses_unacknowledged_messages")).one(gateway.unacknowledged_losses());
+    page.family(named!("gatewayd_queues_dropping")).one(gateway.dropping_queues(now).len());
     flash_metrics(&mut page, &figures);
     class_metrics(&mut page, &gateway.class_figures(now));
     if per_queue {
@@ -227,6 +232,7 @@ fn message_metrics(page: &mut Page, figures: &Figures<'_>) {
     }
     page.family(named!("gatewayd_messages_sent_total"))
         .with(&["mqtt"], figures.tally.sent_mqtt)
+        .with(&["http"], figures.tally.sent_http)
         .with(&["amqp"], figures.tally.sent_amqp + counters.fetched);
     let mut dropped = page.family(named!("gatewayd_messages_dropped_total"));
     for (reason, kind, count) in &figures.broker.lost {
@@ -276,6 +282,7 @@ fn class_metrics(page: &mut Page, classes: &[(QueueKind, ClassFigures)]) {
             family.with(&[kind.name()], value(class));
         }
     };
+    each(named!("gatewayd_queues_full"), &|class| float(class.full));
     each(named!("gatewayd_queues"), &|class| float(class.queues));
     each(named!("gatewayd_queue_ready_messages"), &|class| float(class.ready));
     each(named!("gatewayd_queue_in_flight_messages"), &|class| float(class.in_flight));

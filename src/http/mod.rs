@@ -3,6 +3,7 @@
 
 pub mod admission;
 pub mod collections;
+mod console;
 pub mod influx;
 pub mod metrics;
 pub mod openapi;
@@ -11,10 +12,11 @@ pub mod query_string;
 mod request;
 pub mod routes;
 pub mod uplinks;
+mod workers;
 
 use std::borrow::Cow;
 
-use crate::documents::{Document, Error};
+use crate::documents::{Document, Error, Page};
 
 /// An answer.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,6 +26,8 @@ pub struct Response {
     pub body: Cow<'static, str>,
     /// The methods that are allowed, when the request's is not.
     pub allowed: Option<String>,
+    /// The length of the list of which the body is a page.
+    pub total: Option<usize>,
 }
 
 impl Response {
@@ -31,6 +35,12 @@ impl Response {
     #[must_use]
     pub fn json(status: u16, body: &impl Document) -> Self {
         Self::of(status, "application/json", body.to_json() + "\n")
+    }
+
+    /// A page of a list.
+    #[must_use]
+    pub fn page(page: &Page<impl Document>) -> Self {
+        Self { total: Some(page.total), ..Self::json(200, &page.rows) }
     }
 
     /// An error, as all routes tell it.
@@ -42,7 +52,7 @@ impl Response {
     /// Any body.
     #[must_use]
     pub fn of(status: u16, content_type: &'static str, body: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, content_type, body: body.into(), allowed: None }
+        Self { status, content_type, body: body.into(), allowed: None, total: None }
     }
 
     /// Names the methods that are allowed.

@@ -149,6 +149,7 @@ fn parameter(parameter: &Parameter) -> Value {
         Kind::Text => json!({ "type": "string" }),
         Kind::Flag => json!({ "type": "boolean" }),
         Kind::Integer { min, max } => json!({ "type": "integer", "minimum": min, "maximum": max }),
+        Kind::Duration { .. } => json!({ "type": "string", "example": "100ms" }),
         Kind::OneOf(words) => json!({ "type": "string", "enum": words }),
     };
     json!({

@@ -1,11 +1,28 @@
-//! The page for people: one file without a build step, and what a browser may let it do.
+//! The console: the files of `page/` joined into one document, and what a browser may let it do.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sha2::{Digest, Sha256};
 
-/// The page.
-pub const PAGE: &str = include_str!("../../page/index.html");
+/// The page. Its scripts share one scope, in this order.
+pub const PAGE: &str = concat!(
+    include_str!("../../page/head.html"),
+    "<style>\n",
+    include_str!("../../page/style.css"),
+    "</style>\n</head>\n<body>\n",
+    include_str!("../../page/body.html"),
+    "<script>\n'use strict';\n",
+    include_str!("../../page/dom.js"),
+    include_str!("../../page/format.js"),
+    include_str!("../../page/api.js"),
+    include_str!("../../page/table.js"),
+    include_str!("../../page/chart.js"),
+    include_str!("../../page/readings.js"),
+    include_str!("../../page/messages.js"),
+    include_str!("../../page/health.js"),
+    include_str!("../../page/main.js"),
+    "</script>\n</body>\n</html>\n",
+);
 
 /// Its media type.
 pub const MEDIA_TYPE: &str = "text/html; charset=utf-8";
@@ -40,5 +57,8 @@ mod tests {
         assert_eq!(policy.matches("sha256-").count(), 2, "{policy}");
         assert!(digest("<script>", "</script>") != digest("<style>", "</style>"));
         assert!(!PAGE.contains(" style=\"") && !PAGE.contains(" onclick=\""));
+        for markup in ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write"] {
+            assert!(!PAGE.contains(markup), "{markup} would make markup of text");
+        }
     }
 }

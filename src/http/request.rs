@@ -3,6 +3,8 @@
 use super::Response;
 use super::query_string::{pairs, unescaped};
 use super::routes::{Kind, Parameter, Route, routes};
+use crate::documents::Selection;
+use crate::time::calendar;
 
 /// A request, matched and its parameters read.
 #[derive(Debug)]
@@ -25,6 +27,20 @@ impl Call {
     #[must_use]
     pub fn integer(&self, name: &str) -> Option<u64> {
         self.parameter(name)?.parse().ok()
+    }
+
+    /// The value of a parameter of kind duration.
+    #[must_use]
+    pub fn duration_ms(&self, name: &str) -> Option<u64> {
+        milliseconds(self.parameter(name)?)
+    }
+
+    /// The parameters `search`, `offset` and `limit`.
+    #[must_use]
+    pub fn selection(&self, limit_default: Option<usize>) -> Selection {
+        let rows = |name| self.integer(name).map(|count| usize::try_from(count).unwrap_or(usize::MAX));
+        let search = self.parameter("search").unwrap_or_default();
+        Selection::new(search, rows("offset").unwrap_or(0), rows("limit").or(limit_default))
     }
 
     /// A name in the path.
@@ -94,9 +110,18 @@ fn check(parameter: &Parameter, value: &str) -> Result<(), String> {
             Ok(number) if (min..=max).contains(&number) => Ok(()),
             _ => Err(format!("{name}: `{value}` is no number from {min} to {max}")),
         },
+        Kind::Duration { min_ms, max_ms } => match milliseconds(value) {
+            Some(ms) if (min_ms..=max_ms).contains(&ms) => Ok(()),
+            Some(_) => Err(format!("{name}: `{value}` is not within {min_ms}ms to {}s", max_ms / 1000)),
+            None => Err(format!("{name}: `{value}` is no duration, such as 500ms, 30s or 5m")),
+        },
         Kind::OneOf(words) if words.contains(&value) => Ok(()),
         Kind::OneOf(words) => Err(format!("{name}: `{value}` is none of {}", words.join(", "))),
     }
+}
+
+fn milliseconds(text: &str) -> Option<u64> {
+    calendar::parse_duration(text)?.try_into().ok()
 }
 
 /// The names in `path` when it has the form of `template`.

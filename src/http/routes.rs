@@ -1,8 +1,10 @@
 //! The table of routes: method, path, who may ask, parameters and words of each. Requests are matched against it, the
 //! OpenAPI description is made from it, and verbs name their rows of it.
 
+use super::console::{self, LIMIT, OFFSET, SEARCH};
 use super::query_string::encoded;
 pub use super::request::{Call, call, find};
+use super::workers::{self, DELAY, TIME_TO_LIVE};
 use crate::auth::Role;
 use crate::documents::{self, Document, Shape};
 
@@ -20,6 +22,26 @@ pub enum Operation {
     PurgeQueue,
     Clients,
     KickClient,
+    QueueHistory,
+    DeclareQueue,
+    DeleteQueue,
+    TakeFromQueue,
+    TakeByTopic,
+    Acknowledge,
+    Reject,
+    Release,
+    ExtendLease,
+    LatestReadings,
+    Caller,
+    Doctor,
+    Configuration,
+    CheckConfig,
+    TestAcl,
+    TestIngest,
+    AddUser,
+    ChangePassword,
+    RemoveUser,
+    AcknowledgeLosses,
     Losses,
     Denials,
     AclLines,
@@ -79,7 +101,15 @@ impl Access {
 pub enum Kind {
     Text,
     Flag,
-    Integer { min: u64, max: u64 },
+    Integer {
+        min: u64,
+        max: u64,
+    },
+    /// Such as `500ms` or `2m`.
+    Duration {
+        min_ms: u64,
+        max_ms: u64,
+    },
     OneOf(&'static [&'static str]),
 }
 
@@ -90,6 +120,14 @@ pub struct Parameter {
     pub kind: Kind,
     pub required: bool,
     pub summary: &'static str,
+}
+
+impl Parameter {
+    /// The same parameter, taking another kind of value.
+    #[must_use]
+    pub const fn of(self, kind: Kind) -> Self {
+        Self { kind, ..self }
+    }
 }
 
 /// What an answer holds.
@@ -132,7 +170,7 @@ const SINCE: Parameter = text("since", "From this moment on: 1h (ago), RFC 3339,
 const UNTIL: Parameter = text("until", "Before this moment");
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter");
 const WHERE: Parameter = text("where", "Condition such as value >= 25 and unit = 'C'");
-const QUEUE_KIND: Parameter = Parameter {
+pub(super) const QUEUE_KIND: Parameter = Parameter {
     name: "kind",
     kind: Kind::OneOf(&["queue", "session"]),
     required: false,
@@ -170,8 +208,14 @@ pub(super) const fn json<D: Document>(
 }
 
 /// The parts of the table.
-static TABLES: &[&[Route]] =
-    &[ROUTES, super::admission::ROUTES, super::influx::ROUTES, super::uplinks::ROUTES];
+static TABLES: &[&[Route]] = &[
+    ROUTES,
+    console::ROUTES,
+    workers::ROUTES,
+    super::admission::ROUTES,
+    super::influx::ROUTES,
+    super::uplinks::ROUTES,
+];
 
 /// All routes.
 pub fn routes() -> impl Iterator<Item = &'static Route> {
@@ -183,7 +227,7 @@ static ROUTES: &[Route] = &[
         operation: Operation::Page,
         path: "/",
         name: "page",
-        summary: "The page for people: status, queues, losses, latest values, a chart",
+        summary: "The console: readings, queues, clients and health",
         answer: Answer::Html,
         ..PLAIN
     },
@@ -227,12 +271,26 @@ static ROUTES: &[Route] = &[
         "This description",
     ),
     json::<documents::Status>(Operation::Status, "/api/v1/status", "status", "How the gateway is"),
-    json::<Vec<documents::Queue>>(
-        Operation::Queues,
-        "/api/v1/queues",
-        "queues",
-        "Queues, sessions and collections, the fullest first",
-    ),
+    Route {
+        parameters: &[
+            text("kind", "Only this kind; messages is all but collections").of(Kind::OneOf(&[
+                "queue",
+                "session",
+                "collection",
+                "messages",
+            ])),
+            text("order", "Sort order [default: fill]").of(Kind::OneOf(&["fill", "rate", "oldest", "name"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        ..json::<Vec<documents::Queue>>(
+            Operation::Queues,
+            "/api/v1/queues",
+            "queues",
+            "Queues, sessions and collections, the fullest first",
+        )
+    },
     Route {
         operation: Operation::PeekQueue,
         path: "/api/v1/queues/{queue}/messages",
@@ -264,12 +322,20 @@ static ROUTES: &[Route] = &[
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..PLAIN
     },
-    json::<Vec<documents::Client>>(
-        Operation::Clients,
-        "/api/v1/clients",
-        "clients",
-        "The clients that are connected",
-    ),
+    Route {
+        parameters: &[
+            text("order", "Sort order").of(Kind::OneOf(&["name", "rate", "newest"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        ..json::<Vec<documents::Client>>(
+            Operation::Clients,
+            "/api/v1/clients",
+            "clients",
+            "The clients that are connected",
+        )
+    },
     Route {
         operation: Operation::KickClient,
         method: "DELETE",
@@ -367,6 +433,8 @@ static ROUTES: &[Route] = &[
                 required: false,
                 summary: "Keep it as the topic's last known value [default: false]",
             },
+            TIME_TO_LIVE,
+            DELAY,
         ],
         body: Some("The payload, any bytes"),
         answer: Answer::Json(documents::Published::SHAPE),

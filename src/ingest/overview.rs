@@ -21,17 +21,18 @@ pub fn collection(store: &SeriesStore, collector: &Collector, name: &str) -> Opt
         return None;
     }
     let series = store.series().filter(|(_, series)| &*series.collection == name).take(LISTED_MAX);
-    let series = series.map(|(_, series)| {
-        let Extent { readings, bytes, chunks, first, last, .. } = series.extent;
+    let series = series.map(|(id, series)| {
+        let Extent { readings, bytes, chunks, first, last, .. } = store.extent_with_tail(id);
         let tags = series.origin.iter().flat_map(|origin| &origin.tags);
         Series {
             topic: series.origin.as_ref().map(|origin| origin.topic.to_string()),
             tags: tags.map(|(tag, value)| (tag.to_string(), value.to_string())).collect(),
             readings,
+            unflushed: readings - series.extent.readings,
             bytes,
             chunks,
-            first: (chunks > 0).then_some(first),
-            last: (chunks > 0).then_some(last),
+            first: (readings > 0).then_some(first),
+            last: (readings > 0).then_some(last),
         }
     });
     let (series, errors) = (Some(series.collect()), Some(errors(collector, name)));
@@ -53,12 +54,12 @@ fn errors(collector: &Collector, name: &str) -> ErrorLane {
 fn summary(store: &SeriesStore, collector: &Collector, name: &str) -> Collection {
     let mut all = Extent::default();
     let mut count = 0u64;
-    for (_, series) in store.series().filter(|(_, series)| &*series.collection == name) {
-        let extent = series.extent;
+    for (id, _) in store.series().filter(|(_, series)| &*series.collection == name) {
+        let extent = store.extent_with_tail(id);
         count += 1;
-        if extent.chunks > 0 {
-            all.first = if all.chunks == 0 { extent.first } else { all.first.min(extent.first) };
-            all.last = if all.chunks == 0 { extent.last } else { all.last.max(extent.last) };
+        if extent.readings > 0 {
+            all.first = if all.readings == 0 { extent.first } else { all.first.min(extent.first) };
+            all.last = if all.readings == 0 { extent.last } else { all.last.max(extent.last) };
         }
         all.readings += extent.readings;
         all.bytes += extent.bytes;
@@ -69,8 +70,8 @@ fn summary(store: &SeriesStore, collector: &Collector, name: &str) -> Collection
         readings: all.readings,
         bytes: all.bytes,
         chunks: all.chunks,
-        first: (all.chunks > 0).then_some(all.first),
-        last: (all.chunks > 0).then_some(all.last),
+        first: (all.readings > 0).then_some(all.first),
+        last: (all.readings > 0).then_some(all.last),
         series_count: count,
         unflushed: store.pending_of(name),
         shared: store.shared_of(name),

@@ -181,7 +181,7 @@ pub(super) enum State {
 pub struct Connection {
     pub peer: Peer,
     pub(super) state: State,
-    pub(super) version: ProtocolVersion,
+    pub(crate) version: ProtocolVersion,
     pub(super) version5: Option<Box<Version5>>,
     /// The peer is a bridge: what it publishes is not sent back to it.
     pub(super) bridge: bool,

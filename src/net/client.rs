@@ -1,19 +1,38 @@
-//! The verbs' way to the running gateway: the HTTP API over the control socket.
+//! The verbs' way to a running gateway: its HTTP API, over the control socket or at a URL.
 
-use std::io;
-use std::path::Path;
+use std::fmt;
+use std::io::{self, Read as _};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::Request;
-use hyper::body::Bytes;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
+use hyper::{Request, Uri, header};
 use hyper_util::rt::TokioIo;
-use tokio::net::UnixStream;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::runtime::Runtime;
+use tokio_rustls::TlsConnector;
 
-/// The gateway answers within this, or is taken for unreachable.
+use super::clock::Clock;
+use crate::cli::remote::Remote;
+use crate::config::{ConfigSource, TlsFiles};
+use crate::documents;
+use crate::tls::ClientCertificates;
+
+/// A gateway accepts a connection and answers a plain question within this, or counts as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(10);
-const BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
+const BODY_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+type Sender = http1::SendRequest<Full<Bytes>>;
 
 /// Lets time pass before the gateway is asked again.
 #[expect(clippy::disallowed_methods, reason = "a verb's process has nothing else to do meanwhile")]
@@ -21,146 +40,306 @@ pub fn pause(time: Duration) {
     std::thread::sleep(time);
 }
 
-/// Status and body of the gateway's answer to `GET path`.
-///
-/// # Errors
-/// No gateway answers on the socket.
-pub fn get(socket: &Path, path: &str) -> io::Result<(u16, String)> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        tokio::time::timeout(TIMEOUT, ask(socket, path))
-            .await
-            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer within 10 s"))?
-    })
+/// One gateway. Each request has a connection of its own.
+pub struct Client {
+    way: Way,
+    authorization: Option<String>,
 }
 
-async fn ask(socket: &Path, path: &str) -> io::Result<(u16, String)> {
-    let stream = UnixStream::connect(socket).await?;
-    let (mut sender, connection) =
-        http1::handshake::<_, Empty<Bytes>>(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    let request = Request::get(path)
-        .header(hyper::header::HOST, "localhost")
-        .body(Empty::new())
-        .map_err(io::Error::other)?;
-    let asked = async {
-        let response = sender.send_request(request).await.map_err(io::Error::other)?;
-        let status = response.status().as_u16();
-        let body =
-            Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await.map_err(io::Error::other)?;
-        let text = String::from_utf8_lossy(&body.to_bytes()).into_owned();
-        // The connection must not end before the answer is whole.
-        drop(sender);
-        Ok((status, text))
-    };
-    let (answer, served) = tokio::join!(asked, connection);
-    match answer {
-        Ok(answer) => Ok(answer),
-        Err(error) => Err(served.map_or_else(io::Error::other, |()| error)),
-    }
+enum Way {
+    Socket(PathBuf),
+    Network { url: Url, tls: Option<Arc<ClientConfig>> },
+}
+
+#[derive(PartialEq, Eq, Debug)]
+struct Url {
+    is_secure: bool,
+    authority: String,
+    /// Without the brackets of an IPv6 address.
+    host: String,
+    port: u16,
+    /// The path under which a reverse proxy serves the gateway.
+    prefix: String,
 }
 
 /// The body of an answer, read as it comes.
 #[derive(Debug)]
 pub struct Body {
-    runtime: tokio::runtime::Runtime,
-    body: hyper::body::Incoming,
+    runtime: Runtime,
+    body: Incoming,
     /// The connection lives as long as it.
-    _sender: http1::SendRequest<Empty<Bytes>>,
+    _sender: Sender,
     rest: Bytes,
+    patience: Duration,
 }
 
-/// Asks `GET path`; answers the status and the body. There is no limit of time once the answer has begun.
-///
-/// # Errors
-/// No gateway answers on the socket.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a verb's process has this one connection, which its runtime drives"
-)]
-pub fn read(socket: &Path, path: &str) -> io::Result<(u16, Body)> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (response, sender) = runtime.block_on(async {
-        let stream = UnixStream::connect(socket).await?;
-        let (mut sender, connection) =
-            http1::handshake::<_, Empty<Bytes>>(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        tokio::spawn(connection);
-        let request = Request::get(path)
-            .header(hyper::header::HOST, "localhost")
-            .body(Empty::new())
-            .map_err(io::Error::other)?;
-        let response = sender.send_request(request).await.map_err(io::Error::other)?;
-        Ok::<_, io::Error>((response, sender))
-    })?;
-    let status = response.status().as_u16();
-    Ok((status, Body { runtime, body: response.into_body(), _sender: sender, rest: Bytes::new() }))
+impl Url {
+    fn parse(text: &str) -> Result<Self, String> {
+        if text.contains('@') {
+            return Err("--url: a user or password does not belong in the URL; use --user".to_owned());
+        }
+        Self::read(text.trim()).ok_or_else(|| format!("--url: `{text}` is not of the form https://HOST:PORT"))
+    }
+
+    fn read(text: &str) -> Option<Self> {
+        let uri: Uri = text.parse().ok()?;
+        let (is_secure, usual_port) = match uri.scheme_str()? {
+            "https" => (true, 443),
+            "http" => (false, 80),
+            _ => return None,
+        };
+        let (authority, host) = (uri.authority()?.as_str(), uri.host().filter(|host| !host.is_empty())?);
+        Some(Self {
+            is_secure,
+            authority: authority.to_owned(),
+            host: host.trim_matches(['[', ']']).to_owned(),
+            port: if authority == host { usual_port } else { uri.port_u16()? },
+            prefix: uri.path().trim_end_matches('/').to_owned(),
+        })
+    }
+}
+
+impl Client {
+    /// The gateway on this machine.
+    #[must_use]
+    pub const fn local(socket: PathBuf) -> Self {
+        Self { way: Way::Socket(socket), authorization: None }
+    }
+
+    /// The gateway at `url`.
+    ///
+    /// # Errors
+    /// The URL or a certificate file is wrong.
+    pub fn remote(
+        url: &str,
+        remote: &Remote,
+        login: Option<&(String, String)>,
+        files: &dyn ConfigSource,
+    ) -> Result<Self, String> {
+        let url = Url::parse(url)?;
+        let tls = url.is_secure.then(|| tls_config(remote, files)).transpose()?;
+        let encoded = login.map(|(user, password)| BASE64_STANDARD.encode(format!("{user}:{password}")));
+        Ok(Self {
+            way: Way::Network { url, tls },
+            authorization: encoded.map(|text| format!("Basic {text}")),
+        })
+    }
+
+    /// The control socket, when that is the way.
+    #[must_use]
+    pub fn socket(&self) -> Option<&Path> {
+        if let Way::Socket(socket) = &self.way { Some(socket) } else { None }
+    }
+
+    /// True when requests leave this machine unencrypted.
+    #[must_use]
+    pub fn is_exposed(&self) -> bool {
+        let Way::Network { url, tls: None } = &self.way else { return false };
+        url.host != "localhost" && !url.host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    }
+
+    /// Status and body of the answer to `GET target`, which must come promptly.
+    ///
+    /// # Errors
+    /// No gateway answers.
+    pub fn get(&self, target: &str) -> io::Result<(u16, String)> {
+        let (status, body) = self.exchange("GET", target, &[], TIMEOUT)?;
+        Ok((status, body.text()?))
+    }
+
+    /// The JSON at `target`.
+    ///
+    /// # Errors
+    /// Why there is none, as a sentence about the gateway.
+    pub fn document(&self, target: &str) -> Result<Value, String> {
+        match self.get(target) {
+            Ok((200, body)) => serde_json::from_str(&body).map_err(|_| "its answer is not JSON".to_owned()),
+            Ok((status, body)) => Err(refusal(status, &body)),
+            Err(error) => Err(format!("none answers on {self}: {error}; is it running?")),
+        }
+    }
+
+    /// Sends a request. Once the gateway has accepted the connection, it may take its time.
+    ///
+    /// # Errors
+    /// No gateway answers.
+    pub fn send(&self, method: &str, target: &str, body: &[u8]) -> io::Result<(u16, Body)> {
+        self.exchange(method, target, body, Duration::MAX)
+    }
+
+    /// Passes the answer on as it comes. Answers the status, and the whole body when that is not 200.
+    ///
+    /// # Errors
+    /// No gateway answers, the answer breaks off, or `piece` fails.
+    pub fn stream(
+        &self,
+        method: &str,
+        target: &str,
+        piece: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<(u16, String)> {
+        let (status, mut body) = self.send(method, target, &[])?;
+        if status != 200 {
+            return Ok((status, body.text()?));
+        }
+        while let Some(bytes) = body.next_piece()? {
+            piece(&bytes)?;
+        }
+        Ok((status, String::new()))
+    }
+
+    fn exchange(
+        &self,
+        method: &str,
+        target: &str,
+        body: &[u8],
+        patience: Duration,
+    ) -> io::Result<(u16, Body)> {
+        let (host, prefix) = match &self.way {
+            Way::Socket(_) => ("localhost", ""),
+            Way::Network { url, .. } => (url.authority.as_str(), url.prefix.as_str()),
+        };
+        let mut request =
+            Request::builder().method(method).uri(format!("{prefix}{target}")).header(header::HOST, host);
+        if let Some(authorization) = &self.authorization {
+            request = request.header(header::AUTHORIZATION, authorization);
+        }
+        let request = request.body(Full::from(body.to_vec())).map_err(io::Error::other)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let mut sender = within(&runtime, TIMEOUT, self.connect(&runtime))??;
+        let response = within(&runtime, patience, sender.send_request(request))?
+            .map_err(|error| self.explained(&error))?;
+        let (status, body) = (response.status().as_u16(), response.into_body());
+        Ok((status, Body { runtime, body, _sender: sender, rest: Bytes::new(), patience }))
+    }
+
+    async fn connect(&self, runtime: &Runtime) -> io::Result<Sender> {
+        let stream: Box<dyn Stream> = match &self.way {
+            Way::Socket(socket) => Box::new(UnixStream::connect(socket).await?),
+            Way::Network { url, tls } => {
+                let stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+                // A gateway that loses power must not hold up a verb for ever.
+                rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
+                rustix::net::sockopt::set_tcp_keepidle(&stream, TIMEOUT)?;
+                rustix::net::sockopt::set_tcp_keepintvl(&stream, TIMEOUT)?;
+                match tls {
+                    Some(config) => Box::new(secure(stream, &url.host, config).await?),
+                    None => Box::new(stream),
+                }
+            }
+        };
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        runtime.spawn(connection);
+        Ok(sender)
+    }
+
+    fn explained(&self, error: &hyper::Error) -> io::Error {
+        let cause = std::error::Error::source(error).map(|cause| format!(": {cause}")).unwrap_or_default();
+        let is_plain = matches!(self.way, Way::Network { tls: None, .. });
+        io::Error::other(format!("{error}{cause}{}", if is_plain { "; does it want https://?" } else { "" }))
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.way {
+            Way::Socket(socket) => socket.display().fmt(f),
+            Way::Network { url, .. } => {
+                write!(f, "http{}://{}{}", if url.is_secure { "s" } else { "" }, url.authority, url.prefix)
+            }
+        }
+    }
+}
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+impl Body {
+    /// All of it.
+    ///
+    /// # Errors
+    /// It breaks off.
+    pub fn text(self) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        self.take(BODY_BYTES_MAX).read_to_end(&mut bytes)?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    fn next_piece(&mut self) -> io::Result<Option<Bytes>> {
+        let frame = within(&self.runtime, self.patience, self.body.frame())?;
+        Ok(frame.transpose().map_err(io::Error::other)?.map(|frame| frame.into_data().unwrap_or_default()))
+    }
 }
 
 impl io::Read for Body {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
-            let Some(frame) = self.runtime.block_on(self.body.frame()) else { return Ok(0) };
-            self.rest = frame.map_err(io::Error::other)?.into_data().unwrap_or_default();
+            let Some(piece) = self.next_piece()? else { return Ok(0) };
+            self.rest = piece;
         }
-        let len = out.len().min(self.rest.len());
-        let now = self.rest.split_to(len);
-        if let Some(to) = out.get_mut(..len) {
-            to.copy_from_slice(&now);
-        }
-        Ok(len)
+        let piece = self.rest.split_to(out.len().min(self.rest.len()));
+        piece.as_ref().read(out)
     }
 }
 
-/// Sends a request without a body and passes the answer on as it comes. Answers the status, and the whole body when
-/// that is not 200. There is no limit of time once the answer has begun.
-///
-/// # Errors
-/// No gateway answers on the socket, the answer breaks off, or `piece` fails.
-pub fn stream(
-    socket: &Path,
-    method: &str,
-    path: &str,
-    piece: &mut dyn FnMut(&[u8]) -> io::Result<()>,
-) -> io::Result<(u16, String)> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let stream = tokio::time::timeout(TIMEOUT, UnixStream::connect(socket))
-            .await
-            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer within 10 s"))??;
-        let (mut sender, connection) =
-            http1::handshake::<_, Empty<Bytes>>(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(hyper::header::HOST, "localhost")
-            .body(Empty::new())
-            .map_err(io::Error::other)?;
-        let asked = async {
-            let mut response = sender.send_request(request).await.map_err(io::Error::other)?;
-            let status = response.status().as_u16();
-            let mut refusal = Vec::new();
-            while let Some(frame) = response.body_mut().frame().await {
-                let frame = frame.map_err(io::Error::other)?;
-                let Some(data) = frame.data_ref() else { continue };
-                if status == 200 {
-                    piece(data)?;
-                } else if refusal.len() < BODY_BYTES_MAX {
-                    refusal.extend_from_slice(data);
-                }
-            }
-            drop(sender);
-            Ok((status, String::from_utf8_lossy(&refusal).into_owned()))
-        };
-        tokio::pin!(connection);
-        tokio::pin!(asked);
-        let mut ended = false;
-        loop {
-            tokio::select! {
-                answer = &mut asked => return answer,
-                served = &mut connection, if !ended => {
-                    ended = true;
-                    served.map_err(io::Error::other)?;
-                }
-            }
-        }
+/// The reason in an answer other than 200.
+#[must_use]
+pub fn refusal(status: u16, body: &str) -> String {
+    let why = serde_json::from_str::<documents::Error>(body).unwrap_or_default().error;
+    match status {
+        401 => "login refused: check --user and its password".to_owned(),
+        _ if why.is_empty() => format!("the answer has HTTP status {status} and is not a gateway's"),
+        _ => why.replace(char::is_control, " "),
+    }
+}
+
+fn within<T>(runtime: &Runtime, time: Duration, work: impl Future<Output = T>) -> io::Result<T> {
+    let done = runtime.block_on(async { tokio::time::timeout(time, work).await });
+    done.map_err(|_| {
+        io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} s", time.as_secs()))
     })
+}
+
+async fn secure(
+    stream: TcpStream,
+    host: &str,
+    config: &Arc<ClientConfig>,
+) -> io::Result<impl Stream + use<>> {
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    TlsConnector::from(Arc::clone(config)).connect(name, stream).await.map_err(|error| {
+        let hint = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) => "check --ca and the name in the URL",
+            _ => "does this port speak TLS?",
+        };
+        io::Error::other(format!("TLS: {error}; {hint}"))
+    })
+}
+
+fn tls_config(remote: &Remote, files: &dyn ConfigSource) -> Result<Arc<ClientConfig>, String> {
+    let cert = remote.certificate.clone().unwrap_or_default();
+    let key = remote.key.clone().unwrap_or_else(|| cert.clone());
+    let named = TlsFiles { cert, key, ca: remote.ca.clone(), ..TlsFiles::default() };
+    let certificates = ClientCertificates::load(&named, files).map_err(|errors| {
+        errors.iter().map(|error| format!("--{}: {error}", error.key)).collect::<Vec<_>>().join("\n")
+    })?;
+    certificates.into_config(Clock::start().now().wall, files).map(Arc::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_are_read_or_refused() {
+        for (text, expected) in [
+            ("https://gw.example", ("gw.example", 443, "")),
+            (" HTTP://gw.example:8380/ ", ("gw.example", 8380, "")),
+            ("https://[::1]:8443/plant/7/", ("::1", 8443, "/plant/7")),
+        ] {
+            let url = Url::parse(text).unwrap();
+            assert_eq!((url.host.as_str(), url.port, url.prefix.as_str()), expected);
+        }
+        for text in ["", "gw:8380", "mqtt://gw", "https://", "https://gw:99999", "https://ann:secret@gw"] {
+            assert!(!Url::parse(text).unwrap_err().contains("secret"), "{text}");
+        }
+    }
 }

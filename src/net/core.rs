@@ -28,6 +28,7 @@ use super::guard::{self, Guard};
 use super::http::BODIES_MAX;
 use super::http::followers::Followers;
 use super::http::places::Rooms;
+use super::loss_log::LossLog;
 use super::reload::Reloader;
 use super::socket::departures::Departures;
 use super::socket::farewell;
@@ -79,6 +80,7 @@ pub(super) struct Core {
     /// Who follows topics.
     pub followers: Followers,
     pub guard: Guard,
+    pub loss_log: LossLog,
     reloader: RefCell<Option<Rc<Reloader>>>,
     /// Reads that brought something since the last round.
     reads: Cell<u32>,
@@ -129,6 +131,7 @@ impl Core {
             kept: RefCell::new(HashMap::new()),
             followers: Followers::default(),
             guard,
+            loss_log: LossLog::default(),
             reloader: RefCell::new(None),
             reads: Cell::new(0),
             wake: Notify::new(),
@@ -241,6 +244,7 @@ impl Core {
         if !readings.is_empty() {
             self.series.request(readings);
         }
+        self.loss_log.look(self);
         self.followers.tell(&self.gateway);
         guard::record_denials(self, None);
         loop {

@@ -12,11 +12,13 @@ mod guard;
 mod http;
 mod identity;
 pub mod log;
+mod loss_log;
 mod process;
 mod reload;
 mod socket;
 mod stores;
 mod systemd;
+pub mod target;
 mod time_sync;
 mod uplink;
 

@@ -74,6 +74,11 @@ impl Reloader {
         })
     }
 
+    /// Where the settings come from, and the configuration as it was last loaded.
+    pub fn loaded(&self) -> (SettingsSource, Config) {
+        (self.source.clone(), self.current.borrow().config.clone())
+    }
+
     /// Serves SIGHUP and watches the certificates for as long as the core lives.
     ///
     /// # Errors

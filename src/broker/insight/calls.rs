@@ -149,6 +149,10 @@ impl Broker {
             retained: self.retained.len(),
             retained_bytes: self.retained.bytes(),
             queued: queues().map(Queue::owed_copies).sum(),
+            waiting: queues()
+                .filter(|queue| queue.kind() != QueueKind::Collection)
+                .map(Queue::owed_copies)
+                .sum(),
             memory_bytes: self.memory.get(),
             persisted: self.ledger.persisted(),
             commits: self.ledger.commits,
@@ -188,6 +192,13 @@ impl Broker {
         let in_flight = queue.map_or(0, |queue| queue.in_flight.len());
         let entries = queue.into_iter().flat_map(Queue::entries).enumerate();
         entries.map(move |(at, entry)| (&**entry.held, at < in_flight, entry.redelivered))
+    }
+
+    /// An operator has seen the losses of one queue, or of all.
+    pub fn acknowledge_losses(&mut self, now: Now, queue: Option<&str>) {
+        for record in self.losses.acknowledge(queue) {
+            self.ledger.touch_soon(now.mono, record);
+        }
     }
 
     /// What was lost, queue by queue.
@@ -230,6 +241,13 @@ fn status_of(queue: &Queue) -> QueueStatus {
         messages_max: queue.bounds.messages_max,
         bytes_max: queue.bounds.bytes_max,
         overflow: queue.bounds.overflow,
+        declared_limits: queue.named().map_or([None; 2], |named| {
+            let settings = named.settings();
+            [
+                Some(queue.ready_len() as u64).zip(settings.ready_max),
+                Some(named.ready_bytes).zip(settings.ready_bytes_max),
+            ]
+        }),
         oldest_received_at: oldest(queue),
         dropped: queue.dropped,
         entered: queue.entered,

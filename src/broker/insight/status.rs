@@ -19,6 +19,8 @@ pub struct BrokerStatus {
     pub retained_bytes: u64,
     /// Copies waiting or in flight in all queues, at-most-once ones excluded: nobody settles those.
     pub queued: u64,
+    /// The same without readings on their way into a collection: what waits for a client.
+    pub waiting: u64,
     pub memory_bytes: u64,
     pub persisted: BatchNumber,
     pub commits: u64,
@@ -48,6 +50,8 @@ pub struct QueueStatus {
     pub bytes: u64,
     pub messages_max: u32,
     pub bytes_max: u64,
+    /// Ready messages and their bytes, each with the limit that the queue was declared with.
+    pub declared_limits: [Option<(u64, u64)>; 2],
     pub overflow: Overflow,
     /// When the gateway received the oldest message that waits.
     pub oldest_received_at: Option<Wall>,

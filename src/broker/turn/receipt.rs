@@ -21,6 +21,8 @@ pub struct LossReceipt {
     pub queue: Box<str>,
     pub reason: LossReason,
     pub messages: u64,
+    /// Of these, the messages that no operator has acknowledged.
+    pub unacknowledged: u64,
     pub bytes: u64,
     /// Row key of the first and the last message lost; 0 for one that never reached flash.
     pub first_key: RowKey,
@@ -74,10 +76,23 @@ impl Losses {
         };
         if let Some(receipt) = self.receipts.get_mut(&number) {
             receipt.messages += run.messages;
+            receipt.unacknowledged += run.messages;
             receipt.bytes += run.bytes;
             (receipt.last_key, receipt.last_received_at) = run.last;
         }
         changed.push(RecordKey::Loss(number));
+        changed
+    }
+
+    /// Acknowledges the receipts of one queue, or all; answers the records that changed.
+    pub fn acknowledge(&mut self, queue: Option<&str>) -> Vec<RecordKey> {
+        let mut changed = Vec::new();
+        for (number, receipt) in &mut self.receipts {
+            if receipt.unacknowledged > 0 && queue.is_none_or(|queue| *queue == *receipt.queue) {
+                receipt.unacknowledged = 0;
+                changed.push(RecordKey::Loss(*number));
+            }
+        }
         changed
     }
 
@@ -101,6 +116,7 @@ impl Losses {
             receipt.last_key.0,
             receipt.first_received_at.0,
             receipt.last_received_at.0,
+            receipt.unacknowledged,
         ] {
             put_integer(&mut out, value);
         }
@@ -122,6 +138,8 @@ impl Losses {
             last_key: RowKey(reader.integer()?),
             first_received_at: Wall(reader.integer()?),
             last_received_at: Wall(reader.integer()?),
+            // Older records end before this.
+            unacknowledged: reader.integer().unwrap_or(0),
         };
         self.receipts.insert(number, receipt);
         self.numbers.insert((queue, reason), number);
@@ -136,6 +154,7 @@ impl Losses {
             queue: queue.into(),
             reason,
             messages: 0,
+            unacknowledged: 0,
             bytes: 0,
             first_key: run.first.0,
             last_key: run.last.0,
@@ -158,12 +177,16 @@ impl Losses {
                 let rest = self.next;
                 self.next = self.next.wrapping_add(1);
                 self.numbers.insert((Box::from("*"), old.reason), rest);
-                self.receipts.insert(rest, LossReceipt { queue: "*".into(), messages: 0, bytes: 0, ..old });
+                self.receipts.insert(
+                    rest,
+                    LossReceipt { queue: "*".into(), messages: 0, unacknowledged: 0, bytes: 0, ..old },
+                );
                 rest
             }
         };
         if let Some(receipt) = self.receipts.get_mut(&rest) {
             receipt.messages += old.messages;
+            receipt.unacknowledged += old.unacknowledged;
             receipt.bytes += old.bytes;
             receipt.last_key = receipt.last_key.max(old.last_key);
             receipt.last_received_at = receipt.last_received_at.max(old.last_received_at);

@@ -64,7 +64,10 @@ fn what_is_wrong_is_told_with_what_to_do() {
     let mut config = config(&scratch);
     config.auth.acl_file = Some(acl.clone());
     let mut status = status();
-    status["warnings"] = json!(["the clock is not trusted: times are estimates", "session s is 90 % full"]);
+    status["problems"] = json!([
+        { "subject": "clock", "what": "the clock is not trusted: times are estimates" },
+        { "subject": "queue", "what": "session s is 90 % full", "advice": "purge it" },
+    ]);
     status["denied"] = json!({ "login": 2, "publish": 0 });
     status["uptime_s"] = json!(86_400 / 2);
     status["flash"]["bytes_written"] = json!(5u64 << 30);
@@ -84,7 +87,7 @@ fn what_is_wrong_is_told_with_what_to_do() {
         format!("PROBLEM  auth.acl_file: mode 644, everybody may use it: chmod o= {shown}"),
         format!("PROBLEM  rights: {shown}:3: `topic in/#` is for ada, but there is no auth.password_file"),
         format!("note     rights: {shown}:1: `topic read #` matched nothing since the rules were read"),
-        "PROBLEM  gateway: session s is 90 % full".to_owned(),
+        "PROBLEM  gateway: session s is 90 % full; purge it".to_owned(),
         "PROBLEM  rights: 2 times denied to login, see /api/v1/denials and gatewayd acl test".to_owned(),
         "PROBLEM  write rate: 10GiB a day as it goes now of 8GiB (storage.bytes_per_day_budget): commits will be \
          spread; send less with QoS 1, or raise the budget if the flash can take it"

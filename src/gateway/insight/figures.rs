@@ -131,6 +131,8 @@ pub struct ClassFigures {
     pub oldest_ms: u64,
     /// How full the fullest is: 0 to 1 of its bound in messages or bytes.
     pub fill_max: f64,
+    /// Queues at their bound.
+    pub full: u64,
 }
 
 impl Gateway {
@@ -200,6 +202,7 @@ impl Gateway {
         for queue in self.broker.queue_status() {
             let Some((_, class)) = all.iter_mut().find(|(kind, _)| *kind == queue.kind) else { continue };
             class.queues += 1;
+            class.full += u64::from(is_full(&queue));
             class.ready += queue.ready as u64;
             class.in_flight += queue.in_flight as u64;
             class.bytes += queue.bytes;
@@ -215,7 +218,16 @@ impl Gateway {
 #[expect(clippy::cast_precision_loss, reason = "a ratio that is shown")]
 pub fn fill(queue: &QueueStatus) -> f64 {
     let messages = f64::from(queue.messages) / f64::from(queue.messages_max.max(1));
-    messages.max(queue.bytes as f64 / queue.bytes_max.max(1) as f64)
+    let others = queue.declared_limits.into_iter().flatten().chain([(queue.bytes, queue.bytes_max)]);
+    others.map(|(used, limit)| used as f64 / limit.max(1) as f64).fold(messages, f64::max)
+}
+
+/// True when the queue has no room for one more message of its mean size.
+pub(super) fn is_full(queue: &QueueStatus) -> bool {
+    let Some(mean_bytes) = queue.bytes.checked_div(u64::from(queue.messages)) else { return false };
+    let [_, declared_bytes] = queue.declared_limits;
+    let mut sizes = declared_bytes.into_iter().chain([(queue.bytes, queue.bytes_max)]);
+    fill(queue) >= 1.0 || sizes.any(|(used, limit)| used + mean_bytes > limit)
 }
 
 /// How long the oldest message of a queue has waited, milliseconds.

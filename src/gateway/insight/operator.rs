@@ -3,10 +3,11 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
-use crate::auth::{Acl, Denial};
+use crate::auth::{Acl, Denial, Identity, Resource, Right};
 use crate::broker::QueueKind;
 use crate::documents::{self, AclLines, QueuedMessage};
 use crate::gateway::{Gateway, Ticket};
+use crate::message::Message;
 use crate::time::Now;
 
 /// Bytes of a payload that are shown.
@@ -14,31 +15,50 @@ const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 
 impl Gateway {
     /// Up to `limit` messages of a queue or session, in the order in which they leave; `None` when there is none of
-    /// that name. `kind` is `queue` or `session`.
+    /// that name. `kind` is `queue` or `session`. With a `reader`, only messages that the ACL lets that user read.
     #[must_use]
-    pub fn peek(&self, name: &str, kind: Option<&str>, limit: usize) -> Option<Vec<QueuedMessage>> {
+    pub fn peek(
+        &self,
+        name: &str,
+        kind: Option<&str>,
+        limit: usize,
+        reader: Option<Identity<'_>>,
+    ) -> Option<Vec<QueuedMessage>> {
         let index = self.broker.find_queue(name, kind_of(kind))?;
-        let messages = self.broker.peek(index).take(limit).map(|(held, in_flight, redelivered)| {
-            let message = &held.message;
-            let shown = message.body.get(..PAYLOAD_BYTES_MAX).unwrap_or(&message.body);
-            let (payload, encoding) = match std::str::from_utf8(shown) {
-                Ok(text) => (text.to_owned(), None),
-                Err(_) => (BASE64_STANDARD.encode(shown), Some("base64".to_owned())),
-            };
-            QueuedMessage {
-                address: message.address.to_string(),
-                payload,
-                encoding,
-                payload_bytes: message.body.len(),
-                received_at_ms: message.received_at.0,
-                received_trusted: message.received_trusted,
-                assurance: message.assurance.code(),
-                retain: message.retain,
-                in_flight,
-                redelivered,
-                sequence: held.key().0,
-            }
-        });
+        let is_session = self.broker.queue_facts(index).is_none();
+        let is_readable = |message: &Message| {
+            self.acl.as_ref().zip(reader).is_none_or(|(acl, reader)| {
+                let may_open = if is_session {
+                    acl.may_read(reader, &message.address)
+                } else {
+                    acl.may_use(reader, Resource::Queue, Right::Read, name)
+                };
+                may_open && message.shared_addresses().all(|topic| acl.may_read(reader, topic))
+            })
+        };
+        let oldest = self.broker.peek(index).take(limit);
+        let messages =
+            oldest.filter(|(held, ..)| is_readable(&held.message)).map(|(held, in_flight, redelivered)| {
+                let message = &held.message;
+                let shown = message.body.get(..PAYLOAD_BYTES_MAX).unwrap_or(&message.body);
+                let (payload, encoding) = match std::str::from_utf8(shown) {
+                    Ok(text) => (text.to_owned(), None),
+                    Err(_) => (BASE64_STANDARD.encode(shown), Some("base64".to_owned())),
+                };
+                QueuedMessage {
+                    address: message.address.to_string(),
+                    payload,
+                    encoding,
+                    payload_bytes: message.body.len(),
+                    received_at_ms: message.received_at.0,
+                    received_trusted: message.received_trusted,
+                    assurance: message.assurance.code(),
+                    retain: message.retain,
+                    in_flight,
+                    redelivered,
+                    sequence: held.key().0,
+                }
+            });
         Some(messages.collect())
     }
 
@@ -101,6 +121,6 @@ impl Gateway {
     }
 }
 
-fn kind_of(name: Option<&str>) -> Option<QueueKind> {
+pub(super) fn kind_of(name: Option<&str>) -> Option<QueueKind> {
     QueueKind::ALL.into_iter().find(|kind| Some(kind.name()) == name)
 }

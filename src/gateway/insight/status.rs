@@ -1,36 +1,41 @@
 //! The gateway's state as `status` and the HTTP API show it.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::figures::{Figures, age_ms, fill, full_in_s};
+use super::activity::Rates;
+use super::figures::{Figures, age_ms, fill, full_in_s, is_full};
+use super::losses::unacknowledged;
 use crate::auth::Denied;
-use crate::broker::{LossReceipt, Overflow, QueueStatus};
-use crate::documents;
+use crate::broker::{LossReceipt, Overflow, QueueKind, QueueStatus};
+use crate::documents::{self, Page, Selection};
+use crate::gateway::endpoint::ProtocolEndpoint;
+use crate::gateway::protocols::versions::Amqp;
 use crate::gateway::{Gateway, StoreCondition};
+use crate::mqtt::codec::ProtocolVersion;
 use crate::time::Now;
 
 /// Queues that `status` names: the fullest.
 const FULLEST: usize = 5;
-/// From here on a certificate's end is worth a warning.
-const CERTIFICATE_WARNING_DAYS: i64 = 30;
-/// From here on a queue is worth a warning.
-const FILL_WARNING: f64 = 0.8;
 
 impl Gateway {
     /// Everything `status` shows, except the collections: their thread describes them.
     #[must_use]
     pub fn status(&self, now: Now) -> documents::Status {
         let figures = self.figures(now);
-        let mut queues: Vec<QueueStatus> = self.broker.queue_status().collect();
+        let mut queues: Vec<QueueStatus> =
+            self.broker.queue_status().filter(|queue| queue.messages > 0).collect();
         sort_by_fill(&mut queues);
-        let warnings = self.warnings(&figures, &queues);
-        let fullest = queues.iter().filter(|queue| queue.messages > 0).take(FULLEST);
-        let fullest = fullest.map(|queue| fill_document(queue, now)).collect();
+        let problems = self.problems(&figures, &queues);
+        let fullest = queues.iter().filter(|queue| queue.kind != QueueKind::Collection).take(FULLEST);
+        let fullest = fullest.map(|queue| fill_document(queue, self.activity.of_queue(queue), now)).collect();
         documents::Status {
             id: figures.id.to_string(),
             version: env!("CARGO_PKG_VERSION").to_string(),
             healthy: self.is_healthy() && figures.series_failing.is_none(),
-            warnings,
+            warnings: problems.iter().map(|problem| problem.what.clone()).collect(),
+            problems,
             uptime_s: figures.uptime_s,
             clock: documents::Clock { trusted: now.wall_trusted, now_ms: now.wall.0 },
             recovery: recovery_document(&figures),
@@ -43,7 +48,7 @@ impl Gateway {
                 total: figures.broker.sessions,
                 connected: figures.broker.sessions_connected,
                 subscriptions: figures.broker.subscriptions,
-                queued: figures.broker.queued,
+                queued: figures.broker.waiting,
             },
             queues: documents::Topology {
                 total: figures.broker.named_queues,
@@ -61,7 +66,7 @@ impl Gateway {
             },
             memory_bytes: figures.broker.memory_bytes,
             flash: flash_document(&figures),
-            lost: lost_document(&figures),
+            lost: lost_document(self, &figures),
             collections: Vec::new(),
         }
     }
@@ -71,43 +76,6 @@ impl Gateway {
     pub fn unflushed_readings(&self) -> u64 {
         let collections = self.broker.collections();
         collections.map(|(index, _)| u64::from(self.broker.unsettled_readings(index).0)).sum()
-    }
-
-    /// What needs attention, a sentence each.
-    fn warnings(&self, figures: &Figures<'_>, queues: &[QueueStatus]) -> Vec<String> {
-        let mut warnings = Vec::new();
-        if let StoreCondition::Failing(why) = &self.store.condition {
-            warnings.push(format!("the flash fails, acknowledgements wait: {why}"));
-        }
-        if let Some(why) = figures.series_failing {
-            warnings.push(format!("collections are not stored, readings wait: {why}"));
-        }
-        warnings.extend(self.broker.shortages().map(str::to_owned));
-        if !figures.now.wall_trusted {
-            warnings.push("the clock is not trusted: times are estimates".to_owned());
-        }
-        for (name, certificate) in self.certificates() {
-            let days = certificate.days_left(figures.now.wall);
-            if !figures.now.wall_trusted || days > CERTIFICATE_WARNING_DAYS {
-                continue;
-            }
-            warnings.push(match days {
-                ..0 => format!("certificate {name} has ended: clients refuse it"),
-                _ => format!("certificate {name} ends in {days} days"),
-            });
-        }
-        if figures.broker.flash_budget.is_overspent(figures.now.mono) {
-            warnings.push("the flash budget is overspent: commits are spread".to_owned());
-        }
-        for queue in queues.iter().filter(|queue| fill(queue) >= FILL_WARNING).take(FULLEST) {
-            let percent = percent(queue);
-            let then = match queue.overflow {
-                Overflow::DropOldest => "then the oldest are dropped",
-                Overflow::Reject => "then publishers are refused",
-            };
-            warnings.push(format!("{} {} is {percent} % full, {then}", queue.kind.name(), queue.name));
-        }
-        warnings
     }
 
     fn certificates_document(&self, now: Now) -> Vec<documents::Certificate> {
@@ -121,36 +89,97 @@ impl Gateway {
         shown.collect()
     }
 
-    /// The queues, the fullest first.
+    /// The queues of a kind, the fullest first unless `order` says otherwise. The kind `messages` is all but collections.
     #[must_use]
-    pub fn queues(&self, now: Now) -> Vec<documents::Queue> {
-        let mut queues: Vec<_> = self.broker.queue_status().collect();
-        sort_by_fill(&mut queues);
-        queues.iter().map(|queue| queue_document(queue, now)).collect()
+    pub fn queues(
+        &self,
+        now: Now,
+        kind: Option<&str>,
+        order: Option<&str>,
+        selection: &Selection,
+    ) -> Page<documents::Queue> {
+        let is_of_kind = |queue: &QueueStatus| match kind {
+            Some("messages") => queue.kind != QueueKind::Collection,
+            kind => kind.is_none_or(|kind| kind == queue.kind.name()),
+        };
+        let queues = self.broker.queue_status().filter(is_of_kind);
+        let mut queues: Vec<_> = queues.filter(|queue| selection.matches(&[&queue.name])).collect();
+        match order {
+            Some("name") => queues.sort_by(|a, b| a.name.cmp(&b.name)),
+            Some("oldest") => queues.sort_by_key(|queue| Reverse(age_ms(queue, now))),
+            Some("rate") => queues.sort_by_cached_key(|queue| self.activity.of_queue(queue).busiest_first()),
+            _ => sort_by_fill(&mut queues),
+        }
+        selection.page(&queues, self.queue_documents(now))
+    }
+
+    pub(super) fn queue_documents(&self, now: Now) -> impl Fn(&QueueStatus) -> documents::Queue {
+        let dropping = self.dropping_queues(now);
+        move |queue| {
+            queue_document(queue, self.activity.of_queue(queue), dropping.contains(&*queue.name), now)
+        }
     }
 
     /// The clients that are connected.
     #[must_use]
-    pub fn clients(&self) -> Vec<documents::Client> {
-        let clients = self.connections.iter().filter(|(_, endpoint)| endpoint.protocol.is_joined());
-        let shown = clients.map(|(id, endpoint)| {
-            let identity = endpoint.protocol.identity();
+    pub fn clients(&self, now: Now, order: Option<&str>, selection: &Selection) -> Page<documents::Client> {
+        let joined = self.connections.iter().filter(|(_, endpoint)| endpoint.protocol.is_joined());
+        let mut clients: Vec<_> =
+            joined.map(|(id, endpoint)| (id, endpoint, endpoint.protocol.identity())).collect();
+        clients.retain(|(_, endpoint, identity)| {
+            let user = identity.username.unwrap_or_default();
+            selection.matches(&[
+                identity.client_identifier,
+                user,
+                &endpoint.peer,
+                protocol_name(&endpoint.protocol),
+            ])
+        });
+        match order {
+            Some("name") => clients.sort_by_key(|(.., identity)| identity.client_identifier),
+            Some("newest") => clients.sort_by_key(|(_, endpoint, _)| Reverse(endpoint.since)),
+            Some("rate") => {
+                clients.sort_by_cached_key(|(id, ..)| self.activity.of_client(*id).busiest_first())
+            }
+            _ => {}
+        }
+        selection.page(&clients, |(id, endpoint, identity)| {
+            let Rates { in_per_s, out_per_s } = self.activity.of_client(*id);
             documents::Client {
                 connection: id.0,
-                client_identifier: identity.client_identifier.to_string(),
+                client_identifier: identity.client_identifier.to_owned(),
                 user_name: identity.username.map(str::to_owned),
                 peer: endpoint.peer.to_string(),
                 output_bytes: endpoint.protocol.output_bytes(),
                 protocol: if endpoint.protocol.as_mqtt().is_some() { "mqtt" } else { "amqp" }.to_owned(),
+                protocol_version: protocol_name(&endpoint.protocol).to_owned(),
+                connected_at_ms: now
+                    .wall
+                    .0
+                    .saturating_sub(now.mono.0.saturating_sub(endpoint.since.0) / 1000),
+                in_per_s,
+                out_per_s,
             }
-        });
-        shown.collect()
+        })
     }
 
     /// The loss receipts.
     #[must_use]
     pub fn losses(&self) -> Vec<documents::Loss> {
         self.broker.loss_receipts().map(loss_document).collect()
+    }
+}
+
+const fn protocol_name(endpoint: &ProtocolEndpoint) -> &'static str {
+    match endpoint {
+        ProtocolEndpoint::Mqtt(connection) => match connection.version {
+            ProtocolVersion::V31 => "MQTT 3.1",
+            ProtocolVersion::V311 => "MQTT 3.1.1",
+            ProtocolVersion::V5 => "MQTT 5",
+        },
+        ProtocolEndpoint::Amqp(Amqp::V091(_)) => "AMQP 0-9-1",
+        ProtocolEndpoint::Amqp(Amqp::V10(_)) => "AMQP 1.0",
+        ProtocolEndpoint::Undecided(..) => "AMQP",
     }
 }
 
@@ -249,12 +278,17 @@ fn flash_document(figures: &Figures<'_>) -> documents::Flash {
     }
 }
 
-fn lost_document(figures: &Figures<'_>) -> documents::Lost {
+fn lost_document(gateway: &Gateway, figures: &Figures<'_>) -> documents::Lost {
     let mut by_reason = BTreeMap::new();
     for (reason, _, count) in &figures.broker.lost {
         *by_reason.entry(reason.name().to_owned()).or_default() += count;
     }
-    documents::Lost { messages: figures.broker.counters.lost, by_reason }
+    documents::Lost {
+        messages: figures.broker.counters.lost,
+        by_reason,
+        unacknowledged: gateway.unacknowledged_losses(),
+        dropping: gateway.dropping_queues(figures.now).len(),
+    }
 }
 
 #[expect(
@@ -262,11 +296,11 @@ fn lost_document(figures: &Figures<'_>) -> documents::Lost {
     clippy::cast_sign_loss,
     reason = "a percentage that is shown, never negative"
 )]
-fn percent(queue: &QueueStatus) -> u64 {
+pub(super) fn percent(queue: &QueueStatus) -> u64 {
     (fill(queue) * 100.0) as u64
 }
 
-fn fill_document(queue: &QueueStatus, now: Now) -> documents::QueueFill {
+fn fill_document(queue: &QueueStatus, rates: Rates, now: Now) -> documents::QueueFill {
     documents::QueueFill {
         name: queue.name.to_string(),
         kind: queue.kind.name().to_string(),
@@ -274,11 +308,28 @@ fn fill_document(queue: &QueueStatus, now: Now) -> documents::QueueFill {
         messages: queue.messages,
         bytes: queue.bytes,
         oldest_ms: age_ms(queue, now),
-        full_in_s: full_in_s(queue, now),
+        full_in_s: time_to_full_s(queue, rates, now),
     }
 }
 
-pub(crate) fn queue_document(queue: &QueueStatus, now: Now) -> documents::Queue {
+/// By the queue's present growth. Without a consumer, by its growth since the oldest message, which is steadier.
+fn time_to_full_s(queue: &QueueStatus, rates: Rates, now: Now) -> Option<u64> {
+    if !queue.connected || queue.ready == 0 {
+        return full_in_s(queue, now);
+    }
+    let room = f64::from(queue.messages) * (1.0 / fill(queue) - 1.0).max(0.0);
+    let growth_per_s = Some(rates.in_per_s - rates.out_per_s).filter(|growth| *growth > 0.0)?;
+    Duration::try_from_secs_f64(room / growth_per_s).ok().map(|time| time.as_secs())
+}
+
+fn queue_document(queue: &QueueStatus, rates: Rates, is_dropping: bool, now: Now) -> documents::Queue {
+    let state = if is_dropping {
+        "dropping"
+    } else if is_full(queue) {
+        "full"
+    } else {
+        "ok"
+    };
     documents::Queue {
         name: queue.name.to_string(),
         kind: queue.kind.name().to_string(),
@@ -293,13 +344,16 @@ pub(crate) fn queue_document(queue: &QueueStatus, now: Now) -> documents::Queue 
         bytes_max: queue.bytes_max,
         fill_percent: percent(queue),
         oldest_ms: age_ms(queue, now),
-        full_in_s: full_in_s(queue, now),
+        full_in_s: time_to_full_s(queue, rates, now),
         overflow: match queue.overflow {
             Overflow::DropOldest => "drop_oldest",
             Overflow::Reject => "reject",
         }
         .to_owned(),
         dropped: queue.dropped,
+        state: state.to_owned(),
+        in_per_s: rates.in_per_s,
+        out_per_s: rates.out_per_s,
     }
 }
 
@@ -308,6 +362,7 @@ pub(crate) fn loss_document(receipt: &LossReceipt) -> documents::Loss {
         queue: receipt.queue.to_string(),
         reason: receipt.reason.name().to_string(),
         messages: receipt.messages,
+        unacknowledged: unacknowledged(receipt),
         bytes: receipt.bytes,
         first_sequence: receipt.first_key.0,
         last_sequence: receipt.last_key.0,

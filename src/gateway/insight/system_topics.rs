@@ -96,8 +96,8 @@ impl Gateway {
             broker("clients/inactive", (status.sessions - status.sessions_connected).to_string()),
             broker("subscriptions/count", status.subscriptions.to_string()),
             broker("retained messages/count", status.retained.to_string()),
-            broker("messages/stored", status.queued.to_string()),
-            broker("store/messages/count", status.queued.to_string()),
+            broker("messages/stored", status.waiting.to_string()),
+            broker("store/messages/count", status.waiting.to_string()),
             broker("store/messages/bytes", status.memory_bytes.to_string()),
             broker("messages/received", counters.packets_received.to_string()),
             broker("messages/inflight", self.in_flight().to_string()),
@@ -130,5 +130,10 @@ fn figure(now: Now, topic: &str, value: &str) -> Message {
 }
 
 fn loss_text(receipt: &LossReceipt) -> String {
-    super::status::loss_document(receipt).to_value().to_string()
+    // Subscribers are told of losses, not of acknowledgements: the count would go stale.
+    let mut loss = super::status::loss_document(receipt).to_value();
+    if let Some(members) = loss.as_object_mut() {
+        members.remove("unacknowledged");
+    }
+    loss.to_string()
 }

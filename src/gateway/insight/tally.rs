@@ -17,6 +17,8 @@ pub struct Tally {
     pub sent_mqtt: u64,
     /// Copies handed to AMQP consumers, repeats and those that were asked for included.
     pub sent_amqp: u64,
+    /// Copies handed to HTTP workers, repeats included.
+    pub sent_http: u64,
     /// Connections that ended, by protocol and reason.
     pub closed: BTreeMap<(&'static str, &'static str), u64>,
     /// Times that the flash began to fail.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::figures::fill;
-use super::status::{loss_document, queue_document};
+use super::status::loss_document;
 use crate::auth::{Denial, Denied};
 use crate::broker::{
     Delivery, Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR,
@@ -58,7 +58,7 @@ impl Gateway {
             watched_on_s: WATCHED_FOR.as_secs(),
             steps,
             publishers: watch.publishers.iter().map(publisher_document).collect::<Vec<_>>(),
-            takers: takers.iter().map(|taker| queue_document(taker, now)).collect::<Vec<_>>(),
+            takers: takers.iter().map(self.queue_documents(now)).collect::<Vec<_>>(),
             retained,
             denials,
             refused_logins: logins,

@@ -152,7 +152,9 @@ impl Gateway {
         }
         let delivered = match self.connections.get_mut(id) {
             Some(endpoint) if !endpoint.ended => match endpoint.protocol.as_amqp_mut() {
-                Some(connection) => connection.deliver(delivery),
+                Some(connection) => {
+                    connection.deliver(delivery).then(|| endpoint.count_delivered()).is_some()
+                }
                 None => false,
             },
             _ => false,
@@ -249,6 +251,7 @@ impl Gateway {
         let after = context.broker.published();
         self.tally.count_received(Tally::AMQP, published, after);
         if after != published {
+            endpoint.count_published(after - published);
             self.trace_publisher(now, id);
         }
         Some(done)

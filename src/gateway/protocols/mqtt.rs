@@ -97,6 +97,7 @@ impl Gateway {
         let after = context.broker.published();
         self.tally.count_received(Tally::MQTT, published, after);
         if after != published {
+            endpoint.count_published(after - published);
             self.trace_publisher(now, id);
         }
         Some(done)

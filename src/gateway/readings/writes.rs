@@ -64,6 +64,9 @@ impl Gateway {
             return Err(PublishRefused::Congested);
         }
         let (body, assurance) = (lines.as_bytes(), Assurance::AtLeastOnce);
-        self.publish(now, DirectPublish { user_name, topic: &topic, body, assurance, retain: false })
+        self.publish(
+            now,
+            DirectPublish { user_name, topic: &topic, body, assurance, ..DirectPublish::default() },
+        )
     }
 }

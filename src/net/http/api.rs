@@ -2,6 +2,7 @@
 //! collections' thread or for a body.
 
 use std::borrow::Cow;
+use std::convert::identity;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -9,16 +10,18 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
 use hyper::{Request, StatusCode};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, SemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use super::admission;
 use super::body::AnswerBody;
-use crate::auth::Role;
+use super::{administration, lists, workers};
+use crate::auth::{Identity, Role};
 use crate::documents::{self, Collection, Document};
 use crate::gateway::{self, DirectPublish, PublishRefused};
 use crate::http::routes::{Call, Operation};
 use crate::http::{Response, collections, metrics, openapi, page};
+use crate::limits;
 use crate::message::Assurance;
 use crate::net::core::Core;
 use crate::net::process;
@@ -50,7 +53,6 @@ pub(crate) async fn answer(
     caller: Caller,
     request: Request<Incoming>,
 ) -> hyper::Response<AnswerBody> {
-    let now = core.clock.get().now();
     let gateway = || core.gateway.borrow();
     whole(match call.route.operation {
         Operation::Page => Response::of(200, page::MEDIA_TYPE, page::PAGE),
@@ -60,10 +62,32 @@ pub(crate) async fn answer(
         Operation::Metrics => show_metrics(core, call).await,
         Operation::Description => ok(&openapi::description()),
         Operation::Status => ok(&status(core).await),
-        Operation::Queues => ok(&gateway().queues(now)),
-        Operation::PeekQueue => peek(core, call),
+        Operation::Queues => lists::queues(core, call),
+        Operation::QueueHistory => lists::history(core, call),
+        Operation::LatestReadings => lists::latest(core, call, caller).await,
+        Operation::AcknowledgeLosses => lists::acknowledge_losses(core, call).await.unwrap_or_else(identity),
+        Operation::DeclareQueue => workers::declare(core, call, &caller).await.unwrap_or_else(identity),
+        Operation::DeleteQueue => workers::delete(core, call, &caller).await.unwrap_or_else(identity),
+        Operation::TakeFromQueue | Operation::TakeByTopic => {
+            workers::take(core, call, &caller).await.unwrap_or_else(identity)
+        }
+        Operation::Acknowledge | Operation::Reject | Operation::Release | Operation::ExtendLease => {
+            workers::settle(core, call, &caller).await.unwrap_or_else(identity)
+        }
+        Operation::Caller => {
+            ok(&documents::Caller { user: caller.user, role: caller.role.map(|role| role.name().to_owned()) })
+        }
+        Operation::Doctor => administration::doctor(core).await.unwrap_or_else(identity),
+        Operation::Configuration => administration::configuration(core).unwrap_or_else(identity),
+        Operation::CheckConfig
+        | Operation::TestAcl
+        | Operation::TestIngest
+        | Operation::AddUser
+        | Operation::ChangePassword
+        | Operation::RemoveUser => administration::verb(core, call, request).await.unwrap_or_else(identity),
+        Operation::PeekQueue => peek(core, call, &caller),
         Operation::PurgeQueue => purge(core, call).await,
-        Operation::Clients => ok(&gateway().clients()),
+        Operation::Clients => lists::clients(core, call),
         Operation::KickClient => kick(core, call),
         Operation::Losses => ok(&gateway().losses()),
         Operation::Denials => ok(&gateway().denials()),
@@ -73,7 +97,7 @@ pub(crate) async fn answer(
         Operation::UnlockUser => admission::unlock(core, call),
         Operation::ReleaseSession => admission::release(core, call).await,
         Operation::AclLines => ok(&gateway().acl_lines()),
-        Operation::Trace => trace(core, call).await,
+        Operation::Trace => trace(core, call, &caller).await,
         Operation::Uplink(operation) => crate::net::uplink::api::answer(core, operation, call).await,
         Operation::Reload => reload(core).await,
         Operation::Backup => return take_backup(core, &caller).await,
@@ -88,7 +112,7 @@ pub(crate) async fn answer(
         | Operation::InfluxWrite2 => return super::influx::answer(core, call, caller, request).await,
         Operation::QueryCollection => return query(core, call, caller).await.unwrap_or_else(whole),
         Operation::TailCollection => return tail(core, call, caller).await.unwrap_or_else(whole),
-        Operation::DeleteReadings => delete(core, call).await.unwrap_or_else(|refusal| refusal),
+        Operation::DeleteReadings => delete(core, call).await.unwrap_or_else(identity),
     })
 }
 
@@ -96,9 +120,12 @@ pub(super) fn ok(document: &impl Document) -> Response {
     Response::json(200, document)
 }
 
-fn peek(core: &Core, call: &Call) -> Response {
+/// An admin can read everything in a backup. Others see the payloads that the ACL gives them.
+fn peek(core: &Core, call: &Call, caller: &Caller) -> Response {
+    let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
+    let reader = (caller.role < Some(Role::Admin)).then_some(identity);
     let limit = usize::try_from(call.integer("limit").unwrap_or(10)).unwrap_or(usize::MAX);
-    match core.gateway.borrow().peek(call.name(), call.parameter("kind"), limit) {
+    match core.gateway.borrow().peek(call.name(), call.parameter("kind"), limit, reader) {
         Some(messages) => ok(&messages),
         None => Response::error(404, "no queue or session of this name"),
     }
@@ -130,6 +157,30 @@ async fn take_backup(core: &Rc<Core>, caller: &Caller) -> hyper::Response<Answer
     }
 }
 
+/// A request's body, and its place among the bodies in memory.
+pub(super) async fn read_body(
+    core: &Core,
+    request: Request<Incoming>,
+) -> Result<(Bytes, SemaphorePermit<'_>), Response> {
+    let bytes_max = core.gateway.borrow().message_bytes_max();
+    let too_large = || Response::error(413, &PublishRefused::TooLarge.to_string());
+    let announced = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
+    if announced.and_then(|length| length.parse().ok()).is_some_and(|length: usize| length > bytes_max) {
+        return Err(too_large());
+    }
+    // Bodies of many requests at once take memory that nobody counts.
+    let Ok(place) = core.body_room.acquire().await else {
+        return Err(Response::error(503, "the gateway is stopping"));
+    };
+    let body = match timeout(BODY_TIMEOUT, Limited::new(request.into_body(), bytes_max).collect()).await {
+        Ok(Ok(body)) => body.to_bytes(),
+        Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => return Err(too_large()),
+        Ok(Err(_)) => return Err(Response::error(400, "the body broke off")),
+        Err(_) => return Err(Response::error(408, "the body did not come in time")),
+    };
+    Ok((body, place))
+}
+
 /// The body becomes a message; the answer waits as PUBACK does.
 async fn publish(
     core: &Rc<Core>,
@@ -137,21 +188,15 @@ async fn publish(
     caller: Option<String>,
     request: Request<Incoming>,
 ) -> Response {
-    let bytes_max = core.gateway.borrow().message_bytes_max();
-    let too_large = || Response::error(413, &PublishRefused::TooLarge.to_string());
-    let announced = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
-    if announced.and_then(|length| length.parse().ok()).is_some_and(|length: usize| length > bytes_max) {
-        return too_large();
+    let (retain, delay_ms) =
+        (call.parameter("retain") == Some("true"), call.duration_ms("delay").filter(|ms| *ms > 0));
+    let topic = call.parameter("topic").unwrap_or_default();
+    if delay_ms.is_some() && (retain || topic.len() > limits::SHARED_ADDRESS_BYTES_MAX) {
+        return Response::error(400, "delay: not with retain, nor with a topic of more than 255 bytes");
     }
-    // Bodies of many requests at once take memory that nobody counts.
-    let Ok(_place) = core.body_room.acquire().await else {
-        return Response::error(503, "the gateway is stopping");
-    };
-    let body = match timeout(BODY_TIMEOUT, Limited::new(request.into_body(), bytes_max).collect()).await {
-        Ok(Ok(body)) => body.to_bytes(),
-        Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => return too_large(),
-        Ok(Err(_)) => return Response::error(400, "the body broke off"),
-        Err(_) => return Response::error(408, "the body did not come in time"),
+    let (body, _place) = match read_body(core, request).await {
+        Ok(read) => read,
+        Err(refusal) => return refusal,
     };
     let assurance = match call.integer("qos") {
         Some(0) => Assurance::AtMostOnce,
@@ -160,10 +205,12 @@ async fn publish(
     };
     let publish = DirectPublish {
         user_name: caller.as_deref(),
-        topic: call.parameter("topic").unwrap_or_default(),
+        topic,
         body: &body,
         assurance,
-        retain: call.parameter("retain") == Some("true"),
+        retain,
+        delay_ms,
+        time_to_live_ms: call.duration_ms("ttl"),
     };
     let now = core.clock.get().now();
     let taken = core.gateway.borrow_mut().publish(now, publish);
@@ -228,12 +275,18 @@ async fn show_metrics(core: &Rc<Core>, call: &Call) -> Response {
 
 async fn status(core: &Core) -> documents::Status {
     let collections = all_collections(core).await;
-    documents::Status { collections, ..core.gateway.borrow().status(core.clock.get().now()) }
+    let now = lists::refreshed(core);
+    documents::Status { collections, ..core.gateway.borrow().status(now) }
 }
 
-async fn trace(core: &Rc<Core>, call: &Call) -> Response {
+async fn trace(core: &Rc<Core>, call: &Call, caller: &Caller) -> Response {
+    let topic = call.parameter("topic").unwrap_or_default();
+    if caller.role < Some(Role::Admin) && caller.allowed.as_ref().is_some_and(|allowed| !allowed.takes(topic))
+    {
+        return Response::error(403, "a trace shows payloads, and the ACL does not allow reading this topic");
+    }
     let now = core.clock.get().now();
-    let traced = core.gateway.borrow_mut().trace(now, call.parameter("topic").unwrap_or_default());
+    let traced = core.gateway.borrow_mut().trace(now, topic);
     let mut trace = match traced {
         Ok(trace) => trace,
         Err(why) => return Response::error(400, &why),
@@ -252,7 +305,7 @@ async fn all_collections(core: &Core) -> Vec<Collection> {
 }
 
 /// The refusal for a collection that does not exist: it names those that do.
-async fn no_collection(core: &Core, call: &Call) -> Response {
+pub(super) async fn no_collection(core: &Core, call: &Call) -> Response {
     let names: Vec<String> = all_collections(core).await.into_iter().map(|known| known.name).collect();
     let name = call.name();
     let known = match names.as_slice() {
@@ -356,6 +409,9 @@ pub(crate) fn whole(response: Response) -> hyper::Response<AnswerBody> {
         Cow::Owned(text) => Bytes::from(text),
     };
     let mut out = headed(response.status, response.content_type, AnswerBody::Whole(Some(body)));
+    if let Some(total) = response.total {
+        out.headers_mut().insert("x-total-count", total.into());
+    }
     if let Some(allowed) = response.allowed.and_then(|allowed| HeaderValue::from_str(&allowed).ok()) {
         out.headers_mut().insert(header::ALLOW, allowed);
     }

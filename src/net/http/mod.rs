@@ -1,13 +1,16 @@
 //! HTTP over TCP and over the control socket: connections, who may ask, and the way to `http`.
 
 mod access;
+mod administration;
 mod admission;
 pub(super) mod api;
 pub(super) mod body;
 pub(super) mod followers;
 mod influx;
+mod lists;
 pub(super) mod places;
 mod visitor;
+mod workers;
 
 use std::convert::Infallible;
 use std::rc::Rc;

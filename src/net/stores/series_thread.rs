@@ -17,9 +17,10 @@ use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
 
 use crate::config::Config;
-use crate::documents::Collection;
+use crate::documents::{Collection, LatestReading, Page};
 use crate::gateway::{SeriesRequest, collection_rules};
 use crate::http::metrics::SeriesFigures;
+use crate::ingest::latest::Latest;
 use crate::ingest::route::Route;
 use crate::ingest::{Collector, Taken, overview};
 use crate::series::copy::SeriesBite;
@@ -61,6 +62,7 @@ enum Request {
     /// New routes, and how long and how much of each collection is kept.
     Reconfigure(Vec<Route>, BTreeMap<Box<str>, Rules>),
     Overview(String, oneshot::Sender<Option<Collection>>),
+    Latest(Latest, oneshot::Sender<Option<Page<LatestReading>>>),
     Figures(oneshot::Sender<SeriesFigures>),
     Delete(Box<Query>, oneshot::Sender<Result<u64, String>>),
     Copy(SeriesStep, oneshot::Sender<Result<SeriesBite, String>>),
@@ -172,6 +174,13 @@ impl SeriesThread {
         answer.await.ok().flatten()
     }
 
+    /// The newest readings of a collection's topics.
+    pub async fn latest(&self, latest: Latest) -> Option<Page<LatestReading>> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Request::Latest(latest, reply));
+        answer.await.ok().flatten()
+    }
+
     /// What metrics show of all collections.
     pub async fn figures(&self) -> Option<SeriesFigures> {
         let (reply, answer) = oneshot::channel();
@@ -261,6 +270,7 @@ impl Owner {
                     let shown = overview::collection(&self.store, &self.collector, &name);
                     drop(reply.send(shown));
                 }
+                Ok(Request::Latest(latest, reply)) => drop(reply.send(latest.page(&self.store))),
                 Ok(Request::Figures(reply)) => {
                     let shown = overview::collections(&self.store, &self.collector);
                     drop(reply.send((shown, self.store.counters())));

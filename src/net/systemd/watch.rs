@@ -57,7 +57,7 @@ fn status_line(core: &Core) -> String {
         return format!("the flash fails, acknowledgements wait: {why}");
     }
     let [mqtt, amqp, _] = figures.connections;
-    let mut line = format!("{} clients, {} messages queued", mqtt + amqp, figures.broker.queued);
+    let mut line = format!("{} clients, {} messages queued", mqtt + amqp, figures.broker.waiting);
     let fullest = gateway.broker().queue_status().max_by(|a, b| fill(a).total_cmp(&fill(b)));
     if let Some(queue) = fullest.filter(|queue| fill(queue) >= 0.01) {
         line.push_str(&format!(

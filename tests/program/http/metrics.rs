@@ -11,6 +11,8 @@ use crate::daemon::{Daemon, free_address};
 use crate::http::{get, publish};
 use crate::tool::{self, subscribe};
 
+const TABLE_HEAD: &str = "| name | type | labels | meaning |\n|---|---|---|---|\n";
+
 /// The value of a sample.
 fn value(text: &str, sample: &str) -> f64 {
     let line = text.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' '));
@@ -45,7 +47,6 @@ fn promtool_finds_nothing_to_complain_about() {
 #[test]
 fn names_are_those_of_the_documented_table() {
     let document = fs::read_to_string("docs/metrics.md").unwrap();
-    let rows: Vec<&str> = document.lines().filter(|line| line.starts_with("| `")).collect();
     let expected: Vec<String> = FAMILIES
         .iter()
         .map(|family| {
@@ -53,7 +54,13 @@ fn names_are_those_of_the_documented_table() {
             format!("| `{}` | {} | {} | {} |", family.0, family.1.name(), labels.join(", "), family.3)
         })
         .collect();
-    assert_eq!(rows, expected, "docs/metrics.md must have these rows:\n{}", expected.join("\n"));
+    let (introduction, _) = document.split_once(TABLE_HEAD).unwrap();
+    let made = format!("{introduction}{TABLE_HEAD}{}\n", expected.join("\n"));
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        fs::write("docs/metrics.md", made).unwrap();
+    } else {
+        assert!(document == made, "docs/metrics.md is out of date: run this test with UPDATE_DOCS=1");
+    }
 
     let mut daemon = Daemon::new("metrics-names", "");
     let [certificate, key] =

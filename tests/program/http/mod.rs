@@ -4,14 +4,20 @@
 mod description;
 mod guarding;
 mod metrics;
+mod monitoring;
 mod operating;
 mod page;
 mod publishing;
+mod reference;
+mod remote;
 mod verbs;
+mod workers;
 
+use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
-use crate::daemon::Daemon;
+use crate::daemon::{Daemon, PATIENCE};
 use serde_json::Value;
 
 /// What curl got: the status, and the body.
@@ -53,6 +59,24 @@ fn curl(daemon: &Daemon, target: &str, arguments: &[&str]) -> Answer {
 
 fn get(daemon: &Daemon, target: &str) -> Answer {
     curl(daemon, target, &[])
+}
+
+#[track_caller]
+fn eventually(holds: impl Fn() -> bool) {
+    let start = Instant::now();
+    while !holds() {
+        assert!(start.elapsed() < PATIENCE, "the condition never held");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Writes an ACL file and users with the password `secret`; answers the `[auth]` table that names them.
+fn with_users(daemon: &Daemon, users: &[&str], acl: &str) -> String {
+    let hash = gatewayd::auth::hash_password(b"secret", [7; gatewayd::auth::SALT_BYTES], 1);
+    let lines: Vec<_> = users.iter().map(|user| format!("{user}:{hash}\n")).collect();
+    fs::write(daemon.folder().join("passwd"), lines.concat()).unwrap();
+    fs::write(daemon.folder().join("acl"), acl).unwrap();
+    "[auth]\npassword_file = 'passwd'\nacl_file = 'acl'\n".to_owned()
 }
 
 fn publish(daemon: &Daemon, parameters: &str, payload: &str) -> Answer {

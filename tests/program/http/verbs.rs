@@ -31,7 +31,7 @@ fn status_is_one_screen() {
         "{screen}"
     );
     for expected in [
-        "   healthy   up ",
+        "   DROPPING MESSAGES   up ",
         "! session away is 100 % full, then the oldest are dropped\n",
         "last stop: none, the store is new",
         &format!("mqtt {}", daemon.mqtt()),
@@ -44,6 +44,7 @@ fn status_is_one_screen() {
     let (code, text, _) = run(&daemon, &["status", "--json"]);
     let status: Value = serde_json::from_str(&text).unwrap();
     assert_eq!((code, &status["healthy"]), (0, &json!(true)));
+    assert_eq!(run(&daemon, &["losses", "ack"]).0, 0);
     assert_eq!(run(&daemon, &["status", "--check"]).0, 0);
     daemon.terminate();
     let (code, out, err) = run(&daemon, &["status", "--check"]);
@@ -82,7 +83,7 @@ fn queues_are_listed_looked_into_and_emptied() {
     let heading = table.lines().next().unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(
         heading,
-        "name kind ready in flight bytes fill percent oldest full in consumers overflow dropped"
+        "name kind ready in flight bytes fill percent oldest full in consumers overflow dropped in/s out/s state"
     );
     assert!(table.contains("line 1/plc  session"), "{table}");
     let (code, out, _) = run(&daemon, &["queue", "peek", "line 1/plc", "--json"]);

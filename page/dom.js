@@ -1,0 +1,117 @@
+// Elements. Every text becomes a text node or an attribute value, so nothing that clients send can become markup.
+
+/** @typedef {Node | string | null} Child */
+/** @typedef {"good" | "warn" | "bad"} Tone */
+
+/**
+ * @template {HTMLElement} T
+ * @param {string} id
+ * @param {new () => T} type
+ */
+function typedById(id, type) {
+  const found = document.getElementById(id);
+  if (found instanceof type) return found;
+  throw new Error(`the page has no ${type.name} #${id}`);
+}
+
+/** @param {string} id */
+const byId = id => typedById(id, HTMLElement);
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {Record<string, string>} attributes
+ * @param {Child[]} children
+ */
+function element(tag, attributes = {}, ...children) {
+  const made = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    // The content security policy forbids the style attribute and allows the property.
+    if (name === "style") made.style.cssText = value;
+    else made.setAttribute(name, value);
+  }
+  made.append(...children.filter(child => child !== null));
+  return made;
+}
+
+/**
+ * Makes `children` the content of `parent`. Nodes that stay are changed in place, so that a refresh does not take away
+ * focus, a selection or a click that has begun.
+ * @param {Element} parent
+ * @param {Node[]} children
+ */
+function update(parent, children) {
+  const before = [...parent.childNodes];
+  children.forEach((child, at) => {
+    const old = before[at];
+    if (!old) parent.append(child);
+    else if (old instanceof HTMLElement && child instanceof HTMLElement && old.cloneNode().isEqualNode(child.cloneNode())) {
+      old.onclick = child.onclick;
+      update(old, [...child.childNodes]);
+    } else if (!old.isEqualNode(child)) old.replaceWith(child);
+  });
+  for (const old of before.slice(children.length)) old.remove();
+}
+
+/** @param {unknown} error */
+const reason = error => (error instanceof Error ? error.message : String(error));
+
+let noticeTimer = 0;
+
+/** @param {string} text @param {Tone} tone */
+function notify(text, tone = "good") {
+  const notice = byId("notice");
+  (document.querySelector("dialog[open]") ?? document.body).append(notice);
+  notice.className = tone;
+  notice.textContent = text;
+  clearTimeout(noticeTimer);
+  noticeTimer = setTimeout(() => notice.replaceChildren(), tone === "good" ? 5000 : 15_000);
+}
+
+/**
+ * Runs what the user asked for, says so if it fails, and shows the result at once.
+ * @param {() => unknown} action
+ */
+async function attempt(action) {
+  try {
+    await action();
+  } catch (error) {
+    notify(reason(error), "bad");
+  }
+  refresh();
+}
+
+/** @param {Record<string, string>} attributes @param {() => unknown} action @param {Child[]} children */
+function button(attributes, action, ...children) {
+  const made = element("button", { type: "button", ...attributes }, ...children);
+  made.onclick = () => attempt(action);
+  return made;
+}
+
+/** @param {string} question @param {string} verb @returns {Promise<boolean>} */
+function confirmed(question, verb) {
+  const dialog = typedById("confirmation", HTMLDialogElement);
+  byId("question").textContent = question;
+  byId("answers").replaceChildren(button({}, () => dialog.close(), "Cancel"), button({ class: "bad" }, () => dialog.close(verb), verb));
+  dialog.returnValue = "";
+  dialog.showModal();
+  return new Promise(answer => {
+    dialog.onclose = () => answer(dialog.returnValue === verb);
+  });
+}
+
+/** @param {Tone} tone @param {string} text */
+const pill = (tone, text) => element("span", { class: `pill ${tone}` }, text);
+
+/** @param {string} text */
+const dim = text => element("span", { class: "dim" }, text);
+
+/** @param {number} index of a series in its chart */
+const swatch = index => element("i", { class: "swatch", style: `background: var(--series-${index})` });
+
+/** @param {number} percent */
+function fillBar(percent) {
+  const tone = percent >= 95 ? "bad" : percent >= 80 ? "warn" : "good";
+  const bar = element("div", { class: `bar ${tone}` }, element("i", { style: `width: ${Math.min(100, percent)}%` }));
+  return element("span", {}, `${Math.floor(percent)} %`, bar);
+}

@@ -1,0 +1,136 @@
+// Documents as tables and as lists of figures. Each figure names its member, whose description becomes its hover text.
+
+const PAGE_ROWS = 50;
+
+/**
+ * A cell of kind `text` wraps, a `word` does not, and a `number` stands at the right.
+ * @template Row
+ * @typedef {{[Member in keyof Row & string]: {
+ *   label: string, member: Member, kind: "text" | "word" | "number", format: (value: Row[Member], row: Row) => Child,
+ * }}[keyof Row & string]} Column
+ */
+
+/** @typedef {{label: string, meaning: string, value: Child}} Figure */
+
+/** The hover texts again, for touch screens and keyboards. */
+class Glossary {
+  #list = element("dl");
+  node = element("details", {}, element("summary", {}, "What these mean"), this.#list);
+
+  /** @param {{label: string, meaning: string}[]} terms */
+  show(terms) {
+    const named = terms.filter(term => term.label);
+    update(this.#list, named.flatMap(term => [element("dt", {}, term.label), element("dd", {}, term.meaning)]));
+  }
+}
+
+class Figures {
+  #list = element("dl");
+  #glossary = new Glossary();
+
+  /** @param {string} id */
+  constructor(id) {
+    byId(id).append(this.#list, this.#glossary.node);
+  }
+
+  /** @param {Figure[]} figures */
+  show(figures) {
+    update(this.#list, figures.flatMap(one => [element("dt", { title: one.meaning }, one.label), element("dd", { title: one.meaning }, one.value)]));
+    this.#glossary.show(figures);
+  }
+}
+
+/**
+ * @template {keyof Api.Documents} Schema
+ * @template {keyof Api.Documents[Schema] & string} Member
+ * @param {string} label @param {Schema} schema @param {Api.Documents[Schema]} part @param {Member} member
+ * @param {(value: Api.Documents[Schema][Member]) => Child} format
+ * @returns {Figure}
+ */
+const figure = (label, schema, part, member, format) => ({ label, meaning: meaning(schema, member), value: format(part[member]) });
+
+/** @template {keyof Api.Documents} Schema */
+class Table {
+  #head = element("tr");
+  #body = element("tbody");
+  #empty = element("p", { class: "dim" });
+  #glossary = new Glossary();
+  node = element("div", { class: "scroll" }, element("table", {}, element("thead", {}, this.#head), this.#body));
+
+  /** @param {string} id @param {Schema} schema @param {Column<Api.Documents[Schema]>[]} columns */
+  constructor(id, schema, columns) {
+    this.schema = schema;
+    this.columns = columns;
+    byId(id).append(this.node, this.#empty, this.#glossary.node);
+  }
+
+  /** @param {Api.Documents[Schema][]} rows @param {string} whenEmpty */
+  show(rows, whenEmpty) {
+    const terms = this.columns.map(({ label, member, kind }) => ({ label, kind, meaning: label && meaning(this.schema, member) }));
+    update(this.#head, terms.map(term => element("th", { scope: "col", class: term.kind, title: term.meaning }, term.label)));
+    /** @param {Api.Documents[Schema]} row */
+    const cells = row => this.columns.map(({ label, member, kind, format }, at) =>
+      element("td", { class: kind, "data-label": label, title: terms[at].meaning }, format(row[member], row)));
+    this.#keepingFocus(() => update(this.#body, rows.map(row => element("tr", {}, ...cells(row)))));
+    this.#glossary.show(terms);
+    this.#empty.textContent = rows.length > 0 ? "" : whenEmpty;
+    this.#empty.hidden = rows.length > 0;
+    this.node.hidden = this.#glossary.node.hidden = rows.length === 0;
+  }
+
+  /** Focus follows a button whose row moves. @param {() => void} change */
+  #keepingFocus(change) {
+    const focused = document.activeElement;
+    change();
+    if (!focused || focused.isConnected) return;
+    [...this.#body.querySelectorAll("button")].find(one => one.ariaLabel === focused.ariaLabel)?.focus({ preventScroll: true });
+  }
+}
+
+/**
+ * A table of which the gateway searches and sends one page at a time.
+ * @template {keyof Api.Documents} Schema
+ * @extends {Table<Schema>}
+ */
+class PagedTable extends Table {
+  #offset = 0;
+  #search = element("input", { type: "search", placeholder: "Search", "aria-label": "Search" });
+  #position = element("span", { class: "dim position" });
+  #previous = button({ "aria-label": "Previous page" }, () => this.#turnTo(this.#offset - PAGE_ROWS), "‹");
+  #next = button({ "aria-label": "Next page" }, () => this.#turnTo(this.#offset + PAGE_ROWS), "›");
+
+  /** @param {string} id @param {Schema} schema @param {HTMLSelectElement[]} choices @param {Column<Api.Documents[Schema]>[]} columns */
+  constructor(id, schema, choices, columns) {
+    super(id, schema, columns);
+    const pager = element("span", { class: "pager" }, this.#position, this.#previous, this.#next);
+    const controls = element("div", { class: "controls" }, this.#search, ...choices, pager);
+    controls.oninput = () => attempt(() => this.#turnTo(0));
+    this.node.before(controls);
+  }
+
+  /** @param {number} offset */
+  #turnTo(offset) {
+    this.#offset = Math.max(0, offset);
+    this.node.scrollTop = 0;
+  }
+
+  /** @param {string[]} path @param {Query} query @param {string} whenEmpty @returns {Promise<Api.Documents[Schema][]>} */
+  async load(path, query, whenEmpty) {
+    const [search, offset] = [this.#search.value, this.#offset];
+    const answer = await request(path, { ...query, search, offset, limit: PAGE_ROWS });
+    const [rows, total] = [await answer.json(), Number(answer.headers.get("X-Total-Count"))];
+    if (rows.length === 0 && offset > 0) {
+      this.#turnTo(0);
+      return this.load(path, query, whenEmpty);
+    }
+    this.show(rows, search ? "Nothing matches the search." : whenEmpty);
+    this.#position.textContent = total > 0 ? `${count(offset + 1)}–${count(offset + rows.length)} of ${count(total)}` : "";
+    this.#previous.disabled = offset === 0;
+    this.#next.disabled = offset + rows.length >= total;
+    return rows;
+  }
+}
+
+/** @param {string} label @param {Record<string, string>} options text by value */
+const choice = (label, options) =>
+  element("select", { "aria-label": label }, ...Object.entries(options).map(([value, text]) => element("option", { value }, text)));

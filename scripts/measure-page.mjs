@@ -1,0 +1,57 @@
+// The gateway's CPU time with and without ten viewers in Chromium, while 2 000 topics get a message a second each. Every
+// viewer has the latest values and a live chart of three series open. Usage: node scripts/measure-page.mjs PROGRAM [SECONDS]
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import fs from "node:fs";
+import os from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
+import plant from "../tests/program/http/plant.cjs";
+
+const [program, seconds = "60"] = process.argv.slice(2);
+const [TOPICS, VIEWERS] = [2000, 10];
+/** A loopback address of this process alone. */
+const host = `127.${64 + ((process.pid >> 16) % 64)}.${(process.pid >> 8) % 256}.${process.pid % 256}`;
+const folder = fs.mkdtempSync(`${os.tmpdir()}/measure-page-`);
+const listeners = ["mqtt", "amqp", "http"].map((name, at) => `listener.${name}.bind = "${host}:${20_000 + at}"\n`);
+fs.writeFileSync(`${folder}/gateway.toml`, `${listeners.join("")}storage.path = "${folder}/state"\n`);
+const gateway = spawn(program, ["--config", `${folder}/gateway.toml`], { stdio: "ignore" });
+process.on("exit", () => gateway.kill());
+
+/** @returns {number} hundredths of a second, of all threads */
+function cpuTicks() {
+  const fields = fs.readFileSync(`/proc/${gateway.pid}/stat`, "utf8").split(" ");
+  return Number(fields[13]) + Number(fields[14]);
+}
+
+/** @returns {Promise<string>} percent of one core */
+async function load() {
+  const [ticks, start] = [cpuTicks(), performance.now()];
+  await sleep(Number(seconds) * 1000);
+  return (((cpuTicks() - ticks) * 1000) / (performance.now() - start)).toFixed(2);
+}
+
+await sleep(2000);
+const sensor = await plant.device(`${host}:20000`, "sensors");
+const began = performance.now();
+let [sent, answers, refusals] = [0, 0, 0];
+const publisher = setInterval(() => {
+  for (; sent < ((performance.now() - began) / 1000) * TOPICS; sent++) sensor.publish(`sensors/${sent % TOPICS}`, `{"value": ${(sent % 997) / 10}}`);
+}, 20);
+console.log(`no viewer: ${await load()} % of one core`);
+
+const browser = await plant.browser();
+for (let viewer = 0; viewer < VIEWERS; viewer++) {
+  const page = await browser.newPage();
+  page.on("response", response => (response.ok() ? answers++ : refusals++));
+  await page.goto(`http://${host}:20002/#span=1h${[0, 1, 2].map(n => `&topic=sensors/${viewer * 3 + n}`).join("")}`);
+}
+answers = 0;
+console.log(`${VIEWERS} viewers: ${await load()} % of one core; ${answers} answers, ${refusals} refusals`);
+console.log(`the page: ${(await (await fetch(`http://${host}:20002/`)).arrayBuffer()).byteLength} bytes`);
+
+clearInterval(publisher);
+sensor.socket.destroy();
+await browser.close();
+gateway.kill();
+await once(gateway, "exit");
+fs.rmSync(folder, { recursive: true });

@@ -1,0 +1,165 @@
+//! Loss as a state. A queue is *dropping* for a minute after it lost a message, and the loss stays *unacknowledged*, across
+//! restarts, until an operator acknowledges it. Both are read from the loss receipts. A message whose time to live ran
+//! out has a receipt and raises neither state: its publisher asked for that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::broker::{Broker, LossReason, LossReceipt};
+use crate::gateway::{Gateway, Ticket};
+use crate::time::{Mono, Now};
+
+/// A queue is dropping for this long after a loss, and the log gets one line for it in this time.
+const PERIOD: Duration = Duration::from_secs(60);
+
+/// Queues that are watched at once. The losses of further ones are in the receipts and counters alone.
+const WATCHED_MAX: usize = 512;
+
+/// A line for the log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LossReport {
+    pub queue: Box<str>,
+    pub reason: &'static str,
+    /// Since the queue's last line.
+    pub messages: u64,
+    /// On its receipt for this reason.
+    pub total: u64,
+}
+
+#[derive(Debug)]
+struct Dropping {
+    lost_at: Mono,
+    report_at: Mono,
+    report: LossReport,
+}
+
+/// See the file's head.
+#[derive(Debug, Default)]
+pub(in crate::gateway) struct LossWatch {
+    /// Each receipt's count at the last look.
+    seen: BTreeMap<(Box<str>, LossReason), u64>,
+    dropping: BTreeMap<Box<str>, Dropping>,
+}
+
+impl LossWatch {
+    /// The losses of earlier runs are no news.
+    pub fn new(broker: &Broker) -> Self {
+        let mut watch = Self::default();
+        watch.remember(&alarming(broker));
+        watch
+    }
+
+    fn remember(&mut self, receipts: &[&LossReceipt]) {
+        self.seen = receipts
+            .iter()
+            .map(|receipt| ((receipt.queue.clone(), receipt.reason), receipt.messages))
+            .collect();
+    }
+
+    fn unseen(&self, receipt: &LossReceipt) -> u64 {
+        let seen = self.seen.get(&(receipt.queue.clone(), receipt.reason));
+        receipt.messages.saturating_sub(seen.copied().unwrap_or(0))
+    }
+
+    fn look(&mut self, now: Mono, receipts: &[&LossReceipt]) -> Vec<LossReport> {
+        for receipt in receipts {
+            let (queue, unseen) = (&receipt.queue, self.unseen(receipt));
+            let known = self.dropping.get(queue).map(|known| (known.report_at, known.report.messages));
+            if unseen > 0 && (known.is_some() || self.dropping.len() < WATCHED_MAX) {
+                let (report_at, unreported) = known.unwrap_or((now, 0));
+                let (reason, total) = (receipt.reason.name(), receipt.messages);
+                let report =
+                    LossReport { queue: queue.clone(), reason, messages: unreported + unseen, total };
+                self.dropping.insert(queue.clone(), Dropping { lost_at: now, report_at, report });
+            }
+        }
+        self.remember(receipts);
+        let mut reports = Vec::new();
+        self.dropping.retain(|_, queue| {
+            if queue.report_at <= now && queue.report.messages > 0 {
+                reports.push(queue.report.clone());
+                (queue.report_at, queue.report.messages) = (now + PERIOD, 0);
+            }
+            now < queue.report_at
+        });
+        reports
+    }
+}
+
+impl Gateway {
+    /// The lines that are due in the log. `None` when nothing is to be watched until the next loss.
+    pub fn loss_reports(&mut self, now: Now) -> Option<Vec<LossReport>> {
+        let reports = self.loss_watch.look(now.mono, &alarming(&self.broker));
+        (!self.loss_watch.dropping.is_empty()).then_some(reports)
+    }
+
+    /// The queues that lost messages within the last minute, unless that is acknowledged.
+    #[must_use]
+    pub fn dropping_queues(&self, now: Now) -> BTreeSet<&str> {
+        let is_recent = |receipt: &LossReceipt| {
+            let watched = self.loss_watch.dropping.get(&receipt.queue);
+            watched.is_some_and(|queue| now.mono < queue.lost_at + PERIOD)
+                || self.loss_watch.unseen(receipt) > 0
+        };
+        let receipts = alarming(&self.broker).into_iter();
+        receipts
+            .filter(|receipt| unacknowledged(receipt) > 0 && is_recent(receipt))
+            .map(|receipt| &*receipt.queue)
+            .collect()
+    }
+
+    /// Lost messages that no operator has acknowledged.
+    #[must_use]
+    pub fn unacknowledged_losses(&self) -> u64 {
+        self.broker.loss_receipts().map(unacknowledged).sum()
+    }
+
+    /// Acknowledges the losses of one queue, or of all. Answers how many messages that covers.
+    pub fn acknowledge_losses(&mut self, now: Now, queue: Option<&str>) -> (u64, Ticket) {
+        let before = self.unacknowledged_losses();
+        self.broker.acknowledge_losses(now, queue);
+        let gate = self.broker.commit(now);
+        (before - self.unacknowledged_losses(), self.answer_behind(now, gate))
+    }
+}
+
+pub(super) fn unacknowledged(receipt: &LossReceipt) -> u64 {
+    if receipt.reason == LossReason::Expired { 0 } else { receipt.unacknowledged }
+}
+
+/// The receipts of queues. Damage is logged where it is found, and `*` only gathers old receipts.
+fn alarming(broker: &Broker) -> Vec<&LossReceipt> {
+    let receipts = broker.loss_receipts().filter(|receipt| &*receipt.queue != "*");
+    receipts.filter(|receipt| !matches!(receipt.reason, LossReason::Expired | LossReason::Damage)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::RowKey;
+    use crate::time::Wall;
+
+    #[test]
+    fn a_queue_gets_one_line_a_minute_and_the_lines_add_up() {
+        let mut watch = LossWatch::default();
+        let mut lines = Vec::new();
+        for second in 0..400 {
+            let messages = 1 + second.min(150);
+            let receipt = LossReceipt {
+                queue: "q".into(),
+                reason: LossReason::QueueBound,
+                messages,
+                unacknowledged: messages,
+                bytes: 0,
+                first_key: RowKey(0),
+                last_key: RowKey(0),
+                first_received_at: Wall(0),
+                last_received_at: Wall(0),
+            };
+            let reports = watch.look(Mono(second * 1_000_000), &[&receipt]);
+            lines.extend(reports.iter().map(|report| (second, report.messages)));
+        }
+        assert_eq!(lines, [(0, 1), (60, 60), (120, 60), (180, 30)]);
+        assert!(watch.dropping.is_empty());
+    }
+}

@@ -1,0 +1,154 @@
+//! What needs an operator's attention, each with what to do. `status`, `doctor` and the page show the same list.
+
+use std::cmp::Reverse;
+
+use super::figures::{Figures, fill};
+use super::losses::unacknowledged;
+use super::status::percent;
+use crate::broker::{LossReason, Overflow, QueueKind, QueueStatus};
+use crate::documents::{Problem, UplinkStatus};
+use crate::gateway::{Gateway, StoreCondition};
+use crate::time::Now;
+
+/// Queues that are named for one kind of problem.
+const NAMED_MAX: usize = 5;
+const CERTIFICATE_WARNING_DAYS: i64 = 30;
+const FILL_WARNING: f64 = 0.8;
+
+const MAKE_ROOM: &str =
+    "drain or purge the fullest queues (gatewayd queue ls), or give the gateway more room";
+const CHECK_DISK: &str = "check the free space and the kernel log; writing resumes by itself";
+
+impl Gateway {
+    /// All problems, the critical ones first. `queues` are sorted by fill.
+    pub(super) fn problems(&self, figures: &Figures<'_>, queues: &[QueueStatus]) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        if let StoreCondition::Failing(why) = &self.store.condition {
+            problems.push(critical(
+                "flash",
+                format!("the flash fails, acknowledgements wait: {why}"),
+                CHECK_DISK,
+            ));
+        }
+        if let Some(why) = figures.series_failing {
+            problems.push(critical(
+                "flash",
+                format!("collections are not stored, readings wait: {why}"),
+                CHECK_DISK,
+            ));
+        }
+        problems.extend(self.loss_problems(figures.now));
+        problems.extend(self.broker.shortages().map(|what| warning("flash", what.to_owned(), MAKE_ROOM)));
+        problems.extend(self.uplink_status(figures.now).iter().flat_map(uplink_problems));
+        if figures.now.wall_trusted {
+            problems.extend(self.certificate_problems(figures.now));
+        } else {
+            let what = "the clock is not trusted: times are estimates".to_owned();
+            problems.push(warning("clock", what, "check time synchronisation with timedatectl"));
+        }
+        if figures.broker.flash_budget.is_overspent(figures.now.mono) {
+            let what = "the flash budget is overspent: commits are spread".to_owned();
+            problems.push(warning(
+                "flash",
+                what,
+                "publish less with QoS 1, or raise storage.bytes_per_day_budget",
+            ));
+        }
+        problems
+            .extend(queues.iter().filter(|queue| fill(queue) >= FILL_WARNING).take(NAMED_MAX).map(filling));
+        problems.sort_by_key(|problem| !problem.critical);
+        problems
+    }
+
+    fn loss_problems(&self, now: Now) -> Vec<Problem> {
+        let dropping = self.dropping_queues(now);
+        let mut receipts: Vec<_> =
+            self.broker.loss_receipts().filter(|receipt| unacknowledged(receipt) > 0).collect();
+        receipts.sort_by_key(|receipt| Reverse((dropping.contains(&*receipt.queue), receipt.unacknowledged)));
+        let problems = receipts.iter().take(NAMED_MAX).map(|receipt| {
+            let (queue, count) = (&*receipt.queue, receipt.unacknowledged);
+            let reason = receipt.reason.name().replace('_', " ");
+            let what = match receipt.reason {
+                LossReason::Damage => format!("stored data was damaged: {queue}"),
+                _ if dropping.contains(queue) => {
+                    format!("{queue} is dropping messages: {count} lost ({reason})")
+                }
+                _ => format!("{queue} has dropped messages: {count} lost ({reason})"),
+            };
+            critical("loss", what, &format!("{}; then gatewayd losses ack", remedy(receipt.reason)))
+        });
+        problems.collect()
+    }
+
+    fn certificate_problems(&self, now: Now) -> impl Iterator<Item = Problem> {
+        const RENEW: &str = "renew it; the gateway loads the new file by itself";
+        self.certificates().into_iter().filter_map(move |(name, certificate)| {
+            match certificate.days_left(now.wall) {
+                ..0 => Some(critical(
+                    "certificate",
+                    format!("certificate {name} has ended: clients refuse it"),
+                    RENEW,
+                )),
+                days @ 0..=CERTIFICATE_WARNING_DAYS => {
+                    Some(warning("certificate", format!("certificate {name} ends in {days} days"), RENEW))
+                }
+                _ => None,
+            }
+        })
+    }
+}
+
+/// An outage is what the spool is for: it is a warning, and a loss only once the spool overflows.
+fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
+    let UplinkStatus { name, state, .. } = uplink;
+    let mut problems = Vec::new();
+    if uplink.troubled {
+        let reason = uplink.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        let advice = uplink.advice.clone().unwrap_or_else(|| format!("run gatewayd uplink test {name}"));
+        problems.push(warning("uplink", format!("uplink {name} is {state}{reason}"), &advice));
+    }
+    if uplink.fill >= FILL_WARNING {
+        let what = format!("the spool of uplink {name} is {:.0} % full", uplink.fill * 100.0);
+        problems.push(warning("uplink", what, "restore the link, or raise the limits of its spool"));
+    }
+    problems
+}
+
+fn filling(queue: &QueueStatus) -> Problem {
+    let then = match queue.overflow {
+        Overflow::DropOldest => "then the oldest are dropped",
+        Overflow::Reject => "then publishers are refused",
+    };
+    let advice = match queue.kind {
+        QueueKind::Collection => CHECK_DISK,
+        _ if queue.connected => "its consumer is too slow: add consumers, or raise its limit under [queue.*]",
+        _ => "it has no consumer: connect one, purge it, or raise its limit under [queue.*]",
+    };
+    warning(
+        "queue",
+        format!("{} {} is {} % full, {then}", queue.kind.name(), queue.name, percent(queue)),
+        advice,
+    )
+}
+
+const fn remedy(reason: LossReason) -> &'static str {
+    match reason {
+        LossReason::QueueBound => "bring its consumer back, or raise its limit",
+        LossReason::FlashQuota => "raise storage.gateway_bytes_max or storage.backlog_bytes_max",
+        LossReason::MemoryBound => "raise limits.memory_max",
+        LossReason::SessionExpired => "raise limits.session_expiry_max if the client stays away that long",
+        LossReason::Damage => "run gatewayd storage verify and check the flash",
+        LossReason::DeliveryLimit => "give the queue a dead-letter exchange",
+        LossReason::PacketTooLarge => "raise the client's Maximum Packet Size",
+        LossReason::Unrouted => "bind a queue to the dead-letter or delayed exchange",
+        _ => "see gatewayd losses ls",
+    }
+}
+
+fn warning(subject: &str, what: String, advice: &str) -> Problem {
+    Problem { subject: subject.to_owned(), critical: false, what, advice: advice.to_owned() }
+}
+
+fn critical(subject: &str, what: String, advice: &str) -> Problem {
+    Problem { critical: true, ..warning(subject, what, advice) }
+}

@@ -1,0 +1,216 @@
+//! The queues, bindings and the delay exchange that HTTP clients declare. They are ordinary AMQP objects, under the same
+//! ACL rules.
+
+use super::WorkRefused;
+use crate::auth::{DELAY_EXCHANGE, Right};
+use crate::broker::{
+    BindingArguments, DeadLetter, ExchangeIndex, ExchangeKind, ExchangeOptions, Gate, QueueIndex,
+    QueueOptions, QueueSettings, ReadyOverflow, Service, Target, TopologyRefused,
+};
+use crate::gateway::{Gateway, Ticket};
+use crate::message::swap_separators;
+use crate::time::Now;
+use crate::topic::TopicFilter;
+
+/// No client can declare a name that begins with `amq.`, so nobody can take these names first.
+const TOPIC_QUEUES: &str = "amq.http.";
+
+/// The queue of a filter is deleted after a day without a request.
+const TOPIC_QUEUE_EXPIRY_MS: u64 = 86_400_000;
+
+/// AMQP's limit for names and binding keys.
+const NAME_BYTES_MAX: usize = 255;
+
+/// A durable queue as an HTTP client asks for it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Declaration<'a> {
+    pub name: &'a str,
+    /// An MQTT filter to bind it with.
+    pub topic: Option<&'a str>,
+    /// The queue for its dead letters; declared if it is missing.
+    pub dead_letter: Option<&'a str>,
+    pub time_to_live_ms: Option<u64>,
+    pub delivery_limit: Option<u32>,
+    pub length_max: Option<u64>,
+    pub overflow: Option<ReadyOverflow>,
+}
+
+impl Declaration<'_> {
+    fn settings(&self) -> QueueSettings {
+        let to_queue = |name| DeadLetter { exchange: "".into(), address: Some(swap_separators(name).into()) };
+        QueueSettings {
+            time_to_live_ms: self.time_to_live_ms,
+            ready_max: self.length_max,
+            overflow: self.overflow,
+            dead_letter: self.dead_letter.map(to_queue),
+            returns_max: self.delivery_limit,
+            ..QueueSettings::default()
+        }
+    }
+}
+
+impl Gateway {
+    /// Declares and binds a queue. Answers whether it is new, and the ticket that is kept when it is on flash.
+    ///
+    /// # Errors
+    /// A name or filter is invalid or forbidden, or the queue exists with other settings.
+    pub fn declare_queue(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        declaration: Declaration<'_>,
+    ) -> Result<(bool, Ticket), WorkRefused> {
+        let (name, settings) = (declaration.name, declaration.settings());
+        self.may_declare(now, user, name)?;
+        let key = declaration.topic.map(|filter| self.binding_key(now, user, filter)).transpose()?;
+        if key.is_some() {
+            self.require(now, user, Right::Write, name)?;
+        }
+        let existing = self.broker.named_queue(name).and_then(|queue| self.broker.queue_facts(queue));
+        let is_new = existing.is_none();
+        if existing.is_some_and(|queue| {
+            queue.owner.is_some() || !queue.options.durable || queue.options.settings != settings
+        }) {
+            return Err(WorkRefused::Conflict(format!("queue {name} exists with other settings")));
+        }
+        if let Some(target) = declaration.dead_letter {
+            self.require(now, user, Right::Read, name)?;
+            self.ensure_dead_letter_queue(now, user, name, target)?;
+        }
+        let queue = self.ensure_queue(now, name, settings)?;
+        let bound = key.map(|key| self.bind_to_topics(now, queue, &key)).transpose()?;
+        let gate = bound.unwrap_or_else(|| self.broker.queue_gate(queue));
+        Ok((is_new, self.answer_behind(now, gate)))
+    }
+
+    /// Deletes a queue; answers how many messages it held.
+    ///
+    /// # Errors
+    /// It is missing, forbidden, or belongs to an AMQP connection.
+    pub fn remove_queue(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        name: &str,
+    ) -> Result<(usize, Ticket), WorkRefused> {
+        let queue = self.shared_queue(now, user, Right::Configure, name)?;
+        let (count, gate) = self.broker.delete_queue(now, queue, false, false)?;
+        Ok((count, self.answer_behind(now, gate)))
+    }
+
+    /// The user's own queue for a filter. Like an MQTT subscription, it needs the right to the topics alone.
+    pub(super) fn queue_for_topics(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        filter: &str,
+    ) -> Result<QueueIndex, WorkRefused> {
+        let key = self.binding_key(now, user, filter)?;
+        // With the user's colons doubled, no two pairs of user and filter share a name.
+        let name = format!("{TOPIC_QUEUES}{}: {filter}", user.unwrap_or_default().replace(':', "::"));
+        if name.len() > NAME_BYTES_MAX {
+            return Err(WorkRefused::Invalid(
+                "topic: the filter is too long; declare a queue for it".to_owned(),
+            ));
+        }
+        let settings = QueueSettings { expires_ms: Some(TOPIC_QUEUE_EXPIRY_MS), ..QueueSettings::default() };
+        let queue = self.ensure_queue(now, &name, settings)?;
+        self.bind_to_topics(now, queue, &key)?;
+        Ok(queue)
+    }
+
+    /// The exchange that holds delayed publishes on flash, and passes them to `amq.topic` when they are due. `None`
+    /// when there is no room for it.
+    pub(in crate::gateway) fn delay_exchange(&mut self, now: Now) -> Option<ExchangeIndex> {
+        if self.broker.exchange(DELAY_EXCHANGE).is_none() {
+            let options = ExchangeOptions {
+                delayed: true,
+                internal: true,
+                ..ExchangeOptions::new(ExchangeKind::Fanout)
+            };
+            self.broker.create_exchange(now, DELAY_EXCHANGE, options).ok()?;
+        }
+        let exchange = self.broker.exchange(DELAY_EXCHANGE)?;
+        let target = Target::Exchange(ExchangeIndex::SHARED);
+        self.broker.bind(now, exchange, target, "", BindingArguments::default()).ok()?;
+        Some(exchange)
+    }
+
+    fn may_declare(&self, now: Now, user: Option<&str>, name: &str) -> Result<(), WorkRefused> {
+        let is_valid = (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control);
+        if !is_valid || name.starts_with("amq.") {
+            let form = "a queue name has 1 to 255 bytes, no control characters, and does not begin with amq.";
+            return Err(WorkRefused::Invalid(form.to_owned()));
+        }
+        self.require(now, user, Right::Configure, name)
+    }
+
+    fn ensure_dead_letter_queue(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        source: &str,
+        name: &str,
+    ) -> Result<(), WorkRefused> {
+        if name == source {
+            return Err(WorkRefused::Invalid("dead_letter: name another queue than this one".to_owned()));
+        }
+        if !self.worker_rights(now, user).send_to_queue(name) {
+            return Err(WorkRefused::NotAllowed(format!("the ACL gives no write access to queue {name}")));
+        }
+        if self.broker.named_queue(name).is_none() {
+            self.may_declare(now, user, name)?;
+            self.ensure_queue(now, name, QueueSettings::default())?;
+        }
+        Ok(())
+    }
+
+    fn ensure_queue(
+        &mut self,
+        now: Now,
+        name: &str,
+        settings: QueueSettings,
+    ) -> Result<QueueIndex, WorkRefused> {
+        if let Some(queue) = self.broker.named_queue(name) {
+            return Ok(queue);
+        }
+        let options = QueueOptions { durable: true, settings, ..QueueOptions::default() };
+        Ok(self.broker.create_queue(now, name, options, Service::Workers)?.0)
+    }
+
+    fn bind_to_topics(&mut self, now: Now, queue: QueueIndex, key: &str) -> Result<Gate, TopologyRefused> {
+        self.broker.bind(now, ExchangeIndex::SHARED, Target::Queue(queue), key, BindingArguments::default())
+    }
+
+    /// The binding key for a filter that the user may subscribe with. A level `*` means `+`, as in AMQP.
+    fn binding_key(&self, now: Now, user: Option<&str>, filter: &str) -> Result<String, WorkRefused> {
+        let with_wildcard = |wildcard| {
+            let levels =
+                filter.split('/').map(|level| if matches!(level, "+" | "*") { wildcard } else { level });
+            levels.collect::<Vec<_>>().join("/")
+        };
+        TopicFilter::parse(filter).map_err(|error| WorkRefused::Invalid(format!("topic: {error}")))?;
+        if filter.len() > NAME_BYTES_MAX || filter.starts_with('$') {
+            return Err(WorkRefused::Invalid(
+                "topic: a filter has at most 255 bytes and no leading $".to_owned(),
+            ));
+        }
+        if !self.worker_rights(now, user).subscribe(&with_wildcard("+")) {
+            return Err(WorkRefused::NotAllowed(format!("the ACL does not allow subscribing to {filter}")));
+        }
+        Ok(with_wildcard("*"))
+    }
+}
+
+impl From<TopologyRefused> for WorkRefused {
+    fn from(refused: TopologyRefused) -> Self {
+        let why = match refused {
+            TopologyRefused::TooMany => "there are too many queues or bindings; see limits.queues_max",
+            TopologyRefused::TooLarge | TopologyRefused::Crowded => {
+                "declarations take too much of limits.memory_max"
+            }
+            _ => "the queue is in use",
+        };
+        Self::Conflict(why.to_owned())
+    }
+}

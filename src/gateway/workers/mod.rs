@@ -1,0 +1,348 @@
+//! Workers that speak only HTTP. A waiting request is a consumer of an AMQP queue and takes turns with the others. What
+//! it takes stays unacknowledged under a lease, until a later request settles it by its receipt.
+//!
+//! ```text
+//! ready ── take ──> leased ── ack ──> gone
+//!   ^                 ├── reject, or the delivery limit ──> dead-letter queue
+//!   └─────────────────┘ release (at once or after a delay), end of the lease
+//! ```
+
+mod declaration;
+
+use std::collections::BTreeMap;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+pub use declaration::Declaration;
+
+use super::{Gateway, Ticket};
+use crate::auth::{Identity, Resource, Right, Rights};
+use crate::broker::{Credit, Delivery, Gate, QueueIndex, Service, Settlement, Subscriber};
+use crate::documents::{Death, TakenMessage};
+use crate::message::DeathReason;
+use crate::time::{Mono, Now};
+
+/// An answer takes no further message once its payloads have this size.
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// Leases that have ended are swept out when the table has doubled, and has at least so many entries.
+const SWEEP_FROM: usize = 256;
+
+/// Why a worker's request was refused. The text is for the worker.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum WorkRefused {
+    Invalid(String),
+    NotAllowed(String),
+    Missing(String),
+    Conflict(String),
+}
+
+/// Where a worker takes messages from.
+#[derive(Clone, Copy, Debug)]
+pub enum WorkSource<'a> {
+    Queue(&'a str),
+    /// An MQTT filter. The user's first request makes a durable queue for it.
+    Topics(&'a str),
+}
+
+/// What a worker does with a delivery.
+#[derive(Clone, Copy, Debug)]
+pub enum Verdict {
+    Acknowledge,
+    Reject,
+    Release { delay: Duration },
+    Extend { lease: Duration },
+}
+
+/// Names a request that waits for messages.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TakeId(u64);
+
+#[derive(Debug)]
+struct Take {
+    user: Option<String>,
+    /// `None` once the queue is deleted.
+    queue: Option<QueueIndex>,
+    /// The user needs the right to read the queue: it is not the user's own for a filter.
+    is_ruled: bool,
+    deliveries: Vec<Delivery>,
+    waker: Option<Waker>,
+}
+
+#[derive(Debug)]
+struct Lease {
+    user: Option<String>,
+    queue: QueueIndex,
+}
+
+/// The requests that wait, and the deliveries that workers hold.
+#[derive(Debug, Default)]
+pub(super) struct Workers {
+    takes: BTreeMap<u64, Take>,
+    last_take: u64,
+    /// By delivery tag.
+    leases: BTreeMap<u64, Lease>,
+    leases_after_sweep: usize,
+    /// Part of every receipt. Tags begin anew at each start, and an old receipt must not settle another message.
+    run: Option<u64>,
+}
+
+impl Gateway {
+    /// Begins to collect up to `limit` messages. [`Gateway::finish_take`] or [`Gateway::abandon_take`] must follow.
+    ///
+    /// # Errors
+    /// The queue is missing, forbidden, or belongs to an AMQP connection.
+    pub fn begin_take(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        source: WorkSource<'_>,
+        limit: u32,
+    ) -> Result<TakeId, WorkRefused> {
+        self.sample_load(now);
+        let queue = match source {
+            WorkSource::Queue(name) => self.shared_queue(now, user, Right::Read, name)?,
+            WorkSource::Topics(filter) => self.queue_for_topics(now, user, filter)?,
+        };
+        self.workers.last_take += 1;
+        let handle = self.workers.last_take;
+        let subscriber = Subscriber::service(Service::Workers, handle, Credit::Granted(limit));
+        if self.broker.consume(now, queue, subscriber).is_err() {
+            return Err(WorkRefused::Conflict("the queue has an exclusive consumer".to_owned()));
+        }
+        let (user, is_ruled) = (user.map(str::to_owned), matches!(source, WorkSource::Queue(_)));
+        let take = Take { user, queue: Some(queue), is_ruled, deliveries: Vec::new(), waker: None };
+        self.workers.takes.insert(handle, take);
+        self.drain(now);
+        Ok(TakeId(handle))
+    }
+
+    /// Ready when the request has a message, or its queue is gone.
+    pub fn poll_take(&mut self, id: TakeId, waker: &Waker) -> Poll<()> {
+        match self.workers.takes.get_mut(&id.0) {
+            Some(take) if take.queue.is_some() && take.deliveries.is_empty() => {
+                take.waker = Some(waker.clone());
+                Poll::Pending
+            }
+            _ => Poll::Ready(()),
+        }
+    }
+
+    /// True when the request's queue has ready messages: they may have to be read from flash first.
+    #[must_use]
+    pub fn expects_messages(&self, id: TakeId) -> bool {
+        let queue = self.workers.takes.get(&id.0).and_then(|take| self.broker.queue_facts(take.queue?));
+        queue.is_some_and(|queue| queue.ready > 0)
+    }
+
+    /// Ends the wait, and leases the request's messages to its user.
+    ///
+    /// # Errors
+    /// The queue was deleted meanwhile, or a reload took the right to read it.
+    pub fn finish_take(
+        &mut self,
+        now: Now,
+        id: TakeId,
+        lease: Duration,
+    ) -> Result<Vec<TakenMessage>, WorkRefused> {
+        let gone = || WorkRefused::Missing("the queue was deleted".to_owned());
+        let take = self.workers.takes.get(&id.0).ok_or_else(gone)?;
+        let name =
+            take.queue.and_then(|queue| self.broker.queue_facts(queue)).ok_or_else(gone)?.name.to_owned();
+        if take.is_ruled {
+            self.require(now, take.user.as_deref(), Right::Read, &name)?;
+        }
+        let take = self.workers.takes.get_mut(&id.0).ok_or_else(gone)?;
+        let run = *self.workers.run.get_or_insert_with(|| self.random.next());
+        let mut messages = Vec::new();
+        for delivery in take.deliveries.drain(..fitting(&take.deliveries)) {
+            self.broker.settle_at(now, delivery.queue, delivery.tag, Settlement::Requeue, now.mono + lease);
+            self.workers
+                .leases
+                .insert(delivery.tag, Lease { user: take.user.clone(), queue: delivery.queue });
+            let receipt = format!("{run:016x}-{}", delivery.tag);
+            let (queue, lease_ms) = (name.clone(), milliseconds(lease));
+            messages.push(TakenMessage { receipt, queue, lease_ms, ..taken(now, &delivery) });
+        }
+        self.tally.sent_http += messages.len() as u64;
+        self.abandon_take(now, id);
+        self.sweep_leases();
+        Ok(messages)
+    }
+
+    /// The request is over. Messages that it collected and never sent go back unmarked.
+    pub fn abandon_take(&mut self, now: Now, id: TakeId) {
+        let Some(Take { queue: Some(queue), deliveries, .. }) = self.workers.takes.remove(&id.0) else {
+            return;
+        };
+        self.broker.cancel(now, queue, Service::Workers, id.0);
+        let unsent = deliveries.iter().map(|delivery| (queue, delivery.tag));
+        self.broker.settle_deliveries(now, unsent, Settlement::Release);
+        self.drain(now);
+    }
+
+    /// Applies a verdict to all of `receipts`, or to none. The ticket is kept when that is on flash.
+    ///
+    /// # Errors
+    /// A receipt is not this user's, is settled already, or its lease has ended.
+    pub fn settle_receipts(
+        &mut self,
+        now: Now,
+        user: Option<&str>,
+        receipts: &[&str],
+        verdict: Verdict,
+    ) -> Result<Ticket, WorkRefused> {
+        let leased = receipts.iter().map(|receipt| {
+            self.leased(user, receipt).ok_or_else(|| {
+                WorkRefused::Missing(format!("no delivery {receipt}: it is settled, or its lease has ended"))
+            })
+        });
+        let deliveries = leased.collect::<Result<Vec<_>, _>>()?;
+        if !matches!(verdict, Verdict::Extend { .. }) {
+            for (_, tag) in &deliveries {
+                self.workers.leases.remove(tag);
+            }
+        }
+        let settlement = match verdict {
+            Verdict::Acknowledge => Settlement::Accept,
+            Verdict::Reject => Settlement::Discard,
+            Verdict::Release { delay: Duration::ZERO } => Settlement::Requeue,
+            Verdict::Release { delay: time } | Verdict::Extend { lease: time } => {
+                for (queue, tag) in deliveries {
+                    self.broker.settle_at(now, queue, tag, Settlement::Requeue, now.mono + time);
+                }
+                return Ok(self.answer_behind(now, Gate::Open));
+            }
+        };
+        self.broker.settle_deliveries(now, deliveries.into_iter(), settlement);
+        let gate = self.broker.commit(now);
+        Ok(self.answer_behind(now, gate))
+    }
+
+    /// The broker hands a message to a waiting request.
+    pub(super) fn deliver_to_worker(&mut self, now: Now, delivery: Delivery) {
+        let (handle, queue) = (delivery.consumer, delivery.queue);
+        let this = std::iter::once((queue, delivery.tag));
+        let Some(take) = self.workers.takes.get(&handle) else {
+            return self.broker.settle_deliveries(now, this, Settlement::Release);
+        };
+        if !self.worker_rights(now, take.user.as_deref()).receive(delivery.held.message.shared_addresses()) {
+            self.broker.settle_deliveries(now, this, Settlement::Withhold);
+            if let Some(Credit::Granted(left)) = self.broker.credit(queue, Service::Workers, handle) {
+                self.broker.set_credit(now, queue, Service::Workers, handle, Credit::Granted(left + 1));
+            }
+            return;
+        }
+        self.trace_delivered(now, &delivery);
+        self.workers.wake(handle, |take| take.deliveries.push(delivery));
+    }
+
+    /// The queue of a waiting request was deleted.
+    pub(super) fn worker_queue_ended(&mut self, handle: u64) {
+        self.workers.wake(handle, |take| take.queue = None);
+    }
+
+    fn leased(&self, user: Option<&str>, receipt: &str) -> Option<(QueueIndex, u64)> {
+        let (run, tag) = receipt.split_once('-')?;
+        let (run, tag) = (u64::from_str_radix(run, 16).ok()?, tag.parse().ok()?);
+        let lease = self.workers.leases.get(&tag)?;
+        let is_own = self.workers.run == Some(run) && lease.user.as_deref() == user;
+        (is_own && self.broker.is_unsettled(lease.queue, tag)).then_some((lease.queue, tag))
+    }
+
+    fn sweep_leases(&mut self) {
+        let Workers { leases, leases_after_sweep, .. } = &mut self.workers;
+        if leases.len() >= SWEEP_FROM.max(2 * *leases_after_sweep) {
+            leases.retain(|tag, lease| self.broker.is_unsettled(lease.queue, *tag));
+            *leases_after_sweep = leases.len();
+        }
+    }
+
+    /// A queue that outlives the requests that use it.
+    fn shared_queue(
+        &self,
+        now: Now,
+        user: Option<&str>,
+        right: Right,
+        name: &str,
+    ) -> Result<QueueIndex, WorkRefused> {
+        self.require(now, user, right, name)?;
+        let missing =
+            || WorkRefused::Missing(format!("no queue {name}; PUT /api/v1/queues/NAME declares one"));
+        let queue = self.broker.named_queue(name).ok_or_else(missing)?;
+        let facts = self.broker.queue_facts(queue).ok_or_else(missing)?;
+        if facts.owner.is_some() || facts.options.auto_delete {
+            return Err(WorkRefused::Conflict(format!(
+                "queue {name} is exclusive or auto-delete: it needs AMQP"
+            )));
+        }
+        Ok(queue)
+    }
+
+    fn require(&self, now: Now, user: Option<&str>, right: Right, queue: &str) -> Result<(), WorkRefused> {
+        if self.worker_rights(now, user).resource(Resource::Queue, right, queue) {
+            return Ok(());
+        }
+        Err(WorkRefused::NotAllowed(format!("the ACL gives no {} access to queue {queue}", right.name())))
+    }
+
+    fn worker_rights<'a>(&'a self, now: Now, username: Option<&'a str>) -> Rights<'a> {
+        let client = Identity { username, client_identifier: "" };
+        Rights { acl: self.acl.as_ref(), denials: &self.tally.denials, at: now.wall, client }
+    }
+}
+
+impl Workers {
+    fn wake(&mut self, handle: u64, change: impl FnOnce(&mut Take)) {
+        let Some(take) = self.takes.get_mut(&handle) else { return };
+        change(take);
+        if let Some(waker) = take.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+/// How many of the deliveries one answer takes.
+fn fitting(deliveries: &[Delivery]) -> usize {
+    let mut bytes = 0;
+    let fills = |delivery: &Delivery| {
+        bytes += delivery.held.message.body.len();
+        bytes >= ANSWER_BYTES_MAX
+    };
+    deliveries.iter().position(fills).map_or(deliveries.len(), |last| last + 1)
+}
+
+fn taken(now: Now, delivery: &Delivery) -> TakenMessage {
+    let message = &delivery.held.message;
+    let (payload, encoding) = match std::str::from_utf8(&message.body) {
+        Ok(text) => (text.to_owned(), "utf-8"),
+        Err(_) => (BASE64_STANDARD.encode(&message.body), "base64"),
+    };
+    let deaths = message.annotations.iter().flat_map(|annotations| &annotations.deaths).map(|death| {
+        let reason = match death.reason {
+            DeathReason::Rejected => "rejected",
+            DeathReason::Expired => "expired",
+            DeathReason::QueueFull => "maxlen",
+            DeathReason::DeliveryLimit => "delivery_limit",
+        };
+        Death { queue: death.queue.to_string(), reason: reason.to_owned(), count: death.count }
+    });
+    let expires = delivery.expires_at < Mono(u64::MAX);
+    TakenMessage {
+        topic: message.address.to_string(),
+        payload,
+        encoding: encoding.to_owned(),
+        received_at_ms: message.received_at.0,
+        redelivered: delivery.redelivered,
+        retry_count: delivery.failures,
+        expires_in_ms: expires.then(|| milliseconds(delivery.expires_at.since(now.mono))),
+        deaths: deaths.collect(),
+        ..TakenMessage::default()
+    }
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

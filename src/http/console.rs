@@ -1,0 +1,127 @@
+//! The routes that the page and remote administration add: history, latest values, loss acknowledgement, and the verbs
+//! that read or change the gateway's own files.
+
+use super::routes::{
+    Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, QUEUE_KIND, Route, json, text,
+};
+use crate::documents::{Acknowledged, Caller, Configuration, Finding, LatestReading, QueueMinute, Report};
+
+pub(super) const SEARCH: Parameter = text("search", "Only rows whose names contain all of these words");
+pub(super) const OFFSET: Parameter =
+    text("offset", "Rows to skip").of(Kind::Integer { min: 0, max: u32::MAX as u64 });
+pub(super) const LIMIT: Parameter =
+    text("limit", "Rows at most; the header X-Total-Count says how many match")
+        .of(Kind::Integer { min: 1, max: 1000 });
+
+const TOPIC: Parameter = Parameter { required: true, ..text("topic", "The topic") };
+const ITERATIONS: Parameter =
+    text("iterations", "PBKDF2 iterations").of(Kind::Integer { min: 1, max: 5_000_000 });
+const USER: &str = "/api/v1/users/{user}";
+
+/// A verb that the gateway runs on its own files.
+const fn verb(operation: Operation, path: &'static str, name: &'static str, summary: &'static str) -> Route {
+    Route {
+        access: Access::Admin,
+        errors: &[
+            BAD_PARAMETER,
+            NOT_FOUND,
+            (413, "The body is too large"),
+            (422, "The verb failed; the body is its Report"),
+        ],
+        ..json::<Report>(operation, path, name, summary)
+    }
+}
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        access: Access::User,
+        ..json::<Caller>(Operation::Caller, "/api/v1/caller", "caller", "The caller's user and role")
+    },
+    Route {
+        access: Access::Viewer,
+        parameters: &[QUEUE_KIND],
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<Vec<QueueMinute>>(
+            Operation::QueueHistory,
+            "/api/v1/queues/{queue}/history",
+            "queueHistory",
+            "The last hour of a queue or session, minute by minute",
+        )
+    },
+    Route {
+        access: Access::User,
+        parameters: &[text("topic", "This topic alone"), SEARCH, OFFSET, LIMIT],
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<Vec<LatestReading>>(
+            Operation::LatestReadings,
+            "/api/v1/collections/{collection}/latest",
+            "latestReadings",
+            "The newest reading of each topic, by topic; 100 rows unless limit says otherwise",
+        )
+    },
+    Route {
+        method: "POST",
+        access: Access::Operator,
+        parameters: &[text("queue", "Only the losses of this queue or session")],
+        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        ..json::<Acknowledged>(
+            Operation::AcknowledgeLosses,
+            "/api/v1/losses/ack",
+            "acknowledgeLosses",
+            "Acknowledges losses, so that monitoring stops reporting them; the receipts stay",
+        )
+    },
+    Route {
+        access: Access::Operator,
+        ..json::<Vec<Finding>>(Operation::Doctor, "/api/v1/doctor", "doctor", "The findings of doctor")
+    },
+    Route {
+        access: Access::Admin,
+        ..json::<Configuration>(
+            Operation::Configuration,
+            "/api/v1/config",
+            "configuration",
+            "The configuration as it was last loaded, with all defaults",
+        )
+    },
+    Route {
+        parameters: &[text("show_effective", "Print every setting").of(Kind::Flag)],
+        ..verb(
+            Operation::CheckConfig,
+            "/api/v1/config/check",
+            "checkConfig",
+            "Checks the configuration files without loading them",
+        )
+    },
+    Route {
+        parameters: &[TOPIC, text("user", "The client's user"), text("client", "Its client identifier")],
+        ..verb(Operation::TestAcl, "/api/v1/acl/test", "testAcl", "Says what the ACL file allows a client")
+    },
+    Route {
+        method: "POST",
+        parameters: &[TOPIC],
+        body: Some("The payload"),
+        ..verb(
+            Operation::TestIngest,
+            "/api/v1/ingest/test",
+            "testIngest",
+            "Says what the ingest routes make of a message",
+        )
+    },
+    Route {
+        method: "POST",
+        parameters: &[ITERATIONS],
+        body: Some("The password"),
+        ..verb(Operation::AddUser, USER, "addUser", "Adds a user to the password file; a reload applies it")
+    },
+    Route {
+        method: "PUT",
+        parameters: &[ITERATIONS],
+        body: Some("The password"),
+        ..verb(Operation::ChangePassword, USER, "changePassword", "Changes a password; a reload applies it")
+    },
+    Route {
+        method: "DELETE",
+        ..verb(Operation::RemoveUser, USER, "removeUser", "Removes a user; a reload applies it")
+    },
+];

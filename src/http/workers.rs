@@ -1,0 +1,131 @@
+//! The routes for workers that speak only HTTP.
+
+use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
+use crate::documents::{Declared, Purged, Settled, TakenMessage};
+
+const MINUTE_MS: u64 = 60_000;
+const DAY_MS: u64 = 1440 * MINUTE_MS;
+
+pub(super) const TIME_TO_LIVE: Parameter =
+    text("ttl", "A message expires when it has waited in a queue for this long")
+        .of(Kind::Duration { min_ms: 0, max_ms: 3650 * DAY_MS });
+pub(super) const DELAY: Parameter = text("delay", "Keep it from consumers for this long [default: 0s]")
+    .of(Kind::Duration { min_ms: 0, max_ms: 30 * DAY_MS });
+const LIMIT: Parameter =
+    text("limit", "Messages at most [default: 1]").of(Kind::Integer { min: 1, max: 100 });
+const WAIT: Parameter = text("wait", "Wait this long for the first message [default: 0s]")
+    .of(Kind::Duration { min_ms: 0, max_ms: 5 * MINUTE_MS });
+const LEASE: Parameter = text("lease", "An unsettled message goes back after this time [default: 30s]")
+    .of(Kind::Duration { min_ms: 100, max_ms: DAY_MS / 2 });
+const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter");
+
+const CONFLICT: (u16, &str) = (409, "The queue is exclusive or has other settings, or there are too many");
+const TAKE_ERRORS: &[(u16, &str)] =
+    &[BAD_PARAMETER, NOT_FOUND, CONFLICT, (503, "Too many requests wait at once")];
+
+/// `{receipts}` is one receipt, or several between commas.
+const fn verdict(
+    operation: Operation,
+    path: &'static str,
+    name: &'static str,
+    summary: &'static str,
+) -> Route {
+    Route {
+        method: "POST",
+        access: Access::User,
+        errors: &[
+            BAD_PARAMETER,
+            (404, "A receipt is settled or its lease has ended; nothing has changed"),
+            FLASH,
+        ],
+        ..json::<Settled>(operation, path, name, summary)
+    }
+}
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        method: "PUT",
+        access: Access::User,
+        parameters: &[
+            TOPIC,
+            TIME_TO_LIVE,
+            text("delivery_limit", "A message that is given back more often than this is dead")
+                .of(Kind::Integer { min: 0, max: 65_534 }),
+            text("dead_letter", "Queue for expired, rejected and dead messages; declared if missing"),
+            text("max_length", "Ready messages at most").of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
+            text("overflow", "What the queue does at its limit").of(Kind::OneOf(&["drop_oldest", "reject"])),
+        ],
+        errors: &[BAD_PARAMETER, NOT_FOUND, CONFLICT, FLASH],
+        ..json::<Declared>(
+            Operation::DeclareQueue,
+            "/api/v1/queues/{queue}",
+            "declareQueue",
+            "Declares a durable queue and binds it to topics; repeat it to add a filter",
+        )
+    },
+    Route {
+        method: "DELETE",
+        access: Access::Operator,
+        errors: &[BAD_PARAMETER, NOT_FOUND, CONFLICT, FLASH],
+        ..json::<Purged>(
+            Operation::DeleteQueue,
+            "/api/v1/queues/{queue}",
+            "deleteQueue",
+            "Deletes a queue with its messages",
+        )
+    },
+    Route {
+        method: "POST",
+        access: Access::User,
+        parameters: &[LIMIT, WAIT, LEASE],
+        errors: TAKE_ERRORS,
+        ..json::<Vec<TakenMessage>>(
+            Operation::TakeFromQueue,
+            "/api/v1/queues/{queue}/take",
+            "takeFromQueue",
+            "Takes messages under a lease, with long polling",
+        )
+    },
+    Route {
+        method: "POST",
+        access: Access::User,
+        parameters: &[Parameter { required: true, ..TOPIC }, LIMIT, WAIT, LEASE],
+        errors: TAKE_ERRORS,
+        ..json::<Vec<TakenMessage>>(
+            Operation::TakeByTopic,
+            "/api/v1/take",
+            "takeByTopic",
+            "Takes messages by topic; they are queued from the user's first request on",
+        )
+    },
+    verdict(
+        Operation::Acknowledge,
+        "/api/v1/deliveries/{receipts}/ack",
+        "acknowledge",
+        "Acknowledges deliveries; answered when that is on flash",
+    ),
+    verdict(
+        Operation::Reject,
+        "/api/v1/deliveries/{receipts}/reject",
+        "reject",
+        "Sends deliveries to the dead-letter queue, or discards them if there is none",
+    ),
+    Route {
+        parameters: &[DELAY],
+        ..verdict(
+            Operation::Release,
+            "/api/v1/deliveries/{receipts}/release",
+            "release",
+            "Gives deliveries back to their queue and raises their retry count",
+        )
+    },
+    Route {
+        parameters: &[LEASE],
+        ..verdict(
+            Operation::ExtendLease,
+            "/api/v1/deliveries/{receipts}/extend",
+            "extendLease",
+            "Begins the lease of deliveries anew",
+        )
+    },
+];

@@ -1,0 +1,64 @@
+//! Runs the verbs that work on the gateway's own files for a remote administrator: `doctor`, `check-config`, `acl test`,
+//! `ingest test` and `user`. It is the command line's code, off the core thread. No request names a file.
+
+use hyper::Request;
+use hyper::body::Incoming;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use super::api::{ok, read_body};
+use crate::cli::{self, Exit, Io};
+use crate::config::Config;
+use crate::documents::{Configuration, Report};
+use crate::http::Response;
+use crate::http::routes::Call;
+use crate::net::client::Client;
+use crate::net::core::Core;
+use crate::settings::SettingsSource;
+
+/// One verb at a time: two must not rewrite the password file at once, nor take all blocking threads.
+static TURN: Semaphore = Semaphore::const_new(1);
+
+pub(super) fn configuration(core: &Core) -> Result<Response, Response> {
+    Ok(ok(&Configuration { toml: loaded(core)?.1.show_effective() }))
+}
+
+pub(super) async fn doctor(core: &Core) -> Result<Response, Response> {
+    let ((source, config), now) = (loaded(core)?, core.clock.get().now());
+    in_turn(move || {
+        let client = Client::local(config.control_socket());
+        ok(&cli::findings(&config, now, &|path| client.document(path), &source.files))
+    })
+    .await
+}
+
+pub(super) async fn verb(core: &Core, call: &Call, request: Request<Incoming>) -> Result<Response, Response> {
+    let (source, _) = loaded(core)?;
+    let (body, _place) = read_body(core, request).await?;
+    let invocation = cli::remote::invocation(call, source.path.clone(), &body);
+    in_turn(move || {
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut io =
+            Io { out: &mut out, err: &mut err, input: &mut &body[..], ask: None, files: &source.files };
+        let exit = cli::run_local(&invocation, &mut io).ok().flatten().unwrap_or(Exit::Failed);
+        let [output, error] = [out, err].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        Response::json(if exit == Exit::Ok { 200 } else { 422 }, &Report { exit: exit as u8, output, error })
+    })
+    .await
+}
+
+fn loaded(core: &Core) -> Result<(SettingsSource, Config), Response> {
+    core.reloader()
+        .map(|reloader| reloader.loaded())
+        .ok_or_else(|| Response::error(503, "the gateway is starting"))
+}
+
+async fn in_turn(work: impl FnOnce() -> Response + Send + 'static) -> Result<Response, Response> {
+    let turn = TURN.acquire().await;
+    let done = spawn_blocking(move || {
+        // The work holds the turn, because it goes on when its request dies.
+        let _turn = turn;
+        work()
+    });
+    done.await.map_err(|_| Response::error(503, "the gateway is stopping"))
+}

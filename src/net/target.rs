@@ -1,0 +1,142 @@
+//! The verbs that ask a running gateway, this machine's or another: each sends its request and shows the answer.
+
+use std::io::{self, IsTerminal};
+
+use super::client::{Client, refusal};
+use super::clock::Clock;
+use crate::cli::{self, Exit, Invocation, Io, Request, Shower, StorageCommand};
+use crate::config::Config;
+use crate::documents::{Finding, ReloadRefused, Report, Status};
+use crate::http::routes::{Operation, Route};
+
+/// The gateway that a verb is for.
+pub struct Target {
+    pub client: Client,
+    /// Its configuration, if it is on this machine. Some verbs then work while it is stopped, too.
+    pub config: Option<Config>,
+}
+
+/// Status and body of an answer, or why there is none.
+type Answer = io::Result<(u16, String)>;
+
+impl Target {
+    /// Runs a verb.
+    ///
+    /// # Errors
+    /// Writing to the terminal failed.
+    pub fn run(&self, invocation: &Invocation, io: &mut Io<'_>) -> io::Result<Exit> {
+        match invocation {
+            Invocation::Status { json, check, ignore_losses, .. } => {
+                let is_well =
+                    |status: &Status| status.healthy && (*ignore_losses || status.lost.unacknowledged == 0);
+                self.status(*json, |status| !check || is_well(status), io)
+            }
+            Invocation::Doctor { .. } => self.doctor(io),
+            Invocation::Reload { .. } => self.reload(io),
+            Invocation::Ask { request, .. } => self.ask(request, io),
+            Invocation::Backup { file, .. } => {
+                let target = path(Operation::Backup);
+                cli::backup(
+                    self.config.as_ref(),
+                    file,
+                    &mut |piece| self.client.stream("GET", target, piece),
+                    io,
+                )
+            }
+            Invocation::Storage { command: StorageCommand::Verify, .. } => self.verify(io),
+            _ => writeln!(io.err, "this verb asks no gateway: leave --url out").map(|()| Exit::Usage),
+        }
+    }
+
+    /// Has the gateway run a verb on its own files, and prints what that printed.
+    ///
+    /// # Errors
+    /// Writing to the terminal failed.
+    pub fn report(&self, request: &Request, body: &[u8], io: &mut Io<'_>) -> io::Result<Exit> {
+        let answer = self.send(request.method, &request.target, body);
+        let Ok((200 | 422, body)) = &answer else { return self.failed(answer, io) };
+        let Ok(report) = serde_json::from_str::<Report>(body) else { return self.failed(answer, io) };
+        io.out.write_all(report.output.as_bytes())?;
+        io.err.write_all(report.error.as_bytes())?;
+        Ok(cli::remote::exit_of(report.exit))
+    }
+
+    fn status(&self, json: bool, passes: impl Fn(&Status) -> bool, io: &mut Io<'_>) -> io::Result<Exit> {
+        let answer = self.client.get(path(Operation::Status));
+        let Ok((200, body)) = &answer else { return self.failed(answer, io) };
+        let Ok(status) = serde_json::from_str::<Status>(body) else { return self.failed(answer, io) };
+        let text = if json { body } else { &cli::render_status(&status) };
+        io.out.write_all(text.as_bytes())?;
+        Ok(if passes(&status) { Exit::Ok } else { Exit::Failed })
+    }
+
+    fn doctor(&self, io: &mut Io<'_>) -> io::Result<Exit> {
+        if let Some(config) = &self.config {
+            return cli::doctor(config, Clock::start().now(), &|path| self.client.document(path), io);
+        }
+        let answer = self.send("GET", path(Operation::Doctor), &[]);
+        let Ok((200, body)) = &answer else { return self.failed(answer, io) };
+        let Ok(findings) = serde_json::from_str::<Vec<Finding>>(body) else { return self.failed(answer, io) };
+        cli::show_findings(&findings, io)
+    }
+
+    fn reload(&self, io: &mut Io<'_>) -> io::Result<Exit> {
+        match self.send("POST", path(Operation::Reload), &[]) {
+            Ok((200, body)) => {
+                io.out.write_all(cli::render_reload(body.as_bytes()).as_bytes()).map(|()| Exit::Ok)
+            }
+            Ok((422, body)) => {
+                for line in serde_json::from_str::<ReloadRefused>(&body).unwrap_or_default().errors {
+                    writeln!(io.err, "{line}")?;
+                }
+                writeln!(io.err, "nothing has changed").map(|()| Exit::BadConfiguration)
+            }
+            answer => self.failed(answer, io),
+        }
+    }
+
+    fn ask(&self, request: &Request, io: &mut Io<'_>) -> io::Result<Exit> {
+        let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
+        let mut shower = Shower::new(request.show, io.out, io.err, terminals);
+        let mut began = false;
+        let mut piece = |bytes: &[u8]| {
+            began = true;
+            shower.piece(bytes)
+        };
+        match self.client.stream(request.method, &request.target, &mut piece) {
+            Ok((200, _)) => shower.finish().map(|()| Exit::Ok),
+            Err(error) if began => writeln!(io.err, "the answer broke off: {error}").map(|()| Exit::Failed),
+            answer => self.failed(answer, io),
+        }
+    }
+
+    fn verify(&self, io: &mut Io<'_>) -> io::Result<Exit> {
+        match (self.client.send("GET", path(Operation::Backup), &[]), &self.config) {
+            (Ok((200, body)), _) => cli::verify_running(Box::new(body), io),
+            (Err(_), Some(config)) => cli::verify(config, io),
+            (answer, _) => self.failed(answer.and_then(|(status, body)| Ok((status, body.text()?))), io),
+        }
+    }
+
+    fn send(&self, method: &str, target: &str, body: &[u8]) -> Answer {
+        self.client.send(method, target, body).and_then(|(status, body)| Ok((status, body.text()?)))
+    }
+
+    /// Says why an answer is not the one that the verb needs.
+    fn failed(&self, answer: Answer, io: &mut Io<'_>) -> io::Result<Exit> {
+        let (why, exit) = match (answer, self.config.as_ref().zip(self.client.socket())) {
+            (Ok((status, body)), _) => (refusal(status, &body), Exit::Failed),
+            (Err(error), Some((config, socket))) => {
+                (cli::no_answer(config, socket, &error), Exit::Unreachable)
+            }
+            (Err(error), None) => {
+                (format!("no gateway answers at {}: {error}", self.client), Exit::Unreachable)
+            }
+        };
+        writeln!(io.err, "{why}").map(|()| exit)
+    }
+}
+
+fn path(operation: Operation) -> &'static str {
+    Route::of(operation).path
+}

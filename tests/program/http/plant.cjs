@@ -1,0 +1,26 @@
+// What the page's test and its benchmark share: Chromium, and MQTT clients cheap enough to run by the thousand.
+const { once } = require("node:events");
+const net = require("node:net");
+const { chromium } = require("../../../.node/node_modules/playwright-core");
+
+const text = value => Buffer.concat([Buffer.of(0, Buffer.byteLength(value)), Buffer.from(value)]);
+
+function packet(type, ...parts) {
+  const body = Buffer.concat(parts);
+  const length = body.length < 128 ? [body.length] : [128 + (body.length % 128), body.length >> 7];
+  return Buffer.concat([Buffer.of(type, ...length), body]);
+}
+
+/** Connects with MQTT 3.1.1; `login` is user and password, or nothing. */
+exports.device = async (address, name, ...login) => {
+  const [host, port] = address.split(":");
+  const socket = net.connect({ host, port, noDelay: true });
+  socket.write(packet(0x10, text("MQTT"), Buffer.of(4, login.length > 0 ? 0xc2 : 2, 0, 0), ...[name, ...login].map(text)));
+  const [connack] = await once(socket, "data");
+  if (connack[3] !== 0) throw new Error(`${name} was refused with ${connack[3]}`);
+  return { socket, publish: (topic, payload) => socket.write(packet(0x30, text(topic), Buffer.from(String(payload)))) };
+};
+
+/** A browser that can reach loopback addresses alone. */
+exports.browser = () =>
+  chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*"] });
