@@ -138,7 +138,7 @@ pub(super) fn ended(core: &Core, id: ConnectionId, end: &End) {
     let Some(entrance) = gateway.entrance(id) else { return };
     if end.is_login_refusal() {
         let barred = gateway.login_barred(core.clock.get().now(), entrance.login());
-        record(core, id, Event::LoginRefused, barred.as_ref().map_or(end, |why| why as &dyn Display));
+        record(core, id, Event::LoginRefused, &barred.unwrap_or("wrong credentials, or not authorized"));
     } else if end.is_peer_closed() && entrance.client.is_empty() && entrance.user.is_none() {
         // Health checks open the port and say nothing.
         tracing::debug!(peer = %entrance.peer, "connection closed before a login");
@@ -168,19 +168,25 @@ pub(super) fn record_denials(core: &Core, cause: Option<ConnectionId>) {
 }
 
 #[cold]
-fn record_reports(core: &Core, cause: Option<ConnectionId>) {
+fn record_reports(core: &Core, mut cause: Option<ConnectionId>) {
     let gateway = core.gateway.borrow();
     let (reports, left_out) = gateway.denied_rights().take_reports();
     for Report { right, user_name, client_identifier, what } in &reports {
         let detail = format_args!("{right} {what}");
         let is_meant = |id: &ConnectionId| {
             gateway.entrance(*id).is_some_and(|entrance| {
-                entrance.user == user_name.as_deref() && entrance.client.starts_with(&**client_identifier)
+                entrance.user == user_name.as_deref()
+                    && (client_identifier.is_empty() || *entrance.client == **client_identifier)
             })
         };
-        match cause.filter(is_meant) {
+        // Input that had to wait is handled without a read.
+        cause = cause.filter(is_meant).or_else(|| {
+            let mut meant = gateway.entrances().map(|(id, _)| id).filter(is_meant);
+            meant.next().filter(|_| meant.next().is_none())
+        });
+        match cause {
             Some(id) => record(core, id, Event::Denied, &detail),
-            // A will, or input that had to wait.
+            // A will, or one of several AMQP connections of a user.
             None => {
                 let actor = Actor { client: client_identifier, ..Actor::at(None, "", user_name.as_deref()) };
                 core.guard.audit.record(Event::Denied, actor, &detail);

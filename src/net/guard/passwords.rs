@@ -157,6 +157,8 @@ impl Check {
         match self.asker {
             Asker::Connection(id) => {
                 gateway.verified(now, id, genuine, &self.password);
+                drop(gateway);
+                super::record_denials(core, Some(id));
                 core.kick();
             }
             Asker::Request(visitor, verdict) => {

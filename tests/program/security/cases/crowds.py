@@ -1,6 +1,8 @@
 """Many at once: places, password checks and descriptors are shared, and who gets none is told why.
 
-The cases assert order, not time. `timings` measures, and is run by hand with a release build.
+The cases assert order, not time. `timings` measures, and wants a release build:
+
+    .venv/bin/python tests/program/security/cases/harness.py PROGRAM target/tmp crowds timings
 """
 
 import contextlib

@@ -21,6 +21,7 @@ def a_session_is_its_user_s_until_it_is_released(gateway):
     away(None, "display", "a")
     connected = Mqtt("ann", client="panel")
     same((Mqtt("eve", client="panel").code, connected.publish("a")), (0x87, True))
+    gateway.logged("address=127.0.0.1", "user=eve client=panel", "belongs to another user")
     for _ in ["running", "restarted"]:
         for user, client in [("eve", "boiler"), (None, "boiler"), ("eve", "display")]:
             same([Mqtt(user, client=client, keep=keep).code for keep in [False, True]], [0x87] * 2, (user, client))
