@@ -596,7 +596,7 @@ mod tests {
                 "7:7: unknown access \"reed\": it is read, write, readwrite or deny",
                 "8:9: not a topic filter: # stands for the rest and must be the last level",
                 "9:16: not a topic filter: the wildcard in \"%u+\" must be alone between slashes",
-                "10:2: unknown word \"#\": a line starts with user, topic, pattern, queue, exchange or #",
+                "10:2: not a rule: a line starts with user, topic, pattern, queue, exchange or #",
                 "11:7: unknown right \"fly\": it is configure, write, read or deny, or several joined by |",
                 "13:6: the user name is empty or holds a control character",
             ]

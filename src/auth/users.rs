@@ -150,7 +150,10 @@ mod tests {
                 "6:1: user ada stands on line 1 already",
             ]
         );
-        assert_eq!(Users::parse(b"ok\n\xffx").unwrap_err()[0].to_string(), "2:1: the text is not UTF-8");
+        assert_eq!(
+            Users::parse(b"ok\n\xffx").unwrap_err()[0].to_string(),
+            "2:1: the text is not UTF-8: save the file as UTF-8"
+        );
     }
 
     #[test]
