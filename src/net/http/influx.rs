@@ -8,9 +8,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
+use hyper::{Request, Uri};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -57,6 +57,11 @@ pub(super) fn with_basic_login(mut request: Request<Incoming>) -> Request<Incomi
         request.headers_mut().insert(header::AUTHORIZATION, basic);
     }
     request
+}
+
+/// A URI as a log may show it. InfluxDB's clients put passwords into the parameters: in `p`, and in statements.
+pub(super) fn loggable(uri: &Uri) -> Uri {
+    if http::influx::is_influx(uri.path()) { uri.path().parse().unwrap_or_default() } else { uri.clone() }
 }
 
 pub(super) async fn answer(

@@ -107,7 +107,7 @@ async fn answer(
         audit: &core.guard.audit,
         door,
         route,
-        uri: request.uri().clone(),
+        uri: influx::loggable(request.uri()),
         user: None,
         is_admitted: false,
         status: None,

@@ -223,6 +223,7 @@ def clients():
     assert call("/write", "m v=1", db="bobs", **bob)[0] == 403
     assert ["bobs"] not in values("SHOW DATABASES", **bob)
     assert call("/query", q="SHOW DATABASES")[0] == 401
+    assert call("/query", q="SHOW DATABASES", u="bob", p="wrong-secret")[0] == 401
 
 
 def writes():

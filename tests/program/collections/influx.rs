@@ -48,6 +48,9 @@ fn clients_log_in_write_and_see_only_their_own() {
     daemon.configure(&format!("[auth]\npassword_file = {users:?}\nacl_file = {acl:?}\n"));
     daemon.start_listening();
     python(&daemon, "clients");
+    daemon.wait_for_log("/write");
+    daemon.terminate();
+    assert!(!daemon.log().contains("secret"), "a refusal is logged without the password");
 }
 
 #[test]
