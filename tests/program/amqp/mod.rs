@@ -217,7 +217,8 @@ fn conversations_go_as_with_rabbitmq_or_as_their_files_say() {
 
 #[test]
 fn each_difference_from_rabbitmq_has_its_reason_and_is_on_the_page() {
-    let page = std::fs::read_to_string(own("docs/amqp.md")).expect("the page is text");
+    let page =
+        std::fs::read_to_string(own("tests/protocol/transcripts/amqp091.md")).expect("the page is text");
     for entry in std::fs::read_dir(own("tests/protocol/transcripts/amqp091"))
         .expect("the conversations are in the repository")
     {
