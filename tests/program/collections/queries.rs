@@ -190,7 +190,7 @@ fn forms(daemon: &Daemon) {
     let table = run(daemon, &["query", "climate", "--agg", "count", "--by", "room", "--format", "table"]);
     assert_eq!(table.lines().count(), 4, "{table}");
     let plot = run(daemon, &["query", "climate", "--every", "1s", "--agg", "max", "--plot"]);
-    assert!(plot.starts_with("39.5 |") && plot.contains(" max\n"), "{plot}");
+    assert!(plot.starts_with("39.5 |") && plot.contains(" max, last 39.5\n"), "{plot}");
     let refused = daemon.command(&["query", "climate", "--plot", "--format", "csv"]);
     assert_eq!(refused.status.code(), Some(2));
     for (parameters, status) in [
