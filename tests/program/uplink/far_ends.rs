@@ -96,6 +96,11 @@ impl FarEnd for RabbitMq {
         self.kill();
         self.start(Some("--keep"));
     }
+
+    /// A binding made seconds before kill -9 may be gone.
+    fn repair(&mut self, edge: &Daemon, name: &str) {
+        self.prepare(edge, name, self.address);
+    }
 }
 
 /// A second gatewayd, reached by this `protocol`.

@@ -38,6 +38,7 @@ struct State {
     /// The fault, whether it is for the direction to the far end, and the bytes that pass before it.
     armed: Mutex<Option<(Fault, bool, usize)>>,
     has_impostor: AtomicBool,
+    is_closed: AtomicBool,
     has_ended: AtomicBool,
     connections: AtomicUsize,
 }
@@ -67,6 +68,13 @@ impl Proxy {
         *self.state.armed.lock().unwrap() = Some((fault, upward, after_bytes));
     }
 
+    /// Lets no new connection through while `work` runs.
+    pub fn while_closed(&self, work: impl FnOnce()) {
+        self.state.is_closed.store(true, SeqCst);
+        work();
+        self.state.is_closed.store(false, SeqCst);
+    }
+
     pub fn has_struck(&self) -> bool {
         self.state.armed.lock().unwrap().is_none()
     }
@@ -85,6 +93,9 @@ impl Drop for Proxy {
 }
 
 fn serve(state: &Arc<State>, mut near: TcpStream, far: SocketAddr) -> io::Result<()> {
+    if state.is_closed.load(SeqCst) {
+        return Ok(());
+    }
     if state.has_impostor.swap(false, SeqCst) {
         near.set_read_timeout(Some(PATIENCE))?;
         near.write_all(b"HTTP/1.1 302 Found\r\nLocation: /login\r\n\r\n")?;

@@ -27,6 +27,9 @@ pub trait FarEnd {
 
     /// kill -9 and a new start, for a server that promises to keep what it has confirmed.
     fn crash(&mut self) {}
+
+    /// Restores what a crash may have taken of [`FarEnd::prepare`].
+    fn repair(&mut self, _edge: &Daemon, _name: &str) {}
 }
 
 /// Runs a fifth of the schedules; each far end has its own `first_seed`. The far end crashes in one of four.
@@ -64,7 +67,10 @@ pub fn run_schedule(far: &mut impl FarEnd, seed: u64, far_end_crashes: bool) {
         if step == kill_at {
             edge.kill_and_restart();
         } else if far_end_crashes && step == 3 - kill_at {
-            far.crash();
+            proxy.while_closed(|| {
+                far.crash();
+                far.repair(&edge, &name);
+            });
         }
     }
     let uplink = wait_until(&edge, |uplink| uplink["waiting_messages"] == 0);
