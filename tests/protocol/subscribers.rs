@@ -54,3 +54,22 @@ fn a_session_is_gone_from_the_moment_of_its_expiry() {
         assert_eq!(world.gateway.broker().counters().lost, 1 - present);
     }
 }
+
+#[test]
+fn no_local_spares_a_client_its_own_retained_values_also_after_a_restart() {
+    let mut world = World::new(Setup::default());
+    for client in ["own", "other"] {
+        world.send(client, &format!("CONNECT version=5 client={client}"));
+        world.send(client, &format!("PUBLISH topic=t/{client} qos=1 id=1 retain=1 payload=x"));
+    }
+    for _start in 0..2 {
+        for no_local in [true, false] {
+            world.lines();
+            world.send("own", &format!("SUBSCRIBE id=1 filter=t/+ qos=0 no_local={}", u8::from(no_local)));
+            let heard = world.lines().concat();
+            assert_eq!((heard.contains("t/other"), heard.contains("t/own")), (true, !no_local), "{heard}");
+        }
+        world.cut_power();
+        world.send("own", "CONNECT version=5 client=own");
+    }
+}

@@ -13,7 +13,7 @@ use crate::broker::queue::entry::Entry;
 use crate::broker::terms::queue::QueueIndex;
 use crate::broker::terms::subscription::SubscribeOptions;
 use crate::broker::turn::Turn;
-use crate::message::Assurance;
+use crate::message::{Assurance, Message};
 use crate::time::Now;
 
 /// Values that one slice looks at: all of them with the default `retained_max`.
@@ -53,6 +53,7 @@ impl Broker {
             queue.add_replays(turn, entries, order, replay.from.is_empty());
             queue.dispatch(turn);
         });
+        self.bury_dead(now);
         self.sessions.replays.extend(next.map(|from| PendingReplay { from, ..replay }));
     }
 
@@ -65,10 +66,15 @@ impl Broker {
     ) -> (Vec<Entry>, Option<Box<str>>) {
         let (order, identifier) = (replay_order(&replay.filter), options.identifier);
         let mut candidates = self.retained.candidates(&replay.filter, &replay.from);
+        // [MQTT-3.8.3-3]
+        let spared = self.queues.live(replay.index).filter(|_| options.no_local).map(|queue| &*queue.name);
+        let is_wanted = |message: &Message| {
+            message.publisher().is_none_or(|by| Some(&*by.client) != spared) && self.is_upheld(message)
+        };
         let mut searched = 0;
         let slice = candidates.by_ref().take(SLICE_VALUES).inspect(|_| searched += 1);
         let entries =
-            slice.filter(|(held, matches)| *matches && self.is_upheld(&held.message)).map(|(held, _)| {
+            slice.filter(|(held, matches)| *matches && is_wanted(&held.message)).map(|(held, _)| {
                 let assurance = held.message.assurance.min(options.assurance_max);
                 let expires_at = self.retained.expires_at(&held.message.address);
                 Entry {
