@@ -121,6 +121,7 @@ const CLIENT_COLUMNS: &[&str] = &[
     "in_per_s",
     "out_per_s",
     "connected_at_ms",
+    "user_properties",
 ];
 
 const SEARCH: Argument =

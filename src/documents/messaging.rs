@@ -57,6 +57,8 @@ documents! {
         pub peer: String,
         /// Bytes that wait to be sent to it.
         pub output_bytes: usize,
+        /// The first 16 user properties of its MQTT 5 CONNECT, each as `name=value`. A name may repeat.
+        pub user_properties: Vec<String>,
         /// Protocol that it speaks.
         pub protocol: String,
         /// Protocol and version that it speaks.

@@ -56,3 +56,14 @@ fn the_error_lane_keeps_the_beginning_of_the_newest_sixteen_examples() {
     let expected: Vec<String> = (4..20).map(|number| payload(number).chars().take(256).collect()).collect();
     assert_eq!((kept, lane.counts["not_json"]), (expected, 20));
 }
+
+#[test]
+fn the_list_of_clients_shows_user_properties_in_order_and_within_bounds() {
+    let mut world = World::new(Setup::default());
+    let long = format!(" property=n:{}", "x".repeat(200)).repeat(20);
+    world.send("c", &format!("CONNECT version=5 client=c property=site:west property=site:east{long}"));
+    let clients = world.gateway.clients(world.now, None, &Default::default());
+    let shown = &clients.rows[0].user_properties;
+    assert_eq!(shown[..2], ["site=west", "site=east"]);
+    assert_eq!((shown.len(), shown[2].len()), (16, 2 + 128));
+}

@@ -145,6 +145,7 @@ impl Gateway {
         }
         selection.page(&clients, |(id, endpoint, identity)| {
             let Rates { in_per_s, out_per_s } = self.activity.of_client(*id);
+            let pairs = endpoint.protocol.as_mqtt().into_iter().flat_map(|mqtt| mqtt.user_properties());
             documents::Client {
                 connection: id.0,
                 client_identifier: identity.client_identifier.to_owned(),
@@ -152,6 +153,7 @@ impl Gateway {
                 peer: endpoint.peer.to_string(),
                 output_bytes: endpoint.protocol.output_bytes(),
                 protocol: if endpoint.protocol.as_mqtt().is_some() { "mqtt" } else { "amqp" }.to_owned(),
+                user_properties: pairs.map(|(name, value)| format!("{name}={value}")).collect(),
                 protocol_version: protocol_name(&endpoint.protocol).to_owned(),
                 connected_at_ms: now
                     .wall
