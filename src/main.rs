@@ -63,6 +63,9 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
 /// A verb for the gateway of this machine.
 fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Result<Exit> {
     let named = match invocation {
+        Invocation::ImportMosquittoDb { config, file } => {
+            return net::import_mosquitto_db(config.as_deref(), file, io);
+        }
         Invocation::Storage { config, command: StorageCommand::Repair } => {
             return repair(config.as_deref(), files, io);
         }

@@ -24,6 +24,7 @@ mod backlog;
 mod batch;
 mod bounds;
 mod collection;
+mod import;
 mod insight;
 mod ledger;
 pub mod mutation;
@@ -62,6 +63,7 @@ use turn::agenda::Agenda;
 use turn::chunks::Backlog;
 use turn::receipt::Losses;
 
+pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;

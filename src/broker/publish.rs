@@ -247,7 +247,7 @@ impl Broker {
     }
 
     /// Keeps or deletes the last known value. Answers the batch that holds the change.
-    fn retain(&mut self, now: Now, held: &Rc<Held>, elision: &mut Elision) -> Option<BatchNumber> {
+    pub(super) fn retain(&mut self, now: Now, held: &Rc<Held>, elision: &mut Elision) -> Option<BatchNumber> {
         let address = &held.message.address;
         if held.message.body.is_empty() {
             // [MQTT-3.3.1-10] and [MQTT-3.3.1-11]: deletes, and is never kept itself.

@@ -112,7 +112,7 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
     if flag("all") {
         parameters.push(("all", "true".to_owned()));
     }
-    Ok(Request::new(operation, &[&name], &parameters, show))
+    Ok(Request { is_confirmed: flag("yes"), ..Request::new(operation, &[&name], &parameters, show) })
 }
 
 /// Says what each route of the configuration makes of a message. True when one takes it.

@@ -55,8 +55,14 @@ pub type AskGateway<'a> = dyn Fn(&str) -> Result<Value, String> + 'a;
 ///
 /// # Errors
 /// Writing failed.
-pub fn doctor(config: &Config, now: Now, ask: &AskGateway<'_>, io: &mut Io<'_>) -> io::Result<Exit> {
-    show_findings(&findings(config, now, ask, io.files), io)
+pub fn doctor(
+    config: &Config,
+    file: Option<&Path>,
+    now: Now,
+    ask: &AskGateway<'_>,
+    io: &mut Io<'_>,
+) -> io::Result<Exit> {
+    show_findings(&findings(config, file, now, ask, io.files), io)
 }
 
 /// Prints findings. Failure when one is a problem.
@@ -73,7 +79,13 @@ pub fn show_findings(findings: &[Finding], io: &mut Io<'_>) -> io::Result<Exit> 
 }
 
 /// Examines the machine that this runs on. The daemon does it for the page and for `--url`.
-pub fn findings(config: &Config, now: Now, ask: &AskGateway<'_>, files: &dyn ConfigSource) -> Vec<Finding> {
+pub fn findings(
+    config: &Config,
+    file: Option<&Path>,
+    now: Now,
+    ask: &AskGateway<'_>,
+    files: &dyn ConfigSource,
+) -> Vec<Finding> {
     let mut found = Vec::new();
     clock(now, &mut found);
     disk(config, &mut found);
@@ -84,6 +96,13 @@ pub fn findings(config: &Config, now: Now, ask: &AskGateway<'_>, files: &dyn Con
     });
     let acl = if status.is_ok() { ask("/api/v1/acl").ok() } else { None };
     access::look(config, acl.as_ref(), files, &mut found);
+    for warning in
+        crate::settings::Settings::load(file, files).into_iter().flat_map(|settings| settings.warnings)
+    {
+        if !found.iter().any(|(_, text)| text.ends_with(&warning)) {
+            found.push((Level::Note, warning));
+        }
+    }
     match &status {
         Ok(status) => {
             running(status, &mut found);

@@ -18,6 +18,7 @@ mod reload;
 pub mod remote;
 mod request;
 mod restore;
+pub mod selection;
 mod settings_page;
 mod state_folder;
 mod status;
@@ -87,6 +88,11 @@ pub enum Invocation {
     IngestTest(IngestTest),
     AclTest(AclTest),
     ImportMosquitto(MosquittoImport),
+    /// Mosquitto's persistence file into the state folder.
+    ImportMosquittoDb {
+        config: Option<PathBuf>,
+        file: PathBuf,
+    },
     /// Say what is wrong with all of it.
     Doctor {
         config: Option<PathBuf>,
@@ -171,6 +177,7 @@ pub fn run_local(invocation: &Invocation, io: &mut Io<'_>) -> io::Result<Option<
         | Invocation::Reload { .. }
         | Invocation::Doctor { .. }
         | Invocation::Backup { .. }
+        | Invocation::ImportMosquittoDb { .. }
         | Invocation::Storage { .. }
         | Invocation::Ask { .. } => {
             return Ok(None);
@@ -251,6 +258,9 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             None => Invocation::Usage("the verb acl needs test\n".to_owned()),
         },
         Some(("import", verb)) => match verb.subcommand() {
+            Some(("mosquitto-db", arguments)) => {
+                Invocation::ImportMosquittoDb { config, file: word(arguments, "FILE").into() }
+            }
             Some((_, arguments)) => Invocation::ImportMosquitto(MosquittoImport {
                 source: arguments
                     .get_one::<PathBuf>("source")
@@ -371,6 +381,7 @@ mod tests {
             iterations: None,
         };
         let request = Request {
+            is_confirmed: false,
             method: "GET",
             target: "/api/v1/queues/a%2Fb/messages?kind=session&limit=3".to_owned(),
             show: Show::Raw,
@@ -381,6 +392,7 @@ mod tests {
             Invocation::Ask { config: None, request }
         );
         let request = Request {
+            is_confirmed: false,
             method: "DELETE",
             target: "/api/v1/clients/plc%207".to_owned(),
             show: Show::Count("ended", "ended # connections"),

@@ -21,6 +21,8 @@ pub struct Request {
     pub show: Show,
     /// Again and again.
     pub watch: bool,
+    /// `--yes`.
+    pub is_confirmed: bool,
 }
 
 impl Request {
@@ -28,7 +30,13 @@ impl Request {
     #[must_use]
     pub fn new(operation: Operation, names: &[&str], parameters: &[(&str, String)], show: Show) -> Self {
         let route = Route::of(operation);
-        Self { method: route.method, target: route.target(names, parameters), show, watch: false }
+        Self {
+            method: route.method,
+            target: route.target(names, parameters),
+            show,
+            watch: false,
+            is_confirmed: false,
+        }
     }
 
     /// The request of a verb's row. An argument fills the route's parameter of the same name; other positional

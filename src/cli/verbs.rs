@@ -82,7 +82,7 @@ const COLLECTION: Argument =
 const SINCE: Argument = Argument {
     name: "since",
     kind: Kind::Text,
-    summary: "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, or milliseconds since 1970",
+    summary: "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time",
 };
 const UNTIL: Argument = Argument { name: "until", kind: Kind::Text, summary: "Before this moment" };
 const TOPIC: Argument =
@@ -378,6 +378,7 @@ pub(super) static VERBS: &[Verb] = &[
             UNTIL,
             TOPIC,
             Argument { name: "all", kind: Kind::Flag, summary: "All of them" },
+            Argument { name: "yes", kind: Kind::Flag, summary: "Do not ask on a terminal" },
         ],
         asks: Some(Operation::DeleteReadings),
         ..VERB
@@ -491,23 +492,31 @@ pub(super) static VERBS: &[Verb] = &[
     Verb {
         name: "import",
         summary: "Take over what another broker was told",
-        verbs: &[Verb {
-            name: "mosquitto",
-            summary: "Make a gateway.toml of a mosquitto.conf, and say what has no counterpart",
-            arguments: &[
-                Argument {
-                    name: "source",
-                    kind: Kind::Path,
-                    summary: "File to read [default: /etc/mosquitto/mosquitto.conf]",
-                },
-                Argument {
-                    name: "output",
-                    kind: Kind::Path,
-                    summary: "File to write, which must not be there [default: standard output]",
-                },
-            ],
-            ..VERB
-        }],
+        verbs: &[
+            Verb {
+                name: "mosquitto",
+                summary: "Make a gateway.toml of a mosquitto.conf, and say what has no counterpart",
+                arguments: &[
+                    Argument {
+                        name: "source",
+                        kind: Kind::Path,
+                        summary: "File to read [default: /etc/mosquitto/mosquitto.conf]",
+                    },
+                    Argument {
+                        name: "output",
+                        kind: Kind::Path,
+                        summary: "File to write, which must not be there [default: standard output]",
+                    },
+                ],
+                ..VERB
+            },
+            Verb {
+                name: "mosquitto-db",
+                summary: "Bring Mosquitto's retained messages and sessions into a stopped gateway",
+                arguments: &[Argument { name: "FILE", kind: Kind::Word, summary: "Its mosquitto.db" }],
+                ..VERB
+            },
+        ],
         ..VERB
     },
     super::admission::BAN,

@@ -55,13 +55,21 @@ table! {
         cert: PathBuf = PathBuf::new(), FilePath;
         /// Its private key: RSA, ECDSA or Ed25519. Only owner and group may read the file (`chmod 640`).
         key: PathBuf = PathBuf::new(), FilePath;
-        /// The authorities that sign clients' certificates.
+        /// The authorities that sign clients' certificates, and self-signed certificates of single devices.
         client_ca: Option<PathBuf> = None, OrEmpty(FilePath, "none");
         /// Revocation lists of these authorities.
         crl: Option<PathBuf> = None, OrEmpty(FilePath, "none");
         /// The authorities that sign the certificate of an uplink's or a bridge's far end.
         ca: Option<PathBuf> = None, OrEmpty(FilePath, "those of the system");
+        /// The oldest version of TLS that a listener speaks.
+        version_min: TlsVersion = TlsVersion::V1_2, Words(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]);
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TlsVersion {
+    V1_2,
+    V1_3,
 }
 
 /// What a listener speaks.

@@ -30,7 +30,7 @@ pub use address::Bind;
 pub use error::{ConfigError, Place, Problem};
 pub use findings::Places;
 pub use ingest::Collection;
-pub use listeners::{ClientCert, Listener, ListenerKind, TlsFiles, UsernameFromCert};
+pub use listeners::{ClientCert, Listener, ListenerKind, TlsFiles, TlsVersion, UsernameFromCert};
 pub use model::{
     Auth, Config, DefaultRole, EXPIRIES, GatewayId, Identity, Limits, Log, LogFormat, LogLevel,
     LoopbackAdmin, MESSAGE_BYTES, OnCorrupt, SECTIONS, STATE_PATH, Storage,

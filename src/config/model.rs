@@ -94,7 +94,8 @@ table! {
         acl_file: Option<PathBuf> = None, OrEmpty(FilePath, "everything is allowed");
         /// A wrong password is answered after this time.
         failed_delay: Duration = SECOND, Time(Duration::ZERO, 5 * SECOND);
-        /// After so many wrong passwords a user name is locked out for the address that they came from. 0: never.
+        /// After so many wrong passwords a user name is locked out for the address that they came from; after ten
+        /// times as many where the user has logged in before. 0: never.
         lockout_failures: u32 = 10, Count(0, 1_000_000);
         /// How long a lockout lasts.
         lockout_for: Duration = 5 * MINUTE, Time(SECOND, DAY);
@@ -122,7 +123,8 @@ table! {
         message_bytes_max: u64 = 2 * MIB, MESSAGE_BYTES;
         /// Connections of MQTT and AMQP clients.
         connections_max: u32 = 4096, Count(1, 1_000_000);
-        /// MQTT sessions, connected or not. One more is refused; none is dropped.
+        /// MQTT sessions, connected or not. One more is refused and none is dropped, but offline sessions keep out no
+        /// client with a clean session.
         sessions_max: u32 = 4096, Count(1, 1_000_000);
         /// Queues beside the sessions.
         queues_max: u32 = 10_000, Count(1, 1_000_000);

@@ -61,7 +61,7 @@ fn usual_cause(line: &str) -> Option<String> {
         }
         _ if line.starts_with(';') || line.starts_with("//") => "a comment begins with #",
         None if line.starts_with("listener ") => {
-            "this is Mosquitto's syntax: `gatewayd import mosquitto FILE` converts the file"
+            "this is Mosquitto's syntax: `gatewayd import mosquitto --source FILE` converts the file"
         }
         None => return None,
         Some(value) if value.ends_with(';') => "a line does not end with a semicolon",

@@ -44,6 +44,8 @@ documents! {
         pub needs_restart: Vec<String>,
         /// Connections that the new settings no longer allow.
         pub connections_ended: usize,
+        /// Settings that are valid and probably not meant.
+        pub warnings: Vec<String>,
     }
 
     /// Who asks.

@@ -14,6 +14,7 @@ mod endpoint;
 mod insight;
 mod load;
 mod logins;
+pub mod mosquitto_db;
 mod policy;
 mod protocols;
 mod readings;

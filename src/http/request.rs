@@ -4,7 +4,7 @@ use super::Response;
 use super::query_string::{pairs, unescaped};
 use super::routes::{Kind, Parameter, Route, routes};
 use crate::documents::Selection;
-use crate::time::calendar;
+use crate::units::parse_duration;
 
 /// A request, matched and its parameters read.
 #[derive(Debug)]
@@ -121,7 +121,7 @@ fn check(parameter: &Parameter, value: &str) -> Result<(), String> {
 }
 
 fn milliseconds(text: &str) -> Option<u64> {
-    calendar::parse_duration(text)?.try_into().ok()
+    parse_duration(text).ok()?.as_millis().try_into().ok()
 }
 
 /// The names in `path` when it has the form of `template`.

@@ -157,17 +157,26 @@ fn folder(settings: &Settings) -> Result<FileDisk, RunError> {
 /// # Errors
 /// Whatever keeps it from starting.
 pub fn repair(settings: &Settings) -> Result<Vec<String>, RunError> {
-    let clock = Clock::start();
-    let disk = folder(settings)?;
     let mut settings = settings.clone();
     // Who asks for a repair wants it.
     settings.config.storage.on_corrupt = OnCorrupt::Quarantine;
-    let Started { store, gateway, series, damage } = start_gateway(&settings, clock, Arc::new(disk))?;
+    offline(&settings, async |_| Ok(()))
+}
+
+/// Starts the gateway without listeners, does `work`, and stops cleanly. Answers what was damaged.
+pub(super) fn offline(
+    settings: &Settings,
+    work: impl AsyncFnOnce(&Rc<Core>) -> io::Result<()>,
+) -> Result<Vec<String>, RunError> {
+    let clock = Clock::start();
+    let disk = folder(settings)?;
+    let Started { store, gateway, series, damage } = start_gateway(settings, clock, Arc::new(disk))?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(RunError::System)?;
     LocalSet::new().block_on(&runtime, async {
         let (core, mut ends) = start_threads(clock, store, gateway, series)?;
         core.kick();
+        work(&core).await.map_err(RunError::System)?;
         let stopping = stop(&core, &mut ends.store, &mut ends.series);
         if tokio::time::timeout(STOP_TIMEOUT, stopping).await.is_err() {
             return Err(RunError::System(io::Error::other("the flash did not take all of it in time")));
@@ -304,6 +313,7 @@ async fn serve(
     listeners.commit(core, prepared);
     listeners.tell_unused();
     core.guard.configure(&settings);
+    settings.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let reloader = Reloader::new(source, settings, Rc::clone(listeners));
     reloader.start(core).map_err(RunError::System)?;
     core.set_reloader(reloader);

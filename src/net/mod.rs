@@ -11,6 +11,7 @@ mod daemon;
 mod guard;
 mod http;
 mod identity;
+mod import;
 pub mod log;
 mod loss_log;
 mod process;
@@ -24,6 +25,7 @@ mod uplink;
 
 pub use clock::Clock;
 pub use daemon::{RunError, repair, run};
+pub use import::import_mosquitto_db;
 pub use socket::listeners::BindError;
 
 /// Randomness from the system, for the process's seed.

@@ -41,6 +41,7 @@ pub(super) struct Reloaded {
     pub changed: Vec<String>,
     /// Keys that are other than before and count from the next start on.
     pub restart: Vec<&'static str>,
+    pub warnings: Vec<String>,
     /// Connections that ended because they may no longer be there.
     pub ended: usize,
 }
@@ -114,6 +115,7 @@ impl Reloader {
             Ok(reloaded) => {
                 self.reloads.set(self.reloads.get() + 1);
                 tracing::info!(changed = %reloaded.changed.join(" "), ended = reloaded.ended, "settings reloaded");
+                reloaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
                 if !reloaded.restart.is_empty() {
                     tracing::warn!(keys = %reloaded.restart.join(" "), "changed, and counts from the next start on");
                 }
@@ -152,6 +154,7 @@ impl Reloader {
         core.kick();
         Ok(Reloaded {
             changed: changed(&old, &settings),
+            warnings: settings.warnings.clone(),
             restart: needs_restart(&old.config, &settings.config),
             ended,
         })

@@ -31,7 +31,7 @@ impl Target {
                     |status: &Status| status.healthy && (*ignore_losses || status.lost.unacknowledged == 0);
                 self.status(*json, |status| !check || is_well(status), io)
             }
-            Invocation::Doctor { .. } => self.doctor(io),
+            Invocation::Doctor { config } => self.doctor(config.as_deref(), io),
             Invocation::Reload { .. } => self.reload(io),
             Invocation::Ask { request, .. } => self.ask(request, io),
             Invocation::Backup { file, .. } => {
@@ -70,9 +70,9 @@ impl Target {
         Ok(if passes(&status) { Exit::Ok } else { Exit::Failed })
     }
 
-    fn doctor(&self, io: &mut Io<'_>) -> io::Result<Exit> {
+    fn doctor(&self, file: Option<&std::path::Path>, io: &mut Io<'_>) -> io::Result<Exit> {
         if let Some(config) = &self.config {
-            return cli::doctor(config, Clock::start().now(), &|path| self.client.document(path), io);
+            return cli::doctor(config, file, Clock::start().now(), &|path| self.client.document(path), io);
         }
         let answer = self.send("GET", path(Operation::Doctor), &[]);
         let Ok((200, body)) = &answer else { return self.failed(answer, io) };
@@ -96,6 +96,12 @@ impl Target {
     }
 
     fn ask(&self, request: &Request, io: &mut Io<'_>) -> io::Result<Exit> {
+        let get = |target: &str| {
+            self.client.get(target).ok().and_then(|(status, body)| (status == 200).then_some(body))
+        };
+        if !cli::selection::announce(request, Clock::start().now().wall, &get, io)? {
+            return Ok(Exit::Failed);
+        }
         let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
         let mut shower = Shower::new(request.show, io.out, io.err, terminals);
         let mut began = false;

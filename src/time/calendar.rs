@@ -18,12 +18,6 @@ pub fn parse(text: &str, now_ms: i64) -> Option<i64> {
     Some(super::moment::parse(text, now_ms, &jiff::tz::TimeZone::UTC).ok()?.ms)
 }
 
-/// [`crate::units::parse_duration`] in milliseconds, without the reason of a refusal.
-#[must_use]
-pub fn parse_duration(text: &str) -> Option<i64> {
-    crate::units::parse_duration(text).ok()?.as_millis().try_into().ok()
-}
-
 /// The date of a day since 1970-01-01.
 const fn date(days: i64) -> (i64, i64, i64) {
     let shifted = days + 719_468;

@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 
+use rustls::pki_types::CertificateDer;
 use x509_cert::Certificate;
-use x509_cert::der::Decode;
 use x509_cert::der::asn1::{Ia5StringRef, PrintableStringRef, TeletexStringRef, Utf8StringRef};
 use x509_cert::der::oid::ObjectIdentifier;
+use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
@@ -32,6 +33,26 @@ pub(super) fn validity(der: &[u8]) -> Option<Validity> {
         Wall(u64::try_from(time.to_unix_duration().as_millis()).unwrap_or(u64::MAX))
     };
     Some(Validity { not_before: wall(validity.not_before), not_after: wall(validity.not_after) })
+}
+
+/// `chain` as TLS wants it: the certificate of `public_key`, then the issuer of each, then any others. `None` when
+/// none is for that key.
+pub(super) fn ordered(
+    chain: Vec<CertificateDer<'static>>,
+    public_key: &[u8],
+) -> Option<Vec<CertificateDer<'static>>> {
+    let parse = |der: CertificateDer<'static>| Some((Certificate::from_der(&der).ok()?.tbs_certificate, der));
+    let mut rest: Vec<_> = chain.into_iter().filter_map(parse).collect();
+    let own = rest
+        .iter()
+        .position(|(body, _)| body.subject_public_key_info.to_der().is_ok_and(|key| key == public_key))?;
+    let (mut ordered, mut next) = (Vec::new(), Some(own));
+    while let Some((body, der)) = next.map(|at| rest.remove(at)) {
+        next = rest.iter().position(|(issuer, _)| issuer.subject == body.issuer);
+        ordered.push(der);
+    }
+    ordered.extend(rest.into_iter().map(|(_, der)| der));
+    Some(ordered)
 }
 
 /// The names under which clients may reach a server with this certificate: DNS names and addresses. The common name is

@@ -5,6 +5,8 @@
 
 mod certificate;
 mod client;
+mod devices;
+mod pem;
 mod revocation;
 
 use std::fmt;
@@ -12,26 +14,25 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
-use rustls::{RootCertStore, ServerConfig};
 use sha2::{Digest, Sha256};
 
 pub use certificate::{Validity, client_name};
 pub use client::ClientCertificates;
 
-use crate::config::{ClientCert, ConfigSource, TlsFiles};
+use crate::config::{ClientCert, ConfigSource, TlsFiles, TlsVersion};
 use revocation::Revocations;
 
 /// What a `[tls.*]` table's files hold, understood and matched.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     key: Arc<CertifiedKey>,
-    clients: Option<Arc<RootCertStore>>,
+    clients: Option<Arc<devices::Trust>>,
+    version_min: TlsVersion,
     revocations: Arc<Revocations>,
     /// When the gateway's own certificate holds.
     pub validity: Validity,
@@ -65,7 +66,7 @@ impl Certificates {
     /// What is wrong, for each file. A certificate out of its time is no error: without a clock a gateway must start.
     pub fn load(files: &TlsFiles, source: &dyn ConfigSource) -> Result<Self, Vec<TlsError>> {
         let mut errors = Vec::new();
-        let mut digest = Sha256::new();
+        let mut digest = Sha256::new_with_prefix([files.version_min as u8]);
         let mut read = |key: &'static str, file: &Path| {
             let bytes = source.read(file).map_err(|error| TlsError {
                 key,
@@ -81,7 +82,7 @@ impl Certificates {
         let clients = files.client_ca.as_ref().map(|file| {
             let pem = read("client_ca", file)?;
             let roots = certificates("client_ca", file, &pem)?;
-            root_store(file, roots)
+            trust(file, roots)
         });
         let revocations = files.crl.as_ref().map(|file| {
             Revocations::parse(&read("crl", file)?).map_err(|why| TlsError {
@@ -100,13 +101,13 @@ impl Certificates {
             return Err(errors);
         };
         let revocations = Arc::new(revocations.unwrap_or_default());
-        let validity = chain.first().and_then(|first| certificate::validity(first));
+        let key = certified(chain, key, files).map_err(|error| vec![error])?;
+        let validity = key.cert.first().and_then(|first| certificate::validity(first));
         let validity = validity.unwrap_or_default();
-        let names = chain.first().map(|first| certificate::server_names(first)).unwrap_or_default();
-        let key =
-            CertifiedKey::from_der(chain, key, &provider()).map_err(|error| vec![unfit(&error, files)])?;
+        let names = key.cert.first().map(|first| certificate::server_names(first)).unwrap_or_default();
         Ok(Self {
             key: Arc::new(key),
+            version_min: files.version_min,
             clients,
             revocations,
             validity,
@@ -120,8 +121,12 @@ impl Certificates {
     /// # Errors
     /// Clients are to show certificates and there is no `client_ca`; the system has no randomness.
     pub fn server_config(&self, client_cert: ClientCert) -> Result<Arc<ServerConfig>, String> {
+        let versions = match self.version_min {
+            TlsVersion::V1_2 => rustls::DEFAULT_VERSIONS,
+            TlsVersion::V1_3 => &[&rustls::version::TLS13],
+        };
         let builder = ServerConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(versions)
             .map_err(|error| error.to_string())?;
         let builder = match self.client_verifier(client_cert)? {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
@@ -151,14 +156,14 @@ impl Certificates {
         &self,
         client_cert: ClientCert,
     ) -> Result<Option<Arc<dyn ClientCertVerifier>>, String> {
-        let roots = || self.clients.clone().ok_or_else(|| "there is no client_ca".to_owned());
-        let builder = |roots| WebPkiClientVerifier::builder_with_provider(roots, provider());
-        let verifier = match client_cert {
-            ClientCert::None => return Ok(None),
-            ClientCert::Optional => builder(roots()?).allow_unauthenticated().build(),
-            ClientCert::Required => builder(roots()?).build(),
-        };
-        verifier.map(|verifier| Some(self.revocations.around(verifier))).map_err(|error| error.to_string())
+        if client_cert == ClientCert::None {
+            return Ok(None);
+        }
+        let trust = self.clients.clone().ok_or("there is no client_ca")?;
+        Ok(Some(self.revocations.around(Arc::new(devices::Verifier {
+            trust,
+            is_mandatory: client_cert == ClientCert::Required,
+        }))))
     }
 }
 
@@ -181,21 +186,7 @@ fn certificates(
     file: &Path,
     pem: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let failed = |reason: &str| TlsError { key, file: file.to_owned(), reason: reason.to_owned() };
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let chain = chain.map_err(|error| failed(&format!("is not sound PEM: {error}")))?;
-    if chain.is_empty() {
-        let holds_key = PrivateKeyDer::from_pem_slice(pem).is_ok();
-        return Err(failed(if holds_key {
-            "holds a private key and no certificate: are cert and key swapped?"
-        } else {
-            "holds no PEM certificate (-----BEGIN CERTIFICATE-----); `openssl x509 -inform der` converts one"
-        }));
-    }
-    if chain.iter().any(|one| certificate::validity(one).is_none()) {
-        return Err(failed("holds a certificate that is not understood"));
-    }
-    Ok(chain)
+    pem::certificates(pem, file).map_err(|reason| TlsError { key, file: file.to_owned(), reason })
 }
 
 fn private_key(
@@ -205,74 +196,37 @@ fn private_key(
 ) -> Result<PrivateKeyDer<'static>, TlsError> {
     let failed = |reason: String| TlsError { key: "key", file: file.to_owned(), reason };
     let mode = source.mode(file).map_err(|error| failed(unreadable(&error)))?;
-    let holds_key = PrivateKeyDer::from_pem_slice(pem).is_ok() || contains(pem, b"PRIVATE KEY");
-    if mode & 0o007 != 0 && holds_key {
+    let key = pem::private_key(pem, file).map_err(failed)?;
+    if mode & 0o007 != 0 {
         let show = file.display();
         return Err(failed(format!(
             "is a private key open to everybody (mode {mode:04o}): run chmod 640 {show}"
         )));
     }
-    PrivateKeyDer::from_pem_slice(pem).map_err(|_| {
-        let text = String::from_utf8_lossy(pem);
-        failed(if text.contains("ENCRYPTED") {
-            "is encrypted: nobody is there to type a password at the start; `openssl pkey` decrypts it"
-                .to_owned()
-        } else if text.contains("BEGIN CERTIFICATE") {
-            "holds a certificate and no private key: are cert and key swapped?".to_owned()
-        } else {
-            "holds no PEM private key (-----BEGIN PRIVATE KEY-----)".to_owned()
-        })
+    Ok(key)
+}
+
+fn trust(file: &Path, listed: Vec<CertificateDer<'static>>) -> Result<Arc<devices::Trust>, TlsError> {
+    devices::Trust::new(listed).map(Arc::new).map_err(|error| TlsError {
+        key: "client_ca",
+        file: file.to_owned(),
+        reason: format!("holds a certificate that can sign for nobody: {error}"),
     })
 }
 
-fn contains(bytes: &[u8], part: &[u8]) -> bool {
-    bytes.windows(part.len()).any(|window| window == part)
-}
-
-fn root_store(file: &Path, roots: Vec<CertificateDer<'static>>) -> Result<Arc<RootCertStore>, TlsError> {
-    let mut store = RootCertStore::empty();
-    for root in roots {
-        store.add(root).map_err(|error| TlsError {
-            key: "client_ca",
-            file: file.to_owned(),
-            reason: format!("holds a certificate that can sign for nobody: {error}"),
+/// The key with its certificate in front of the chain, wherever that stood in the file.
+fn certified(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    files: &TlsFiles,
+) -> Result<CertifiedKey, TlsError> {
+    const UNSUPPORTED: &str = "is a key of a kind that is not supported: RSA (2048 bits or more), ECDSA (P-256, P-384) and Ed25519 are";
+    let failed = |reason| TlsError { key: "key", file: files.key.clone(), reason };
+    let key = provider().key_provider.load_private_key(key).map_err(|_| failed(UNSUPPORTED.to_owned()))?;
+    let chain =
+        key.public_key().and_then(|public| certificate::ordered(chain, &public)).ok_or_else(|| {
+            let cert = files.cert.display();
+            failed(format!("is not the key of the certificate {cert}: name the pair that was made together"))
         })?;
-    }
-    Ok(Arc::new(store))
-}
-
-/// What is wrong with a pair of files whose parts were read, told of the file that is to blame.
-fn unfit(error: &rustls::Error, files: &TlsFiles) -> TlsError {
-    let told = |key, file: &Path, reason: String| TlsError { key, file: file.to_owned(), reason };
-    match error {
-        rustls::Error::InvalidCertificate(why) => {
-            let why = format!("{why:?}");
-            let reason = if why.contains("UnsupportedCertVersion") {
-                "is a certificate of version 1, which clients refuse: make it anew with extensions \
-                 (openssl x509 -req -extfile ...)"
-                    .to_owned()
-            } else {
-                format!("holds a certificate that cannot be used: {error}")
-            };
-            told("cert", &files.cert, reason)
-        }
-        error => told("key", &files.key, mismatch(error, &files.cert)),
-    }
-}
-
-fn mismatch(error: &rustls::Error, cert: &Path) -> String {
-    match error {
-        rustls::Error::InconsistentKeys(_) => {
-            format!(
-                "is not the key of the certificate {}: name the pair that was made together",
-                cert.display()
-            )
-        }
-        rustls::Error::General(_) => {
-            "is a key of a kind that is not supported: RSA (2048 bits or more), ECDSA \
-                                      (P-256, P-384) and Ed25519 are"
-                .to_owned()
-        }
-        other => format!("cannot be used: {other}"),
-    }
+    Ok(CertifiedKey::new(chain, key))
 }

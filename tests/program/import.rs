@@ -1,8 +1,11 @@
 //! A Mosquitto installation taken over: its configuration, passwords and rules serve the same clients, unchanged, from the
 //! gateway; each client command is run against both and must fare the same. Rules and manual pages by the real program.
 
+mod doors;
+mod material;
+mod state;
+
 use std::fs;
-use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -43,8 +46,8 @@ impl Place {
         (output.status.code(), text(output.stdout), text(output.stderr))
     }
 
-    /// Starts a broker and waits until it listens.
-    fn start(&mut self, program: &str, arguments: &[&str], port: u16) {
+    /// Starts a broker and waits until its log says `ready`.
+    fn start(&mut self, program: &str, arguments: &[&str], ready: &str) {
         let log = fs::File::create(self.folder.join("broker.log")).unwrap();
         let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap());
         let child = Command::new(program)
@@ -58,11 +61,50 @@ impl Place {
             .unwrap();
         self.running = Some(child);
         let begun = Instant::now();
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
+        loop {
             let log = fs::read_to_string(self.folder.join("broker.log")).unwrap_or_default();
+            if log.contains(ready) {
+                break;
+            }
             assert!(begun.elapsed() < Duration::from_secs(30), "{program} does not listen:\n{log}");
             std::thread::sleep(Duration::from_millis(20));
         }
+    }
+
+    fn start_mosquitto(&mut self) {
+        self.start("mosquitto", &["-c", "m.conf"], " running");
+    }
+
+    /// The control socket answers once all listeners are bound.
+    fn start_gateway(&mut self, config: &str) {
+        self.start(crate::daemon::program(), &["run", "--config", config], "");
+        let begun = Instant::now();
+        while self.gatewayd(&["status", "--config", config]).0 != Some(0) {
+            assert!(begun.elapsed() < crate::daemon::PATIENCE, "{}", self.shell("cat broker.log"));
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    fn start_imported(&mut self) {
+        self.start_gateway("out/gateway.toml");
+    }
+
+    /// Imports `m.conf` into another folder; answers the remarks.
+    fn import(&self) -> String {
+        self.write("out/gateway.d/state.toml", &format!("storage.path = '{}'", self.path("state")));
+        self.shell("rm -f out/gateway.toml; $G import mosquitto --source m.conf --output out/gateway.toml 2>&1 >/dev/null")
+    }
+
+    /// The output of a script that must succeed. `$G` is the program with the imported configuration.
+    fn shell(&self, script: &str) -> String {
+        let output = self.run(
+            "sh",
+            &["-ec", &format!("G='{} --config out/gateway.toml'; {script}", crate::daemon::program())],
+        );
+        let [out, err] =
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        assert!(output.status.success(), "{script}\n{out}{err}");
+        out
     }
 
     fn stop(&mut self) {
@@ -81,7 +123,10 @@ impl Drop for Place {
 }
 
 fn free_port() -> u16 {
-    TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port()
+    // Below the ports that outgoing connections take.
+    std::iter::repeat_with(|| crate::daemon::free_address().port())
+        .find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok())
+        .unwrap()
 }
 
 /// What clients of the installation do, and whether it goes well. `{}` is the plain port, `[]` the one with TLS.
@@ -144,7 +189,7 @@ fn a_mosquitto_installation_is_taken_over() {
     );
     place.write("conf.d/tls.conf", &format!("listener {tls} 127.0.0.1\ncertfile {cert}\nkeyfile {key}\n"));
 
-    place.start("mosquitto", &["-c", "mosquitto.conf"], tls);
+    place.start("mosquitto", &["-c", "mosquitto.conf"], " running");
     let by_mosquitto = serves(&place, plain, tls);
     place.stop();
     let expected: Vec<bool> = CLIENTS.iter().map(|(_, well)| *well).collect();
@@ -167,7 +212,7 @@ fn a_mosquitto_installation_is_taken_over() {
     );
     let (code, _, err) = place.gatewayd(&["check-config", "--config", "gateway.toml"]);
     assert_eq!((code, err.as_str()), (Some(0), ""));
-    place.start(crate::daemon::program(), &["run", "--config", "gateway.toml"], tls);
+    place.start_gateway("gateway.toml");
     let by_us = serves(&place, plain, tls);
     place.stop();
     assert_eq!(by_us, by_mosquitto, "{}", fs::read_to_string(place.path("broker.log")).unwrap());
@@ -192,22 +237,51 @@ fn what_cannot_be_imported_is_said() {
     let (code, _, err) = place.gatewayd(&["import", "mosquitto", "--source", "missing.conf"]);
     assert_eq!((code, err.as_str()), (Some(1), "missing.conf: No such file or directory (os error 2)\n"));
     place.write("passwd", "ada:$5$x$y\n");
-    place
-        .write("m.conf", "password_file passwd\nacl_file nowhere\nlistener many\nplugin /x.so\nbridge_x 1\n");
+    place.write(
+        "m.conf",
+        "password_file passwd\nacl_file nowhere\nlistener 1\nlistener many\nplugin /x.so\nbridge_x 1\n",
+    );
     let (code, out, err) = place.gatewayd(&["import", "mosquitto", "--source", "m.conf"]);
     assert_eq!(code, Some(0));
-    assert!(out.contains("[auth]\npassword_file = \"passwd\"\n"), "{out}");
-    let lines: Vec<&str> = err.lines().collect();
+    assert!(out.contains(&format!("[auth]\npassword_file = \"{}\"\n", place.path("passwd"))), "{out}");
+    for said in [
+        "not mapped: m.conf:4: listener many\n",
+        "not mapped: m.conf:5: plugin /x.so\n",
+        "not mapped: m.conf:6: bridge_x\n",
+        "passwd:1:5: not a password hash",
+        "nowhere cannot be read",
+    ] {
+        assert!(err.contains(said), "{err}");
+    }
+}
+
+#[test]
+fn an_imported_bridge_carries_messages_both_ways() {
+    let (mut edge, mut cloud) = (Place::new("bridge-edge"), Place::new("bridge-cloud"));
+    let (near, far) = (free_port(), free_port());
+    cloud.shell(doors::MATERIAL);
+    cloud.write("m.conf", &format!("user root\nlistener {far} 127.0.0.1\npassword_file others\ncertfile server.pem\nkeyfile server.key\n"));
+    cloud.start_mosquitto();
+    let there = format!("-h localhost -p {far} --cafile ca.pem -u bob -P hunter2 -q 1");
+    cloud.shell(&format!("mosquitto_pub {there} -t site/cmd/a -m down -r"));
+    edge.write("m.conf", &format!(
+        "listener {near} 127.0.0.1\nallow_anonymous true\nconnection cloud\naddress localhost:{far}\nbridge_cafile {}\n\
+         remote_username bob\nremote_password hunter2\ntopic # out 1 up/ site/up/ # readings\ntopic cmd/# in 1 \"\" site/\n\
+         restart_timeout 1 5\nkeepalive_interval 30\nnotifications false\n",
+        cloud.path("ca.pem")
+    ));
+    let said = edge.import() + &edge.shell("cat out/gateway.toml; $G check-config --show-effective");
+    assert!(!["hunter2", "decide:", "not mapped:"].iter().any(|text| said.contains(text)), "{said}");
+    assert_eq!(edge.shell("stat -c %a out/bridge-cloud.password"), "600\n");
+    edge.start_imported();
+    let here = format!("-h 127.0.0.1 -p {near} -q 1");
     assert_eq!(
-        lines[..3],
-        [
-            "not mapped: m.conf:3: listener many",
-            "not mapped: m.conf:4: plugin /x.so",
-            "not mapped: m.conf:5: bridge_x 1"
-        ]
+        edge.shell(&format!(
+            "mosquitto_pub {here} -t up/a -m up -r; mosquitto_sub {here} -t cmd/a -C 1 -W 20"
+        )),
+        "down\n"
     );
-    assert!(lines[3].starts_with("not mapped: passwd:1:5: not a password hash"), "{err}");
-    assert!(lines[4].starts_with("not mapped: nowhere: cannot be read"), "{err}");
+    assert_eq!(cloud.shell(&format!("mosquitto_sub {there} -t site/up/a -C 1 -W 20")), "up\n");
 }
 
 #[test]
@@ -227,9 +301,9 @@ fn manual_pages_are_written_for_every_verb() {
         ".SH [limits]\n",
         ".SH [queue.NAME]\n",
         ".BR inflight_max \" = 20\"\n",
-        "A number from 1 to 65535.\n",
-        "From 17MiB to 2GiB.\n",
-        "One of drop_oldest, reject.\n",
+        "Takes 1 to 65535.\n",
+        "Takes 17MiB to 2GiB.\n",
+        "Takes \\(dqdrop_oldest\\(dq or \\(dqreject\\(dq.\n",
     ] {
         assert!(page.contains(expected), "{expected} is not in\n{page}");
     }

@@ -23,6 +23,7 @@ mod config_file;
 mod config_mistakes;
 mod http;
 mod import;
+mod moments;
 mod newcomer;
 mod released;
 mod security;

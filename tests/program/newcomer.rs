@@ -19,20 +19,13 @@ const TLS: &str =
 const CHECK: &str = "check-config";
 
 /// Certificates. The table begins on line 5 of the configuration: `cert` is line 6, `key` line 7.
-const CERTIFICATES: [Mistake; 12] = [
+const CERTIFICATES: [Mistake; 10] = [
     (
         "a certificate that everybody may read, for the key",
         "cert = '{d}/server.pem'\nkey = '{d}/open.pem'",
         CHECK,
         78,
         &["gateway.toml:7:1: tls.server.key: {d}/open.pem holds a certificate", "are cert and key swapped?"],
-    ),
-    (
-        "a certificate of version 1",
-        "cert = '{d}/v1.pem'\nkey = '{d}/server.key'",
-        CHECK,
-        78,
-        &["gateway.toml:6:1: tls.server.cert: {d}/v1.pem is a certificate of version 1"],
     ),
     (
         "a key of another certificate",
@@ -79,13 +72,6 @@ const CERTIFICATES: [Mistake; 12] = [
         CHECK,
         78,
         &["tls.server.key: {d}/server.pem", "are cert and key swapped?"],
-    ),
-    (
-        "a certificate in DER",
-        "cert = '{d}/server.der'\nkey = '{d}/server.key'",
-        CHECK,
-        78,
-        &["gateway.toml:6:1: tls.server.cert: {d}/server.der", "`openssl x509 -inform der` converts one"],
     ),
     (
         "a certificate that is cut short",
@@ -334,8 +320,6 @@ impl Newcomer {
                  {name}.key -out {name}.pem"
             ));
         }
-        self.openssl("req -new -key server.key -subj /CN=v1 -out v1.csr");
-        self.openssl("x509 -req -in v1.csr -signkey server.key -days 2 -out v1.pem");
         self.openssl("x509 -in server.pem -outform der -out server.der");
         self.openssl("pkey -in server.key -aes256 -passout pass:x -out encrypted.key");
         let path = |name: &str| self.folder.join(name);

@@ -14,7 +14,7 @@ fn report(config: &Config, now: Now, answers: &[(&str, Value)], scratch: &Scratc
         let answer = answers.iter().find(|(asked, _)| *asked == path);
         answer.map(|(_, value)| value.clone()).ok_or_else(|| format!("no {path}"))
     };
-    let (exit, out, _) = scratch.run(|io| doctor(config, now, &ask, io));
+    let (exit, out, _) = scratch.run(|io| doctor(config, Some(&scratch.path("gateway.toml")), now, &ask, io));
     (exit, out.lines().map(str::to_owned).collect())
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn doctor(core: &Core) -> Result<Response, Response> {
     let ((source, config), now) = (loaded(core)?, core.clock.get().now());
     in_turn(move || {
         let client = Client::local(config.control_socket());
-        ok(&cli::findings(&config, now, &|path| client.document(path), &source.files))
+        ok(&cli::findings(&config, source.path.as_deref(), now, &|path| client.document(path), &source.files))
     })
     .await
 }

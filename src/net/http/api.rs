@@ -255,6 +255,7 @@ async fn reload(core: &Rc<Core>) -> Response {
                 changed: done.changed,
                 needs_restart: done.restart.into_iter().map(Into::into).collect(),
                 connections_ended: done.ended,
+                warnings: done.warnings,
             },
         ),
         Err(errors) => Response::json(

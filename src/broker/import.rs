@@ -1,0 +1,92 @@
+//! State that comes from another broker. It goes where it was there and is not routed again, so that no subscriber,
+//! collection or uplink gets an old message as a new one.
+
+use super::ledger::held::Held;
+use super::publish::Elision;
+use super::routing::Match;
+use super::{Broker, QueueIndex, Replay, SessionTerms, SubscribeOptions};
+use crate::ids::ConnectionId;
+use crate::message::{Assurance, Message};
+use crate::time::Now;
+
+/// Opens the sessions. The gateway serves nobody during an import, so no connection has this identifier.
+const IMPORTER: ConnectionId = ConnectionId(0);
+
+/// A piece of state.
+#[derive(Debug)]
+pub enum Imported {
+    Retained(Message),
+    /// Of the session with this client identifier.
+    Of(Box<str>, SessionPart),
+}
+
+#[derive(Debug)]
+pub enum SessionPart {
+    /// Comes before the other parts.
+    Itself {
+        expiry_s: u32,
+    },
+    Subscription(Box<str>, SubscribeOptions),
+    /// Waits for the client, under this subscription identifier.
+    Queued(Message, u32),
+    /// An exactly-once publish of the client, with its packet identifier: acknowledged, not yet routed.
+    Unreleased(Message, u16),
+}
+
+impl Broker {
+    /// Whether there is a session of that client, or a retained message on that topic.
+    #[must_use]
+    pub fn has_own(&self, piece: &Imported) -> bool {
+        match piece {
+            Imported::Retained(message) => self.retained.get(&message.address).is_some(),
+            Imported::Of(client, _) => self.queues.sessions.contains_key(&**client),
+        }
+    }
+
+    /// False when a bound refuses it. What it pushes out gets a loss receipt.
+    pub fn import(&mut self, now: Now, piece: Imported) -> bool {
+        match piece {
+            Imported::Retained(message) => {
+                self.retain(now, &Held::new(message, &self.memory), &mut Elision::NoDurableTaker).is_some()
+            }
+            Imported::Of(client, part) => self.import_part(now, &client, part).is_some(),
+        }
+    }
+
+    fn import_part(&mut self, now: Now, client: &str, part: SessionPart) -> Option<()> {
+        let session = self.queues.sessions.get(client).copied();
+        match part {
+            SessionPart::Itself { expiry_s } => {
+                let opened = self
+                    .open_session(now, client, SessionTerms { clean_start: false, expiry_s }, IMPORTER)
+                    .ok()?;
+                self.detach(now, opened.queue, IMPORTER);
+            }
+            SessionPart::Subscription(filter, options) => {
+                let session = session.filter(|session| self.may_subscribe(*session, &filter))?;
+                self.subscribe(now, session, &filter, options, Replay::Never);
+            }
+            SessionPart::Queued(message, identifier) => {
+                self.import_queued(now, session?, message, identifier)
+            }
+            SessionPart::Unreleased(message, identifier) => {
+                self.publish_once(now, session?, identifier, message, IMPORTER.into());
+            }
+        }
+        Some(())
+    }
+
+    fn import_queued(&mut self, now: Now, queue: QueueIndex, message: Message, identifier: u32) {
+        let held = Held::new(message, &self.memory);
+        let options = SubscribeOptions {
+            retain_as_published: true,
+            identifier,
+            ..SubscribeOptions::new(Assurance::ExactlyOnce)
+        };
+        self.routing.publish_number += 1;
+        let (by, order) = (Match { queue, options, share: 0 }, self.routing.publish_number);
+        self.with_queue(now, queue, |queue, turn| queue.offer_session(turn, &held, &by, order));
+        self.keep_common_bounds(now, &held);
+        self.bury_dead(now);
+    }
+}

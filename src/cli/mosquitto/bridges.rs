@@ -1,0 +1,133 @@
+//! Mosquitto's `connection` blocks as `[bridge.NAME]`. A password goes into a file of its own and is never shown.
+
+use std::path::Path;
+
+use super::conf::{Conf, Options, words};
+use super::draft::Draft;
+
+/// `host` is this machine's name, and `folder` takes the password files.
+pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft) {
+    for options in &conf.bridges {
+        let written = options.word("connection").unwrap_or("bridge");
+        let fit: String = written
+            .chars()
+            .take(40)
+            .map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' })
+            .collect();
+        let name = draft.unused_name(&fit, "bridge");
+        let has_tls = options.all("bridge_cafile bridge_capath bridge_psk").next().is_some()
+            || options.flag("bridge_tls_use_os_certs") == Some(true);
+        let (urls, topics) = (urls(options, has_tls), topics(options));
+        if urls.is_empty() || topics.is_empty() {
+            draft.remarks.push(format!(
+                "decide: {}: bridge {name} is left out: it has no address, or no topic outside $SYS",
+                options.place()
+            ));
+            continue;
+        }
+        draft.table(&format!("bridge.{name}"));
+        if let Some(why) = obstacle(options) {
+            draft.switch_off(&format!("bridge {name}"), why);
+        }
+        draft.list("url", &urls);
+        draft.list("topics", &topics);
+        let client_id = options.get("remote_clientid clientid", Some);
+        draft.text("client_id", Some(client_id.map_or_else(|| format!("{host}.{written}"), str::to_owned)));
+        draft.text("user", options.get("remote_username username", Some));
+        if let Some(password) = options.get("remote_password password", Some) {
+            let file = folder.join(format!("bridge-{name}.password"));
+            draft.path("password.file", Some(&file));
+            draft.plain(
+                "insecure",
+                (!has_tls).then_some("true # the password travels without TLS, as it did"),
+            );
+            draft.secrets.push((file, password.to_owned()));
+        }
+        session(options, draft);
+        if has_tls {
+            tls(conf, options, &name, draft);
+        }
+        let is_inbound = topics.iter().any(|topic| matches!(topic.split(' ').nth(1), Some("in" | "both")));
+        if is_inbound
+            && conf.listeners.iter().any(|listener| conf.security(listener).all("acl_file").next().is_some())
+        {
+            draft.remarks.push(format!("decide: bridge {name} publishes inbound topics as the user bridge.{name}: give it that right in the ACL file"));
+        }
+    }
+}
+
+fn obstacle(options: &Options) -> Option<&'static str> {
+    let capath = options.word("bridge_capath").filter(|_| options.all("bridge_cafile").next().is_none());
+    if options.word("bridge_psk").is_some() {
+        Some("pre-shared keys are not supported: give it a certificate or a password")
+    } else if capath.is_some_and(|folder| Path::new(folder) != Path::new("/etc/ssl/certs")) {
+        Some("join the authorities of bridge_capath into one file and name it as ca in a [tls.NAME] table")
+    } else {
+        None
+    }
+}
+
+/// Mosquitto takes the port from behind the last colon, and 1883 without one, also with TLS.
+fn urls(options: &Options, has_tls: bool) -> Vec<String> {
+    let scheme = if has_tls { "mqtts" } else { "mqtt" };
+    let url = |address: &str| match address.rsplit_once(':').unwrap_or((address, "1883")) {
+        (host, port) if host.contains(':') && !host.starts_with('[') => format!("{scheme}://[{host}]:{port}"),
+        (host, port) => format!("{scheme}://{host}:{port}"),
+    };
+    options
+        .get("address addresses", |value| (!value.contains('@')).then(|| words(value).map(url).collect()))
+        .unwrap_or_default()
+}
+
+fn topics(options: &Options) -> Vec<String> {
+    let mut topics = Vec::new();
+    for line in options.all("topic").filter(|line| !line.value.starts_with("$SYS")) {
+        // The pattern itself may be `#`.
+        let (pattern, rest) = line.value.split_once(char::is_whitespace).unwrap_or((&line.value, ""));
+        topics.push([pattern].into_iter().chain(words(rest)).collect::<Vec<_>>().join(" "));
+        line.is_mapped.set(true);
+    }
+    topics
+}
+
+fn session(options: &Options, draft: &mut Draft) {
+    let seconds = |count: u64| format!("{count}s");
+    let protocol = options.get("bridge_protocol_version", |value| match words(value).next()? {
+        "mqttv50" => Some("mqtt5"),
+        "mqttv311" => Some("mqtt311"),
+        _ => None,
+    });
+    draft.text("protocol", protocol.or(Some("mqtt311")));
+    // The far end expects no topics but those that are listed.
+    draft.text("loss_topic", Some(""));
+    draft.plain("clean_session", options.flag("cleansession"));
+    draft.plain("try_private", options.flag("try_private"));
+    draft.plain("retain", options.flag("bridge_outgoing_retain"));
+    draft.plain("packet_bytes_max", options.number("bridge_max_packet_size").filter(|bytes| *bytes > 0));
+    draft.text("heartbeat", options.number("keepalive_interval").map(seconds));
+    let pauses: Vec<u64> = options
+        .get("restart_timeout", |value| words(value).take(2).map(|word| word.parse().ok()).collect())
+        .unwrap_or_default();
+    draft.text("backoff.first", pauses.first().copied().map(seconds));
+    draft.text("backoff.max", pauses.last().copied().map(seconds));
+    if options
+        .get("start_type", |value| words(value).next().filter(|word| matches!(*word, "lazy" | "automatic")))
+        == Some("lazy")
+    {
+        draft.text("idle_close", Some(seconds(options.number("idle_timeout").unwrap_or(60))));
+    }
+    for absent in ["notifications", "round_robin", "bridge_insecure"] {
+        options.get(absent, |value| value.starts_with("false").then_some(()));
+    }
+}
+
+fn tls(conf: &Conf, options: &Options, name: &str, draft: &mut Draft) {
+    let files = [("ca", "bridge_cafile"), ("cert", "bridge_certfile"), ("key", "bridge_keyfile")]
+        .map(|(key, option)| (key, conf.path(options, option)));
+    draft.text("alpn", options.word("bridge_alpn"));
+    draft.text("tls", files.iter().any(|(_, file)| file.is_some()).then_some(name));
+    draft.table(&format!("tls.{name}"));
+    for (key, file) in files {
+        draft.path(key, file.as_deref());
+    }
+}

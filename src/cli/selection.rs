@@ -1,0 +1,100 @@
+//! What `query`, `export`, `tail` and `delete` say about the readings that they select, before they run: how a time
+//! without an offset was read, why a filter finds nothing, and what a deletion will remove.
+
+use std::io;
+
+use jiff::tz::TimeZone;
+use serde_json::Value;
+
+use super::Io;
+use super::request::Request;
+use crate::http::routes::{self, Call, Operation, Route};
+use crate::text::excerpt;
+use crate::time::moment::{self, Assumption, Moment};
+use crate::time::{Wall, calendar, zone};
+use crate::topic::doubt;
+
+/// The body of the gateway's answer to a GET, if that is 200.
+pub type Get<'a> = dyn Fn(&str) -> Option<String> + 'a;
+
+/// Says it on standard error. False when the person at the terminal declines a deletion.
+///
+/// # Errors
+/// The terminal failed.
+pub fn announce(request: &Request, now: Wall, get: &Get<'_>, io: &mut Io<'_>) -> io::Result<bool> {
+    use Operation::{DeleteReadings, QueryCollection, TailCollection};
+    let (path, parameters) = request.target.split_once('?').unwrap_or((&request.target, ""));
+    let call =
+        routes::find(request.method, path).and_then(|(route, names)| routes::call(route, names, parameters));
+    let call = call
+        .ok()
+        .filter(|call| matches!(call.route.operation, QueryCollection | TailCollection | DeleteReadings));
+    // The gateway refuses a wrong request with the reason.
+    let Some((bounds, call)) = call.and_then(|call| Some((bounds(&call, now)?, call))) else {
+        return Ok(true);
+    };
+    for (key, moment) in bounds.iter().filter(|_| call.parameter("zone").is_none()) {
+        if moment.assumption != Assumption::None {
+            let read = calendar::show(moment.ms);
+            writeln!(
+                io.err,
+                "note: --{key} is read as {read} (UTC); local time needs its offset, as in 2026-12-24T10:00+01:00"
+            )?;
+        }
+    }
+    if let Some(filter) = call.parameter("topic")
+        && let Some(doubt) = doubt(filter)
+        && query(&call, &["topic"], ("limit", "1"), get).is_none_or(|rows| rows.is_empty())
+    {
+        writeln!(io.err, "note: --topic `{}` {doubt}", excerpt(filter))?;
+    }
+    if call.route.operation != DeleteReadings || call.parameters.is_empty() {
+        return Ok(true);
+    }
+    let count = count(&call, get);
+    let what = describe(&call, &bounds, count);
+    if request.is_confirmed || io.ask.is_none() || count == Some(0) {
+        return writeln!(io.err, "deleting {what}").map(|()| true);
+    }
+    confirm(&what, io)
+}
+
+fn bounds(call: &Call, now: Wall) -> Option<Vec<(&'static str, Moment)>> {
+    let zone = call.parameter("zone").map_or(Ok(TimeZone::UTC), zone::named).ok()?;
+    let read = |(key, text)| {
+        let moment = moment::parse(text, i64::try_from(now.0).ok()?, &zone).ok()?;
+        (call.route.operation != Operation::DeleteReadings || moment.for_deletion().is_ok())
+            .then_some((key, moment))
+    };
+    ["since", "until"].into_iter().filter_map(|key| Some((key, call.parameter(key)?))).map(read).collect()
+}
+
+/// The rows of a query with the parameters `kept` of `call`, and one more.
+fn query(call: &Call, kept: &[&str], (key, value): (&str, &str), get: &Get<'_>) -> Option<String> {
+    let kept = kept.iter().filter_map(|key| Some((*key, call.parameter(key)?.to_owned())));
+    let parameters: Vec<_> = kept.chain([(key, value.to_owned())]).collect();
+    get(&Route::of(Operation::QueryCollection).target(&[call.name()], &parameters))
+}
+
+fn count(call: &Call, get: &Get<'_>) -> Option<u64> {
+    let rows = query(call, &["since", "until", "topic", "zone"], ("agg", "count"), get)?;
+    rows.lines().map(|row| serde_json::from_str::<Value>(row).ok()?["count"].as_u64()).sum()
+}
+
+fn describe(call: &Call, bounds: &[(&str, Moment)], count: Option<u64>) -> String {
+    let count = count.map_or_else(|| "the".to_owned(), |count| count.to_string());
+    let mut what = format!("{count} readings of the collection {}", call.name());
+    what.extend(call.parameter("topic").map(|filter| format!(" on {filter}")));
+    what.extend(bounds.iter().map(|(key, moment)| format!(" {key} {}", calendar::show(moment.ms))));
+    what
+}
+
+fn confirm(what: &str, io: &mut Io<'_>) -> io::Result<bool> {
+    write!(io.err, "delete {what}? [y/N] ")?;
+    let mut answer = String::new();
+    io::BufRead::read_line(&mut io::BufReader::new(&mut io.input), &mut answer)?;
+    if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+        return Ok(true);
+    }
+    writeln!(io.err, "nothing was deleted").map(|()| false)
+}

@@ -1,0 +1,122 @@
+//! `import mosquitto-db`: feeds Mosquitto's saved state into the store of a stopped gateway, as fast as the flash takes it.
+
+use std::io;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::clock::Clock;
+use super::core::Core;
+use super::daemon::offline;
+use crate::broker::{Broker, Imported, SessionPart};
+use crate::cli::{self, Exit, Io};
+use crate::gateway::mosquitto_db;
+use crate::settings::Settings;
+
+/// How long the store may take nothing.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// What is counted, and the keys that bound it.
+const KINDS: [(&str, &str); 4] = [
+    ("retained messages", "limits.retained_max, retained_bytes_max or message_bytes_max"),
+    ("sessions", "limits.sessions_max"),
+    ("subscriptions", "limits.memory_max"),
+    ("queued messages", "the bounds of [queue.session], or limits.message_bytes_max"),
+];
+
+#[derive(Default)]
+struct Tally {
+    taken: [u64; KINDS.len()],
+    refused: [u64; KINDS.len()],
+    /// Pieces of sessions and topics that the gateway has itself.
+    present: usize,
+}
+
+/// Imports `file` and says what came along. Fails when something did not fit.
+///
+/// # Errors
+/// Writing to the terminal failed.
+pub fn import_mosquitto_db(config: Option<&Path>, file: &Path, io: &mut Io<'_>) -> io::Result<Exit> {
+    let settings = match Settings::load(config, io.files) {
+        Ok(settings) => settings,
+        Err(errors) => return writeln!(io.err, "{}", errors.join("\n")).map(|()| Exit::BadConfiguration),
+    };
+    match import(&settings, file) {
+        Ok(tally) => report(&tally, io),
+        Err(why) => writeln!(io.err, "{why}").map(|()| Exit::Failed),
+    }
+}
+
+fn import(settings: &Settings, file: &Path) -> Result<Tally, String> {
+    let bytes = std::fs::read(file).map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
+    let pieces = mosquitto_db::read(&bytes.into(), Clock::start().now())
+        .map_err(|why| format!("{} {why}", file.display()))?;
+    let mut tally = Tally::default();
+    let body_bytes_max = settings.config.limits.message_bytes_max;
+    let fed = offline(settings, async |core| feed(core, pieces, body_bytes_max, &mut tally).await);
+    let owned = cli::own_state(&settings.config);
+    fed.map_err(|error| error.to_string())?;
+    owned.map(|()| tally).map_err(|error| format!("state folder: {error}"))
+}
+
+async fn feed(
+    core: &Rc<Core>,
+    mut pieces: Vec<Imported>,
+    body_bytes_max: u64,
+    tally: &mut Tally,
+) -> io::Result<()> {
+    let lost = || lend(core, |broker| broker.loss_receipts().map(|receipt| receipt.messages).sum::<u64>());
+    let (all, lost_before) = (pieces.len(), lost());
+    lend(core, |broker| pieces.retain(|piece| !broker.has_own(piece)));
+    tally.present = all - pieces.len();
+    for piece in pieces {
+        tokio::time::timeout(PATIENCE, room(core)).await?;
+        let (kind, body_bytes) = match &piece {
+            Imported::Retained(message) => (0, message.body.len()),
+            Imported::Of(_, SessionPart::Itself { .. }) => (1, 0),
+            Imported::Of(_, SessionPart::Subscription(..)) => (2, 0),
+            Imported::Of(_, SessionPart::Queued(message, _) | SessionPart::Unreleased(message, _)) => {
+                (3, message.body.len())
+            }
+        };
+        let is_taken = body_bytes as u64 <= body_bytes_max
+            && lend(core, |broker| broker.import(core.clock.get().now(), piece));
+        (if is_taken { &mut tally.taken } else { &mut tally.refused })[kind] += 1;
+    }
+    let pushed_out = lost().saturating_sub(lost_before).min(tally.taken[3]);
+    tally.taken[3] -= pushed_out;
+    tally.refused[3] += pushed_out;
+    Ok(())
+}
+
+/// Waits as a publisher would while the store is behind.
+async fn room(core: &Rc<Core>) {
+    while lend(core, |broker| broker.is_congested()) {
+        core.round();
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+fn lend<T>(core: &Core, work: impl FnOnce(&mut Broker) -> T) -> T {
+    core.gateway.borrow_mut().import(core.clock.get().now(), work)
+}
+
+fn report(tally: &Tally, io: &mut Io<'_>) -> io::Result<Exit> {
+    let taken: Vec<String> =
+        KINDS.iter().zip(tally.taken).map(|((what, _), count)| format!("{count} {what}")).collect();
+    writeln!(io.out, "imported {}", taken.join(", "))?;
+    if tally.present > 0 {
+        writeln!(
+            io.out,
+            "left out {} entries of sessions and retained topics that the gateway has already",
+            tally.present
+        )?;
+    }
+    for ((what, keys), count) in KINDS.iter().zip(tally.refused).filter(|(_, count)| *count > 0) {
+        writeln!(
+            io.err,
+            "{count} {what} did not fit: raise {keys}, and import again into an empty state folder"
+        )?;
+    }
+    Ok(if tally.refused == [0; KINDS.len()] { Exit::Ok } else { Exit::Failed })
+}

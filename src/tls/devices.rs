@@ -1,0 +1,198 @@
+//! Which client certificates are taken. WebPKI decides, but for two kinds that OpenSSL takes and devices have:
+//!
+//! * a certificate of version 1 (`openssl x509 -req` without extensions), signed directly by an authority in `client_ca`;
+//! * a self-signed certificate that stands in `client_ca` itself.
+//!
+//! Either must be within its time, and the client must prove that it has the key. A listed certificate that says it is no
+//! authority signs for nobody else.
+
+use std::sync::Arc;
+
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+};
+use x509_cert::der::oid::ObjectIdentifier;
+use x509_cert::der::{AnyRef, Decode, Encode, EncodeValue};
+use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, NameConstraints};
+use x509_cert::{Certificate, TbsCertificate, Version};
+
+use super::provider;
+
+const CLIENT_AUTHENTICATION: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
+
+/// Names of issuers that a handshake offers. With more, it offers none: the list has 16 bits of length.
+const HINTS_MAX: usize = 200;
+
+/// What `client_ca` holds.
+#[derive(Debug)]
+pub(super) struct Trust {
+    listed: Vec<Certificate>,
+    hints: Vec<DistinguishedName>,
+    /// `None` when no listed certificate is an authority.
+    web_pki: Option<Arc<dyn ClientCertVerifier>>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl Trust {
+    pub fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
+        let (mut listed, mut hints, mut roots) = (Vec::new(), Vec::new(), RootCertStore::empty());
+        for der in certificates {
+            let certificate = Certificate::from_der(&der).map_err(|_| CertificateError::BadEncoding)?;
+            if is_authority(&certificate.tbs_certificate) {
+                roots.add(der)?;
+            }
+            hints.extend(certificate.tbs_certificate.subject.to_der().map(DistinguishedName::from));
+            listed.push(certificate);
+        }
+        if hints.len() > HINTS_MAX {
+            hints.clear();
+        }
+        let web_pki = WebPkiClientVerifier::builder_with_provider(roots.into(), provider()).build().ok();
+        Ok(Self { listed, hints, web_pki, algorithms: provider().signature_verification_algorithms })
+    }
+
+    fn lists(&self, certificate: &Certificate) -> bool {
+        let body = &certificate.tbs_certificate;
+        let usage = body.get::<ExtendedKeyUsage>();
+        body.issuer == body.subject
+            && usage
+                .is_ok_and(|usage| usage.is_none_or(|(_, usage)| usage.0.contains(&CLIENT_AUTHENTICATION)))
+            && self.listed.contains(certificate)
+    }
+
+    /// Whether a listed authority signed `certificate`. One with name constraints does not count: they are not evaluated here.
+    fn has_signed(&self, certificate: &Certificate, der: &[u8]) -> bool {
+        let body = &certificate.tbs_certificate;
+        let signed = Vec::<AnyRef<'_>>::from_der(der).ok().and_then(|fields| fields.first()?.to_der().ok());
+        let (Some(signed), Some(signature)) = (signed, certificate.signature.as_bytes()) else {
+            return false;
+        };
+        let mut algorithms = self.algorithms.all.to_vec();
+        algorithms.retain(|algorithm| is_encoded_as(&body.signature, &algorithm.signature_alg_id()));
+        self.listed.iter().map(|listed| &listed.tbs_certificate).any(|issuer| {
+            issuer.subject == body.issuer
+                && is_authority(issuer)
+                && matches!(issuer.get::<NameConstraints>(), Ok(None))
+                && is_signed_by(issuer, &algorithms, &signed, signature)
+        })
+    }
+}
+
+/// The verifier of one listener.
+#[derive(Debug)]
+pub(super) struct Verifier {
+    pub trust: Arc<Trust>,
+    pub is_mandatory: bool,
+}
+
+impl ClientCertVerifier for Verifier {
+    fn verify_client_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        match (Certificate::from_der(own), &self.trust.web_pki) {
+            (Ok(certificate), _) if self.trust.lists(&certificate) => within_time(&certificate, now),
+            (Ok(certificate), _) if is_version_1(&certificate) => {
+                match self.trust.has_signed(&certificate, own) {
+                    true => within_time(&certificate, now),
+                    false => Err(CertificateError::UnknownIssuer.into()),
+                }
+            }
+            (_, Some(web_pki)) => web_pki.verify_client_cert(own, intermediates, now),
+            (_, None) => Err(CertificateError::UnknownIssuer.into()),
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let Some(old) = Certificate::from_der(der).ok().filter(is_version_1) else {
+            return crypto::verify_tls12_signature(message, der, signed, &self.trust.algorithms);
+        };
+        let is_valid = self.trust.algorithms.mapping.iter().any(|(scheme, algorithms)| {
+            *scheme == signed.scheme
+                && is_signed_by(&old.tbs_certificate, algorithms, message, signed.signature())
+        });
+        is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        der: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let Some(old) = Certificate::from_der(der).ok().filter(is_version_1) else {
+            return crypto::verify_tls13_signature(message, der, signed, &self.trust.algorithms);
+        };
+        let key = old
+            .tbs_certificate
+            .subject_public_key_info
+            .to_der()
+            .map_err(|_| CertificateError::BadEncoding)?;
+        crypto::verify_tls13_signature_with_raw_key(message, &key.into(), signed, &self.trust.algorithms)
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        self.is_mandatory
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.trust.hints
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.trust.algorithms.supported_schemes()
+    }
+}
+
+fn is_version_1(certificate: &Certificate) -> bool {
+    certificate.tbs_certificate.version == Version::V1 && certificate.tbs_certificate.extensions.is_none()
+}
+
+/// Old roots have no basic constraints.
+fn is_authority(body: &TbsCertificate) -> bool {
+    body.get::<BasicConstraints>()
+        .is_ok_and(|found| found.map_or(body.issuer == body.subject, |(_, constraints)| constraints.ca))
+}
+
+fn within_time(certificate: &Certificate, now: UnixTime) -> Result<ClientCertVerified, Error> {
+    let validity = certificate.tbs_certificate.validity;
+    match now.as_secs() {
+        now_s if now_s < validity.not_before.to_unix_duration().as_secs() => {
+            Err(CertificateError::NotValidYet.into())
+        }
+        now_s if now_s > validity.not_after.to_unix_duration().as_secs() => {
+            Err(CertificateError::Expired.into())
+        }
+        _ => Ok(ClientCertVerified::assertion()),
+    }
+}
+
+fn is_signed_by(
+    signer: &TbsCertificate,
+    algorithms: &[&dyn SignatureVerificationAlgorithm],
+    message: &[u8],
+    signature: &[u8],
+) -> bool {
+    let key = &signer.subject_public_key_info;
+    algorithms.iter().any(|algorithm| {
+        is_encoded_as(&key.algorithm, &algorithm.public_key_alg_id())
+            && algorithm.verify_signature(key.subject_public_key.raw_bytes(), message, signature).is_ok()
+    })
+}
+
+fn is_encoded_as(value: &impl EncodeValue, content: &[u8]) -> bool {
+    let mut encoded = Vec::new();
+    value.encode_value(&mut encoded).is_ok() && encoded == content
+}
