@@ -40,7 +40,10 @@ const EDGES: [(&str, &[&str]); 24] = [
     ("websocket", &[]),
     ("tls", &["config"]),
     ("settings", &["auth", "config", "store", "tls"]),
-    ("broker", &["message", "store::batch", "store::chunk", "store::Salvaged", "store::stored_bytes"]),
+    (
+        "broker",
+        &["message", "store::batch", "store::chunk", "store::disk", "store::Salvaged", "store::stored_bytes"],
+    ),
     ("endpoint", &["auth"]),
     ("mqtt", &["auth", "endpoint", "broker", "message"]),
     ("stream", &["broker", "message", "series"]),

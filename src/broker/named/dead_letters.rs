@@ -25,6 +25,7 @@ const DYING_AGAIN_MAX: u32 = 1000;
 impl Broker {
     /// Routes what has died since the last call. A message that dies again on the way is routed in turn: each time in a
     /// queue in which it did not die since somebody rejected it, and [`DYING_AGAIN_MAX`] times in all.
+    #[inline]
     pub(crate) fn bury_dead(&mut self, now: Now) {
         if !self.agenda.dead.is_empty() {
             self.agenda.dying_again = Some(DYING_AGAIN_MAX);
@@ -33,6 +34,8 @@ impl Broker {
         }
     }
 
+    #[cold]
+    #[inline(never)]
     fn route_dead(&mut self, now: Now) {
         while let Some(dead) = self.agenda.dead.pop_front() {
             let Dead { mut message, from, avoid, .. } = dead;

@@ -333,9 +333,10 @@ impl Queue {
     }
 
     /// Takes the delivery at this position out of flight and out of the queue's account.
-    #[inline]
+    #[inline(always)]
     pub fn take_in_flight(&mut self, at: usize) -> Option<InFlight> {
-        let in_flight = self.in_flight.remove(at).sure("the caller found the position")?;
+        let in_flight = if at == 0 { self.in_flight.pop_front() } else { self.in_flight.remove(at) };
+        let in_flight = in_flight.sure("the caller found the position")?;
         let charge = in_flight.entry.charge();
         self.messages -= 1;
         self.bytes -= charge;

@@ -65,6 +65,8 @@ pub(crate) struct Session {
     /// What a session's subscriptions take.
     pub kept: Kept,
     next_tag: u32,
+    /// So many tags from `next_tag` on are known to be unused.
+    free_tags: u32,
     /// The session's publisher window or in-flight tags changed since its record was written.
     pub window_dirty: Cell<bool>,
     /// When the session lost its connection.
@@ -91,15 +93,29 @@ impl Session {
 
     /// A tag that no delivery in flight or in release uses. Ascends and wraps, so a late acknowledgement of an old
     /// delivery does not meet a new one.
+    #[inline]
     pub fn take_tag(&mut self, in_flight: &VecDeque<InFlight>) -> u32 {
+        if self.free_tags == 0 {
+            self.find_free_tags(in_flight);
+        }
+        let tag = self.next_tag;
+        self.free_tags -= 1;
+        self.next_tag = if tag >= TAG_MAX { 1 } else { tag + 1 };
+        tag
+    }
+
+    /// Moves to the next unused tag and counts the unused ones from there, so that a delivery needs no search.
+    #[cold]
+    fn find_free_tags(&mut self, in_flight: &VecDeque<InFlight>) {
         loop {
-            let tag = self.next_tag;
-            self.tags_continue_after(tag);
-            if in_flight.iter().all(|f| f.tag != u64::from(tag))
-                && self.releasing.iter().all(|r| r.tag != tag)
-            {
-                return tag;
+            let used =
+                in_flight.iter().map(InFlight::session_tag).chain(self.releasing.iter().map(|r| r.tag));
+            let next_used = used.filter(|tag| *tag >= self.next_tag).fold(TAG_MAX + 1, u32::min);
+            self.free_tags = next_used - self.next_tag;
+            if self.free_tags > 0 {
+                return;
             }
+            self.tags_continue_after(self.next_tag);
         }
     }
 
@@ -112,6 +128,21 @@ impl Session {
 
     /// Makes the next tag follow `tag`, after a restart.
     pub const fn tags_continue_after(&mut self, tag: u32) {
+        self.free_tags = 0;
         self.next_tag = if tag >= TAG_MAX { 1 } else { tag + 1 };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_wrap_and_leave_out_those_in_use() {
+        let (mut session, used) = (Session::new(0), [1, 2, 7, TAG_MAX]);
+        session.releasing.extend(used.map(|tag| Releasing { tag, kept_by: BatchNumber(0) }));
+        for expected in (1..=TAG_MAX).chain(1..10).filter(|tag| !used.contains(tag)) {
+            assert_eq!(session.take_tag(&VecDeque::new()), expected);
+        }
     }
 }

@@ -9,7 +9,7 @@ use crate::broker::ledger::rows::WindowChange;
 use crate::broker::ledger::{LAZY_SETTLEMENT, Urgency};
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::entry::{Entry, Flight, InFlight, expiry};
-use crate::broker::queue::session::Releasing;
+use crate::broker::queue::session::{Releasing, Session};
 use crate::broker::queue::{Offered, Queue};
 use crate::broker::routing::Match;
 use crate::broker::terms::counters::LossReason;
@@ -107,7 +107,18 @@ impl Queue {
     }
 
     /// Hands over what credit, output and bounds allow.
+    #[inline]
     pub fn dispatch_session(&mut self, turn: &mut Turn<'_>) {
+        let repeats = |session: &Session| session.resending || !session.replay.is_empty();
+        if !self.ready.is_empty() && self.credit() > 0
+            || self.cold.is_some()
+            || self.session().is_some_and(repeats)
+        {
+            self.send_waiting(turn);
+        }
+    }
+
+    fn send_waiting(&mut self, turn: &mut Turn<'_>) {
         let mut replayed = 0;
         while let Some(session) = self.role.sure_session() {
             let Some(consumer) = session.consumer.as_mut().filter(|consumer| !consumer.blocked) else {
@@ -250,7 +261,7 @@ impl Queue {
     }
 
     /// Takes the delivery with this tag out of flight, if it has this assurance where one is given.
-    #[inline]
+    #[inline(always)]
     pub fn take_sent(
         &mut self,
         turn: &mut Turn<'_>,
@@ -274,7 +285,7 @@ impl Queue {
     }
 
     /// The client has the delivery with this tag and assurance. `None` when there is none.
-    #[inline]
+    #[inline(always)]
     pub fn acknowledge(&mut self, turn: &mut Turn<'_>, tag: u32, assurance: Assurance) -> Option<()> {
         let entry = self.take_sent(turn, tag.into(), Some(assurance))?;
         if is_made(Mutation::SettleByContent) {
