@@ -85,7 +85,8 @@ impl Handshakes {
 
 /// The calling thread gives way to the core. The niceness is a thread's own on Linux. Where it is not allowed nothing else changes.
 pub(crate) fn give_way() {
-    if let Err(error) = rustix::process::setpriority_process(None, NICENESS) {
+    let own = rustix::process::getpriority_process(None).unwrap_or(0);
+    if let Err(error) = rustix::process::setpriority_process(None, own + NICENESS) {
         tracing::debug!(%error, "the thread keeps its priority");
     }
 }
