@@ -192,7 +192,8 @@ def each_role_opens_its_routes_and_those_below(gateway):
             same(Http().status(route), 401, route)
             for has, name in enumerate(ROUTES):
                 for caller in [Http(name), Http(way="https", certificate=name)]:
-                    assert caller.status(route) in ([200, 404] if has >= needed else [403]), (name, route, caller.body)
+                    # 409: admitted while the backup before it is still being closed.
+                    assert caller.status(route) in ([200, 404, 409] if has >= needed else [403]), (name, route)
     # Routes that come later are closed to strangers, too.
     for path, methods in json.load(Http("viewer").ask("GET openapi.json"))["paths"].items():
         for method in methods:
