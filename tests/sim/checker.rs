@@ -110,6 +110,7 @@ pub fn at_rest(world: &World) -> Check {
         client.unfinished()?;
     }
     no_damage(world)?;
+    memory_follows_what_is_alive(world)?;
     for client in &world.amqp {
         client.unfinished()?;
     }
@@ -132,6 +133,16 @@ pub fn at_rest(world: &World) -> Check {
     }
     for client in 0..world.clients.len() {
         accounted_for(world, client)?;
+    }
+    Ok(())
+}
+
+/// With empty queues only retained values take memory: their bytes, and a shell each with its converted properties.
+fn memory_follows_what_is_alive(world: &World) -> Check {
+    const SHELL_BYTES_MAX: u64 = 640;
+    let status = world.machine.gateway.broker().status();
+    if status.memory_bytes > status.retained_bytes + status.retained as u64 * SHELL_BYTES_MAX {
+        return Err(format!("settled messages stay in memory: {status:?}"));
     }
     Ok(())
 }

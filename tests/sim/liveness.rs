@@ -17,6 +17,7 @@ pub fn settle(world: &mut World) -> Check {
     world.trace.note(format_args!("misfortune ends"));
     world.machine.disk.power_cut_at(u64::MAX);
     world.end_of_full_disk();
+    world.machine.disk.set_out_of_descriptors(false);
     for link in world.links.values_mut() {
         link.slow_until = 0;
     }
@@ -40,7 +41,7 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
     let mut quiet = 0;
     for _ in 0..ROUNDS_MAX {
         world.trace.step += 1;
-        let mut moved = false;
+        let mut moved = world.links.values().any(|link| world.machine.gateway.awaits_turn(link.connection));
         for client in present {
             if world.clients.get(*client).is_some_and(|client| client.stage == Stage::Offline) {
                 workload::connect(world, *client, false, false);

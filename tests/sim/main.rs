@@ -10,7 +10,8 @@
 //! cargo test --features mutations --test sim        also: known mistakes, each of which must be found
 //! ```
 //!
-//! `seeds.txt` holds seeds that are run each time, one a line, with what they are there for.
+//! `seeds.txt` holds seeds that are run each time, one a line, with what they are there for. That text
+//! begins with `hard:` for a seed that is to meet its `hardships`, as every fresh seed does.
 
 #![allow(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
 
@@ -19,6 +20,7 @@ mod amqp_workload;
 mod checker;
 mod client;
 mod expiry;
+mod hardships;
 mod liveness;
 mod machine;
 mod misfortune;
@@ -52,6 +54,12 @@ const FRESH_SEEDS: u64 = 80;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
+}
+
+/// The seeds of `seeds.txt`, and whether each is marked to run with its hardships.
+fn listed_seeds() -> impl Iterator<Item = (u64, bool)> {
+    let lines = include_str!("seeds.txt").lines().filter_map(|line| line.split_once(' '));
+    lines.filter_map(|(seed, why)| Some((seed.parse().ok()?, why.starts_with("hard:"))))
 }
 
 /// Runs a seed; a panic is a finding like any other.
@@ -89,8 +97,7 @@ fn seeds_of_the_list_hold() {
     if number("SIM_SEED").is_some() {
         return;
     }
-    let lines = include_str!("seeds.txt").lines();
-    hold(lines.filter_map(|line| line.split_whitespace().next()?.parse().ok()));
+    hold(listed_seeds().map(|(seed, _)| seed));
 }
 
 #[test]

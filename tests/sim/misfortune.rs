@@ -66,7 +66,7 @@ impl World {
         self.advance(micros);
         match self.random.below(400) {
             // Somebody sets the clock; then time synchronisation finds it again.
-            0 => {
+            0 if !self.hardships.wrong_years => {
                 self.wall_off_ms = i64::try_from(self.random.below(7_200_000)).unwrap_or(0) - 3_600_000;
                 self.tell_time(self.now.mono, false);
             }

@@ -134,6 +134,28 @@ impl Series {
         self.store.close().is_ok()
     }
 
+    /// Asks for all readings and goes away after `wanted` of them: no more may come.
+    pub fn abandon_query(&self, wanted: u64) -> Check {
+        struct Impatient {
+            wanted: u64,
+            got: u64,
+        }
+        impl Sink for Impatient {
+            fn item(&mut self, _: &Item<'_>) -> bool {
+                self.got += 1;
+                self.got < self.wanted
+            }
+            fn bucket(&mut self, _: &Bucket<'_>) -> bool {
+                false
+            }
+        }
+        let mut sink = Impatient { wanted, got: 0 };
+        let query = Query { collection: COLLECTION.into(), ..Query::default() };
+        // The disk may fail it.
+        drop(run(&query, &mut &self.store, &mut sink));
+        if sink.got > wanted { Err("a query went on for a client that had gone".into()) } else { Ok(()) }
+    }
+
     /// How often the reading of each message is found. `None` while the file is not open.
     fn found(&self) -> Option<BTreeMap<MessageNumber, u32>> {
         struct Counts(BTreeMap<MessageNumber, u32>);

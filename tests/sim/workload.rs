@@ -257,7 +257,9 @@ pub fn pick_lifetime(world: &mut World) -> Option<u64> {
 
 pub fn pick_bytes(world: &mut World) -> usize {
     let large = world.plan.large_one_in;
-    let more = if large > 0 && world.random.below(large) == 0 {
+    let more = if let Some(bytes) = world.hardships.body_bytes() {
+        bytes
+    } else if large > 0 && world.random.below(large) == 0 {
         world.random.below(LARGE_BYTES_MAX)
     } else {
         world.random.below(200)

@@ -12,6 +12,7 @@ use crate::amqp::AmqpClient;
 use crate::checker;
 use crate::client::Client;
 use crate::disk::SimDisk;
+use crate::hardships::Hardships;
 use crate::machine::{Machine, Snapshot, StartError, Writing};
 use crate::mistakes::Mistake;
 use crate::model::{Check, Model};
@@ -71,6 +72,7 @@ impl Outcome {
 
 pub struct World {
     pub plan: Plan,
+    pub hardships: Hardships,
     pub random: Random,
     pub trace: Trace,
     pub model: Model,
@@ -105,11 +107,12 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
     let mut random = Random::new(seed);
     let mut plan = Plan::of(&mut random, Random::new(!seed).below(3) == 0);
     plan.mistake = mistake;
+    let hardships = Hardships::of(seed, &mut plan);
     if mistake == Some(Mistake::IgnoreWriteErrors) {
         plan.fault_one_in = 40;
     }
     let mut trace = Trace::new(shown);
-    trace.note(format_args!("seed {seed} {plan:?}"));
+    trace.note(format_args!("seed {seed} {plan:?} {hardships:?}"));
     let now = Now { mono: Mono(5_000_000), wall: Wall(WALL_BEGAN_MS), wall_trusted: true };
     let disk = SimDisk::new(random.next());
     let policy = plan.policy.clone();
@@ -144,6 +147,7 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
         full_until: 0,
         given_up: false,
         kicked: false,
+        hardships,
         plan,
         random,
         trace,
@@ -205,6 +209,7 @@ impl World {
         let alive = match self.random.below(100) {
             0..30 => {
                 self.disk_misfortune();
+                self.hardship()?;
                 crate::workload::act(self)?;
                 true
             }
@@ -437,6 +442,8 @@ impl World {
         self.model.starts();
         let began = Mono(self.random.below(20_000_000));
         let trusted = self.random.below(2) == 0;
+        self.wall_off_ms = self.hardships.clock_error_ms().unwrap_or(self.wall_off_ms);
+        disk.set_out_of_descriptors(false);
         self.tell_time(began, trusted);
         loop {
             if self.random.below(4) == 0 {

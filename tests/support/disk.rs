@@ -77,6 +77,7 @@ struct State {
     durable_names: BTreeMap<String, u64>,
     pending_names: Vec<NameStep>,
     capacity: u64,
+    out_of_descriptors: bool,
     operations: u64,
     reads: u64,
     power_cut_at: Option<u64>,
@@ -130,6 +131,7 @@ impl SimDisk {
             durable_names: BTreeMap::new(),
             pending_names: Vec::new(),
             capacity: u64::MAX,
+            out_of_descriptors: false,
             operations: 0,
             reads: 0,
             power_cut_at: None,
@@ -279,6 +281,11 @@ impl SimDisk {
             copy.plant(&name, &self.content(&name).unwrap_or_default());
         }
         copy
+    }
+
+    /// While this is set no file can be opened; those that are open work.
+    pub fn set_out_of_descriptors(&self, out: bool) {
+        self.state().out_of_descriptors = out;
     }
 
     /// What is left after the power was off: a new disk with counters at zero, no faults, no bound.
@@ -474,6 +481,9 @@ impl Disk for SimDisk {
         let mut state = self.state();
         if state.power_off {
             return Err(io::Error::other("the power is off"));
+        }
+        if state.out_of_descriptors {
+            return Err(io::Error::other("too many open files"));
         }
         if !state.names.contains_key(name) {
             if !create {

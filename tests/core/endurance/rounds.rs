@@ -98,7 +98,9 @@ fn after_ten_thousand_rounds_every_account_is_where_it_began() {
     // Bounded lists, such as that of the last refusals, fill up.
     let (_, warm) = play(&mut machine, 0..2_000);
     let (at_last, elements) = play(&mut machine, 2_000..10_000);
-    assert_eq!(at_last, at_first);
     // A leak in one kind of round adds 2 000; the rows that wait for a checkpoint vary by a few hundred.
-    assert!(elements < warm + 1_000, "the machine grew from {warm} to {elements} elements");
+    assert!(
+        at_last == at_first && elements < warm + 1_000,
+        "{at_first} became {at_last}; {warm} elements became {elements}"
+    );
 }
