@@ -201,27 +201,37 @@ impl Core {
         let mut armed = None;
         loop {
             let next = self.gateway.borrow().poll_timeout();
+            if next == Some(Mono(0)) {
+                self.work_a_slice().await;
+                continue;
+            }
             if next != armed
                 && let Some(at) = next
             {
                 sleep.as_mut().reset(self.clock.get().instant(at).into());
             }
             armed = next;
-            let mut timed_out = false;
             tokio::select! {
                 biased;
                 () = self.wake.notified() => {}
                 () = &mut sleep, if armed.is_some() => {
-                    (armed, timed_out) = (None, true);
+                    armed = None;
                     let now = self.clock.get().now();
                     self.gateway.borrow_mut().handle_timeout(now);
                 }
             }
             self.round();
-            if timed_out && self.gateway.borrow().poll_timeout() == Some(Mono(0)) {
-                // Work goes on in slices, and a timer that is due at once would never let the runtime look at sockets.
-                yield_now().await;
-            }
+        }
+    }
+
+    /// Does work that is due at once, and serves the sockets if more follows. No timer may be used here: one that is due
+    /// wakes this task before the runtime has looked at them.
+    async fn work_a_slice(self: &Rc<Self>) {
+        self.gateway.borrow_mut().handle_timeout(self.clock.get().now());
+        self.round();
+        if self.gateway.borrow().poll_timeout() == Some(Mono(0)) {
+            yield_now().await;
+            self.round();
         }
     }
 
