@@ -305,7 +305,7 @@ impl AmqpClient {
             Performative::Disposition(Disposition {
                 first,
                 last,
-                state: Some(DeliveryState::Accepted | DeliveryState::Released),
+                state: Some(DeliveryState::Accepted | DeliveryState::Released | DeliveryState::Rejected(_)),
                 ..
             }) => {
                 return (first..=last.unwrap_or(first)).try_for_each(|id| {
