@@ -1,6 +1,6 @@
 // The view of readings: latest values, and the chart of the fields that the user picks from them.
 
-/** @typedef {{collection: string, topic: string, field: string, isState: boolean}} Series */
+/** @typedef {{collection: string, topic: string, where: string, field: string, isState: boolean}} Series */
 /** @typedef {{everyMs: number, span: Span, points: Point[], loadedAt: number}} Loaded */
 
 const POINTS_MAX = 400;
@@ -21,7 +21,7 @@ const [spanInput, fromInput, toInput] = ["span", "from", "to"].map(id => typedBy
 const collectionChoice = choice("Collection", {});
 const readingsChart = new Chart("chart", span => attempt(() => fixSpan(span)));
 const latestTable = new PagedTable("latest", "LatestReading", [collectionChoice], [
-  { label: "topic", member: "topic", kind: "text", format: String },
+  { label: "topic", member: "topic", kind: "text", format: (topic, row) => element("div", {}, topic, element("div", { class: "dim" }, tagsOf(row).join(", "))) },
   { label: "value", member: "reading", kind: "text", format: (_, row) => valueChips(row) },
   { label: "age", member: "last_at_ms", kind: "number", format: age },
 ]);
@@ -40,21 +40,31 @@ function fieldsOf(value, path = "") {
   });
 }
 
+/**
+ * The series of an InfluxDB measurement share a topic and differ in tags. Answers these as conditions of a query.
+ * @param {Api.LatestReading} row
+ */
+function tagsOf({ topic, reading }) {
+  const { _tags: tags } = Object(reading);
+  const own = fieldsOf(tags).filter(([name]) => name !== "_measurement");
+  return topic.startsWith("influx/") ? own.map(([name, value]) => `${name}='${String(value).replaceAll("'", "''")}'`) : [];
+}
+
 /** @param {Api.LatestReading} row @param {[string, unknown]} field @returns {Series} */
-function seriesOf({ topic }, [field, value]) {
+function seriesOf(row, [field, value]) {
   const isState = typeof value === "boolean" || (typeof value === "string" && !/^-?\d+(?:\.\d+)?$/u.test(value));
-  return { collection: collectionChoice.value, topic, field, isState };
+  return { collection: collectionChoice.value, topic: row.topic, where: tagsOf(row).join(" and "), field, isState };
 }
 
 /** @param {string} field */
 const isPlain = field => field === "value" || field === "payload";
 
 /** @param {Series} series */
-const labelOf = ({ topic, field }) => (isPlain(field) ? topic : `${topic} ${field}`);
+const labelOf = ({ topic, where, field }) => [topic, where, isPlain(field) ? "" : field].filter(Boolean).join(" ");
 
 /** @param {Series} series */
-const placeInChart = ({ collection, topic, field }) =>
-  charted?.findIndex(one => one.collection === collection && one.topic === topic && one.field === field) ?? -1;
+const placeInChart = ({ collection, topic, where, field }) =>
+  charted?.findIndex(one => one.collection === collection && one.topic === topic && one.where === where && one.field === field) ?? -1;
 
 /** @param {Api.LatestReading} row */
 function valueChips(row) {
@@ -89,8 +99,8 @@ function fixSpan(span) {
 /** The chart stands in the address, so that it can be bookmarked and sent. */
 function rememberChart() {
   const address = new URLSearchParams();
-  for (const { collection, topic, field, isState } of charted ?? []) {
-    for (const [name, value] of Object.entries({ collection, topic, field, as: isState ? "band" : "line" })) address.append(name, value);
+  for (const { collection, topic, where, field, isState } of charted ?? []) {
+    for (const [name, value] of Object.entries({ collection, topic, where, field, as: isState ? "band" : "line" })) address.append(name, value);
   }
   if (spanInput.value) address.set("span", spanInput.value);
   for (const [name, time] of Object.entries(fixedSpan ?? {})) address.set(name, String(time));
@@ -99,10 +109,10 @@ function rememberChart() {
 
 /** @param {URLSearchParams} address */
 function restoreChart(address) {
-  const [collections, topics, fields, forms] = ["collection", "topic", "field", "as"].map(name => address.getAll(name));
+  const [collections, topics, wheres, fields, forms] = ["collection", "topic", "where", "field", "as"].map(name => address.getAll(name));
   if (topics.length === 0) return;
   charted = topics.slice(0, SERIES_MAX).map((topic, at) =>
-    ({ collection: collections[at] ?? "readings", topic, field: fields[at] ?? "value", isState: forms[at] === "band" }));
+    ({ collection: collections[at] ?? "readings", topic, where: wheres[at] ?? "", field: fields[at] ?? "value", isState: forms[at] === "band" }));
   spanInput.value = address.get("span") ?? (address.has("range") ? `${address.get("range")}s` : "");
   const span = { from: Number(address.get("from")), to: Number(address.get("to")) };
   fixSpan(span.from < span.to ? span : null);
@@ -117,8 +127,9 @@ async function chartSpan(all) {
   for (const series of all) {
     if ((extents.get(series)?.to ?? 0) < now() - MINUTE) {
       /** @type {Api.LatestReading[]} */
-      const [row] = await get(["collections", series.collection, "latest"], { topic: series.topic });
-      if (row) extents.set(series, { from: row.first_at_ms, to: row.last_at_ms });
+      const rows = await get(["collections", series.collection, "latest"], { topic: series.topic });
+      const [from, to] = [Math.min(...rows.map(row => row.first_at_ms)), Math.max(...rows.map(row => row.last_at_ms))];
+      if (rows.length > 0) extents.set(series, { from, to });
     }
     const extent = extents.get(series);
     if (extent) known.push(extent);
@@ -130,10 +141,10 @@ async function chartSpan(all) {
 }
 
 /** @param {Series} series @param {Query} query @returns {Promise<Point[]>} */
-async function queryPoints({ collection, topic, field, isState }, query) {
+async function queryPoints({ collection, topic, where, field, isState }, query) {
   const aggregates = { topic, field, agg: isState ? "last" : "avg,min,max", format: "json" };
   /** @type {Record<string, number>[]} */
-  const rows = await get(["collections", collection, "query"], { ...aggregates, ...query });
+  const rows = await get(["collections", collection, "query"], { ...aggregates, ...(where ? { where } : null), ...query });
   return rows.flatMap(({ _start: time, ...results }) => {
     const [value, low, high] = Object.values(results);
     if (isState) return value === null ? [] : /** @type {Point} */ ({ time, value: String(value) });
@@ -185,6 +196,8 @@ async function showChart() {
 /** @param {Api.Collection[]} collections */
 async function showReadings(collections) {
   update(collectionChoice, collections.map(({ name }) => element("option", { value: name }, name)));
+  const filled = collections.find(collection => collection.readings > 0);
+  if (charted === null && filled) collectionChoice.value = filled.name;
   collectionChoice.hidden = collections.length < 2;
   if (collections.length === 0) return latestTable.show([], "There is no collection. An [ingest.NAME] table makes one.");
   const whenEmpty = "No readings yet. Publish to a topic of an ingest route, such as sensors/room.";

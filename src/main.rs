@@ -86,7 +86,11 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
     if matches!(invocation, Invocation::Storage { command: StorageCommand::Compact, .. }) {
         return cli::compact(&config, io);
     }
-    let target = Target { client: Client::local(control_socket(named, &config, io)?), config: Some(config) };
+    let target = Target {
+        client: Client::local(control_socket(named, &config, io)?),
+        config: Some(config),
+        has_colour: has_colour(),
+    };
     repeated(invocation, io, |io| target.run(invocation, io))
 }
 
@@ -126,7 +130,7 @@ fn targets(invocation: &Invocation, remote: &Remote, io: &mut Io<'_>) -> Result<
                 "{client} would get the password unencrypted: use https://, or --allow-plaintext"
             ));
         }
-        Ok(Target { client, config: None })
+        Ok(Target { client, config: None, has_colour: has_colour() })
     });
     targets.collect()
 }
@@ -192,6 +196,10 @@ fn control_socket(named: Option<&Path>, config: &Config, io: &mut Io<'_>) -> io:
         writeln!(io.err, "asking the system's gateway, on {}", socket.display())?;
     }
     Ok(socket)
+}
+
+fn has_colour() -> bool {
+    io::stdout().is_terminal() && env::var_os("NO_COLOR").is_none()
 }
 
 fn prints_json(invocation: &Invocation) -> bool {

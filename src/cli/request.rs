@@ -112,9 +112,14 @@ impl<'o> Shower<'o> {
             Show::TableOnTerminal => Show::Raw,
             show => show,
         };
-        let (table, plot) =
-            (Table::default(), Plot::new(is_terminal && std::env::var_os("NO_COLOR").is_none()));
+        let (table, plot) = (Table::default(), Plot::default());
         Self { show, out, err, rest: Vec::new(), table, plot, lines: 0, unread: 0, progress }
+    }
+
+    /// Whether a plot tells its series apart by colour.
+    #[must_use]
+    pub fn with_colour(self, has_colour: bool) -> Self {
+        Self { plot: Plot::new(has_colour), ..self }
     }
 
     /// Shows a piece, as far as it can be shown.

@@ -14,6 +14,8 @@ pub struct Target {
     pub client: Client,
     /// Its configuration, if it is on this machine. Some verbs then work while it is stopped, too.
     pub config: Option<Config>,
+    /// Its answers may be shown in colour.
+    pub has_colour: bool,
 }
 
 /// Status and body of an answer, or why there is none.
@@ -103,7 +105,7 @@ impl Target {
             return Ok(Exit::Failed);
         }
         let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
-        let mut shower = Shower::new(request.show, io.out, io.err, terminals);
+        let mut shower = Shower::new(request.show, io.out, io.err, terminals).with_colour(self.has_colour);
         let mut began = false;
         let mut piece = |bytes: &[u8]| {
             began = true;

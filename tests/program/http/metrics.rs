@@ -56,10 +56,10 @@ fn names_are_those_of_the_documented_table() {
         .collect();
     let (introduction, _) = document.split_once(TABLE_HEAD).unwrap();
     let made = format!("{introduction}{TABLE_HEAD}{}\n", expected.join("\n"));
-    if std::env::var_os("UPDATE_DOCS").is_some() {
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write("docs/metrics.md", made).unwrap();
     } else {
-        assert!(document == made, "docs/metrics.md is out of date: run this test with UPDATE_DOCS=1");
+        assert!(document == made, "docs/metrics.md is out of date: run this test with UPDATE_GOLDEN=1");
     }
 
     let mut daemon = Daemon::new("metrics-names", "");

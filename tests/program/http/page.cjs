@@ -223,6 +223,15 @@ async function health(page) {
   await see(page, "#notice", "nothing was different");
 }
 
+async function taggedSeries(page) {
+  await page.evaluate(() => fetch("write?db=telegraf", { method: "POST", body: "cpu,host=a idle=10\ncpu,host=b idle=90\n" }));
+  await go(page, "Readings");
+  await page.selectOption("[aria-label=Collection]", "telegraf");
+  await press(page, "Chart influx/telegraf/cpu host='b' idle");
+  await page.hover("#chart canvas");
+  await see(page, "#chart .hover", /host='b' idle 90$/);
+}
+
 async function asViewer(page) {
   await see(page, "#caller", "vera · viewer");
   await go(page, "Health");
@@ -238,6 +247,7 @@ async function main(browser) {
   for (const screen of Object.keys(SCREENS)) {
     const page = await open(browser, screen, "ada");
     for (const task of [readings, topics, clients, queues, health]) await task(page, world);
+    if (screen === "phone") await taggedSeries(page);
     await page.close();
   }
   await asViewer(await open(browser, "phone", "vera"));

@@ -11,7 +11,7 @@ const INTRODUCTION: &str = "# Verbs and HTTP routes
 
 `gatewayd VERB --help` and `man gatewayd-VERB` explain a verb's options. `gatewayd openapi` describes the parameters and
 documents of every route. [Security](security.md) explains the roles; `user` is any login, under the ACL.
-`UPDATE_DOCS=1 cargo test --test program http::reference` writes this page from the code.
+`UPDATE_GOLDEN=1 cargo test --test program http::reference` writes this page from the code.
 ";
 
 /// The words and the help text of every verb below `words`.
@@ -40,12 +40,12 @@ fn the_reference_lists_every_verb_and_route() {
         let access = format!("{:?}", route.access).to_lowercase();
         format!("| `{} {}` | {access} | {} |\n", route.method, route.path, route.summary)
     }));
-    if std::env::var_os("UPDATE_DOCS").is_some() {
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write("docs/api.md", &made).unwrap();
     }
     assert!(
         fs::read_to_string("docs/api.md").unwrap() == made,
-        "docs/api.md is out of date: use UPDATE_DOCS=1"
+        "docs/api.md is out of date: use UPDATE_GOLDEN=1"
     );
 }
 
