@@ -34,7 +34,7 @@ fn a_filter_that_is_none_deletes_nothing() {
     for filter in ["sensors/#/old", "sensors/a+", ""] {
         let (code, out, err) = run(&daemon, &["delete", "readings", "--topic", filter]);
         assert_eq!((code, out.as_str()), (Some(1), ""), "{filter}: {err}");
-        assert!(err.contains("is no filter"), "{filter}: {err}");
+        assert!(err.starts_with("topic: "), "{filter}: {err}");
         assert_eq!(readings(&daemon), 3, "{filter}");
     }
     let (code, _, err) = run(&daemon, &["delete", "nope", "--all"]);
