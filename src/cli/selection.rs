@@ -54,7 +54,11 @@ pub fn announce(request: &Request, now: Wall, get: &Get<'_>, io: &mut Io<'_>) ->
     let count = count(&call, get);
     let what = describe(&call, &bounds, count);
     if request.is_confirmed || io.ask.is_none() || count == Some(0) {
-        return writeln!(io.err, "deleting {what}").map(|()| true);
+        // Without a count the gateway probably refuses the request, and says why.
+        if count.is_some() {
+            writeln!(io.err, "deleting {what}")?;
+        }
+        return Ok(true);
     }
     confirm(&what, io)
 }
