@@ -1,0 +1,1 @@
+include $(BR2_EXTERNAL_GATEWAYD_PATH)/package/gatewayd/gatewayd.mk

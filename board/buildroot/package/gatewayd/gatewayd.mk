@@ -1,0 +1,35 @@
+################################################################################
+#
+# gatewayd
+#
+################################################################################
+
+# The repository that holds this file. Buildroot vendors the crates only of a
+# source that it downloads, so the method is git and not local.
+GATEWAYD_SITE = $(realpath $(BR2_EXTERNAL_GATEWAYD_PATH)/../..)
+GATEWAYD_SITE_METHOD = git
+GATEWAYD_VERSION = $(shell git -C $(BR2_EXTERNAL_GATEWAYD_PATH) rev-parse HEAD)
+GATEWAYD_LICENSE = Apache-2.0
+GATEWAYD_LICENSE_FILES = LICENSE
+
+define GATEWAYD_USERS
+	gatewayd 970 gatewayd 970 * - - - Edge IoT gateway
+endef
+
+define GATEWAYD_PERMISSIONS
+	/etc/gateway.toml f 640 0 970 - - - - -
+	/etc/gateway d 750 0 970 - - - - -
+	/etc/gateway.d d 750 0 970 - - - - -
+endef
+
+define GATEWAYD_INSTALL_CONFIGURATION
+	$(INSTALL) -D -m 0640 $(@D)/config/gateway.toml $(TARGET_DIR)/etc/gateway.toml
+endef
+GATEWAYD_POST_INSTALL_TARGET_HOOKS += GATEWAYD_INSTALL_CONFIGURATION
+
+define GATEWAYD_INSTALL_INIT_SYSTEMD
+	$(INSTALL) -D -m 0644 $(@D)/systemd/gatewayd.service \
+		$(TARGET_DIR)/usr/lib/systemd/system/gatewayd.service
+endef
+
+$(eval $(cargo-package))

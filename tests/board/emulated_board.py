@@ -1,0 +1,200 @@
+"""The life of a board under qemu: first boot, pulled plugs, a good update, a broken one, one that cannot boot.
+
+usage: emulated_board.py FOLDER BROKEN_UPDATE      BOARD_CUTS and BOARD_SEED choose the cuts
+"""
+
+import itertools
+import json
+import os
+import random
+import socket
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+import paho.mqtt.client as mqtt
+
+OUT, BROKEN = map(Path, sys.argv[1:])
+CARD, KEY, CONSOLE = OUT / "card.img", OUT / "ssh-key", OUT / "console.log"
+FAT = f"{CARD}@@4M"
+PASSWORD = "correct horse battery"
+PATIENCE_S = 900
+
+
+def run(*command, **options):
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=PATIENCE_S, **options).stdout
+
+
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return server.getsockname()[1]
+
+
+def wait(condition, otherwise):
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < deadline, f"{otherwise}; see {CONSOLE}"
+        time.sleep(3)
+
+
+class Board:
+    def __init__(self):
+        self.ssh_port, self.mqtt_port, self.process = free_port(), free_port(), None
+        self.numbers, self.acknowledged = itertools.count(), set()
+
+    def plug_in(self):
+        command = [Path(__file__).parents[2] / "board/emulate", CARD, str(self.ssh_port), str(self.mqtt_port)]
+        self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=CONSOLE.open("a"))
+
+    def pull_plug(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def ssh(self, command, **options):
+        """The host key of the first boot must stay over all cuts and updates."""
+        settings = ["BatchMode=yes", "StrictHostKeyChecking=accept-new", f"UserKnownHostsFile={KEY}.hosts"]
+        settings += ["ConnectTimeout=15", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={KEY}"]
+        return run("ssh", "-qF", "none", *(f"-o{s}" for s in settings), "root@127.0.0.1", command, **options).strip()
+
+    def holds(self, command):
+        try:
+            self.ssh(command)
+        except subprocess.CalledProcessError:
+            return False
+        return True
+
+    def await_whole(self, slot):
+        wait(lambda: self.holds(f"grep -q slot={slot} /proc/cmdline"), f"slot {slot} does not come up")
+        state = self.ssh("systemctl is-system-running --wait || journalctl -b -p warning")
+        assert state == "running", state
+        rows = self.ssh("gatewayd query readings --format jsonl --limit 1000000").splitlines()
+        missing = self.acknowledged - {json.loads(row)["value"] for row in rows}
+        assert not missing, f"acknowledged and gone: {sorted(missing)}"
+        print(f"   slot {slot} is up with all {len(self.acknowledged)} acknowledged readings", flush=True)
+
+    def publish_until_cut(self, seconds):
+        client, sent, first = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2), {}, threading.Event()
+
+        def send():
+            number = next(self.numbers)
+            sent[client.publish("sensors/hall", json.dumps({"value": number}), 1).mid] = number
+
+        def on_publish(client, userdata, mid, *_):
+            self.acknowledged.add(sent.pop(mid))
+            first.set()
+            send()
+
+        client.on_connect, client.on_publish = lambda *_: [send() for _ in range(4)], on_publish
+        client.username_pw_set("sensor", PASSWORD)
+        client.connect("127.0.0.1", self.mqtt_port)
+        client.loop_start()
+        assert first.wait(PATIENCE_S)
+        time.sleep(seconds)
+        self.pull_plug()
+        client.loop_stop()
+
+    def install(self, update):
+        with update.open("rb") as file:
+            self.ssh("cat >/data/update.raucb && rauc install /data/update.raucb && rm /data/update.raucb", stdin=file)
+        self.pull_plug()
+
+
+def starts():
+    return "".join(part[0] for part in CONSOLE.read_text(errors="replace").split("gateway: starting slot ")[1:] if part)
+
+
+def write_setup(text):
+    run("mcopy", "-o", "-i", FAT, "-", "::gateway-setup.toml", input=text)
+
+
+def first_boot(board):
+    run("cp", "--sparse=always", OUT / "gateway-virt.img", CARD)
+    os.truncate(CARD, 4 << 30)
+    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", KEY)
+    example = run("mtype", "-i", FAT, "::gateway-setup.example.toml").replace('#sensor = ""', f'sensor = "{PASSWORD}"')
+    write_setup(f'ssh_keys = "{KEY.with_suffix(".pub").read_text().strip()}"\n' + example.replace('"gateway"', '"hall-2"'))
+    board.plug_in()
+    board.await_whole("A")
+    assert board.ssh("uname -n") == "hall-2"
+    assert not board.holds("touch /usr/file 2>&1"), "the root can be written"
+    assert int(board.ssh("findmnt -bno SIZE /data")) > 3e9, "the data partition did not grow"
+    assert "was applied" in run("mtype", "-i", FAT, "::gateway-setup.result.txt")
+    with CARD.open("rb") as card:
+        assert PASSWORD.encode() not in card.read(68 << 20), "the password is still on the boot partition"
+
+
+def watchdogs_are_fed(board):
+    def fed():
+        return board.ssh("systemctl show gatewayd -p WatchdogTimestampMonotonic")
+
+    before = fed()
+    report = board.ssh("gateway-check")
+    print(report)
+    assert "hardware watchdog restarts" in report and "PUBACK takes" in report
+    wait(lambda: fed() != before, "gatewayd does not feed its watchdog")
+    assert board.ssh("systemctl show gatewayd -P NRestarts") == "0"
+
+
+def plugs_are_pulled(board):
+    seed = int(os.environ.get("BOARD_SEED", random.randrange(1 << 32)))
+    print(f"   BOARD_SEED={seed}")
+    moments = random.Random(seed)
+    for _ in range(int(os.environ.get("BOARD_CUTS", 3))):
+        board.publish_until_cut(moments.uniform(0.2, 4))
+        board.plug_in()
+        board.await_whole("A")
+    print(board.ssh("systemd-analyze time; free -m; grep VmRSS /proc/$(pidof gatewayd)/status"))
+
+
+def a_good_update_stays(board):
+    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=14\n' >/etc/default/gateway-trial; sync")
+    board.install(OUT / "gateway.raucb")
+    board.plug_in()
+    board.await_whole("B")
+    wait(lambda: board.holds("grep -q 'healthy and stays' /data/log/warnings"), "the update is not kept")
+
+
+def an_unhealthy_update_goes_back(board):
+    board.install(BROKEN)
+    before = starts()
+    board.plug_in()
+    wait(lambda: starts() == before + "AB", "the board does not go back")
+    board.await_whole("B")
+
+
+def an_update_that_cannot_boot_goes_back(board):
+    board.install(OUT / "gateway.raucb")
+    run("debugfs", "-w", "-R", "rm root.squashfs", f"{CARD}?offset={68 << 20}")
+    write_setup("hostname = hall")
+    before = starts()
+    board.plug_in()
+    board.await_whole("B")
+    assert starts() == before + "AAAB", starts()
+
+
+def a_mistake_in_the_setup_file_was_told(board):
+    assert "NOT applied" in run("mtype", "-i", FAT, "::gateway-setup.result.txt")
+    assert "NOT applied" in CONSOLE.read_text(errors="replace")
+    assert board.ssh("uname -n") == "hall-2"
+
+
+for left in (CONSOLE, *OUT.glob("ssh-key*")):
+    left.unlink(missing_ok=True)
+subject = Board()
+try:
+    for step in (
+        first_boot,
+        watchdogs_are_fed,
+        plugs_are_pulled,
+        a_good_update_stays,
+        an_unhealthy_update_goes_back,
+        an_update_that_cannot_boot_goes_back,
+        a_mistake_in_the_setup_file_was_told,
+    ):
+        step(subject)
+        print(f"ok {step.__name__}", flush=True)
+finally:
+    subject.pull_plug()
