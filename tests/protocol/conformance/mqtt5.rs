@@ -168,8 +168,7 @@ fn every_statement_has_a_conversation_or_a_reason() {
 /// The page lists what broke other brokers, with the tests for it: a test that was renamed must not leave a hole there.
 #[test]
 fn every_trap_of_the_page_names_tests_that_exist() {
-    let page = include_str!("../../../docs/conformance-mqtt5.md");
-    let (_, traps) = page.split_once("\n## Traps").expect("the page has a part about traps");
+    let traps = include_str!("../traps.md");
     let mut known: BTreeSet<String> = files()
         .iter()
         .flat_map(|(_, text)| conversations(text).1)
