@@ -115,7 +115,9 @@ def first_boot(board):
     os.truncate(CARD, 4 << 30)
     run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", KEY)
     example = run("mtype", "-i", FAT, "::gateway-setup.example.toml").replace('#sensor = ""', f'sensor = "{PASSWORD}"')
-    write_setup(f'ssh_keys = "{KEY.with_suffix(".pub").read_text().strip()}"\n' + example.replace('"gateway"', '"hall-2"'))
+    write_setup(
+        f'ssh_keys = "{KEY.with_suffix(".pub").read_text().strip()}"\n' + example.replace('"gateway"', '"hall-2"')
+    )
     board.plug_in()
     board.await_whole("A")
     assert board.ssh("uname -n") == "hall-2"

@@ -37,7 +37,14 @@ def check_partitions(image, work):
     for partition in (a, data):
         run("e2fsck", "-fn", f"{image}?offset={partition['start'] * 512}")
     run("debugfs", "-R", f"rdump kernel initramfs root.squashfs {work}", f"{image}?offset={a['start'] * 512}")
-    run("unsquashfs", "-d", work / "root", work / "root.squashfs", "etc", *(f"usr/lib/{name}" for name in ("systemd/system", "modules", "firmware")))
+    run(
+        "unsquashfs",
+        "-d",
+        work / "root",
+        work / "root.squashfs",
+        "etc",
+        *(f"usr/lib/{name}" for name in ("systemd/system", "modules", "firmware")),
+    )
 
 
 def check_boot(work, firmware, tree, model, console):

@@ -1,7 +1,7 @@
 """Records what a release writes and offers, and checks a later build against the record.
 
-    release.py record PROGRAM FOLDER
-    release.py check PROGRAM FOLDER/FILE
+release.py record PROGRAM FOLDER
+release.py check PROGRAM FOLDER/FILE
 """
 
 import json

@@ -88,7 +88,9 @@ def wifi(table: Table) -> Files:
     elif re.fullmatch("[0-9a-fA-F]{64}", password):
         secret = f"psk={password}"
     else:
-        require(8 <= len(password.encode()) <= 63, "wifi.password must have 8 to 63 characters; an open network has none")
+        require(
+            8 <= len(password.encode()) <= 63, "wifi.password must have 8 to 63 characters; an open network has none"
+        )
         secret = f"psk={hashlib.pbkdf2_hmac('sha1', password.encode(), ssid, 4096, 32).hex()}"
     text = f"country={country}\nnetwork={{\nssid={ssid.hex()}\nscan_ssid=1\n{secret}\n}}\n"
     return {"wpa_supplicant/gateway.conf": text, **network("wifi", "wlan", table)}
@@ -97,7 +99,9 @@ def wifi(table: Table) -> Files:
 def system_files(setup: Table) -> Files:
     files = {}
     if (name := setup.get("hostname")) is not None:
-        require(re.fullmatch(r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)", name), 'hostname takes letters, digits and hyphens: "hall-2"')
+        require(
+            re.fullmatch(r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)", name), 'hostname takes letters, digits and hyphens: "hall-2"'
+        )
         files["hostname"] = f"{name}\n"
     if (servers := setup.get("time_servers")) is not None:
         require(all(re.fullmatch(r"[\w.:-]+", server) for server in servers), "time_servers takes names or addresses")
@@ -127,7 +131,9 @@ def gateway_files(setup: Table) -> Files:
         table = setup.setdefault(section, {})
         check_keys(table, f"{section}.", dict.fromkeys(table, form))
     for name in (*setup["files"], *setup["uplink"]):
-        require(re.fullmatch(r"\w[\w.-]{0,99}", name), f"the name {name!r} may have letters, digits, dots and hyphens only")
+        require(
+            re.fullmatch(r"\w[\w.-]{0,99}", name), f"the name {name!r} may have letters, digits, dots and hyphens only"
+        )
     files |= {f"gateway/{name}": text for name, text in setup["files"].items()}
     for name, table in setup["uplink"].items():
         lines = "".join(f"{toml(key)} = {toml(value)}\n" for key, value in table.items())
