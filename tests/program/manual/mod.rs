@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use gatewayd::http::routes::ROUTES;
+use gatewayd::http::routes::routes;
 
 use crate::daemon::{Daemon, program};
 use crate::tool::Tool;
@@ -55,7 +55,7 @@ fn every_verb_and_route_has_its_line() {
 
     let is_named = |verb| manual.contains(&format!("gatewayd {verb}")) || manual.contains(&format!("`{verb}"));
     let mut missing: Vec<_> = verbs.into_iter().filter(|verb| !is_named(*verb)).collect();
-    let paths = ROUTES.iter().map(|route| route.path.trim_start_matches("/api/v1"));
+    let paths = routes().map(|route| route.path.trim_start_matches("/api/v1"));
     missing.extend(paths.filter(|path| !manual.contains(path)));
     assert!(missing.is_empty(), "no page under docs/ names {missing:?}");
 }
