@@ -98,7 +98,7 @@ class Board:
 
     def install(self, update):
         with update.open("rb") as file:
-            self.ssh("cat >/data/update.raucb && rauc install /data/update.raucb && rm /data/update.raucb", stdin=file)
+            self.ssh("cat >/data/update.raucb && rauc install /data/update.raucb >&2 && rm /data/update.raucb", stdin=file)
         self.pull_plug()
 
 
