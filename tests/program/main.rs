@@ -24,7 +24,7 @@ mod config_mistakes;
 mod flash;
 mod http;
 mod import;
-mod moments;
+mod manual;
 mod newcomer;
 mod released;
 mod security;

@@ -53,7 +53,8 @@ fn every_verb_and_route_has_its_line() {
     let verbs: Vec<_> = listed.map_while(|line| line.split_whitespace().next()).collect();
     assert!(verbs.len() > 20, "{help}");
 
-    let is_named = |verb| manual.contains(&format!("gatewayd {verb}")) || manual.contains(&format!("`{verb}"));
+    let is_named =
+        |verb| manual.contains(&format!("gatewayd {verb}")) || manual.contains(&format!("`{verb}"));
     let mut missing: Vec<_> = verbs.into_iter().filter(|verb| !is_named(*verb)).collect();
     let paths = routes().map(|route| route.path.trim_start_matches("/api/v1"));
     missing.extend(paths.filter(|path| !manual.contains(path)));
