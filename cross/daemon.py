@@ -1,5 +1,6 @@
 """A gatewayd process, maybe under an emulator, with a state folder, configuration and free ports of its own."""
 
+import contextlib
 import json
 import os
 import re
@@ -15,12 +16,16 @@ from typing import Any, Self
 
 # Longest wait for a start, a stop or an answer: an emulator on a busy machine is slow.
 PATIENCE_S = 120
+PORTS = iter(range(10_000 + os.getpid() % 50 * 200, 32_768))
 
 
 def free_port() -> int:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]
+    """Below the ports that the system gives to outgoing connections, and never the same twice."""
+    for port in PORTS:
+        with socket.socket() as listener, contextlib.suppress(OSError):
+            listener.bind(("127.0.0.1", port))
+            return port
+    raise AssertionError("no port is free")
 
 
 class Daemon:
