@@ -56,7 +56,7 @@ class Board:
     def ssh(self, command, **options):
         """The host key of the first boot must stay over all cuts and updates."""
         settings = ["BatchMode=yes", "StrictHostKeyChecking=accept-new", f"UserKnownHostsFile={KEY}.hosts"]
-        settings += ["ConnectTimeout=15", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={KEY}"]
+        settings += ["ConnectTimeout=60", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={KEY}"]
         return run("ssh", "-qF", "none", *(f"-o{s}" for s in settings), "root@127.0.0.1", command, **options).strip()
 
     def holds(self, command):
