@@ -11,6 +11,7 @@ use super::queue::table::Queues;
 use super::queue::{Offered, Queue};
 use super::routing::exchange::{ExchangeIndex, exchange_of, share_number};
 use super::routing::{Envelope, Match};
+use super::session::retained::sent_bytes;
 use super::terms::client::Client;
 use super::terms::queue::{Overflow, QueueIndex, QueueKind};
 use super::terms::subscription::SubscribeOptions;
@@ -259,9 +260,9 @@ impl Broker {
             self.retained.deleted_with(address, batch);
             return Some(batch);
         }
-        let old_bytes = self.retained.get(address).map(|old| old.message.charge() as u64);
+        let old_bytes = self.retained.get(address).map(|old| sent_bytes(&old.message));
         let count = self.retained.len() + usize::from(old_bytes.is_none());
-        let bytes = self.retained.bytes() - old_bytes.unwrap_or(0) + held.message.charge() as u64;
+        let bytes = self.retained.bytes() - old_bytes.unwrap_or(0) + sent_bytes(&held.message);
         if count > self.policy.retained_max || bytes > self.policy.retained_bytes_max {
             self.counters.retained_refused += 1;
             return None;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::broker::ledger::held::Held;
 use crate::broker::terms::queue::NEVER;
 use crate::ids::BatchNumber;
+use crate::message::Message;
 use crate::time::Mono;
 use crate::topic::matches_text;
 
@@ -38,7 +39,7 @@ impl Retained {
 
     /// Sets the value of the message's address; answers the one that it replaces.
     pub fn set(&mut self, held: &Rc<Held>, expires_at: Mono) -> Option<Rc<Held>> {
-        self.bytes += held.message.charge() as u64;
+        self.bytes += sent_bytes(&held.message);
         self.lasts(&held.message.address);
         if expires_at != NEVER {
             self.expiries.insert(held.message.address.clone(), expires_at);
@@ -46,7 +47,7 @@ impl Retained {
         }
         let old = self.values.insert(held.message.address.clone(), Rc::clone(held));
         if let Some(old) = &old {
-            self.bytes -= old.message.charge() as u64;
+            self.bytes -= sent_bytes(&old.message);
         }
         old
     }
@@ -55,7 +56,7 @@ impl Retained {
     pub fn remove(&mut self, address: &str) -> Option<Rc<Held>> {
         let old = self.values.remove(address)?;
         self.lasts(address);
-        self.bytes -= old.message.charge() as u64;
+        self.bytes -= sent_bytes(&old.message);
         Some(old)
     }
 
@@ -130,6 +131,11 @@ fn literal_beginning(filter: &str) -> &str {
     } else {
         beginning
     }
+}
+
+/// What a value counts against `retained_bytes_max`: what its publisher sent, without the note of who that was.
+pub(crate) fn sent_bytes(message: &Message) -> u64 {
+    (message.address.len() + message.body.len() + message.properties.len()) as u64
 }
 
 #[cfg(test)]
