@@ -2,7 +2,7 @@
 //!
 //! A plan changes nothing. When its chunks are on flash each is looked at again, and it is adopted only if every row is
 //! still owed to exactly the planned queues and none was handed out meanwhile. The order of it all is in
-//! docs/decisions/0012-cold-rows.md.
+//! docs/decisions/0008-cold-rows.md.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
