@@ -70,7 +70,7 @@ class SetupFile(unittest.TestCase):
         self.assertIn("1883", (self.etc / "gateway.toml").read_text())
 
     def test_an_uplink_keeps_its_secret_from_other_users(self):
-        self.apply(b'[uplink.cloud]\nurl = "amqp://ann:hunter2@localhost"\ntopics = ["sensors/#"]')
+        self.apply(b'[uplink.cloud]\nurl = "amqp://ann:hunter2@localhost"\nsource = ["sensors/#"]')
         written = self.etc / "gateway.d/20-uplink-cloud.toml"
         self.assertIn("hunter2", written.read_text())
         self.assertEqual(written.stat().st_mode & 0o777, 0o640)
