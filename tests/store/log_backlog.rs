@@ -255,7 +255,7 @@ fn the_store_opens_whatever_is_in_the_place_of_the_backlog() {
 #[test]
 fn a_disk_below_its_reserve_takes_no_chunk_and_loses_none() {
     let (disk, world) = filled();
-    let disk = disk.copy(1);
+    // No copy of the disk: that would fill the holes of the file, and its blocks count as room.
     let wanted = StoreOptions { reserve_free: 1 << 40, ..options() };
     disk.set_capacity(1 << 30);
     let (mut store, _) = Store::open(disk.disk(), wanted).unwrap();

@@ -87,12 +87,7 @@ fn stray_acknowledgements_do_not_widen_the_window() {
         world.lines_of("mallory").iter().filter(|line| line.starts_with("PUBLISH")).count()
     };
     assert_eq!(in_flight(&mut world), 20);
-    // PUBCOMP for what is at PUBLISH, PUBACK for QoS 2, PUBREC for QoS 1, repeats: none of it is an acknowledgement.
-    for id in 1..=20 {
-        world.queue("mallory", &format!("PUBCOMP id={id}"));
-    }
-    world.settle();
-    assert_eq!(in_flight(&mut world), 0);
+    // A repeat is no acknowledgement. One of the wrong kind ends the connection: see subscribers.rs.
     world.send("mallory", "PUBACK id=1");
     assert_eq!(in_flight(&mut world), 1);
     world.send("mallory", "PUBACK id=1");
