@@ -11,7 +11,9 @@ host, port, ca, count, returns = sys.argv[3], int(sys.argv[4]), sys.argv[5], int
 context = ssl.create_default_context(cafile=ca)
 retries = 0
 # The devices are machines of their own: their work must not take the processor from what is measured.
-os.nice(19)
+# The usual run measures nothing, and there a herd that gives way would starve beside other tests.
+if "STORM_CLIENTS" in os.environ:
+    os.nice(19)
 
 
 def text(value):

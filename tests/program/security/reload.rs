@@ -252,6 +252,8 @@ fn routes_bounds_and_limits_hold_from_then_on() {
          [ingest.plant]\ntopics = [\"plant/+room/#\"]\ncollection = \"plant\"\n[log]\nlevel = \"debug\"\nformat = \"json\"\n",
     );
     let told = reload(&daemon);
+    let (told, warning) = told.split_once("warning: ").expect("the first route is warned of");
+    assert!(warning.contains("switches off the built-in route for sensors/#"), "{warning}");
     assert_eq!(
         told,
         "reloaded: limits, queue, ingest, collection, log\ncounts from the next start on: log.format\n"

@@ -134,3 +134,31 @@ fn the_will_of_a_sensor_that_a_kill_cut_off_reaches_the_cloud() {
     wait_until(&edge, |uplink| uplink["confirmed"] == 1);
     assert_eq!(bodies(&drain(&edge, far.amqp(), "all")), ["gone"]);
 }
+
+#[test]
+fn a_bridge_logs_in_over_tls_with_its_certificate() {
+    let far = Secured::started("bridge-tls", "client_cert = 'required'", "");
+    far.authority.issue("edge", "/CN=edge", "DNS:edge", "30");
+    let [ca, cert, key] = ["ca.pem", "edge.pem", "edge.key"].map(|file| far.authority.text(file));
+    let tls = format!("[tls.own]\nca = '{ca}'\ncert = '{cert}'\nkey = '{key}'");
+    let bridge = format!("[bridge.cloud]\nurl = 'mqtts://{}'\ntls = 'own'\ntopics = 'sensors/#'", far.mqtts);
+    let edge = Daemon::started("bridge-edge", &format!("{tls}\n{bridge}\n{QUICK}"));
+    sense(&edge, "sensors/a", 0..3);
+    wait_until(&edge, |uplink| uplink["confirmed"] == 3);
+    assert_eq!(verb(&far.daemon, "export readings --format jsonl").unwrap().lines().count(), 3);
+}
+
+#[test]
+fn the_tls_hello_names_the_server() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("amqps://localhost:{}", listener.local_addr().unwrap().port());
+    let edge = Daemon::started("uplink-sni", &format!("[uplink.cloud]\nurl = '{url}'"));
+    sense(&edge, "sensors/a", 0..1);
+    let (sender, hello) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let mut bytes = [0; 4096];
+        let length = std::io::Read::read(&mut listener.accept().unwrap().0, &mut bytes).unwrap();
+        sender.send(String::from_utf8_lossy(&bytes[..length]).into_owned())
+    });
+    assert!(hello.recv_timeout(crate::daemon::PATIENCE).unwrap().contains("\0\x09localhost"));
+}

@@ -47,6 +47,10 @@ pub fn run_schedule(far: &mut impl FarEnd, seed: u64, far_end_crashes: bool) {
     let drain = ["fifo", "fifo", "interleave", "newest_first"][below(4)];
     let mut edge = Daemon::new("uplink-schedule", "");
     let table = far.prepare(&edge, &name, proxy.address);
+    if far_end_crashes {
+        // RabbitMQ may come back without a binding, or with a quorum queue that never confirms, if they were new.
+        std::thread::sleep(std::time::Duration::from_secs(4));
+    }
     edge.configure(&format!(
         "{table}\n{QUICK}stall = '700ms'\nin_flight = {WINDOW}\ndrain = '{drain}'\nlive_after = '0s'"
     ));
