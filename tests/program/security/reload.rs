@@ -258,7 +258,7 @@ fn routes_bounds_and_limits_hold_from_then_on() {
         told,
         "reloaded: limits, queue, ingest, collection, log\ncounts from the next start on: log.format\n"
     );
-    assert_eq!(reload(&daemon), "reloaded: nothing was different\n");
+    assert_eq!(reload(&daemon), format!("reloaded: nothing was different\nwarning: {warning}"));
     for number in 0..5 {
         publish(&daemon, &["-q", "1", "-t", "queue", "-m", &number.to_string()]);
     }
