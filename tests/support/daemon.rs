@@ -34,7 +34,8 @@ impl Daemon {
     /// Writes the configuration with `extra` appended; nothing is started.
     pub fn new(name: &str, extra: &str) -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
-        let name = format!("{name}-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
+        // Short, since the path of a Unix socket has 107 bytes at most.
+        let name = format!("{name:.14}-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         fs::remove_dir_all(&folder).ok();
         fs::create_dir_all(&folder).expect("the folder for temporary files can be written");
