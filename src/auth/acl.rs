@@ -21,8 +21,9 @@
 use std::collections::BTreeMap;
 
 use super::resource::{Resource, ResourceRules, Right};
-use super::rule::{Access, Level, Met, Part, Tree, covers, for_client, overlap, parse_filter};
+use super::rule::{Access, Level, Met, Part, Tree, for_client, parse_filter};
 use super::{LineError, LineProblem, lines};
+use crate::topic::{TopicFilter, covers, filters_overlap};
 
 /// Who asks. The user name is one whose password was checked, or none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,15 +32,9 @@ pub struct Identity<'a> {
     pub client_identifier: &'a str,
 }
 
-/// The rules of an ACL file, or that there is none.
-#[derive(Clone, Debug)]
-pub struct Acl {
-    /// `None` allows everything.
-    rules: Option<Rules>,
-}
-
+/// The rules of an ACL file. The default is an empty file.
 #[derive(Clone, Debug, Default)]
-struct Rules {
+pub struct Acl {
     anonymous: RuleSet,
     users: BTreeMap<String, RuleSet>,
     patterns: RuleSet,
@@ -97,18 +92,12 @@ enum Verdict {
 }
 
 impl Acl {
-    /// No ACL file: everybody may everything.
-    #[must_use]
-    pub const fn allow_all() -> Self {
-        Self { rules: None }
-    }
-
     /// The rules of an ACL file.
     ///
     /// # Errors
     /// Every line that is wrong; then there are no rules at all.
     pub fn parse(file: &[u8]) -> Result<Self, Vec<LineError>> {
-        let mut rules = Rules::default();
+        let mut rules = Self::default();
         let mut user: Option<String> = None;
         let mut errors = Vec::new();
         for (number, line) in lines(&crate::text::normalize(file)).map_err(|error| vec![error])? {
@@ -116,15 +105,14 @@ impl Acl {
                 errors.push(LineError { line: number, column, problem });
             }
         }
-        if errors.is_empty() { Ok(Self { rules: Some(rules) }) } else { Err(errors) }
+        if errors.is_empty() { Ok(rules) } else { Err(errors) }
     }
 
     /// The lines that give or take something, in their order.
     #[must_use]
     pub fn lines(&self) -> Vec<AclLine<'_>> {
-        let Some(rules) = &self.rules else { return Vec::new() };
-        let of_users = rules.users.iter().map(|(name, set)| (Whose::User(name), set));
-        let others = [(Whose::Nameless, &rules.anonymous), (Whose::Everybody, &rules.patterns)];
+        let of_users = self.users.iter().map(|(name, set)| (Whose::User(name), set));
+        let others = [(Whose::Nameless, &self.anonymous), (Whose::Everybody, &self.patterns)];
         let mut lines: Vec<AclLine<'_>> =
             of_users.chain(others).flat_map(|(whose, set)| set.lines(whose)).collect();
         lines.sort_unstable();
@@ -134,68 +122,12 @@ impl Acl {
     /// Whether `client` may publish to `topic`.
     #[must_use]
     pub fn may_publish(&self, client: Identity<'_>, topic: &str) -> bool {
-        self.rules.as_ref().is_none_or(|rules| rules.may(client, topic, Access::WRITE))
+        self.decide(client, |rules| rules.verdict(client, topic, Access::WRITE))
     }
 
     /// Whether the rules give `client` every topic to publish to but those that begin with `$`.
     #[must_use]
     pub fn may_publish_everything(&self, client: Identity<'_>) -> bool {
-        self.rules.as_ref().is_none_or(|rules| rules.may_publish_everything(client))
-    }
-
-    /// Whether `client` may be given a message of `topic`: asked at each delivery, since rules may have changed
-    /// since it subscribed (CVE-2021-34434, CVE-2018-12546).
-    #[must_use]
-    pub fn may_read(&self, client: Identity<'_>, topic: &str) -> bool {
-        self.rules.as_ref().is_none_or(|rules| rules.may(client, topic, Access::READ))
-    }
-
-    /// Whether `client` may do this with the queue or exchange `name`.
-    #[must_use]
-    pub fn may_use(&self, client: Identity<'_>, resource: Resource, right: Right, name: &str) -> bool {
-        let Some(rules) = &self.rules else { return true };
-        rules.of_user(client).is_some_and(|own| own.resources.allow(resource, right, name))
-    }
-
-    /// Whether the rules let `client` write every queue, whatever its name.
-    #[must_use]
-    pub fn may_write_every_queue(&self, client: Identity<'_>) -> bool {
-        let Some(rules) = &self.rules else { return true };
-        rules.of_user(client).is_some_and(|own| own.resources.allow_every(Resource::Queue, Right::Write))
-    }
-
-    /// Whether a subscription of `client` to `filter` could ever be given a message. Not a filter: false.
-    #[must_use]
-    pub fn may_subscribe(&self, client: Identity<'_>, filter: &str) -> bool {
-        let Some(rules) = &self.rules else { return true };
-        parse_filter(filter, false).is_ok_and(|filter| rules.may_subscribe(client, &filter))
-    }
-}
-
-impl Rules {
-    fn may(&self, client: Identity<'_>, topic: &str, access: Access) -> bool {
-        if let Some(own) = self.of_user(client) {
-            match own.verdict(client, topic, access) {
-                Verdict::Allow => return true,
-                Verdict::Refuse => return false,
-                Verdict::Silent => {}
-            }
-        }
-        self.patterns_apply(client) && self.patterns.verdict(client, topic, access) == Verdict::Allow
-    }
-
-    fn may_subscribe(&self, client: Identity<'_>, filter: &[Level]) -> bool {
-        if let Some(own) = self.of_user(client) {
-            match own.verdict_on_filter(client, filter) {
-                Verdict::Allow => return true,
-                Verdict::Refuse => return false,
-                Verdict::Silent => {}
-            }
-        }
-        self.patterns_apply(client) && self.patterns.verdict_on_filter(client, filter) == Verdict::Allow
-    }
-
-    fn may_publish_everything(&self, client: Identity<'_>) -> bool {
         let own = self.of_user(client);
         if own.is_some_and(RuleSet::denies) {
             return false;
@@ -204,6 +136,44 @@ impl Rules {
             || self.patterns_apply(client)
                 && !self.patterns.denies()
                 && self.patterns.gives_everything(client, Access::WRITE)
+    }
+
+    /// Whether `client` may be given a message of `topic`: asked at each delivery, since rules may have changed
+    /// since it subscribed (CVE-2021-34434, CVE-2018-12546).
+    #[must_use]
+    pub fn may_read(&self, client: Identity<'_>, topic: &str) -> bool {
+        self.decide(client, |rules| rules.verdict(client, topic, Access::READ))
+    }
+
+    /// Whether `client` may do this with the queue or exchange `name`.
+    #[must_use]
+    pub fn may_use(&self, client: Identity<'_>, resource: Resource, right: Right, name: &str) -> bool {
+        self.of_user(client).is_some_and(|own| own.resources.allow(resource, right, name))
+    }
+
+    /// Whether the rules let `client` write every queue, whatever its name.
+    #[must_use]
+    pub fn may_write_every_queue(&self, client: Identity<'_>) -> bool {
+        self.of_user(client).is_some_and(|own| own.resources.allow_every(Resource::Queue, Right::Write))
+    }
+
+    /// Whether a subscription of `client` to `filter` could ever be given a message. Not a filter: false.
+    #[must_use]
+    pub fn may_subscribe(&self, client: Identity<'_>, filter: &str) -> bool {
+        TopicFilter::parse(filter)
+            .is_ok_and(|filter| self.decide(client, |rules| rules.verdict_on_filter(client, filter)))
+    }
+
+    /// Asks the client's own rules, then the patterns.
+    fn decide(&self, client: Identity<'_>, verdict: impl Fn(&RuleSet) -> Verdict) -> bool {
+        if let Some(own) = self.of_user(client) {
+            match verdict(own) {
+                Verdict::Allow => return true,
+                Verdict::Refuse => return false,
+                Verdict::Silent => {}
+            }
+        }
+        self.patterns_apply(client) && verdict(&self.patterns) == Verdict::Allow
     }
 
     fn of_user(&self, client: Identity<'_>) -> Option<&RuleSet> {
@@ -271,7 +241,7 @@ impl RuleSet {
     fn gives_everything(&self, client: Identity<'_>, access: Access) -> bool {
         let gives = |line: &&Line| {
             line.access.includes(access)
-                && for_client(&line.filter, client).is_some_and(|filter| covers(&filter, &[Level::Rest]))
+                && for_client(&line.filter, client).is_some_and(|filter| is_related(covers, &filter, "#"))
         };
         let given = self.list.iter().find(gives);
         if let Some(line) = given {
@@ -282,30 +252,38 @@ impl RuleSet {
 
     /// Refused when a `deny` covers the whole filter. Allowed when a rule that gives `read` overlaps it and no one
     /// `deny` covers that rule.
-    fn verdict_on_filter(&self, client: Identity<'_>, filter: &[Level]) -> Verdict {
+    fn verdict_on_filter(&self, client: Identity<'_>, filter: TopicFilter<'_>) -> Verdict {
+        let filter = filter.as_str();
         let resolved = |wanted: Access| {
             let rules = self.list.iter().filter(move |line| line.access.includes(wanted));
             rules.filter_map(move |line| Some((&line.met, for_client(&line.filter, client)?)))
         };
-        let denied: Vec<(&Met, Vec<Level>)> = resolved(Access::DENY).collect();
-        if let Some((met, _)) = denied.iter().find(|(_, deny)| covers(deny, filter)) {
+        let denied: Vec<(&Met, String)> = resolved(Access::DENY).collect();
+        if let Some((met, _)) = denied.iter().find(|(_, deny)| is_related(covers, deny, filter)) {
             met.note();
             return Verdict::Refuse;
         }
         let mut is_given = false;
-        for (met, rule) in resolved(Access::READ).filter(|(_, rule)| overlap(rule, filter)) {
+        for (met, rule) in
+            resolved(Access::READ).filter(|(_, rule)| is_related(filters_overlap, rule, filter))
+        {
             met.note();
-            is_given |= !denied.iter().any(|(_, deny)| covers(deny, &rule));
+            is_given |= !denied.iter().any(|(_, deny)| is_related(covers, deny, &rule));
         }
         if is_given { Verdict::Allow } else { Verdict::Silent }
     }
+}
+
+/// Whether two filters stand in `relation`. A client's name can make a rule empty or too long: that matches no topic.
+fn is_related(relation: fn(TopicFilter<'_>, TopicFilter<'_>) -> bool, a: &str, b: &str) -> bool {
+    matches!((TopicFilter::parse(a), TopicFilter::parse(b)), (Ok(a), Ok(b)) if relation(a, b))
 }
 
 /// Reads one line into `rules`. An error comes with its column.
 fn parse_line(
     (number, line): (usize, &str),
     user: &mut Option<String>,
-    rules: &mut Rules,
+    rules: &mut Acl,
 ) -> Result<(), (usize, LineProblem)> {
     if line.starts_with('#') {
         return Ok(());
@@ -404,11 +382,7 @@ mod tests {
     const ANYONE: Identity<'_> = Identity { username: None, client_identifier: "c2" };
 
     #[test]
-    fn no_file_allows_everything_and_an_empty_one_nothing() {
-        let none = Acl::allow_all();
-        assert!(
-            none.may_publish(ADA, "a") && none.may_read(ANYONE, "$SYS/x") && none.may_subscribe(ADA, "#")
-        );
+    fn an_empty_file_allows_nothing() {
         for text in ["", "# nothing\n\n", "user ada\n"] {
             let acl = acl(text);
             assert!(!acl.may_publish(ADA, "a") && !acl.may_read(ANYONE, "a") && !acl.may_subscribe(ADA, "a"));
@@ -448,7 +422,6 @@ mod tests {
             let everything = ["a", "a/c1", "secret/b", "x/y", ""].map(|topic| acl.may_publish(ADA, topic));
             assert!(!expected || everything.iter().all(|may| *may), "{text}");
         }
-        assert!(Acl::allow_all().may_publish_everything(ANYONE));
         assert!(!acl("pattern write #\n").may_publish_everything(client(Some("+"), "c")));
     }
 
@@ -594,8 +567,8 @@ mod tests {
                 "5:6: the topic filter is missing",
                 "6:12: the topic filter is missing",
                 "7:7: unknown access \"reed\": it is read, write, readwrite or deny",
-                "8:9: not a topic filter: # stands for the rest and must be the last level",
-                "9:16: not a topic filter: the wildcard in \"%u+\" must be alone between slashes",
+                "8:9: not a topic filter: it has `#` before its last level, so it matches nothing: + stands for one level",
+                "9:16: not a topic filter: it has a wildcard inside the level `%u+`: + and # fill a level, as in a/+/b/#",
                 "10:2: not a rule: a line starts with user, topic, pattern, queue, exchange or #",
                 "11:7: unknown right \"fly\": it is configure, write, read or deny, or several joined by |",
                 "13:6: the user name is empty or holds a control character",

@@ -1,5 +1,5 @@
-//! A rule's topic filter and a tree of rules. Owns matching of topics and comparing of filters, with `%c` and `%u`
-//! in a rule standing for the client; which rules there are is `acl`.
+//! The placeholders `%c` and `%u` in a rule's topic filter, and a tree of rules. The grammar of filters and their
+//! relations are `topic`'s; which rules there are is `acl`.
 //!
 //! What a client calls itself is compared with a level of the topic as it is, never parsed: a `+`, `#` or `/` in it
 //! is no wildcard and no border (CVE-2017-7650).
@@ -8,7 +8,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::acl::Identity;
-use crate::limits::{TOPIC_BYTES_MAX, TOPIC_LEVELS_MAX};
+use crate::invariant::Sure;
+use crate::topic::{FilterLevel, TopicFilter, parse_typed};
 
 /// What a rule gives or takes; a set of bits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -72,39 +73,39 @@ pub(super) enum Part {
     Username,
 }
 
+impl Part {
+    /// `None` for the user name of an anonymous client.
+    fn text<'a>(&'a self, client: Identity<'a>) -> Option<&'a str> {
+        match self {
+            Self::Text(text) => Some(text),
+            Self::ClientIdentifier => Some(client.client_identifier),
+            Self::Username => client.username,
+        }
+    }
+}
+
 /// The levels of a filter. `parse_client` makes `%c` and `%u` stand for the client.
 ///
 /// # Errors
 /// What is wrong with it, with the column in `text`.
 pub(super) fn parse_filter(text: &str, parse_client: bool) -> Result<Vec<Level>, (usize, String)> {
-    if text.is_empty() {
-        return Err((1, "it is empty".to_owned()));
-    }
-    if text.len() > TOPIC_BYTES_MAX || text.contains('\0') {
-        return Err((1, format!("it is longer than {TOPIC_BYTES_MAX} bytes or holds a zero byte")));
-    }
-    let mut levels = Vec::new();
-    let mut column: usize = 1;
-    let mut parts = text.split('/').peekable();
-    while let Some(part) = parts.next() {
-        if levels.len() == TOPIC_LEVELS_MAX {
-            return Err((column, format!("it has more than {TOPIC_LEVELS_MAX} levels")));
+    let filter = parse_typed(text).map_err(|why| (wrong_column(text), format!("it {why}")))?;
+    let levels = filter.levels().map(|level| match level {
+        FilterLevel::SingleLevel => Level::One,
+        FilterLevel::MultiLevel => Level::Rest,
+        FilterLevel::Literal(text) if parse_client && (text.contains("%c") || text.contains("%u")) => {
+            Level::Client(split_client(text))
         }
-        levels.push(match part {
-            "+" => Level::One,
-            "#" if parts.peek().is_none() => Level::Rest,
-            "#" => return Err((column, "# stands for the rest and must be the last level".to_owned())),
-            _ if part.contains(['+', '#']) => {
-                return Err((column, format!("the wildcard in {part:?} must be alone between slashes")));
-            }
-            _ if parse_client && (part.contains("%c") || part.contains("%u")) => {
-                Level::Client(split_client(part))
-            }
-            _ => Level::Literal(Box::from(part)),
-        });
-        column = column.saturating_add(part.chars().count()).saturating_add(1);
-    }
-    Ok(levels)
+        FilterLevel::Literal(text) => Level::Literal(text.into()),
+    });
+    Ok(levels.collect())
+}
+
+/// The column of the level at which `text` stops being a filter.
+fn wrong_column(text: &str) -> usize {
+    let beginnings = text.match_indices('/').filter_map(|(at, _)| text.get(..=at));
+    let sound = beginnings.take_while(|beginning| TopicFilter::parse(beginning).is_ok()).last();
+    sound.unwrap_or_default().chars().count().saturating_add(1)
 }
 
 /// Text and placeholders of a level.
@@ -138,111 +139,28 @@ fn split_client(level: &str) -> Box<[Part]> {
 
 /// Whether the text of `parts` for `client` is `level`.
 fn is_client_level(parts: &[Part], client: Identity<'_>, level: &str) -> bool {
-    let mut rest = level;
-    for part in parts {
-        let text = match part {
-            Part::Text(text) => text,
-            Part::ClientIdentifier => client.client_identifier,
-            Part::Username => match client.username {
-                Some(username) => username,
-                None => return false,
-            },
-        };
-        match rest.strip_prefix(text) {
-            Some(after) => rest = after,
-            None => return false,
-        }
-    }
-    rest.is_empty()
+    parts.iter().try_fold(level, |rest, part| rest.strip_prefix(part.text(client)?)) == Some("")
 }
 
 /// `filter` as it stands for `client`; `None` when it stands for nothing: it names a user and there is none, or
 /// the client's name has a border or a wildcard in it, so that no level can be that name.
-pub(super) fn for_client(filter: &[Level], client: Identity<'_>) -> Option<Vec<Level>> {
-    filter
-        .iter()
-        .enumerate()
-        .map(|(at, level)| {
-            let Level::Client(parts) = level else { return Some(level.clone()) };
-            let mut text = String::new();
-            for part in parts {
-                text.push_str(match part {
-                    Part::Text(text) => text,
-                    Part::ClientIdentifier => client.client_identifier,
-                    Part::Username => client.username?,
-                });
-            }
+pub(super) fn for_client(filter: &[Level], client: Identity<'_>) -> Option<String> {
+    let levels = filter.iter().enumerate().map(|(at, level)| match level {
+        Level::One => Some("+".to_owned()),
+        Level::Rest => Some("#".to_owned()),
+        Level::Literal(text) => Some(text.to_string()),
+        Level::Client(parts) => {
+            let text: String = parts.iter().map(|part| part.text(client)).collect::<Option<_>>()?;
             let is_level = !text.contains(['/', '+', '#']) && (at > 0 || may_start(parts, &text));
-            is_level.then(|| Level::Literal(text.into_boxed_str()))
-        })
-        .collect()
+            is_level.then_some(text)
+        }
+    });
+    Some(levels.collect::<Option<Vec<_>>>()?.join("/"))
 }
 
 /// A client cannot name itself into the topics that start with `$`: the rule must write the `$` itself.
 fn may_start(parts: &[Part], level: &str) -> bool {
     !level.starts_with('$') || matches!(parts.first(), Some(Part::Text(_)))
-}
-
-/// Whether some topic matches both filters, which hold no [`Level::Client`].
-pub(super) fn overlap(a: &[Level], b: &[Level]) -> bool {
-    let (mut a, mut b) = (a.iter(), b.iter());
-    let mut is_first = true;
-    loop {
-        match (a.next(), b.next()) {
-            (None, None) => return true,
-            // `x/#` matches `x` too.
-            (Some(Level::Rest), None) | (None, Some(Level::Rest)) => return true,
-            (None, _) | (_, None) => return false,
-            (Some(x), Some(y)) => {
-                if is_first && (hides(x, y) || hides(y, x)) {
-                    return false;
-                }
-                match (x, y) {
-                    (Level::Rest, _) | (_, Level::Rest) => return true,
-                    (Level::Literal(x), Level::Literal(y)) if x != y => return false,
-                    (Level::Client(_), _) | (_, Level::Client(_)) => return false,
-                    (Level::Literal(_) | Level::One, Level::Literal(_) | Level::One) => {}
-                }
-            }
-        }
-        is_first = false;
-    }
-}
-
-/// Whether every topic that matches `narrow` matches `wide`; neither holds a [`Level::Client`].
-pub(super) fn covers(wide: &[Level], narrow: &[Level]) -> bool {
-    let (mut wide, mut narrow) = (wide.iter(), narrow.iter());
-    let mut is_first = true;
-    loop {
-        match (wide.next(), narrow.next()) {
-            (None, None) => return true,
-            (Some(Level::Rest), None) => return true,
-            (None, _) | (_, None) => return false,
-            (Some(x), Some(y)) => {
-                if is_first && hides(x, y) {
-                    return false;
-                }
-                match (x, y) {
-                    (Level::Rest, _) => return true,
-                    // A topic has a first level, so `+/#` is all that `#` is.
-                    (Level::One, Level::Rest) => return is_first && wide.next() == Some(&Level::Rest),
-                    (_, Level::Rest) => return false,
-                    (Level::One, Level::Literal(_) | Level::One) => {}
-                    (Level::Literal(x), Level::Literal(y)) if x == y => {}
-                    (Level::Literal(_) | Level::Client(_), _) | (Level::One, Level::Client(_)) => {
-                        return false;
-                    }
-                }
-            }
-        }
-        is_first = false;
-    }
-}
-
-/// Whether `wildcard` at the start of a filter passes over `level` since that starts with `$` [MQTT-4.7.2-1].
-fn hides(wildcard: &Level, level: &Level) -> bool {
-    matches!(wildcard, Level::One | Level::Rest)
-        && matches!(level, Level::Literal(text) if text.starts_with('$'))
 }
 
 /// Rules laid out by level, so that a check walks the topic and not the rules.
@@ -281,14 +199,17 @@ impl Tree {
                         at
                     }
                 };
-                let Some((_, child)) = self.literals.get_mut(at) else { return };
+                let Some((_, child)) = self.literals.get_mut(at).sure("the level was inserted") else {
+                    return;
+                };
                 child
             }
             Level::Client(parts) => {
                 if !self.clients.iter().any(|(known, _)| known == parts) {
                     self.clients.push((parts.clone(), Self::default()));
                 }
-                let Some((_, child)) = self.clients.iter_mut().find(|(known, _)| known == parts) else {
+                let found = self.clients.iter_mut().find(|(known, _)| known == parts);
+                let Some((_, child)) = found.sure("the level was inserted") else {
                     return;
                 };
                 child
@@ -321,7 +242,7 @@ impl Tree {
     }
 
     /// `rest` is what of the topic stands below this node. The depth is that of the rules, at most
-    /// [`TOPIC_LEVELS_MAX`].
+    /// [`crate::limits::TOPIC_LEVELS_MAX`].
     fn gather(&self, rest: Option<&str>, is_first: bool, client: Identity<'_>, access: &mut Access) {
         let Some(rest) = rest else {
             self.end_met.note();
@@ -357,27 +278,12 @@ impl Tree {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topic::matches_text;
 
     const NOBODY: Identity<'_> = Identity { username: None, client_identifier: "" };
 
     fn filter(text: &str) -> Vec<Level> {
         parse_filter(text, false).unwrap()
-    }
-
-    /// The rules of section 4.7, level by level and without any cleverness.
-    fn matches(filter: &[&str], topic: &[&str]) -> bool {
-        match (filter, topic) {
-            ([], []) => true,
-            (["#"], _) => true,
-            ([], _) | (_, []) => false,
-            ([f, fs @ ..], [t, ts @ ..]) => (*f == "+" || f == t) && matches(fs, ts),
-        }
-    }
-
-    fn matches_text(filter: &str, topic: &str) -> bool {
-        let is_hidden = topic.starts_with('$') && !filter.starts_with('$');
-        let [f, t] = [filter, topic].map(|text| text.split('/').collect::<Vec<_>>());
-        !is_hidden && matches(&f, &t)
     }
 
     /// All texts of one to `levels_max` of `words`.
@@ -393,28 +299,19 @@ mod tests {
     }
 
     #[test]
-    fn matching_overlap_and_cover_agree_with_trying_every_topic() {
+    fn a_tree_of_one_rule_matches_as_its_filter_does() {
         let filters: Vec<String> = all(&["", "a", "$s", "+", "#"], 3)
             .into_iter()
             .filter(|text| parse_filter(text, false).is_ok())
             .collect();
         // `z` stands for every other word, a fourth and a fifth level for every longer topic.
         let topics = all(&["", "a", "$s", "z", "$z"], 4);
-        let sets: Vec<Vec<bool>> = filters
-            .iter()
-            .map(|filter| topics.iter().map(|topic| matches_text(filter, topic)).collect())
-            .collect();
-        for (a, set_a) in filters.iter().zip(&sets) {
+        for text in &filters {
             let mut tree = Tree::default();
-            tree.insert(&filter(a), Access::READ);
-            for (topic, expected) in topics.iter().zip(set_a) {
-                assert_eq!(tree.access(topic, NOBODY).includes(Access::READ), *expected, "{a} {topic}");
-            }
-            for (b, set_b) in filters.iter().zip(&sets) {
-                let mut both = set_a.iter().zip(set_b);
-                let overlaps = both.clone().any(|(a, b)| *a && *b);
-                assert_eq!(overlap(&filter(a), &filter(b)), overlaps, "{a} overlaps {b}");
-                assert_eq!(covers(&filter(a), &filter(b)), both.all(|(a, b)| *a || !*b), "{a} covers {b}");
+            tree.insert(&filter(text), Access::READ);
+            for topic in &topics {
+                let is_given = tree.access(topic, NOBODY).includes(Access::READ);
+                assert_eq!(is_given, matches_text(text, topic), "{text} {topic}");
             }
         }
     }
@@ -459,7 +356,7 @@ mod tests {
             ("+a/b", 1),
             ("ä/+b", 3),
             ("a\0b", 1),
-            (&"a/".repeat(128), 257),
+            (&"a/".repeat(128), 255),
         ] {
             assert_eq!(parse_filter(text, true).unwrap_err().0, column, "{text}");
         }
@@ -470,7 +367,7 @@ mod tests {
         let parsed = parse_filter("%c/x-%u-%c%/é%c", true).unwrap();
         let ada = Identity { username: Some("ada"), client_identifier: "c1" };
         let resolved = for_client(&parsed, ada).unwrap();
-        assert_eq!(resolved, filter("c1/x-ada-c1%/éc1"));
+        assert_eq!(resolved, "c1/x-ada-c1%/éc1");
         assert_eq!(
             parse_filter("%c/x", false).unwrap(),
             [Level::Literal("%c".into()), Level::Literal("x".into())]

@@ -145,7 +145,7 @@ const LISTS: [Mistake; 9] = [
         "[auth]\nacl_file = '{d}/acl-filter'",
         CHECK,
         78,
-        &["{d}/acl-filter:1:14: not a topic filter", "must be the last level"],
+        &["{d}/acl-filter:1:14: not a topic filter", "before its last level"],
     ),
     (
         "a rule without a filter",
