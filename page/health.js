@@ -1,27 +1,27 @@
 // The views of collections, uplinks and health.
 
 const collectionTable = new Table("collection-list", "Collection", [
-  { label: "name", member: "name", kind: "text", format: String },
-  { label: "series", member: "series_count", kind: "number", format: count },
-  { label: "readings", member: "readings", kind: "number", format: count },
-  { label: "compressed", member: "bytes", kind: "number", format: bytes },
-  { label: "not compressed yet", member: "unflushed", kind: "number", format: count },
-  { label: "malformed", member: "malformed", kind: "number", format: count },
-  { label: "oldest", member: "first", kind: "number", format: localTime },
-  { label: "newest", member: "last", kind: "number", format: localTime },
+  textColumn("name", "name"),
+  countColumn("series", "series_count"),
+  countColumn("readings", "readings"),
+  bytesColumn("compressed", "bytes"),
+  countColumn("not compressed yet", "unflushed"),
+  countColumn("malformed", "malformed"),
+  momentColumn("oldest", "first"),
+  momentColumn("newest", "last"),
 ]);
 
 const uplinkTable = new Table("uplink-list", "UplinkStatus", [
-  { label: "name", member: "name", kind: "text", format: String },
+  textColumn("name", "name"),
   { label: "far end", member: "url", kind: "text", format: (url, { reason: why }) => element("div", {}, url, element("div", { class: "dim" }, why)) },
   { label: "state", member: "state", kind: "word", format: (_, uplink) => uplinkPill(uplink) },
-  { label: "waiting", member: "waiting_messages", kind: "number", format: count },
-  { label: "oldest", member: "oldest_age_ms", kind: "number", format: duration },
+  countColumn("waiting", "waiting_messages"),
+  durationColumn("oldest", "oldest_age_ms"),
   { label: "fill", member: "fill", kind: "number", format: fill => fillBar(fill * 100) },
   { label: "full in", member: "full_in_s", kind: "number", format: seconds },
-  { label: "confirmed", member: "confirmed", kind: "number", format: count },
-  { label: "parked", member: "parked_waiting", kind: "number", format: count },
-  { label: "dropped", member: "dropped", kind: "number", format: count },
+  countColumn("confirmed", "confirmed"),
+  countColumn("parked", "parked_waiting"),
+  countColumn("dropped", "dropped"),
   { label: "", member: "state", kind: "number", format: (state, { name }) => {
     const verb = state === "paused" ? "Resume" : "Pause";
     return roleButton("operator", verb, name, () => send("POST", ["uplinks", name, verb.toLowerCase()]));
@@ -33,29 +33,29 @@ const uplinkPill = ({ troubled, state }) => pill(troubled ? "bad" : ["running", 
 
 const [gatewayFigures, trafficFigures, flashFigures] = ["gateway", "traffic", "flash"].map(id => new Figures(id));
 const lossTable = new Table("losses", "Loss", [
-  { label: "queue", member: "queue", kind: "text", format: String },
+  textColumn("queue", "queue"),
   { label: "reason", member: "reason", kind: "word", format: why => why.replaceAll("_", " ") },
-  { label: "messages", member: "messages", kind: "number", format: count },
+  countColumn("messages", "messages"),
   { label: "unacknowledged", member: "unacknowledged", kind: "number", format: open => (open > 0 ? pill("bad", count(open)) : "0") },
-  { label: "size", member: "bytes", kind: "number", format: bytes },
-  { label: "from", member: "first_received_at_ms", kind: "number", format: localTime },
-  { label: "to", member: "last_received_at_ms", kind: "number", format: localTime },
+  bytesColumn("size", "bytes"),
+  momentColumn("from", "first_received_at_ms"),
+  momentColumn("to", "last_received_at_ms"),
 ]);
 const LEVELS = ["problem", "note", "ok"];
 const doctorTable = new Table("doctor", "Finding", [
   { label: "level", member: "level", kind: "word", format: level => pill(level === "problem" ? "bad" : level === "note" ? "warn" : "good", level) },
-  { label: "finding", member: "text", kind: "text", format: String },
+  textColumn("finding", "text"),
 ]);
 const listenerTable = new Table("listeners", "Listener", [
-  { label: "name", member: "name", kind: "text", format: String },
-  { label: "protocol", member: "kind", kind: "word", format: String },
-  { label: "address", member: "address", kind: "text", format: String },
-  { label: "TLS", member: "tls", kind: "word", format: flag => (flag ? "yes" : "no") },
+  textColumn("name", "name"),
+  wordColumn("protocol", "kind"),
+  textColumn("address", "address"),
+  flagColumn("TLS", "tls"),
 ]);
 const certificateTable = new Table("certificates", "Certificate", [
-  { label: "name", member: "name", kind: "text", format: String },
-  { label: "valid from", member: "not_before_ms", kind: "number", format: localTime },
-  { label: "valid until", member: "not_after_ms", kind: "number", format: localTime },
+  textColumn("name", "name"),
+  momentColumn("valid from", "not_before_ms"),
+  momentColumn("valid until", "not_after_ms"),
   { label: "days left", member: "days_left", kind: "number", format: days => pill(days < 0 ? "bad" : days <= 30 ? "warn" : "good", count(days)) },
 ]);
 
@@ -64,36 +64,40 @@ let examinedAt = -Infinity;
 
 /** @param {Api.Status} state */
 function showFigures(state) {
-  const { connections, sessions, recovery, traffic, flash } = state;
+  const connections = figuresOf("Connections", state.connections);
+  const sessions = figuresOf("Sessions", state.sessions);
+  const recovery = figuresOf("Recovery", state.recovery);
+  const traffic = figuresOf("Traffic", state.traffic);
+  const flash = figuresOf("Flash", state.flash);
   gatewayFigures.show([
-    figure("MQTT clients", "Connections", connections, "mqtt", count),
-    figure("AMQP clients", "Connections", connections, "amqp", count),
-    figure("under backpressure", "Connections", connections, "held_back", count),
-    figure("sessions", "Sessions", sessions, "total", count),
-    figure("denied", "Status", state, "denied", denied => count(Object.values(denied).reduce((a, b) => a + b, 0))),
-    figure("last stop", "Recovery", recovery, "last_stop", String),
-    figure("start took", "Recovery", recovery, "took_ms", ms => `${count(ms)} ms`),
-    ...state.uplinks.map(uplink => figure(`uplink ${uplink.name}`, "UplinkStatus", uplink, "state", () => uplinkPill(uplink))),
+    connections("MQTT clients", "mqtt", count),
+    connections("AMQP clients", "amqp", count),
+    connections("under backpressure", "held_back", count),
+    sessions("sessions", "total", count),
+    figuresOf("Status", state)("denied", "denied", denied => count(Object.values(denied).reduce((a, b) => a + b, 0))),
+    recovery("last stop", "last_stop", String),
+    recovery("start took", "took_ms", ms => `${count(ms)} ms`),
+    ...state.uplinks.map(uplink => figuresOf("UplinkStatus", uplink)(`uplink ${uplink.name}`, "state", () => uplinkPill(uplink))),
   ]);
   trafficFigures.show([
-    figure("published", "Traffic", traffic, "published", count),
-    figure("delivered", "Traffic", traffic, "delivered", count),
-    figure("queued", "Sessions", sessions, "queued", count),
-    figure("unrouted", "Traffic", traffic, "unrouted", count),
-    figure("dropped", "Lost", state.lost, "messages", count),
-    figure("QoS 0 skipped", "Traffic", traffic, "dropped_output_full", count),
-    figure("retained", "Retained", state.retained, "count", count),
-    figure("memory", "Status", state, "memory_bytes", bytes),
+    traffic("published", "published", count),
+    traffic("delivered", "delivered", count),
+    sessions("queued", "queued", count),
+    traffic("unrouted", "unrouted", count),
+    figuresOf("Lost", state.lost)("dropped", "messages", count),
+    traffic("QoS 0 skipped", "dropped_output_full", count),
+    figuresOf("Retained", state.retained)("retained", "count", count),
+    figuresOf("Status", state)("memory", "memory_bytes", bytes),
   ]);
   flashFigures.show([
-    figure("message store", "Flash", flash, "store", String),
-    figure("time series store", "Readings", state.readings, "store", String),
-    figure("in use", "Flash", flash, "bytes_live", live => `${bytes(live)} of ${bytes(flash.quota_bytes)}`),
-    figure("written today", "Flash", flash, "bytes_today", bytes),
-    figure("daily budget", "Flash", flash, "budget_bytes_per_day", bytes),
-    figure("commits", "Flash", flash, "batches", count),
-    figure("syncs", "Flash", flash, "syncs", count),
-    figure("writes avoided", "Flash", flash, "elided", count),
+    flash("message store", "store", String),
+    figuresOf("Readings", state.readings)("time series store", "store", String),
+    flash("in use", "bytes_live", live => `${bytes(live)} of ${bytes(state.flash.quota_bytes)}`),
+    flash("written today", "bytes_today", bytes),
+    flash("daily budget", "budget_bytes_per_day", bytes),
+    flash("commits", "batches", count),
+    flash("syncs", "syncs", count),
+    flash("writes avoided", "elided", count),
   ]);
 }
 

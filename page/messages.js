@@ -13,27 +13,27 @@ const queueKind = choice("Kind", { messages: "all kinds", queue: "AMQP queues", 
 const queueOrder = choice("Order", { fill: "fullest first", rate: "busiest first", oldest: "oldest message first", name: "by name" });
 const queueTable = new PagedTable("queue-list", "Queue", [queueKind, queueOrder], [
   { label: "name", member: "name", kind: "text", format: (name, queue) => button({ class: "link", "aria-label": `Open ${queue.kind} ${name}` }, () => openQueue(queue), name) },
-  { label: "kind", member: "kind", kind: "word", format: String },
+  wordColumn("kind", "kind"),
   { label: "state", member: "state", kind: "word", format: state => (state === "ok" ? dim(state) : pill(state === "dropping" ? "bad" : "warn", state)) },
-  { label: "ready", member: "ready", kind: "number", format: count },
-  { label: "unacked", member: "in_flight", kind: "number", format: count },
-  { label: "in/s", member: "in_per_s", kind: "number", format: count },
-  { label: "out/s", member: "out_per_s", kind: "number", format: count },
-  { label: "consumers", member: "consumers", kind: "number", format: count },
-  { label: "oldest", member: "oldest_ms", kind: "number", format: duration },
+  countColumn("ready", "ready"),
+  countColumn("unacked", "in_flight"),
+  countColumn("in/s", "in_per_s"),
+  countColumn("out/s", "out_per_s"),
+  countColumn("consumers", "consumers"),
+  durationColumn("oldest", "oldest_ms"),
   { label: "fill", member: "fill_percent", kind: "number", format: fillBar },
   { label: "full in", member: "full_in_s", kind: "number", format: seconds },
-  { label: "dropped", member: "dropped", kind: "number", format: count },
+  countColumn("dropped", "dropped"),
 ]);
 const queueDialog = typedById("queue", HTMLDialogElement);
 const queueChart = new Chart("queue-chart");
 const peekTable = new Table("peeked", "QueuedMessage", [
-  { label: "topic", member: "address", kind: "text", format: String },
+  textColumn("topic", "address"),
   { label: "payload", member: "payload", kind: "text", format: payloadCell },
-  { label: "size", member: "payload_bytes", kind: "number", format: bytes },
-  { label: "QoS", member: "assurance", kind: "number", format: count },
-  { label: "unacked", member: "in_flight", kind: "word", format: flag => (flag ? "yes" : "no") },
-  { label: "received", member: "received_at_ms", kind: "number", format: localTime },
+  bytesColumn("size", "payload_bytes"),
+  countColumn("QoS", "assurance"),
+  flagColumn("unacked", "in_flight"),
+  momentColumn("received", "received_at_ms"),
 ]);
 
 /** @type {Api.Queue | null} */
@@ -83,13 +83,13 @@ async function showQueues() {
 const clientOrder = choice("Order", { name: "by name", rate: "busiest first", newest: "newest first" });
 const clientTable = new PagedTable("client-list", "Client", [clientOrder], [
   { label: "client", member: "client_identifier", kind: "text", format: name => name || dim("no name") },
-  { label: "protocol", member: "protocol_version", kind: "word", format: String },
-  { label: "address", member: "peer", kind: "word", format: String },
+  wordColumn("protocol", "protocol_version"),
+  wordColumn("address", "peer"),
   { label: "user", member: "user_name", kind: "text", format: name => name ?? dim("anonymous") },
-  { label: "in/s", member: "in_per_s", kind: "number", format: count },
-  { label: "out/s", member: "out_per_s", kind: "number", format: count },
-  { label: "unsent", member: "output_bytes", kind: "number", format: bytes },
-  { label: "since", member: "connected_at_ms", kind: "number", format: localTime },
+  countColumn("in/s", "in_per_s"),
+  countColumn("out/s", "out_per_s"),
+  bytesColumn("unsent", "output_bytes"),
+  momentColumn("since", "connected_at_ms"),
   { label: "", member: "connection", kind: "number", format: (_, client) => roleButton("operator", "Kick", client.client_identifier || client.peer, () => kick(client)) },
 ]);
 
@@ -105,10 +105,10 @@ const showClients = () => clientTable.load(["clients"], { order: clientOrder.val
 // Topics
 
 const followTable = new Table("followed", "FollowedMessage", [
-  { label: "topic", member: "topic", kind: "text", format: String },
+  textColumn("topic", "topic"),
   { label: "payload", member: "payload", kind: "text", format: payloadCell },
-  { label: "QoS", member: "qos", kind: "number", format: count },
-  { label: "retain", member: "retain", kind: "word", format: flag => (flag ? "yes" : "no") },
+  countColumn("QoS", "qos"),
+  flagColumn("retain", "retain"),
   { label: "received", member: "received_at_ms", kind: "number", format: time => exactTime(time).slice(11) },
 ]);
 

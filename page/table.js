@@ -6,9 +6,28 @@ const PAGE_ROWS = 50;
  * A cell of kind `text` wraps, a `word` does not, and a `number` stands at the right.
  * @template Row
  * @typedef {{[Member in keyof Row & string]: {
- *   label: string, member: Member, kind: "text" | "word" | "number", format: (value: Row[Member], row: Row) => Child,
+ *   label: string, member: Member, kind: CellKind, format: (value: Row[Member], row: Row) => Child,
  * }}[keyof Row & string]} Column
  */
+
+/** @typedef {"text" | "word" | "number"} CellKind */
+
+/**
+ * The maker of columns that show their values alike.
+ * @template Value
+ * @param {CellKind} kind @param {(value: Value) => Child} format
+ * @returns {<Member extends string>(label: string, member: Member) =>
+ *   {label: string, member: Member, kind: CellKind, format: (value: Value) => Child}}
+ */
+const columnsOf = (kind, format) => (label, member) => ({ label, member, kind, format });
+
+const textColumn = columnsOf("text", String);
+const wordColumn = columnsOf("word", String);
+const flagColumn = columnsOf("word", flag => (flag ? "yes" : "no"));
+const countColumn = columnsOf("number", count);
+const bytesColumn = columnsOf("number", bytes);
+const momentColumn = columnsOf("number", localTime);
+const durationColumn = columnsOf("number", duration);
 
 /** @typedef {{label: string, meaning: string, value: Child}} Figure */
 
@@ -41,13 +60,13 @@ class Figures {
 }
 
 /**
+ * The maker of figures for one document.
  * @template {keyof Api.Documents} Schema
- * @template {keyof Api.Documents[Schema] & string} Member
- * @param {string} label @param {Schema} schema @param {Api.Documents[Schema]} part @param {Member} member
- * @param {(value: Api.Documents[Schema][Member]) => Child} format
- * @returns {Figure}
+ * @param {Schema} schema @param {Api.Documents[Schema]} part
+ * @returns {<Member extends keyof Api.Documents[Schema] & string>(
+ *   label: string, member: Member, format: (value: Api.Documents[Schema][Member]) => Child) => Figure}
  */
-const figure = (label, schema, part, member, format) => ({ label, meaning: meaning(schema, member), value: format(part[member]) });
+const figuresOf = (schema, part) => (label, member, format) => ({ label, meaning: meaning(schema, member), value: format(part[member]) });
 
 /** @template {keyof Api.Documents} Schema */
 class Table {
