@@ -363,6 +363,24 @@ fn every_file_begins_by_saying_what_it_is() {
     }
 }
 
+/// Cargo passes over a file that no `mod` names, tests and all.
+#[test]
+fn every_file_of_tests_is_compiled() {
+    let files = rust_files("tests");
+    for file in files.iter().filter(|file| file.text.contains("#[test]")) {
+        let module = file.path.trim_end_matches(".rs").trim_end_matches("/mod");
+        let (folder, name) = module.rsplit_once('/').unwrap();
+        let parents = ["/main.rs", "/mod.rs", ".rs"].map(|end| format!("{folder}{end}"));
+        let declares =
+            |parent: &Source| parents.contains(&parent.path) && parent.text.contains(&format!("mod {name};"));
+        assert!(
+            folder == "tests" || name == "main" || files.iter().any(declares),
+            "no `mod` names {}",
+            file.path
+        );
+    }
+}
+
 #[test]
 fn no_file_gets_too_long() {
     for file in rust_files("src").into_iter().chain(rust_files("bench/src")) {

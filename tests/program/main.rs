@@ -25,6 +25,7 @@ mod flash;
 mod http;
 mod import;
 mod manual;
+mod moments;
 mod newcomer;
 mod released;
 mod security;
