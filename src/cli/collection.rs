@@ -10,7 +10,8 @@ use super::verbs::{Argument, Kind};
 use crate::config::Config;
 use crate::http::routes::Operation;
 use crate::ingest::{Collector, Taken};
-use crate::series::{EstimatedBy, Item, put_json, takes};
+use crate::series::{EstimatedBy, Item, put_json};
+use crate::topic::matches_text;
 
 const fn option(name: &'static str, summary: &'static str) -> Argument {
     Argument { name, kind: Kind::Text, summary }
@@ -134,7 +135,7 @@ pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> i
     let mut collector = Collector::new(config.routes.clone());
     let mut taken = Vec::new();
     for route in &config.routes {
-        let takes_it = route.filters.iter().any(|filter| takes(&filter.plain, &test.topic));
+        let takes_it = route.filters.iter().any(|filter| matches_text(&filter.plain, &test.topic));
         if !takes_it || taken.contains(&&route.collection) {
             continue;
         }

@@ -17,12 +17,12 @@ use super::{Exit, Io};
 use crate::config::{Config, ConfigSource, show_bytes};
 use crate::documents::{Finding, Status};
 use crate::http::query_string::encoded;
-use crate::series;
 use crate::time::Now;
+use crate::topic::matches_text;
+use crate::units::DAY;
 
 /// Bytes per day are foretold from this uptime on, seconds.
 const RATE_SINCE_S: u64 = 600;
-const DAY_S: u64 = 86_400;
 
 /// How bad something is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -119,7 +119,7 @@ fn clock(now: Now, found: &mut Found) {
     found.push(if now.wall_trusted {
         (Level::Ok, "clock: set".to_owned())
     } else {
-        let what = "clock: not set or not synchronised: times are estimates; see timedatectl";
+        let what = "clock: not set or not synchronised: times are estimates; see timedatectl, or in a container set GATEWAYD_CLOCK=trusted";
         (Level::Problem, what.to_owned())
     });
 }
@@ -208,7 +208,7 @@ fn write_rate(status: &Status, found: &mut Found) {
         found.push((Level::Ok, format!("write rate: {today} today{of_budget}; too early to foretell a day")));
         return;
     }
-    let a_day = u64::try_from(u128::from(written) * u128::from(DAY_S) / u128::from(uptime_s));
+    let a_day = u64::try_from(u128::from(written) * u128::from(DAY.as_secs()) / u128::from(uptime_s));
     let a_day = a_day.unwrap_or(u64::MAX);
     let within = budget.is_none_or(|budget| a_day <= budget);
     let then = if within {
@@ -235,7 +235,7 @@ fn routes(config: &Config, ask: &AskGateway<'_>, found: &mut Found) {
         let series = overview.get("series").and_then(Value::as_array);
         let topics = series.into_iter().flatten().filter_map(|series| series.get("topic")?.as_str());
         let taken = topics
-            .filter(|topic| route.filters.iter().any(|filter| series::takes(&filter.plain, topic)))
+            .filter(|topic| route.filters.iter().any(|filter| matches_text(&filter.plain, topic)))
             .count();
         let shared = overview.get("shared").and_then(Value::as_u64).unwrap_or(0);
         let name = &route.name;

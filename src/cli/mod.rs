@@ -37,6 +37,7 @@ use clap::ArgMatches;
 use clap::error::ErrorKind;
 
 use crate::config::{Config, ConfigSource};
+use crate::invariant::Sure;
 
 pub use acl_test::{AclTest, acl_test};
 pub use backup::{Online, backup};
@@ -295,7 +296,10 @@ fn invocation(matches: &ArgMatches) -> Invocation {
 
 /// A verb that asks the running gateway, by its row of the table; else `run`, as the parser lets no other through.
 fn asking(config: Option<PathBuf>, verbs: &[verbs::Verb], name: &str, matches: &ArgMatches) -> Invocation {
-    let Some(verb) = verbs.iter().find(|verb| verb.name == name) else { return Invocation::Run { config } };
+    let Some(verb) = verbs.iter().find(|verb| verb.name == name).sure("the parser is made of this table")
+    else {
+        return Invocation::Usage(format!("error: unknown verb {name}\n"));
+    };
     if let Some((name, matches)) = matches.subcommand() {
         return asking(config, verb.verbs, name, matches);
     }

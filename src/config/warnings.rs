@@ -5,7 +5,7 @@ use std::path::Path;
 use super::findings::{Places, join};
 use super::ingest::{BUILT_IN_FILTER, BUILT_IN_ROUTE};
 use super::spelling::nearest;
-use super::{Config, ConfigSource, DEFAULT_PATH, drop_in_folder, is_drop_in};
+use super::{ClientCert, Config, ConfigSource, DEFAULT_PATH, ListenerKind, drop_in_folder, is_drop_in};
 use crate::text::excerpt;
 use crate::topic::{TopicFilter, covers, doubt};
 use crate::units::{MINUTE, show_duration};
@@ -22,6 +22,7 @@ pub fn warnings(
     let mut warn = |key: &str, text: String| lines.push(format!("{}: {text}", places.show(key)));
     routes(config, &mut warn);
     collections(config, &mut warn);
+    origins(config, &mut warn);
     for name in config.queues.named.keys() {
         if let Some(meant) = nearest(name, &["default", "session"]).filter(|_| !name.contains('*')) {
             warn(
@@ -56,6 +57,20 @@ fn unread_files(main: &Path, source: &dyn ConfigSource) -> Vec<String> {
             format!("{}: is not read: the name of a drop-in ends in .toml, in lower case", file.display())
         })
         .collect()
+}
+
+/// Dashboards that log in with a password need no `origins`, so the operator learns here what that admits.
+fn origins(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    for listener in config.enabled_listeners().filter(|listener| listener.kind == ListenerKind::Ws) {
+        if listener.origins.is_empty()
+            && !listener.allow_anonymous
+            && listener.client_cert != ClientCert::Required
+        {
+            let text =
+                "lets any web page try passwords: list your pages in origins, or write origins = [\"*\"]";
+            warn(&join("listener", &listener.name), text.to_owned());
+        }
+    }
 }
 
 fn routes(config: &Config, warn: &mut dyn FnMut(&str, String)) {

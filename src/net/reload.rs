@@ -1,8 +1,8 @@
 //! Changing the settings of a gateway that runs: read and checked as a whole off the core, then swapped on it; and the
 //! watch over certificates, which change without anybody asking for it.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use super::guard::audit::{Actor, Event};
 use super::log;
 use super::socket::listeners::{Active, Listeners};
 use super::systemd::notify;
-use crate::config::Config;
+use crate::config::{Config, ListenerKind};
 use crate::gateway::Entrance;
 use crate::settings::{Settings, SettingsSource};
 use crate::time::Now;
@@ -55,7 +55,8 @@ pub(super) struct Reloader {
     turn: Mutex<()>,
     watched: RefCell<BTreeMap<PathBuf, Stamp>>,
     warned: RefCell<BTreeMap<String, i64>>,
-    reloads: Cell<u64>,
+    /// What the log has said about revocation lists.
+    doubts: RefCell<BTreeSet<String>>,
 }
 
 /// By what a file is known to have changed.
@@ -71,7 +72,7 @@ impl Reloader {
             turn: Mutex::new(()),
             watched: RefCell::new(watched),
             warned: RefCell::new(BTreeMap::new()),
-            reloads: Cell::new(0),
+            doubts: RefCell::default(),
         })
     }
 
@@ -113,7 +114,6 @@ impl Reloader {
         notify::ready();
         match &result {
             Ok(reloaded) => {
-                self.reloads.set(self.reloads.get() + 1);
                 tracing::info!(changed = %reloaded.changed.join(" "), ended = reloaded.ended, "settings reloaded");
                 reloaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
                 if !reloaded.restart.is_empty() {
@@ -163,6 +163,7 @@ impl Reloader {
     /// Ends the connections that their listener would no longer let in; answers how many.
     async fn check_clients(&self, core: &Rc<Core>, before: &[Rc<Active>]) -> usize {
         let mut ended = core.guard.visitors.review(core);
+        ended += before.iter().map(|old| end_unchecked_pages(core, old)).sum::<usize>();
         for old in before {
             let current = core.guard.listener(old.index);
             if current.as_ref().is_none_or(|current| !old.trusts_like(current)) {
@@ -175,7 +176,11 @@ impl Reloader {
     async fn watch(self: Rc<Self>, core: Weak<Core>) {
         loop {
             let Some(core) = core.upgrade() else { return };
-            self.warn_of_expiry(core.clock.get().now());
+            let now = core.clock.get().now();
+            if now.wall_trusted {
+                self.warn_of_expiry(now);
+                self.warn_of_revocation_lists(now);
+            }
             let now = stamps(&self.current.borrow().config);
             if *self.watched.borrow() != now {
                 self.watched.replace(now);
@@ -221,11 +226,18 @@ impl Reloader {
         }
     }
 
-    /// Tells of certificates that end soon, and of those that have not begun.
-    fn warn_of_expiry(&self, now: Now) {
-        if !now.wall_trusted {
-            return;
+    fn warn_of_revocation_lists(&self, now: Now) {
+        let settings = self.current.borrow();
+        let doubts: BTreeSet<_> =
+            settings.certificates.values().flat_map(|one| one.revocation_doubts(now.wall)).collect();
+        for doubt in doubts.difference(&self.doubts.borrow()) {
+            tracing::warn!("{doubt}");
         }
+        self.doubts.replace(doubts);
+    }
+
+    /// Tells of certificates that end soon or have ended.
+    fn warn_of_expiry(&self, now: Now) {
         let mut warned = self.warned.borrow_mut();
         for (name, certificates) in &self.current.borrow().certificates {
             let validity = certificates.validity;
@@ -249,6 +261,24 @@ impl Reloader {
             }
         }
     }
+}
+
+/// A WebSocket listener that demands a password admits foreign pages. When it opens to anonymous clients, this ends the
+/// connections that have not logged in yet, so that their Origin is checked anew; answers how many.
+fn end_unchecked_pages(core: &Core, old: &Active) -> usize {
+    let is_open = core.guard.listener(old.index).is_some_and(|current| current.listener.allow_anonymous);
+    if old.listener.kind != ListenerKind::Ws || old.listener.allow_anonymous || !is_open {
+        return 0;
+    }
+    let mut gateway = core.gateway.borrow_mut();
+    let waits = |(id, entrance): (_, Entrance<'_>)| {
+        (entrance.listener == old.index && entrance.user.is_none()).then_some(id)
+    };
+    let ids: Vec<_> = gateway.entrances().filter_map(waits).collect();
+    for id in &ids {
+        gateway.revoke(core.clock.get().now(), *id);
+    }
+    ids.len()
 }
 
 /// Ends the MQTT and AMQP connections of a listener whose certificates do not pass any more; answers how many.

@@ -11,6 +11,7 @@ use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::config::UsernameFromCert;
+use crate::invariant::Sure;
 use crate::time::Wall;
 
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
@@ -29,10 +30,11 @@ pub struct Validity {
 pub(super) fn validity(der: &[u8]) -> Option<Validity> {
     let certificate = Certificate::from_der(der).ok()?;
     let validity = certificate.tbs_certificate.validity;
-    let wall = |time: x509_cert::time::Time| {
-        Wall(u64::try_from(time.to_unix_duration().as_millis()).unwrap_or(u64::MAX))
-    };
     Some(Validity { not_before: wall(validity.not_before), not_after: wall(validity.not_after) })
+}
+
+pub(super) fn wall(time: x509_cert::time::Time) -> Wall {
+    Wall(u64::try_from(time.to_unix_duration().as_millis()).unwrap_or(u64::MAX))
 }
 
 /// `chain` as TLS wants it: the certificate of `public_key`, then the issuer of each, then any others. `None` when
@@ -58,7 +60,9 @@ pub(super) fn ordered(
 /// The names under which clients may reach a server with this certificate: DNS names and addresses. The common name is
 /// none of them, as no client of today looks at it.
 pub(super) fn server_names(der: &[u8]) -> Vec<String> {
-    let Ok(certificate) = Certificate::from_der(der) else { return Vec::new() };
+    let Some(certificate) = Certificate::from_der(der).ok().sure("the chain was parsed") else {
+        return Vec::new();
+    };
     let Ok(Some((_, names))) = certificate.tbs_certificate.get::<SubjectAltName>() else { return Vec::new() };
     let named = names.0.iter().filter_map(|name| match name {
         GeneralName::DnsName(text) => Some(text.as_str().to_owned()),

@@ -16,6 +16,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
 };
+use x509_cert::der::asn1::BitStringRef;
 use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::{AnyRef, Decode, Encode, EncodeValue};
 use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, NameConstraints};
@@ -66,19 +67,13 @@ impl Trust {
     }
 
     /// Whether a listed authority signed `certificate`. One with name constraints does not count: they are not evaluated here.
-    fn has_signed(&self, certificate: &Certificate, der: &[u8]) -> bool {
+    fn has_issued(&self, certificate: &Certificate, der: &[u8]) -> bool {
         let body = &certificate.tbs_certificate;
-        let signed = Vec::<AnyRef<'_>>::from_der(der).ok().and_then(|fields| fields.first()?.to_der().ok());
-        let (Some(signed), Some(signature)) = (signed, certificate.signature.as_bytes()) else {
-            return false;
-        };
-        let mut algorithms = self.algorithms.all.to_vec();
-        algorithms.retain(|algorithm| is_encoded_as(&body.signature, &algorithm.signature_alg_id()));
         self.listed.iter().map(|listed| &listed.tbs_certificate).any(|issuer| {
             issuer.subject == body.issuer
                 && is_authority(issuer)
                 && matches!(issuer.get::<NameConstraints>(), Ok(None))
-                && is_signed_by(issuer, &algorithms, &signed, signature)
+                && has_signed(issuer, der)
         })
     }
 }
@@ -100,7 +95,7 @@ impl ClientCertVerifier for Verifier {
         match (Certificate::from_der(own), &self.trust.web_pki) {
             (Ok(certificate), _) if self.trust.lists(&certificate) => within_time(&certificate, now),
             (Ok(certificate), _) if is_version_1(&certificate) => {
-                match self.trust.has_signed(&certificate, own) {
+                match self.trust.has_issued(&certificate, own) {
                     true => within_time(&certificate, now),
                     false => Err(CertificateError::UnknownIssuer.into()),
                 }
@@ -177,6 +172,18 @@ fn within_time(certificate: &Certificate, now: UnixTime) -> Result<ClientCertVer
         }
         _ => Ok(ClientCertVerified::assertion()),
     }
+}
+
+/// Whether the key of `signer` signed a certificate or a revocation list. Both are a body, an algorithm and a signature.
+pub(super) fn has_signed(signer: &TbsCertificate, der: &[u8]) -> bool {
+    let verified = || {
+        let [body, named, signature] = Vec::<AnyRef<'_>>::from_der(der).ok()?.try_into().ok()?;
+        let signature = signature.decode_as::<BitStringRef<'_>>().ok()?.as_bytes()?;
+        let mut algorithms = provider().signature_verification_algorithms.all.to_vec();
+        algorithms.retain(|algorithm| is_encoded_as(&named, &algorithm.signature_alg_id()));
+        Some(is_signed_by(signer, &algorithms, &body.to_der().ok()?, signature))
+    };
+    verified() == Some(true)
 }
 
 fn is_signed_by(

@@ -25,6 +25,7 @@ pub use certificate::{Validity, client_name};
 pub use client::ClientCertificates;
 
 use crate::config::{ClientCert, ConfigSource, TlsFiles, TlsVersion};
+use crate::time::Wall;
 use revocation::Revocations;
 
 /// What a `[tls.*]` table's files hold, understood and matched.
@@ -79,27 +80,24 @@ impl Certificates {
         };
         let chain = read("cert", &files.cert).and_then(|pem| certificates("cert", &files.cert, &pem));
         let key = read("key", &files.key).and_then(|pem| private_key(&files.key, &pem, source));
-        let clients = files.client_ca.as_ref().map(|file| {
-            let pem = read("client_ca", file)?;
-            let roots = certificates("client_ca", file, &pem)?;
-            trust(file, roots)
-        });
-        let revocations = files.crl.as_ref().map(|file| {
-            Revocations::parse(&read("crl", file)?).map_err(|why| TlsError {
-                key: "crl",
-                file: file.clone(),
-                reason: why.to_owned(),
-            })
-        });
+        let clients =
+            files.client_ca.as_ref().map(|file| {
+                let mut listed = certificates("client_ca", file, &read("client_ca", file)?)?;
+                let mut revocations = Revocations::default();
+                if let Some(crl) = &files.crl {
+                    revocations = Revocations::parse(&read("crl", crl)?, &listed)
+                        .map_err(|reason| TlsError { key: "crl", file: crl.clone(), reason })?;
+                    // A client need not show an intermediate that is listed here, so no handshake would see it revoked.
+                    listed.retain(|certificate| revocations.check(certificate).is_ok());
+                }
+                Ok((trust(file, listed)?, revocations))
+            });
         let mut kept = |error| errors.push(error);
         let chain = chain.map_err(&mut kept).ok();
         let key = key.map_err(&mut kept).ok();
         let clients = clients.transpose().map_err(&mut kept).ok();
-        let revocations = revocations.transpose().map_err(&mut kept).ok();
-        let (Some(chain), Some(key), Some(clients), Some(revocations)) = (chain, key, clients, revocations)
-        else {
-            return Err(errors);
-        };
+        let (Some(chain), Some(key), Some(clients)) = (chain, key, clients) else { return Err(errors) };
+        let (clients, revocations) = clients.unzip();
         let revocations = Arc::new(revocations.unwrap_or_default());
         let key = certified(chain, key, files).map_err(|error| vec![error])?;
         let validity = key.cert.first().and_then(|first| certificate::validity(first));
@@ -114,6 +112,11 @@ impl Certificates {
             names,
             fingerprint: digest.finalize().into(),
         })
+    }
+
+    /// Revocation lists that are overdue, dated in the future or unverified, a sentence each.
+    pub fn revocation_doubts(&self, now: Wall) -> impl Iterator<Item = String> {
+        self.revocations.doubts(now)
     }
 
     /// What the handshakes of a listener need.

@@ -1,7 +1,8 @@
 //! Certificate revocation lists for client certificates.
 //!
-//! The file is the operator's own setting, like `client_ca`, and it can only take trust away. So a list counts without a
-//! look at its signature or its dates: one that is overdue, or a wrong clock, does not lock out every device.
+//! A list whose signature does not fit its authority in `client_ca` is refused. A list that is out of its time, or whose
+//! issuer is unknown, is reported and still applied: it can only take trust away, and a wrong clock must not lock out
+//! every device.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,55 +16,122 @@ use x509_cert::Certificate;
 use x509_cert::crl::RevokedCert;
 use x509_cert::der::{self, AnyRef, Decode, Encode, Tag, Tagged};
 use x509_cert::name::Name;
+use x509_cert::time::Time;
 
-/// Revoked serial numbers by the name of their issuer.
+use super::certificate::wall;
+use super::devices::has_signed;
+use crate::time::Wall;
+
+/// What the lists of one file say.
 #[derive(Debug, Default)]
-pub(super) struct Revocations(BTreeMap<String, BTreeSet<Vec<u8>>>);
+pub(super) struct Revocations {
+    /// Revoked serial numbers by the name of their issuer.
+    serials: BTreeMap<String, BTreeSet<Vec<u8>>>,
+    /// The newest list of each issuer.
+    editions: BTreeMap<String, Edition>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Edition {
+    this_update: Wall,
+    next_update: Option<Wall>,
+    is_verified: bool,
+}
+
+/// The fields of one list. RFC 5280 section 5.1.
+struct List {
+    issuer: Name,
+    this_update: Wall,
+    next_update: Option<Wall>,
+    revoked: Vec<RevokedCert>,
+}
+
+impl List {
+    /// Finds the fields by their tags, because OpenSSL writes version 1, which has no version field, unless it is told
+    /// to number its lists.
+    fn parse(list: &[u8]) -> der::Result<Self> {
+        let malformed = || Tag::Sequence.value_error();
+        let signed = Vec::<AnyRef<'_>>::from_der(list)?;
+        let fields: Vec<AnyRef<'_>> = signed.first().ok_or_else(malformed)?.decode_as()?;
+        let mut times = fields
+            .iter()
+            .filter(|field| matches!(field.tag(), Tag::UtcTime | Tag::GeneralizedTime))
+            .map(|field| Time::from_der(&field.to_der()?).map(wall));
+        // The signature's algorithm, the issuer, and the revoked certificates if there are any.
+        let mut sequences = fields.iter().filter(|field| field.tag() == Tag::Sequence);
+        Ok(Self {
+            issuer: Name::from_der(&sequences.nth(1).ok_or_else(malformed)?.to_der()?)?,
+            this_update: times.next().ok_or_else(malformed)??,
+            next_update: times.next().transpose()?,
+            revoked: sequences.next().map(|field| field.decode_as()).transpose()?.unwrap_or_default(),
+        })
+    }
+}
 
 impl Revocations {
-    /// Reads any number of lists in PEM, or one in DER.
-    pub fn parse(file: &[u8]) -> Result<Self, &'static str> {
+    /// Reads any number of lists in PEM, or one in DER, and checks their signatures against `authorities`.
+    pub fn parse(file: &[u8], authorities: &[CertificateDer<'_>]) -> Result<Self, String> {
         let wrong = "is no certificate revocation list (-----BEGIN X509 CRL-----, or DER); `openssl ca -gencrl` writes one";
         let text = String::from_utf8_lossy(file).replace('\u{feff}', "");
         let lists: Result<Vec<_>, _> =
             CertificateRevocationListDer::pem_slice_iter(text.as_bytes()).collect();
         let mut lists = lists.map_err(|_| wrong)?;
         if lists.len() != text.matches("BEGIN X509 CRL").count() {
-            return Err(wrong);
+            return Err(wrong.to_owned());
         }
         if lists.is_empty() {
             lists.push(file.to_vec().into());
         }
         let mut revocations = Self::default();
-        for list in &lists {
-            revocations.add(list).map_err(|_| wrong)?;
+        let authorities: Vec<_> = authorities
+            .iter()
+            .filter_map(|der| Some(Certificate::from_der(der).ok()?.tbs_certificate))
+            .collect();
+        for der in &lists {
+            let list = List::parse(der).map_err(|_| wrong)?;
+            let issuer = list.issuer.to_string();
+            let mut signers = authorities.iter().filter(|body| body.subject.to_string() == issuer).peekable();
+            let is_known = signers.peek().is_some();
+            if is_known && !signers.any(|signer| has_signed(signer, der)) {
+                return Err(format!(
+                    "has a list whose signature does not fit {issuer} in client_ca: it is damaged, from another key, or \
+                     uses SHA-1; `openssl ca -gencrl -md sha256` writes a new one"
+                ));
+            }
+            revocations.add(issuer, &list, is_known);
         }
         Ok(revocations)
     }
 
-    /// RFC 5280 section 5.1. The fields are found by their tags, because OpenSSL writes version 1, which has no version
-    /// field, unless it is told to number its lists.
-    fn add(&mut self, list: &[u8]) -> der::Result<()> {
-        let malformed = || Tag::Sequence.value_error();
-        let signed = Vec::<AnyRef<'_>>::from_der(list)?;
-        let fields: Vec<AnyRef<'_>> = signed.first().ok_or_else(malformed)?.decode_as()?;
-        if !fields.iter().any(|field| matches!(field.tag(), Tag::UtcTime | Tag::GeneralizedTime)) {
-            return Err(malformed());
-        }
-        // The signature's algorithm, the issuer, and the revoked certificates if there are any.
-        let mut sequences = fields.iter().filter(|field| field.tag() == Tag::Sequence);
-        let issuer = Name::from_der(&sequences.nth(1).ok_or_else(malformed)?.to_der()?)?;
-        let revoked: Vec<RevokedCert> =
-            sequences.next().map(|field| field.decode_as()).transpose()?.unwrap_or_default();
-        let serials = revoked.iter().map(|entry| entry.serial_number.as_bytes().to_vec());
-        self.0.entry(issuer.to_string()).or_default().extend(serials);
-        Ok(())
+    fn add(&mut self, issuer: String, list: &List, is_verified: bool) {
+        let serials = list.revoked.iter().map(|entry| entry.serial_number.as_bytes().to_vec());
+        self.serials.entry(issuer.clone()).or_default().extend(serials);
+        let edition = Edition { this_update: list.this_update, next_update: list.next_update, is_verified };
+        let newest = self.editions.entry(issuer).or_insert(edition);
+        *newest = edition.max(*newest);
     }
 
-    fn check(&self, certificate: &[u8]) -> Result<(), CertificateError> {
+    /// Why a revoked certificate may be missing from the lists, a sentence for each issuer.
+    pub fn doubts(&self, now: Wall) -> impl Iterator<Item = String> {
+        self.editions.iter().filter_map(move |(issuer, edition)| {
+            let doubt = if edition.next_update.is_some_and(|due| due < now) {
+                "is overdue: it still applies, but fetch the current one"
+            } else if now < edition.this_update {
+                "is dated in the future: it applies already, but check the clock"
+            } else if edition.is_verified {
+                return None;
+            } else {
+                "applies without a check of its signature: add its issuer's certificate to client_ca"
+            };
+            Some(format!("the revocation list of {issuer} {doubt}"))
+        })
+    }
+
+    /// Fails for a certificate that is revoked.
+    pub fn check(&self, certificate: &[u8]) -> Result<(), CertificateError> {
         let body =
             Certificate::from_der(certificate).map_err(|_| CertificateError::BadEncoding)?.tbs_certificate;
-        let serials = self.0.get(&body.issuer.to_string());
+        let serials = self.serials.get(&body.issuer.to_string());
         if serials.is_some_and(|serials| serials.contains(body.serial_number.as_bytes())) {
             return Err(CertificateError::Revoked);
         }
@@ -72,7 +140,11 @@ impl Revocations {
 
     /// A verifier that takes what `inner` takes, unless a certificate of the chain is revoked.
     pub fn around(self: &Arc<Self>, inner: Arc<dyn ClientCertVerifier>) -> Arc<dyn ClientCertVerifier> {
-        if self.0.is_empty() { inner } else { Arc::new(Verifier { inner, revocations: Arc::clone(self) }) }
+        if self.serials.is_empty() {
+            inner
+        } else {
+            Arc::new(Verifier { inner, revocations: Arc::clone(self) })
+        }
     }
 }
 

@@ -4,9 +4,6 @@
 //! FIN RSV1 RSV2 RSV3 opcode(4)   MASK length(7)   [length 16 or 64 bits]   masking key (32)   payload
 //! ```
 
-/// Longest header of a server's frame: no masking key.
-pub const HEADER_BYTES_MAX: usize = 10;
-
 /// Longest payload of a control frame. Section 5.5.
 const CONTROL_BYTES_MAX: usize = 125;
 

@@ -9,7 +9,7 @@ mod handshake;
 mod packets;
 mod site;
 
-pub use frames::{CloseCode, Frames, HEADER_BYTES_MAX, put_close, put_data_header};
+pub use frames::{CloseCode, Frames, put_close, put_data_header};
 pub use handshake::{HEAD_BYTES_MAX, Refusal, Rules, Upgrade, answer};
 pub use packets::PacketFramer;
 pub use site::{Site, is_loopback_host};

@@ -12,7 +12,13 @@ const SHOWN_MAX: usize = 10;
 /// `used` is what the running gateway says of the lines.
 pub(super) fn look(config: &Config, used: Option<&Value>, files: &dyn ConfigSource, found: &mut Found) {
     let Some(path) = &config.auth.acl_file else { return };
-    let Ok(text) = files.read(path) else { return };
+    let text = match files.read(path) {
+        Ok(text) => text,
+        Err(error) => {
+            found.push((Level::Problem, format!("rights: {} cannot be read: {error}", path.display())));
+            return;
+        }
+    };
     let acl = match Acl::parse(&text) {
         Ok(acl) => acl,
         Err(errors) => {

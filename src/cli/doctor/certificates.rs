@@ -5,8 +5,8 @@ use super::{Found, Level};
 use crate::config::{Bind, Config, ConfigSource};
 use crate::time::Wall;
 use crate::tls::Certificates;
+use crate::units::DAY;
 
-const DAY_MS: u64 = 86_400_000;
 /// From here on the end is near.
 const SOON_DAYS: u64 = 30;
 
@@ -22,6 +22,8 @@ pub(super) fn look(config: &Config, now: Wall, files: &dyn ConfigSource, found: 
             Ok(certificates) => {
                 time(name, &certificates, now, found);
                 names(name, &certificates.names, &binds, files, found);
+                let doubts = certificates.revocation_doubts(now);
+                found.extend(doubts.map(|doubt| (Level::Problem, format!("tls.{name}.crl: {doubt}"))));
             }
             Err(errors) => found.extend(
                 errors.iter().map(|error| (Level::Problem, format!("tls.{name}.{}: {error}", error.key))),
@@ -32,7 +34,7 @@ pub(super) fn look(config: &Config, now: Wall, files: &dyn ConfigSource, found: 
 
 fn time(name: &str, certificates: &Certificates, now: Wall, found: &mut Found) {
     let validity = certificates.validity;
-    let days = validity.not_after.0.saturating_sub(now.0) / DAY_MS;
+    let days = validity.not_after.0.saturating_sub(now.0) / 1000 / DAY.as_secs();
     let renew = "renew it; a new file is taken over by itself";
     found.push(if now < validity.not_before {
         (Level::Problem, format!("certificate {name}: has not begun: is the clock right?"))

@@ -2,12 +2,13 @@
 
 use serde::Deserialize;
 
-use super::{AskGateway, DAY_S, Found, Level, RATE_SINCE_S};
+use super::{AskGateway, Found, Level, RATE_SINCE_S};
 use crate::config::Config;
 use crate::config::uplink::Uplink;
 use crate::documents::UplinkStatus;
+use crate::units::DAY;
 
-const MONTH_S: u64 = 30 * DAY_S;
+const MONTH_S: u64 = 30 * DAY.as_secs();
 /// IPv4 and TCP headers of a packet and of its acknowledgement.
 const PACKET_BYTES: u64 = 2 * 52;
 const PACKET_PAYLOAD_BYTES: u64 = 1400;

@@ -33,6 +33,8 @@ cases! { matrix:
     a_reload_tags_topics_that_are_known_already,
     a_new_authority_ends_the_old_ones_clients,
     revoked_certificates_leave_and_stay_out,
+    revocation_lists_are_checked_for_signature_and_dates,
+    a_revoked_intermediate_in_client_ca_signs_for_nobody,
     each_role_opens_its_routes_and_those_below,
     files_are_private_whatever_the_umask,
     a_unix_listener_has_its_own_mode_and_group,
@@ -40,6 +42,7 @@ cases! { matrix:
 
 cases! { doors:
     foreign_pages_get_nothing_from_the_browser,
+    a_foreign_page_gets_past_a_websocket_only_with_a_password,
     a_real_browser_lends_its_login_to_listed_pages_only,
     a_proxy_does_not_make_strangers_local,
     http_1_1_needs_one_host,
@@ -69,4 +72,14 @@ cases! { crowds:
     at_connections_max_every_protocol_tells_the_reason,
     the_soft_limit_of_descriptors_is_raised,
     out_of_descriptors_the_store_and_the_operator_go_on,
+}
+
+cases! { hardships:
+    consumed_messages_push_no_waiting_ones_out_of_memory,
+    a_start_four_years_ahead_deletes_no_reading,
+    a_full_disk_drops_the_oldest_and_leaves_no_hole,
+    a_delivered_backlog_gives_its_room_back,
+    a_bystander_overtakes_a_burst_into_a_wide_fanout,
+    a_count_over_two_thousand_series_ends,
+    a_lone_sensor_does_not_pay_for_an_earlier_burst,
 }

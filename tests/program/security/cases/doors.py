@@ -1,5 +1,6 @@
 """Indirect ways in: web pages, proxies, dead letters, TLS tickets; lockouts; and what the audit log tells."""
 
+import contextlib
 import http.server
 import json
 import os
@@ -34,6 +35,22 @@ def foreign_pages_get_nothing_from_the_browser(gateway):
     for headers, expected in [({"Origin": "https://board.test"}, [200, 101, 101]), (FOREIGN, [403, 403, 403])]:
         sockets = [upgrade(link, headers) for link in [dial("ws"), dial("wss", certificate="ann")]]
         same([Http("ann").status(headers=headers), *sockets], expected)
+
+
+def a_foreign_page_gets_past_a_websocket_only_with_a_password(gateway):
+    gateway.users("ann").start()
+    remembered = FOREIGN | Http("ann").headers
+    assert Mqtt(way="ws", headers=remembered).code >= 0x80, "the browser's login counts for nothing"
+    dashboard, waiting = Mqtt("ann", way="ws", headers=FOREIGN), dial("ws")
+    same((dashboard.code, upgrade(waiting, FOREIGN)), (0, 101))
+    assert "any web page" in gateway.verb("check-config")
+    gateway.set("listener.ws", allow_anonymous=True).write()
+    assert "any web page" not in gateway.verb("reload")
+    with contextlib.suppress(*CLOSED):
+        waiting.sendall(b"\x82\x8e\0\0\0\0" + b"\x10\x0c\0\4MQTT\4\2\0\0\0\0")
+        assert b"\x20\2\0\0" not in waiting.recv(100), "a page that waited for the reload got in"
+    assert dashboard.lives()
+    assert "any web page" not in gateway.set("listener.ws", allow_anonymous=False, origins=["*"]).reload()
 
 
 PAGE = """<form method=post target=_blank action="http://GATEWAY/api/v1/publish?topic=form"></form>

@@ -221,10 +221,11 @@ class Mqtt:
     """MQTT 5, or 3.1.1 for a CONNECT alone. `code` is CONNACK's."""
 
     def __init__(self, user=None, password=None, way="mqtt", client="", keep=False, version=5, wait=True, will=None, **options):
+        headers = options.pop("headers", None)
         self.link, self.framed = options.get("link") or dial(way, **options), way.startswith("ws")
         self.inbox = []
         if self.framed:
-            same(upgrade(self.link), 101)
+            same(upgrade(self.link, headers), 101)
         flags = (0xC0 if user else 0) | (0 if keep else 2) | (0x24 if will else 0)
         properties = b"" if version < 5 else b"\x05\x11\0\0\x0e\x10" if keep else b"\0"
         last_words = b"\0" + string(will) + string("gone") if will else b""

@@ -2,7 +2,9 @@
 
 import json
 import os
+import re
 import stat
+import subprocess
 from pathlib import Path
 
 import pika
@@ -169,6 +171,49 @@ def revoked_certificates_leave_and_stay_out(gateway):
     authority.run("-gencrl -out list.pem")
     gateway.reload()
     same(enter("mqtts", certificate="pump"), None)
+
+
+def revocation_lists_are_checked_for_signature_and_dates(gateway):
+    Authority().run("-gencrl -out former.pem")
+    Authority("elsewhere").run("-gencrl -out unknown.pem")
+    authority = plant(gateway)
+    authority.run("-revoke boiler.pem")
+    authority.run("-gencrl -out current.pem")
+    for name, year in [("old", 2020), ("early", 2090)]:
+        authority.run(f"-gencrl -crl_lastupdate {year}0101000000Z -crl_nextupdate {year}0201000000Z -out {name}.pem")
+
+    def use(*names):
+        return gateway.file("tls.server", "crl", "".join(Path(f"{name}.pem").read_text() for name in names))
+
+    def doubts():
+        said = subprocess.run(gateway.command("doctor"), capture_output=True, text=True).stdout
+        return re.findall(r"PROBLEM.*revocation list of (.*?):", said)
+
+    use("old").start(["env", "GATEWAYD_CLOCK=trusted"]).logged("WARN", "CN=ca is overdue")
+    for names, expected in [
+        (["old"], ["CN=ca is overdue"]),
+        (["early"], ["CN=ca is dated in the future"]),
+        (["current", "unknown"], ["CN=elsewhere applies without a check of its signature"]),
+        (["current", "old"], []),
+    ]:
+        use(*names).reload()
+        same(doubts(), expected)
+        assert enter("mqtts", certificate="pump") and not enter("mqtts", certificate="boiler"), names
+    assert "signature does not fit CN=ca" in use("former").verb("reload", status=78)
+    same(enter("mqtts", certificate="boiler"), None, "the last good list stays")
+
+
+def a_revoked_intermediate_in_client_ca_signs_for_nobody(gateway):
+    root, branch = plant(gateway), Authority("branch")
+    Path("authority.ext").write_text("basicConstraints=CA:TRUE")
+    root.issue("branch", "-extfile authority.ext")
+    branch.issue("valve")
+    gateway.file("tls.server", "client_ca", Path("ca.pem").read_text() + Path("branch.pem").read_text()).start()
+    valve = enter("mqtts", certificate="valve")
+    root.run("-revoke branch.pem")
+    root.run("-gencrl -out list.pem")
+    gateway.set("tls.server", crl=os.path.abspath("list.pem")).reload()
+    assert not valve.lives() and not enter("mqtts", certificate="valve") and enter("mqtts", certificate="pump")
 
 
 ROUTES = {
