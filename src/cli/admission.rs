@@ -15,7 +15,7 @@ pub(super) const BAN: Verb = Verb {
     verbs: &[
         Verb {
             name: "ls",
-            summary: "List the bans in force",
+            summary: "List bans",
             arguments: &[JSON],
             asks: Some(Operation::Bans),
             show: Some(Show::Columns(&["address", "name", "remaining_s"])),
@@ -23,7 +23,7 @@ pub(super) const BAN: Verb = Verb {
         },
         Verb {
             name: "add",
-            summary: "Disconnect a user or an address and keep it out",
+            summary: "Disconnect and ban a user or address",
             arguments: &[
                 ADDRESS,
                 WHO,
@@ -51,7 +51,7 @@ pub(super) const BAN: Verb = Verb {
 
 pub(super) const UNLOCK: Verb = Verb {
     name: "unlock",
-    summary: "Lift a user's lockouts after too many wrong passwords",
+    summary: "Lift a user's lockouts",
     arguments: &[Argument { name: "NAME", kind: Kind::Word, summary: "Name of the user" }],
     asks: Some(Operation::UnlockUser),
     show: Some(Show::Count("lifted", "lifted # lockouts")),
@@ -60,7 +60,7 @@ pub(super) const UNLOCK: Verb = Verb {
 
 pub(super) const RELEASE: Verb = Verb {
     name: "release",
-    summary: "Disconnect a client; the next user to connect with its identifier gets its session",
+    summary: "Disconnect a client and free its session for another user",
     arguments: &[Argument { name: "CLIENT", kind: Kind::Word, summary: "Client identifier" }],
     asks: Some(Operation::ReleaseSession),
     show: Some(Show::Count("lifted", "released # session")),

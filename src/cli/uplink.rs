@@ -22,20 +22,20 @@ pub(super) const UPLINK: Verb = Verb {
     name: "uplink",
     summary: "Look at uplinks and bridges, pause them, test them",
     verbs: &[
-        verb("ls", List, "List each with its state, its spool and what to do", &[JSON]),
-        verb("pause", Pause, "Disconnect and keep spooling, also across restarts", &[NAME, JSON]),
+        verb("ls", List, "List uplinks and bridges", &[JSON]),
+        verb("pause", Pause, "Disconnect and keep spooling, across restarts", &[NAME, JSON]),
         verb("resume", Resume, "End a pause", &[NAME, JSON]),
         verb(
             "flush",
             Flush,
-            "Connect and send now, without waiting for back-off or batches",
+            "Send now, skipping back-off and batch waits",
             &[
                 NAME,
                 Argument { name: "parked", kind: Kind::Flag, summary: "Send the parked messages again too" },
                 JSON,
             ],
         ),
-        verb("test", Test, "Try name, TCP, TLS, login and exchange, and say which fails", &[NAME, JSON]),
+        verb("test", Test, "Test DNS, TCP, TLS, login and exchange", &[NAME, JSON]),
     ],
     ..VERB
 };
@@ -43,7 +43,7 @@ pub(super) const UPLINK: Verb = Verb {
 pub(super) const REPLAY: Verb = verb(
     "replay",
     Replay,
-    "Send stored readings through an uplink again, marked, with the same identifiers each time",
+    "Resend stored readings through an uplink",
     &[
         Argument { name: "COLLECTION", kind: Kind::Word, summary: "Name of the collection" },
         Argument { name: "uplink", kind: Kind::Required, summary: "The uplink or bridge that sends them" },

@@ -137,11 +137,11 @@ const LOSS_COLUMNS: &[&str] = &[
 ];
 const LOSSES: Verb = Verb {
     name: "losses",
-    summary: "See what was dropped, and acknowledge it",
+    summary: "List and acknowledge message losses",
     verbs: &[
         Verb {
             name: "ls",
-            summary: "List the loss receipts",
+            summary: "List loss receipts",
             arguments: &[JSON],
             asks: Some(Operation::Losses),
             show: Some(Show::Columns(LOSS_COLUMNS)),
@@ -149,7 +149,7 @@ const LOSSES: Verb = Verb {
         },
         Verb {
             name: "ack",
-            summary: "Acknowledge losses, so that monitoring stops reporting them",
+            summary: "Clear the loss alarm; receipts stay",
             arguments: &[Argument { name: "queue", kind: Kind::Text, summary: "Only those of this queue" }],
             asks: Some(Operation::AcknowledgeLosses),
             show: Some(Show::Count("acknowledged", "acknowledged the loss of # messages")),
@@ -163,7 +163,7 @@ pub(super) static VERBS: &[Verb] = &[
     Verb { name: "run", summary: "Run the gateway (the default)", arguments: &[], ..VERB },
     Verb {
         name: "check-config",
-        summary: "Say what is wrong with the configuration and the files it names",
+        summary: "Check the configuration and its files",
         arguments: &[Argument {
             name: "show-effective",
             kind: Kind::Flag,
@@ -173,7 +173,7 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "status",
-        summary: "Ask the running gateway how it is",
+        summary: "Show health and counters",
         arguments: &[
             JSON,
             Argument {
@@ -193,17 +193,17 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "doctor",
-        summary: "Say what is wrong, or soon will be, and what to do: clock, disk, write rate, certificates, file modes, routes, rights, losses",
+        summary: "Diagnose problems and suggest fixes",
         asks: Some(Operation::Status),
         ..VERB
     },
     Verb {
         name: "queue",
-        summary: "Look into queues and sessions, and empty them",
+        summary: "Inspect and purge queues and sessions",
         verbs: &[
             Verb {
                 name: "ls",
-                summary: "List queues, sessions and collections, the fullest first",
+                summary: "List queues, sessions and collections, fullest first",
                 arguments: &[SEARCH, JSON],
                 asks: Some(Operation::Queues),
                 show: Some(Show::Columns(QUEUE_COLUMNS)),
@@ -211,7 +211,7 @@ pub(super) static VERBS: &[Verb] = &[
             },
             Verb {
                 name: "peek",
-                summary: "Show the oldest messages that wait, without taking them",
+                summary: "Show the oldest messages without consuming them",
                 arguments: &[
                     QUEUE,
                     QUEUE_KIND,
@@ -228,7 +228,7 @@ pub(super) static VERBS: &[Verb] = &[
             },
             Verb {
                 name: "purge",
-                summary: "Drop the messages that wait; what is in flight stays",
+                summary: "Durably drop all messages not in flight",
                 arguments: &[QUEUE, QUEUE_KIND],
                 asks: Some(Operation::PurgeQueue),
                 show: Some(Show::Count("purged", "purged # messages")),
@@ -242,7 +242,7 @@ pub(super) static VERBS: &[Verb] = &[
     LOSSES,
     Verb {
         name: "trace",
-        summary: "Say where messages of a topic go, step by step with counts and examples, and what to change",
+        summary: "Show where a topic's messages go",
         arguments: &[
             Argument { name: "TOPIC", kind: Kind::Word, summary: "Topic name, without wildcards" },
             JSON,
@@ -254,11 +254,11 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "client",
-        summary: "See who is connected, and end connections",
+        summary: "List and disconnect clients",
         verbs: &[
             Verb {
                 name: "ls",
-                summary: "List the clients that are connected",
+                summary: "List connected clients",
                 arguments: &[SEARCH, JSON],
                 asks: Some(Operation::Clients),
                 show: Some(Show::Columns(CLIENT_COLUMNS)),
@@ -267,7 +267,7 @@ pub(super) static VERBS: &[Verb] = &[
             super::admission::RELEASE,
             Verb {
                 name: "kick",
-                summary: "End the connections of a client; its session stays",
+                summary: "Disconnect a client; its session stays",
                 arguments: &[Argument {
                     name: "CLIENT",
                     kind: Kind::Word,
@@ -282,13 +282,13 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "reload",
-        summary: "Have the running gateway read its configuration anew: all of it or, when something is wrong, nothing",
+        summary: "Reload the configuration, all or nothing",
         asks: Some(Operation::Reload),
         ..VERB
     },
     Verb {
         name: "query",
-        summary: "Show readings of a collection, or what is made of them",
+        summary: "Query or aggregate readings",
         arguments: &[
             COLLECTION,
             SINCE,
@@ -298,7 +298,7 @@ pub(super) static VERBS: &[Verb] = &[
             Argument {
                 name: "every",
                 kind: Kind::Text,
-                summary: "Aggregate for each stretch of this length: 1m",
+                summary: "Aggregate for each window of this length: 1m",
             },
             Argument {
                 name: "agg",
@@ -334,7 +334,7 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "tail",
-        summary: "Follow the readings of a collection, or the messages of topics, as they come",
+        summary: "Follow readings or messages live",
         arguments: &[
             Argument {
                 name: "COLLECTION|TOPIC",
@@ -349,7 +349,7 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "export",
-        summary: "Write the readings of a collection out",
+        summary: "Export readings",
         arguments: &[
             COLLECTION,
             SINCE,
@@ -371,7 +371,7 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "delete",
-        summary: "Delete readings of a collection by time or topic",
+        summary: "Delete readings by time or topic",
         arguments: &[
             COLLECTION,
             SINCE,
@@ -385,12 +385,12 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "storage",
-        summary: "Look after what is stored",
+        summary: "Inspect, verify and repair the state folder",
         arguments: &[],
         verbs: &[
             Verb {
                 name: "usage",
-                summary: "What collections hold and cost",
+                summary: "List collections and their sizes",
                 arguments: &[
                     Argument {
                         name: "collection",
@@ -402,27 +402,15 @@ pub(super) static VERBS: &[Verb] = &[
                 asks: Some(Operation::Collections),
                 ..VERB
             },
-            Verb {
-                name: "verify",
-                summary: "Read everything that is stored, and say what does not verify; changes nothing",
-                ..VERB
-            },
-            Verb {
-                name: "repair",
-                summary: "Set aside what is damaged and keep what is whole, as a start does; for a stopped gateway",
-                ..VERB
-            },
-            Verb {
-                name: "compact",
-                summary: "Give back room that files take and do not need; for a stopped gateway",
-                ..VERB
-            },
+            Verb { name: "verify", summary: "Verify all checksums, changing nothing", ..VERB },
+            Verb { name: "repair", summary: "Salvage a stopped gateway's damaged files", ..VERB },
+            Verb { name: "compact", summary: "Shrink a stopped gateway's files", ..VERB },
         ],
         ..VERB
     },
     Verb {
         name: "backup",
-        summary: "Copy everything that the gateway keeps into one file, while it runs or is stopped",
+        summary: "Back up the state into one file",
         arguments: &[Argument {
             name: "FILE",
             kind: Kind::Word,
@@ -433,7 +421,7 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "restore",
-        summary: "Make the state folder of a backup; for a stopped gateway",
+        summary: "Restore a stopped gateway from a backup",
         arguments: &[
             Argument { name: "FILE", kind: Kind::Word, summary: "The backup; - for standard input" },
             Argument {
@@ -451,7 +439,7 @@ pub(super) static VERBS: &[Verb] = &[
         arguments: &[],
         verbs: &[Verb {
             name: "test",
-            summary: "Say what the routes make of a message, without a gateway",
+            summary: "Show the readings that a message would become",
             arguments: &[
                 Argument { name: "topic", kind: Kind::Required, summary: "Topic of the message" },
                 Argument { name: "payload", kind: Kind::Required, summary: "Its payload" },
@@ -466,7 +454,7 @@ pub(super) static VERBS: &[Verb] = &[
         summary: "Try access rules",
         verbs: &[Verb {
             name: "test",
-            summary: "Say what the rules allow a client, without a gateway",
+            summary: "Show what the ACL allows a client",
             arguments: &[
                 Argument { name: "user", kind: Kind::Text, summary: "Its user name [default: none]" },
                 Argument {
@@ -491,11 +479,11 @@ pub(super) static VERBS: &[Verb] = &[
     },
     Verb {
         name: "import",
-        summary: "Take over what another broker was told",
+        summary: "Migrate from Mosquitto",
         verbs: &[
             Verb {
                 name: "mosquitto",
-                summary: "Make a gateway.toml of a mosquitto.conf, and say what has no counterpart",
+                summary: "Convert a mosquitto.conf",
                 arguments: &[
                     Argument {
                         name: "source",
@@ -512,7 +500,7 @@ pub(super) static VERBS: &[Verb] = &[
             },
             Verb {
                 name: "mosquitto-db",
-                summary: "Bring Mosquitto's retained messages and sessions into a stopped gateway",
+                summary: "Import retained messages and sessions into a stopped gateway",
                 arguments: &[Argument { name: "FILE", kind: Kind::Word, summary: "Its mosquitto.db" }],
                 ..VERB
             },
@@ -522,29 +510,34 @@ pub(super) static VERBS: &[Verb] = &[
     super::admission::BAN,
     Verb {
         name: "user",
-        summary: "Change who may log in",
+        summary: "Manage users and passwords",
         arguments: &[],
         verbs: &[
             Verb {
                 name: "add",
-                summary: "Add a user",
+                summary: "Add a user; needs a reload",
                 arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
                 ..VERB
             },
             Verb {
                 name: "passwd",
-                summary: "Change a user's password",
+                summary: "Change a password; needs a reload",
                 arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
                 ..VERB
             },
             super::admission::UNLOCK,
-            Verb { name: "rm", summary: "Remove a user", arguments: &[USER_NAME, PASSWORD_FILE], ..VERB },
+            Verb {
+                name: "rm",
+                summary: "Remove a user; needs a reload",
+                arguments: &[USER_NAME, PASSWORD_FILE],
+                ..VERB
+            },
         ],
         ..VERB
     },
     Verb {
         name: "manual",
-        summary: "Write manual pages into a folder: one for each verb, and gateway.toml(5)",
+        summary: "Write the manual pages",
         arguments: &[Argument {
             name: "FOLDER",
             kind: Kind::Word,
@@ -552,10 +545,10 @@ pub(super) static VERBS: &[Verb] = &[
         }],
         ..VERB
     },
-    Verb { name: "openapi", summary: "Print the OpenAPI description of the HTTP API", ..VERB },
+    Verb { name: "openapi", summary: "Describe the HTTP API", ..VERB },
     Verb {
         name: "completions",
-        summary: "Print the completions of a shell",
+        summary: "Print shell completions",
         arguments: &[Argument { name: "SHELL", kind: Kind::OneOf(&SHELLS), summary: "Which shell" }],
         ..VERB
     },

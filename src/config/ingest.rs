@@ -52,30 +52,28 @@ const TIME_FORMAT: Words<TimeFormat> = Words(&[
 
 keys! {
     for Route(name) {
-        /// Messages on these topics become readings. A `+` can have a name, which becomes a tag:
-        /// `"sensors/+site/+room/temp"`.
+        /// Topic filters. A named `+` becomes a tag: `"sensors/+site/temp"`.
         filters as "topics": Vec<Filter> = Vec::new(), Required(List(FILTER), "a list such as [\"sensors/#\"]");
-        /// The collection of the readings. If not written, it has the name of the route.
+        /// Target collection; by default the route's name.
         collection: String = "NAME".to_owned(), NAME;
-        /// Tags made of named levels or groups: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
+        /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
         tags: BTreeMap<String, String> = BTreeMap::new(), Labels;
-        /// Its named groups `(?P<name>...)` are matched against the topic and become tags too.
+        /// Regular expression whose groups `(?P<name>...)` become tags.
         topic_regex: Option<Pattern> = None,
             OrEmpty(Text("a regular expression", parse_pattern, |pattern| pattern.as_str().to_owned()), "none");
-        /// With `"ack"` a reading is on flash before it is acknowledged. With an interval such as `"5s"` no
-        /// acknowledgement waits, and a power cut may lose the readings of one interval.
+        /// Sync before each acknowledgement, or at an interval that a power cut may lose.
         durability: Durability = Durability::Ack, DURABILITY;
-        /// The format of the payloads. One that cannot be read is kept whole and counted in the error lane.
+        /// Payload format.
         format: PayloadFormat = PayloadFormat::Json, FORMAT;
-        /// The names of the columns of CSV. If empty, the first line of each payload has them.
+        /// CSV column names, if payloads have no header line.
         columns: Vec<String> = Vec::new(), List(TEXT);
-        /// An array whose elements become a reading each; `"payload"` if the payload is the array.
+        /// Array field to split into readings; `"payload"` for a top-level array.
         each: Option<Path> = None, OrEmpty(FIELD, "none");
-        /// The field with the reading's time, or several of which the first found counts. If empty, arrival counts.
+        /// Timestamp fields; the first found replaces the arrival time.
         time: Vec<Path> = Vec::new(), List(FIELD);
-        /// How that time is written. With `"auto"` the size of a number tells its unit.
+        /// Timestamp format.
         time_format: TimeFormat = TimeFormat::Auto, TIME_FORMAT;
-        /// The zone of dates without an offset, such as `"Europe/Berlin"`.
+        /// Zone of timestamps without an offset: `"Europe/Berlin"`.
         time_zone: Zone = Zone { name: "local".to_owned(), rules: zone::local() }, ZONE;
     }
 }
@@ -84,11 +82,11 @@ table! {
     /// `[collection.NAME]`.
     #[derive(Copy)]
     pub struct Collection {
-        /// Older readings are deleted.
-        retention: Option<Duration> = Some(30 * DAY), OrEmpty(Time(MINUTE, 36_525 * DAY), "for ever");
-        /// Bytes of compressed readings.
+        /// Maximum age.
+        retention: Option<Duration> = Some(30 * DAY), OrEmpty(Time(MINUTE, 36_525 * DAY), "unlimited");
+        /// Compressed size.
         bytes_max: u64 = 256 * MIB, Size(64 * KIB, TIB);
-        /// Topics, with their tags, that have a series of their own. Further ones share one series.
+        /// Distinct series; further topics share one.
         series_max: u32 = 2000, Count(1, 1_000_000);
     }
 }

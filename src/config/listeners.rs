@@ -19,30 +19,27 @@ const BUILT_IN: [(ListenerKind, u16); 3] =
 table! {
     /// `[listener.NAME]`: one address that is served.
     pub struct Listener(name) {
-        /// Whether the listener is served.
+        /// Opens the listener.
         enabled: bool = true, Flag;
-        /// The protocol: MQTT 3.1, 3.1.1 and 5; MQTT over WebSocket at `/mqtt`; AMQP; the HTTP API.
+        /// Protocol; `ws` is MQTT over WebSocket at `/mqtt`.
         kind: ListenerKind = ListenerKind::Mqtt, Required(Words(&KINDS), "\"mqtt\" or another kind");
-        /// `"[::]:1883"` is every address of the machine, `"unix:/path"` a Unix socket. Beyond loopback
-        /// clients must log in, unless `allow_anonymous = true` is written.
+        /// Address and port: `"[::]:1883"` for all interfaces, `"unix:/path"` for a Unix socket.
         bind: Bind = Bind::loopback(0), Required(Text(AN_ADDRESS, Bind::parse, Bind::to_string), AN_ADDRESS);
-        /// Whether clients without a user name get in. If not written, it is true on loopback while there is no
-        /// `password_file`, else false.
+        /// Admits clients without a login. If unset, true only on loopback without a `password_file`.
         allow_anonymous: bool = false, Flag;
-        /// The product that AMQP 1.0 clients are told. RabbitMQ's own libraries connect only to `"rabbitmq"`.
+        /// Product name sent over AMQP 1.0. RabbitMQ's libraries need `"rabbitmq"`.
         announces_rabbitmq as "announce": bool = false, Words(&[("gatewayd", false), ("rabbitmq", true)]);
-        /// The `[tls.NAME]` table with the listener's certificate.
+        /// Its `[tls.NAME]` table.
         tls: Option<String> = None, OrEmpty(NAME, "no TLS");
-        /// Whether clients show a certificate that the table's `client_ca` has signed.
+        /// Asks for a client certificate.
         client_cert: ClientCert = ClientCert::None, Words(&CLIENT_CERTS);
-        /// The name in a client's certificate that is its user name, in place of a password. `cn` is the subject's
-        /// common name, `san` the first DNS name, e-mail address or URI of the alternative names.
+        /// Certificate field that replaces the login; `san` is the first DNS name, e-mail address or URI.
         username_from_cert: UsernameFromCert = UsernameFromCert::Cn, Words(&USERNAMES_FROM_CERT);
-        /// Permissions of a Unix socket.
+        /// Unix socket permissions.
         mode: u32 = 0o660, Text("octal digits such as \"0660\"", parse_mode, |mode| format!("{mode:04o}"));
-        /// The group of a Unix socket.
+        /// Unix socket group.
         group: Option<String> = None, OrEmpty(TEXT, "the gateway's own");
-        /// Web pages that may use an `http` or `ws` listener.
+        /// Web origins allowed on `http` and `ws` listeners.
         origins: Vec<String> = Vec::new(), List(Text("\"https://HOST[:PORT]\" or \"*\"", parse_origin, String::clone));
     }
 }
@@ -50,18 +47,17 @@ table! {
 table! {
     /// `[tls.NAME]`: PEM files.
     pub struct TlsFiles {
-        /// The gateway's certificate, with those between it and the root. A table with `ca` that no listener
-        /// names may leave out `cert` and `key`.
+        /// Certificate chain; optional for uplinks.
         cert: PathBuf = PathBuf::new(), FilePath;
-        /// Its private key: RSA, ECDSA or Ed25519. Only owner and group may read the file (`chmod 640`).
+        /// Its unencrypted private key (`chmod 640`).
         key: PathBuf = PathBuf::new(), FilePath;
-        /// The authorities that sign clients' certificates, and self-signed certificates of single devices.
+        /// CAs of client certificates, and self-signed device certificates.
         client_ca: Option<PathBuf> = None, OrEmpty(FilePath, "none");
-        /// Revocation lists of these authorities.
+        /// Their revocation lists: several in PEM, or one in DER.
         crl: Option<PathBuf> = None, OrEmpty(FilePath, "none");
-        /// The authorities that sign the certificate of an uplink's or a bridge's far end.
-        ca: Option<PathBuf> = None, OrEmpty(FilePath, "those of the system");
-        /// The oldest version of TLS that a listener speaks.
+        /// CAs for uplinks and bridges.
+        ca: Option<PathBuf> = None, OrEmpty(FilePath, "system roots");
+        /// A listener's lowest TLS version.
         version_min: TlsVersion = TlsVersion::V1_2, Words(&[("1.2", TlsVersion::V1_2), ("1.3", TlsVersion::V1_3)]);
     }
 }

@@ -29,37 +29,33 @@ pub const EXPIRIES: Time = Time(Duration::ZERO, DAY.saturating_mul(49_710));
 sections! {
     /// Everything that an operator may set, checked as a whole.
     pub struct Config {
-        /// The identity of this gateway.
+        /// The gateway's identity.
         gateway as "gateway": Identity;
-        /// A table for each address that is served. The listeners `mqtt` (127.0.0.1:1883), `amqp` (127.0.0.1:5672) and
-        /// `http` (127.0.0.1:8380) exist unless they say `enabled = false`. Any other needs `kind` and `bind`.
+        /// The listeners `mqtt` (127.0.0.1:1883), `amqp` (127.0.0.1:5672) and `http` (127.0.0.1:8380) are predefined.
         listeners as "listener": Vec<Listener>;
-        /// Certificates, in PEM files that are read again when they change. `tls = "NAME"` refers to a table.
+        /// Paths of PEM files, reloaded when they change.
         tls as "tls": BTreeMap<String, TlsFiles>;
         /// Users and their rights.
         auth as "auth": Auth;
-        /// Bounds of the whole gateway.
+        /// Gateway-wide limits.
         limits as "limits": Limits;
-        /// Bounds of queues, in memory and on flash alike. `[queue.default]` is for all queues, `[queue.session]` for
-        /// MQTT sessions (4096 messages, 16MiB), `[queue.alarms]` for one queue or client, `[queue."big*"]` for a
-        /// pattern. A table takes the keys that it leaves out from `[queue.default]`.
+        /// Queue limits, in memory and on flash alike. NAME is `default`, `session` (MQTT sessions: 4096 messages,
+        /// 16MiB), a queue or client, or a pattern such as `"big*"`. Unset keys come from `default`.
         queues as "queue": QueueClasses;
-        /// Where state lives and what it may cost.
+        /// State on flash.
         storage as "storage": Storage;
-        /// Routes turn messages into readings of a collection. A JSON object becomes the reading's fields, any other
-        /// body its field `payload`. The route `readings` takes `sensors/#`; it exists while no route is written, or
-        /// while its header is. `gatewayd ingest test` tries a route.
+        /// Routes store messages as readings. The built-in route `readings` takes `sensors/#`; beside other routes it
+        /// needs the header `[ingest.readings]`.
         routes as "ingest": Vec<Route>;
-        /// How long and how much of a collection is kept. The oldest readings go first.
+        /// Collection limits. The oldest readings go first.
         collections as "collection": BTreeMap<String, Collection>;
-        /// An uplink forwards messages to an AMQP broker through a durable spool, and deletes each when the far end has
-        /// confirmed it. `gatewayd uplink test NAME` tries the connection.
+        /// Forwards messages to a remote AMQP broker through a durable spool.
         uplinks as "uplink": BTreeMap<String, Uplink>;
-        /// Between this gateway's own protocols.
+        /// Routing between local protocols.
         crossing as "bridge": Crossing;
-        /// A bridge is an uplink to an MQTT broker, with topics in both directions.
+        /// A two-way uplink to an MQTT broker.
         bridges as "bridge": BTreeMap<String, Bridge>;
-        /// The log, on standard error.
+        /// Logging to standard error.
         log as "log": Log;
     }
 }
@@ -77,41 +73,41 @@ pub(super) const CHECKS: &[fn(&mut Config, &mut Findings)] = &[
 table! {
     /// `[gateway]`.
     pub struct Identity {
-        /// The name in `gatewayd status`, `$SYS/gateway/id` and metrics. `"auto"` is derived from the machine
-        /// identifier, so a new host name changes nothing.
+        /// Name in `status`, `$SYS/gateway/id` and metrics. `"auto"` derives it from the machine ID, not the host name.
         id: GatewayId = GatewayId::Auto, Text("\"auto\" or a name", GatewayId::parse, GatewayId::show);
-        /// Your own words about the site.
+        /// Free-form site labels.
         labels: BTreeMap<String, String> = BTreeMap::from([("site".to_owned(), String::new())]), Labels;
+        /// Adds the arrival time as `timestamp_in_ms` to AMQP 0-9-1 and MQTT 5 deliveries.
+        timestamp_header: bool = false, Flag;
     }
 }
 
 table! {
     /// `[auth]`.
     pub struct Auth {
-        /// A password file in Mosquitto's format. `gatewayd user add NAME` writes it.
+        /// Mosquitto password file; `gatewayd user add` writes it.
         password_file: Option<PathBuf> = None, OrEmpty(FilePath, "no users");
-        /// An ACL file in Mosquitto's format, with `queue` and `exchange` lines for AMQP. An empty file allows nothing.
+        /// Mosquitto ACL file; an empty one allows nothing.
         acl_file: Option<PathBuf> = None, OrEmpty(FilePath, "everything is allowed");
-        /// A wrong password is answered after this time.
+        /// Delay after a wrong password.
         failed_delay: Duration = SECOND, Time(Duration::ZERO, 5 * SECOND);
-        /// After so many wrong passwords a user name is locked out for the address that they came from; after ten
-        /// times as many where the user has logged in before. 0: never.
+        /// Wrong passwords until a user is locked out at that address. 0: never.
         lockout_failures: u32 = 10, Count(0, 1_000_000);
-        /// How long a lockout lasts.
+        /// Lockout duration.
         lockout_for: Duration = 5 * MINUTE, Time(SECOND, DAY);
-        /// Users with the role of an administrator over HTTP.
+        /// Users with the admin role.
         admins: Vec<String> = Vec::new(), List(TEXT);
-        /// Users with the role of an operator over HTTP.
+        /// Users with the operator role.
         operators: Vec<String> = Vec::new(), List(TEXT);
-        /// Users with the role of a viewer over HTTP.
+        /// Users with the viewer role.
         viewers: Vec<String> = Vec::new(), List(TEXT);
-        /// The role of users who are in none of these lists.
+        /// Role of other users.
         default_role: DefaultRole = DefaultRole::Viewer,
             Words(&[("viewer", DefaultRole::Viewer), ("none", DefaultRole::None)]);
-        /// Whether HTTP callers on this machine may administer while there are no users.
+        /// Whether local HTTP callers are admins while there are no users.
         loopback_admin: LoopbackAdmin = LoopbackAdmin::Warn,
             Words(&[("warn", LoopbackAdmin::Warn), ("allow", LoopbackAdmin::Allow), ("deny", LoopbackAdmin::Deny)]);
-        /// A retained message is delivered only while its publisher may still write its topic.
+        /// Delivers a retained message only while its publisher may write the topic.
         check_retain_source: bool = true, Flag;
     }
 }
@@ -119,26 +115,25 @@ table! {
 table! {
     /// `[limits]`.
     pub struct Limits {
-        /// Largest body of one message. A larger one closes the MQTT connection or the AMQP channel; HTTP answers 413.
+        /// Payload size. More closes the MQTT connection or AMQP channel; HTTP answers 413.
         message_bytes_max: u64 = 2 * MIB, MESSAGE_BYTES;
-        /// Connections of MQTT and AMQP clients.
+        /// MQTT and AMQP connections.
         connections_max: u32 = 4096, Count(1, 1_000_000);
-        /// MQTT sessions, connected or not. One more is refused and none is dropped, but offline sessions keep out no
-        /// client with a clean session.
+        /// MQTT sessions; more are refused. Offline sessions never keep clean sessions out.
         sessions_max: u32 = 4096, Count(1, 1_000_000);
-        /// Queues beside the sessions.
+        /// Named queues.
         queues_max: u32 = 10_000, Count(1, 1_000_000);
-        /// A session whose client stays away for longer is removed with its messages. `"0s"`: no bound.
+        /// Lifetime of an offline session and its messages. `"0s"`: unlimited.
         session_expiry_max: Duration = 7 * DAY, EXPIRIES;
-        /// Messages of QoS 1 and 2 sent to one MQTT client and not yet acknowledged.
+        /// Unacknowledged deliveries per MQTT client.
         inflight_max: u16 = 20, Count(1, 65_535);
-        /// An MQTT 5 client that asks for a longer keep-alive, or for none, gets this one. `"0s"`: no bound.
+        /// Imposed on MQTT 5 clients that ask for more, or none. `"0s"`: unlimited.
         keep_alive_max: Duration = Duration::ZERO, Time(Duration::ZERO, 65_535 * SECOND);
         /// Retained messages.
         retained_max: u32 = 10_000, Count(0, 10_000_000);
-        /// Bytes of all retained messages.
+        /// Their total size.
         retained_bytes_max: u64 = 8 * MIB, Size(0, GIB);
-        /// Memory for messages, their places in queues, and buffers, by the gateway's own account.
+        /// Accounted memory for messages, queue entries and buffers.
         memory_max: u64 = 128 * MIB, Size(MIB, 64 * GIB);
     }
 }
@@ -146,24 +141,22 @@ table! {
 table! {
     /// `[storage]`.
     pub struct Storage {
-        /// The only folder that holds state. If not written, it is systemd's `StateDirectory`, else this folder for
-        /// root, else `$XDG_STATE_HOME/gatewayd`.
+        /// State folder. If unset: systemd's `StateDirectory`, else this for root, else `$XDG_STATE_HOME/gatewayd`.
         path: PathBuf = PathBuf::from(STATE_PATH), FilePath;
         // From the smallest size at which redb's file can grow, to where 32 bits no longer address its pages.
-        /// Cap of gateway.journal and gateway.redb, which hold acknowledged messages. The space is reserved at once, so
-        /// a full disk cannot stop them.
+        /// Preallocated size of gateway.journal and gateway.redb (recent messages).
         gateway_bytes_max: u64 = 72 * MIB, Size(17 * MIB, 2 * GIB);
-        /// Cap of backlog.redb, which holds messages that wait long.
+        /// Cap of backlog.redb (long-waiting messages).
         backlog_bytes_max: u64 = 512 * MIB, Size(MIB, TIB);
-        /// Cap of series.redb, which holds readings.
+        /// Cap of series.redb (readings).
         series_bytes_max: u64 = GIB, Size(16 * MIB, TIB);
-        /// Free space of the file system that is left to others.
+        /// Disk space to leave free.
         reserve_free: u64 = 64 * MIB, Size(0, TIB);
-        /// Spares the flash: when more is written, commits widen to at most a second.
-        bytes_per_day_budget: Option<u64> = Some(8 * GIB), OrEmpty(Size(MIB, TIB), "no budget");
-        /// A message that all durable subscribers acknowledge within this time is never written. `"0s"`: write at once.
+        /// Write budget; beyond it, commits are spaced up to a second apart.
+        bytes_per_day_budget: Option<u64> = Some(8 * GIB), OrEmpty(Size(MIB, TIB), "unlimited");
+        /// A message that all durable subscribers acknowledge this quickly is never written.
         elision_window: Duration = Duration::from_millis(10), Time(Duration::ZERO, SECOND);
-        /// `quarantine` sets a damaged file aside, keeps its whole rows and starts. `stop` refuses to start.
+        /// Whether a start salvages a damaged file or fails.
         on_corrupt: OnCorrupt = OnCorrupt::Quarantine,
             Words(&[("quarantine", OnCorrupt::Quarantine), ("stop", OnCorrupt::Stop)]);
     }
@@ -173,11 +166,11 @@ table! {
     /// `[log]`.
     #[derive(Copy)]
     pub struct Log {
-        /// The least severe lines that are written.
+        /// Lowest severity.
         level: LogLevel = LogLevel::Info, Words(&LOG_LEVELS);
         /// `auto` is `journal` under systemd, else `text`.
         format: LogFormat = LogFormat::Auto, Words(&LOG_FORMATS);
-        /// Whether clients that connect and disconnect are logged.
+        /// Logs connects and disconnects.
         connections: bool = true, Flag;
     }
 }

@@ -13,15 +13,14 @@ use crate::units::{KIB, MIB, TIB, show_bytes};
 table! {
     /// Bounds of one queue, in memory and on flash alike.
     pub struct QueueBounds {
-        /// Messages in one queue.
+        /// Queue length.
         messages_max: u64 = 100_000, Count(1, 1_000_000_000);
-        /// Bytes in one queue.
+        /// Queue size.
         bytes_max: u64 = 64 * MIB, Size(KIB, TIB);
-        /// A full queue drops its oldest message and writes a loss receipt, or it rejects the new one.
+        /// Policy when full.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
-        /// Only in `[queue.session]`: an exchange for messages that an MQTT session does not deliver, because the client
-        /// refused them, or they were too large for it, expired, or were dropped for the bound.
+        /// Dead-letter exchange; `[queue.session]` only.
         dead_letter: Option<String> = None, OrEmpty(TEXT, "none");
     }
 }

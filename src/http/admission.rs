@@ -34,28 +34,20 @@ const USER: Parameter = text("name", "A user name; either this or address");
 const NOT_SAVED: (u16, &str) = (503, "The change holds until the next start, but could not be saved");
 
 pub(super) static ROUTES: &[Route] = &[
-    Route {
-        access: Access::Operator,
-        ..json::<Vec<Ban>>(Operation::Bans, BANS, "bans", "The bans in force")
-    },
+    Route { access: Access::Operator, ..json::<Vec<Ban>>(Operation::Bans, BANS, "bans", "List bans") },
     Route {
         method: "POST",
         access: Access::Admin,
         parameters: &[ADDRESS, USER, text("for", "How long, from 1s to 365d [default: 1h]")],
         errors: &[BAD_PARAMETER, (409, "There are too many bans"), NOT_SAVED],
-        ..json::<BanAdded>(
-            Operation::AddBan,
-            BANS,
-            "addBan",
-            "Disconnects a user or an address and keeps it out for a time",
-        )
+        ..json::<BanAdded>(Operation::AddBan, BANS, "addBan", "Disconnect and ban a user or address")
     },
     Route {
         method: "DELETE",
         access: Access::Admin,
         parameters: &[ADDRESS, USER],
         errors: &[BAD_PARAMETER, NOT_FOUND, NOT_SAVED],
-        ..json::<Lifted>(Operation::LiftBan, BANS, "liftBan", "Lifts a ban")
+        ..json::<Lifted>(Operation::LiftBan, BANS, "liftBan", "Lift a ban")
     },
     Route {
         method: "DELETE",
@@ -65,7 +57,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::UnlockUser,
             "/api/v1/users/{user}/lockouts",
             "unlockUser",
-            "Forgets a user's wrong passwords at every address",
+            "Lift a user's lockouts",
         )
     },
     Route {
@@ -76,7 +68,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::ReleaseSession,
             "/api/v1/clients/{client}/user",
             "releaseSession",
-            "Disconnects a client; the next user to connect with its identifier gets its session",
+            "Disconnect a client and free its session for another user",
         )
     },
 ];

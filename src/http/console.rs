@@ -35,7 +35,7 @@ const fn verb(operation: Operation, path: &'static str, name: &'static str, summ
 pub(super) static ROUTES: &[Route] = &[
     Route {
         access: Access::User,
-        ..json::<Caller>(Operation::Caller, "/api/v1/caller", "caller", "The caller's user and role")
+        ..json::<Caller>(Operation::Caller, "/api/v1/caller", "caller", "Show the caller's user and role")
     },
     Route {
         access: Access::Viewer,
@@ -45,7 +45,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::QueueHistory,
             "/api/v1/queues/{queue}/history",
             "queueHistory",
-            "The last hour of a queue or session, minute by minute",
+            "Show the last hour by minute",
         )
     },
     Route {
@@ -56,7 +56,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::LatestReadings,
             "/api/v1/collections/{collection}/latest",
             "latestReadings",
-            "The newest reading of each topic, by topic; 100 rows unless limit says otherwise",
+            "Show each topic's newest reading (100 by default)",
         )
     },
     Route {
@@ -68,12 +68,17 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::AcknowledgeLosses,
             "/api/v1/losses/ack",
             "acknowledgeLosses",
-            "Acknowledges losses, so that monitoring stops reporting them; the receipts stay",
+            "Clear the loss alarm; receipts stay",
         )
     },
     Route {
         access: Access::Operator,
-        ..json::<Vec<Finding>>(Operation::Doctor, "/api/v1/doctor", "doctor", "The findings of doctor")
+        ..json::<Vec<Finding>>(
+            Operation::Doctor,
+            "/api/v1/doctor",
+            "doctor",
+            "Diagnose problems and suggest fixes",
+        )
     },
     Route {
         access: Access::Admin,
@@ -81,7 +86,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::Configuration,
             "/api/v1/config",
             "configuration",
-            "The configuration as it was last loaded, with all defaults",
+            "Show the effective configuration",
         )
     },
     Route {
@@ -90,12 +95,12 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::CheckConfig,
             "/api/v1/config/check",
             "checkConfig",
-            "Checks the configuration files without loading them",
+            "Check the configuration and its files",
         )
     },
     Route {
         parameters: &[TOPIC, text("user", "The client's user"), text("client", "Its client identifier")],
-        ..verb(Operation::TestAcl, "/api/v1/acl/test", "testAcl", "Says what the ACL file allows a client")
+        ..verb(Operation::TestAcl, "/api/v1/acl/test", "testAcl", "Show what the ACL allows a client")
     },
     Route {
         method: "POST",
@@ -105,23 +110,23 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::TestIngest,
             "/api/v1/ingest/test",
             "testIngest",
-            "Says what the ingest routes make of a message",
+            "Show the readings that a message would become",
         )
     },
     Route {
         method: "POST",
         parameters: &[ITERATIONS],
         body: Some("The password"),
-        ..verb(Operation::AddUser, USER, "addUser", "Adds a user to the password file; a reload applies it")
+        ..verb(Operation::AddUser, USER, "addUser", "Add a user; needs a reload")
     },
     Route {
         method: "PUT",
         parameters: &[ITERATIONS],
         body: Some("The password"),
-        ..verb(Operation::ChangePassword, USER, "changePassword", "Changes a password; a reload applies it")
+        ..verb(Operation::ChangePassword, USER, "changePassword", "Change a password; needs a reload")
     },
     Route {
         method: "DELETE",
-        ..verb(Operation::RemoveUser, USER, "removeUser", "Removes a user; a reload applies it")
+        ..verb(Operation::RemoveUser, USER, "removeUser", "Remove a user; needs a reload")
     },
 ];

@@ -227,7 +227,7 @@ static ROUTES: &[Route] = &[
         operation: Operation::Page,
         path: "/",
         name: "page",
-        summary: "The console: readings, queues, clients and health",
+        summary: "The console",
         answer: Answer::Html,
         ..PLAIN
     },
@@ -236,7 +236,7 @@ static ROUTES: &[Route] = &[
         path: "/healthz",
         access: Access::Public,
         name: "health",
-        summary: "Whether the gateway's core turns: 200 as soon as it answers",
+        summary: "Liveness probe",
         answer: Answer::Text,
         ..PLAIN
     },
@@ -245,7 +245,7 @@ static ROUTES: &[Route] = &[
         path: "/readyz",
         access: Access::Public,
         name: "readiness",
-        summary: "Whether acknowledgements go on: 503 while the flash fails",
+        summary: "Readiness probe: 503 while the flash fails",
         answer: Answer::Text,
         errors: &[BAD_PARAMETER, (503, "The flash fails: acknowledgements wait")],
         ..PLAIN
@@ -254,7 +254,7 @@ static ROUTES: &[Route] = &[
         operation: Operation::Metrics,
         path: "/metrics",
         name: "metrics",
-        summary: "Figures in Prometheus' text format",
+        summary: "Prometheus metrics",
         parameters: &[Parameter {
             name: "per",
             kind: Kind::OneOf(&["class", "queue"]),
@@ -268,9 +268,9 @@ static ROUTES: &[Route] = &[
         Operation::Description,
         "/api/v1/openapi.json",
         "description",
-        "This description",
+        "Describe the HTTP API",
     ),
-    json::<documents::Status>(Operation::Status, "/api/v1/status", "status", "How the gateway is"),
+    json::<documents::Status>(Operation::Status, "/api/v1/status", "status", "Show health and counters"),
     Route {
         parameters: &[
             text("kind", "Only this kind; messages is all but collections").of(Kind::OneOf(&[
@@ -288,7 +288,7 @@ static ROUTES: &[Route] = &[
             Operation::Queues,
             "/api/v1/queues",
             "queues",
-            "Queues, sessions and collections, the fullest first",
+            "List queues, sessions and collections, fullest first",
         )
     },
     Route {
@@ -296,7 +296,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/queues/{queue}/messages",
         access: Access::Operator,
         name: "peekQueue",
-        summary: "The oldest messages that wait, without taking them",
+        summary: "Show the oldest messages without consuming them",
         parameters: &[
             QUEUE_KIND,
             Parameter {
@@ -316,7 +316,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/queues/{queue}/messages",
         access: Access::Operator,
         name: "purgeQueue",
-        summary: "Drops the messages that wait; what is in flight stays. Answered when that is on flash",
+        summary: "Durably drop all messages not in flight",
         parameters: &[QUEUE_KIND],
         answer: Answer::Json(documents::Purged::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
@@ -333,7 +333,7 @@ static ROUTES: &[Route] = &[
             Operation::Clients,
             "/api/v1/clients",
             "clients",
-            "The clients that are connected",
+            "List connected clients",
         )
     },
     Route {
@@ -342,24 +342,19 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/clients/{client}",
         access: Access::Operator,
         name: "kickClient",
-        summary: "Ends the connections of this client identifier; its session stays",
+        summary: "Disconnect a client; its session stays",
         answer: Answer::Json(documents::Kicked::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND],
         ..PLAIN
     },
-    json::<Vec<documents::Loss>>(
-        Operation::Losses,
-        "/api/v1/losses",
-        "losses",
-        "Loss receipts: what was dropped, how much, when and why",
-    ),
+    json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts"),
     Route {
         access: Access::Operator,
         ..json::<Vec<documents::Denial>>(
             Operation::Denials,
             "/api/v1/denials",
             "denials",
-            "What clients were not allowed to do",
+            "List recent denials",
         )
     },
     Route {
@@ -368,7 +363,7 @@ static ROUTES: &[Route] = &[
             Operation::AclLines,
             "/api/v1/acl",
             "aclLines",
-            "Lines of the ACL file that nothing was asked about since it was read",
+            "List ACL lines unused since loading",
         )
     },
     Route {
@@ -376,7 +371,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/trace",
         access: Access::Operator,
         name: "trace",
-        summary: "Where messages of a topic go: counts and the last example of each step since it was first asked, and what to change",
+        summary: "Show where a topic's messages go",
         parameters: &[Parameter {
             name: "topic",
             kind: Kind::Text,
@@ -392,7 +387,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/reload",
         access: Access::Admin,
         name: "reload",
-        summary: "Reads the configuration and its files anew and takes them over, as a whole or not at all",
+        summary: "Reload the configuration, all or nothing",
         answer: Answer::Json(documents::Reloaded::SHAPE),
         errors: &[BAD_PARAMETER, (422, "What is wrong, in errors; nothing has changed")],
         ..PLAIN
@@ -402,7 +397,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/backup",
         access: Access::Admin,
         name: "backup",
-        summary: "Everything that the gateway keeps, as one file: all that was acknowledged before the request is in it",
+        summary: "Back up the state into one file",
         answer: Answer::Archive,
         errors: &[BAD_PARAMETER, (409, "A backup is under way")],
         ..PLAIN
@@ -413,7 +408,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/publish",
         access: Access::User,
         name: "publish",
-        summary: "Publishes the body. 200 means what PUBACK means: it is on flash, or no durable queue wants it",
+        summary: "Publish the body; 200 is as durable as PUBACK",
         parameters: &[
             Parameter {
                 name: "topic",
@@ -449,7 +444,7 @@ static ROUTES: &[Route] = &[
         Operation::Collections,
         "/api/v1/collections",
         "collections",
-        "The collections and what they hold",
+        "List collections and their sizes",
     ),
     Route {
         errors: &[BAD_PARAMETER, NOT_FOUND],
@@ -457,7 +452,7 @@ static ROUTES: &[Route] = &[
             Operation::Collection,
             "/api/v1/collections/{collection}",
             "collection",
-            "One collection: its series and its error lane",
+            "Show series and malformed payloads",
         )
     },
     Route {
@@ -465,7 +460,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/collections/{collection}/query",
         access: Access::User,
         name: "queryCollection",
-        summary: "Readings, or what is made of them",
+        summary: "Query or aggregate readings",
         parameters: &[
             SINCE,
             UNTIL,
@@ -512,7 +507,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/collections/{collection}/tail",
         access: Access::User,
         name: "tailCollection",
-        summary: "Readings as they come, a line of JSON each; the answer does not end by itself",
+        summary: "Stream readings as JSON lines",
         parameters: &[TOPIC, WHERE],
         answer: Answer::Readings,
         errors: &[BAD_PARAMETER, NOT_FOUND, (503, "Too many queries at once")],
@@ -523,7 +518,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/tail",
         access: Access::User,
         name: "tailTopic",
-        summary: "Messages as they are published, a line of JSON each; the answer does not end by itself",
+        summary: "Stream messages as JSON lines",
         parameters: &[Parameter {
             name: "topic",
             kind: Kind::Text,
@@ -540,7 +535,7 @@ static ROUTES: &[Route] = &[
         path: "/api/v1/collections/{collection}/readings",
         access: Access::Admin,
         name: "deleteReadings",
-        summary: "Deletes readings by time or topic",
+        summary: "Delete readings by time or topic",
         parameters: &[
             SINCE,
             UNTIL,

@@ -36,21 +36,26 @@ const fn flag(name: &'static str, summary: &'static str) -> Parameter {
 }
 
 pub(super) static ROUTES: &[Route] = &[
-    json::<Vec<UplinkStatus>>(Operation::Uplink(List), "/api/v1/uplinks", "uplinks", "Uplinks and bridges"),
+    json::<Vec<UplinkStatus>>(
+        Operation::Uplink(List),
+        "/api/v1/uplinks",
+        "uplinks",
+        "List uplinks and bridges",
+    ),
     order::<UplinkStatus>(
         Pause,
         "/api/v1/uplinks/{uplink}/pause",
         "pauseUplink",
-        "Disconnects and keeps spooling, also across restarts",
+        "Disconnect and keep spooling, across restarts",
     ),
-    order::<UplinkStatus>(Resume, "/api/v1/uplinks/{uplink}/resume", "resumeUplink", "Ends a pause"),
+    order::<UplinkStatus>(Resume, "/api/v1/uplinks/{uplink}/resume", "resumeUplink", "End a pause"),
     Route {
         parameters: &[flag("parked", "Send the parked messages again too")],
         ..order::<UplinkStatus>(
             Flush,
             "/api/v1/uplinks/{uplink}/flush",
             "flushUplink",
-            "Connects and sends now, without waiting for back-off or batches",
+            "Send now, skipping back-off and batch waits",
         )
     },
     Route {
@@ -59,7 +64,7 @@ pub(super) static ROUTES: &[Route] = &[
             Test,
             "/api/v1/uplinks/{uplink}/test",
             "testUplink",
-            "Tries name, TCP, TLS, login and exchange on a connection of its own",
+            "Test DNS, TCP, TLS, login and exchange",
         )
     },
     Route {
@@ -75,7 +80,7 @@ pub(super) static ROUTES: &[Route] = &[
             Replay,
             "/api/v1/collections/{collection}/replay",
             "replay",
-            "Starts to send stored readings through an uplink again",
+            "Resend stored readings through an uplink",
         )
     },
 ];

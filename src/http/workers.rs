@@ -60,7 +60,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::DeclareQueue,
             "/api/v1/queues/{queue}",
             "declareQueue",
-            "Declares a durable queue and binds it to topics; repeat it to add a filter",
+            "Declare and bind a durable queue",
         )
     },
     Route {
@@ -71,7 +71,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::DeleteQueue,
             "/api/v1/queues/{queue}",
             "deleteQueue",
-            "Deletes a queue with its messages",
+            "Delete a queue and its messages",
         )
     },
     Route {
@@ -83,7 +83,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::TakeFromQueue,
             "/api/v1/queues/{queue}/take",
             "takeFromQueue",
-            "Takes messages under a lease, with long polling",
+            "Lease messages from a queue",
         )
     },
     Route {
@@ -95,20 +95,20 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::TakeByTopic,
             "/api/v1/take",
             "takeByTopic",
-            "Takes messages by topic; they are queued from the user's first request on",
+            "Lease messages by topic filter",
         )
     },
     verdict(
         Operation::Acknowledge,
         "/api/v1/deliveries/{receipts}/ack",
         "acknowledge",
-        "Acknowledges deliveries; answered when that is on flash",
+        "Durably acknowledge deliveries",
     ),
     verdict(
         Operation::Reject,
         "/api/v1/deliveries/{receipts}/reject",
         "reject",
-        "Sends deliveries to the dead-letter queue, or discards them if there is none",
+        "Dead-letter or discard deliveries",
     ),
     Route {
         parameters: &[DELAY],
@@ -116,7 +116,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::Release,
             "/api/v1/deliveries/{receipts}/release",
             "release",
-            "Gives deliveries back to their queue and raises their retry count",
+            "Requeue deliveries",
         )
     },
     Route {
@@ -125,7 +125,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::ExtendLease,
             "/api/v1/deliveries/{receipts}/extend",
             "extendLease",
-            "Begins the lease of deliveries anew",
+            "Renew leases",
         )
     },
 ];

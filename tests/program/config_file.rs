@@ -3,8 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use gatewayd::config::{Config, ConfigSource, SECTIONS, reference};
+use gatewayd::config::{Config, ConfigSource, SECTIONS};
 use gatewayd::units::{parse_bytes, parse_duration};
+
+use crate::config_pages;
 
 /// One text, whatever is asked for.
 struct Text(String);
@@ -20,7 +22,7 @@ impl ConfigSource for Text {
 }
 
 fn shipped() -> String {
-    reference::shipped_file()
+    config_pages::shipped_file()
 }
 
 /// With the `#` in front of each key removed. Prose has a space behind its `#`.
@@ -56,7 +58,8 @@ fn its_lines_fit_a_terminal_and_each_key_is_one() {
 
 #[test]
 fn the_generated_files_are_current() {
-    for (path, text) in [("config/gateway.toml", shipped()), ("docs/configuration.md", reference::markdown())]
+    for (path, text) in
+        [("config/gateway.toml", shipped()), ("docs/configuration.md", config_pages::markdown())]
     {
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &text).unwrap();

@@ -21,6 +21,7 @@ mod collections;
 mod command_line;
 mod config_file;
 mod config_mistakes;
+mod config_pages;
 mod flash;
 mod http;
 mod import;

@@ -66,91 +66,90 @@ macro_rules! uplink_tables {
 
 uplink_tables! {
     both {
-        /// When false, nothing enters the spool or leaves it.
+        /// When false, nothing enters or leaves the spool.
         enabled: bool = true, Flag;
-        /// The far end as its portal shows it. Several URLs are tried in order.
+        /// Broker URLs, tried in order.
         urls as "url": Vec<Url> = Vec::new(), Required(List(UrlForm), "the URL of the far end");
-        /// An uplink speaks AMQP, a bridge MQTT. If not written, an uplink to an Azure host speaks AMQP 1.0.
+        /// AMQP for uplinks, MQTT for bridges. Azure hosts default to AMQP 1.0.
         protocol: Protocol = Protocol::Amqp091, Words(&PROTOCOLS);
-        /// Overrides the user in the URL. May hold `{id}` and labels such as `{site}`.
+        /// User name; expands `{id}` and labels.
         user: Option<String> = None, OrEmpty(TEXT, "the URL's");
-        /// Overrides the password in the URL.
+        /// Password.
         password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
-        /// The `[tls.*]` table with `ca`, and with `cert` and `key` for a client certificate.
-        tls: Option<String> = None, OrEmpty(NAME, "the system's roots");
+        /// Its `[tls.NAME]` table.
+        tls: Option<String> = None, OrEmpty(NAME, "system roots");
         /// Allows a password without TLS beyond loopback.
         insecure: bool = false, Flag;
-        /// With `"ack"` a message is spooled on flash before it is acknowledged. With an interval such as `"5s"` no
-        /// acknowledgement waits, and a power cut may lose the messages of one interval.
+        /// Sync before each acknowledgement, or at an interval that a power cut may lose.
         durability: Durability = Durability::Ack, DURABILITY;
-        /// Messages in the spool.
+        /// Spool length.
         messages_max: u32 = 1_000_000, Count(1, 1_000_000_000);
-        /// Bytes in the spool. All spools and queues share `storage.backlog_bytes_max`.
+        /// Spool size, within the shared `storage.backlog_bytes_max`.
         bytes_max: u64 = 256 * MIB, Size(KIB, TIB);
-        /// A message that has waited for longer is dropped, with a receipt.
-        age_max: Option<Duration> = Some(30 * DAY), OrEmpty(Time(SECOND, 3650 * DAY), "no bound");
-        /// What a full spool does.
+        /// Older messages are dropped.
+        age_max: Option<Duration> = Some(30 * DAY), OrEmpty(Time(SECOND, 3650 * DAY), "unlimited");
+        /// Policy when full.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
-        /// The order of live messages and backlog after an outage.
+        /// Sending order after an outage.
         drain: Drain = Drain::Interleave,
             Words(&[("fifo", Drain::Fifo), ("interleave", Drain::Interleave), ("newest_first", Drain::NewestFirst)]);
-        /// With `"interleave"`, the backlog's share of the messages sent while live ones wait too.
+        /// The backlog's share when interleaving.
         backlog_percent as "backlog_share": u8 = 50, Share;
-        /// What waits becomes backlog if its oldest message is this old when the link comes up.
+        /// On connecting, the spool counts as backlog if its oldest message is this old.
         live_after: Duration = 30 * SECOND, Time(Duration::ZERO, DAY);
-        /// Messages sent and not yet confirmed. A cut repeats at most so many.
+        /// Unconfirmed messages; a disconnect may repeat them.
         in_flight: u16 = 200, Count(1, 10_000);
-        /// Sends messages with the same routing key or topic together, as JSON lines.
+        /// Joins messages of one topic as JSON lines.
         batch: Batch = Batch::default(), Nested;
-        /// Average rate of sending.
-        bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "no cap");
+        /// Average sending rate.
+        bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "unlimited");
         /// AMQP's heartbeat or MQTT's keep-alive. `"0s"`: none.
         heartbeat: Duration = MINUTE, Time(Duration::ZERO, 18 * HOUR);
-        /// Closes a connection that had no work for this long, unless it receives too. `"0s"`: never.
+        /// Idle timeout of a send-only connection. `"0s"`: none.
         idle_close: Duration = Duration::ZERO, Time(Duration::ZERO, DAY);
-        /// The pause between attempts.
+        /// Randomised reconnect delay.
         backoff: Backoff = Backoff::default(), Nested;
-        /// Reconnects when a message has had no answer for this long.
+        /// Confirm timeout; triggers a reconnect.
         stall: Duration = MINUTE, Time(10 * TICK, HOUR);
-        /// Added to each message, as are the gateway's labels. Values may hold `{id}` and labels.
+        /// Added to each message, with the labels; values expand `{id}` and labels.
         headers: BTreeMap<String, String> = BTreeMap::new(), Labels;
-        /// Whose identifier a message carries when its publisher gave one.
+        /// Whose message ID wins.
         keeps_publisher_id as "message_id": bool = false, Words(&[("gateway", false), ("publisher", true)]);
-        /// The topic under which loss receipts go to the far end.
-        loss_topic: Option<String> = Some("gateway/{id}/loss".to_owned()), OrEmpty(SHORT_TEXT, "none are sent");
+        /// Remote topic for loss receipts.
+        loss_topic: Option<String> = Some("gateway/{id}/loss".to_owned()), OrEmpty(SHORT_TEXT, "none");
     }
     uplink {
-        /// Topic filters, or named queues as `"queue:NAME"`.
+        /// Topic filters or `"queue:NAME"`.
         sources as "source": Vec<Source> = vec![Source::Topic("sensors/#".to_owned())], List(SOURCE);
-        /// The exchange at the far end; `""` is the default exchange.
+        /// Remote exchange; `""` is the default exchange.
         exchange: String = "amq.topic".to_owned(), SHORT_TEXT;
-        /// May hold `{topic}` (with dots for slashes), `{id}` and labels.
+        /// Expands `{topic}` (dots for slashes), `{id}` and labels.
         routing_key: String = TOPIC_PLACEHOLDER.to_owned(), SHORT_TEXT;
-        /// Creates the exchange as a durable topic exchange. Otherwise it must exist.
+        /// Declares `exchange` as a durable topic exchange.
         declare: bool = false, Flag;
-        /// The target in AMQP 1.0. If empty, it is made of `exchange` and `routing_key`.
+        /// AMQP 1.0 target; if empty, derived from `exchange` and `routing_key`.
         address: String = String::new(), TEXT;
-        /// The SASL mechanism. `"auto"` takes EXTERNAL with a client certificate and no user.
+        /// SASL mechanism; `"auto"` picks EXTERNAL with a certificate and no user.
         auth: Auth = Auth::Auto, Words(&AUTHS);
-        /// Publishes commands from a queue of the far end to local topics.
+        /// Publishes remote commands locally, as user `uplink.NAME`.
         downlink: Option<Downlink> = None, OrEmpty(Nested, "none");
     }
     bridge {
-        /// Each as Mosquitto's `topic` line: `PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`.
+        /// Mosquitto `topic` lines: `PATTERN [out|in|both [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`.
         topics: Vec<BridgeTopic> = Vec::new(),
             Required(List(Text("a topic line", forms::parse_topic, BridgeTopic::to_string)), "a list such as [\"sensors/# out\"]");
-        /// The client identifier at the far end. May hold `{id}`, `{name}` of the bridge, and labels.
+        /// Expands `{id}`, the bridge's `{name}` and labels.
         client_id: String = "{id}.{name}".to_owned(), SHORT_TEXT;
-        /// When true, the far end keeps no inbound messages while the link is down. The spool is kept either way.
+        /// Discards the remote session while offline, never the spool.
         clean_session: bool = false, Flag;
-        /// In MQTT 3.1.1 with inbound topics, asks the far end not to send the bridge's own messages back.
+        /// Asks an MQTT 3.1.1 broker not to echo the bridge's messages.
         try_private: bool = true, Flag;
-        /// Passes the retain flag on.
+        /// Forwards the retain flag.
         retain: bool = true, Flag;
-        /// A larger outbound packet is parked. MQTT 3.1.1 needs this, as its brokers disconnect without saying why.
-        packet_bytes_max: Option<u64> = None, OrEmpty(Size(KIB, 256 * MIB), "what the far end announces");
-        /// The ALPN protocol, such as `"x-amzn-mqtt-ca"` for AWS IoT Core on port 443.
+        /// Larger packets are parked. MQTT 3.1.1 brokers announce no limit.
+        packet_bytes_max: Option<u64> = None, OrEmpty(Size(KIB, 256 * MIB), "as announced");
+        /// ALPN protocol: `"x-amzn-mqtt-ca"` for AWS IoT on port 443.
         alpn: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
     }
 }
@@ -159,11 +158,11 @@ table! {
     /// `batch`.
     #[derive(Copy)]
     pub struct Batch {
-        /// Messages in a batch. 1: no batches.
+        /// Batch length; 1 disables batching.
         messages: u16 = 1, Count(1, 10_000);
-        /// Bytes of a batch.
+        /// Batch size.
         bytes: u64 = 128 * KIB, Size(KIB, MIB);
-        /// How long a message waits for its batch to fill.
+        /// Time to fill a batch.
         wait: Duration = 2 * SECOND, Time(Duration::ZERO, HOUR);
     }
 }
@@ -172,9 +171,9 @@ table! {
     /// `backoff`.
     #[derive(Copy)]
     pub struct Backoff {
-        /// The pause is random up to this, which doubles with each failure.
+        /// First ceiling; doubles with each failure.
         first: Duration = SECOND, Time(TICK, HOUR);
-        /// The longest pause.
+        /// Highest ceiling.
         max: Duration = 5 * MINUTE, Time(TICK, DAY);
     }
 }
@@ -182,13 +181,13 @@ table! {
 table! {
     /// `[uplink.NAME.downlink]`.
     pub struct Downlink {
-        /// The queue at the far end, which must exist. May hold `{id}` and labels.
+        /// Existing remote queue; expands `{id}` and labels.
         queue: String = String::new(), Required(SHORT_TEXT, "the queue at the far end");
-        /// A command is published under this and its routing key, as the user `uplink.NAME`.
+        /// Prepended to the routing key.
         topic_prefix: String = "cmd/".to_owned(), SHORT_TEXT;
-        /// An older command is rejected.
+        /// Older commands are rejected.
         expire: Duration = 10 * MINUTE, Time(SECOND, 3650 * DAY);
-        /// What happens to a command without a timestamp that was already waiting when the link came up.
+        /// For commands without a timestamp that predate the connection.
         takes_unknown_age as "unknown_age": bool = false, Words(&[("drop", false), ("take", true)]);
     }
 }
@@ -196,7 +195,7 @@ table! {
 table! {
     /// `[bridge]`.
     pub struct Crossing {
-        /// MQTT topics and the exchange `amq.topic` are one space: `a/b` is `a.b`. This cannot be turned off.
+        /// Always on: topic `a/b` is key `a.b` in `amq.topic`.
         amqp: bool = true, Flag;
     }
 }

@@ -11,7 +11,7 @@ use crate::daemon::{Daemon, free_address};
 use crate::http::{get, publish};
 use crate::tool::{self, subscribe};
 
-const TABLE_HEAD: &str = "| name | type | labels | meaning |\n|---|---|---|---|\n";
+const TABLE_HEAD: &str = "| metric | meaning |\n|---|---|\n";
 
 /// The value of a sample.
 fn value(text: &str, sample: &str) -> f64 {
@@ -50,8 +50,10 @@ fn names_are_those_of_the_documented_table() {
     let expected: Vec<String> = FAMILIES
         .iter()
         .map(|family| {
-            let labels: Vec<String> = family.2.iter().map(|label| format!("`{label}`")).collect();
-            format!("| `{}` | {} | {} | {} |", family.0, family.1.name(), labels.join(", "), family.3)
+            assert_eq!(family.0.ends_with("_total"), family.1.name() == "counter", "{}", family.0);
+            let labels =
+                if family.2.is_empty() { String::new() } else { format!("{{{}}}", family.2.join(",")) };
+            format!("| `{}{labels}` | {} |", family.0, family.3)
         })
         .collect();
     let (introduction, _) = document.split_once(TABLE_HEAD).unwrap();

@@ -3,15 +3,16 @@
 use std::fs;
 use std::process::Command;
 
-use gatewayd::http::routes::routes;
+use gatewayd::http::routes::{Route, routes};
 
 use crate::daemon::{Daemon, program};
 
 const INTRODUCTION: &str = "# Verbs and HTTP routes
 
-`gatewayd VERB --help` and `man gatewayd-VERB` explain a verb's options. `gatewayd openapi` describes the parameters and
-documents of every route. [Security](security.md) explains the roles; `user` is any login, under the ACL.
-`UPDATE_GOLDEN=1 cargo test --test program http::reference` writes this page from the code.
+<!-- Generated from src/cli and src/http. -->
+
+For options see `gatewayd VERB --help` or `man gatewayd-VERB`; for parameters and schemas, `gatewayd openapi`.
+Each route needs a [role](security.md#roles); `user` is any login, subject to the ACL.
 ";
 
 /// The words and the help text of every verb below `words`.
@@ -27,19 +28,27 @@ fn verbs(words: &str) -> Vec<(String, String)> {
 
 #[test]
 fn the_reference_lists_every_verb_and_route() {
-    let mut made = format!("{INTRODUCTION}\n## Verbs\n\n| verb | purpose |\n|---|---|\n");
-    made.extend(
-        verbs("")
-            .iter()
-            .map(|(verb, help)| format!("| `gatewayd {verb}` | {} |\n", help.lines().next().unwrap())),
-    );
-    made.push_str("\n## Routes\n\n| route | access | purpose |\n|---|---|---|\n");
-    let mut routes: Vec<_> = routes().collect();
-    routes.sort_by_key(|route| route.path);
-    made.extend(routes.iter().map(|route| {
+    let cells = |route: &Route| {
         let access = format!("{:?}", route.access).to_lowercase();
         format!("| `{} {}` | {access} | {} |\n", route.method, route.path, route.summary)
-    }));
+    };
+    let mut routes: Vec<_> = routes().collect();
+    routes.sort_by_key(|route| route.path);
+    let (mut pairs, mut others) = (String::new(), String::new());
+    for (verb, help) in verbs("") {
+        // A verb and its route have the same summary.
+        let summary = help.lines().next().unwrap();
+        match routes.iter().position(|route| route.summary == summary) {
+            Some(at) => pairs += &format!("| `{verb}` {}", cells(routes.remove(at))),
+            None => others += &format!("| `{verb}` | {summary} |\n"),
+        }
+    }
+    let made = format!(
+        "{INTRODUCTION}\n| verb | route | role | purpose |\n|---|---|---|---|\n{pairs}\n\
+         ## Other verbs\n\n| verb | purpose |\n|---|---|\n{others}\n\
+         ## Other routes\n\n| route | role | purpose |\n|---|---|---|\n{}",
+        routes.into_iter().map(cells).collect::<String>()
+    );
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write("docs/api.md", &made).unwrap();
     }

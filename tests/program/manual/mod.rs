@@ -39,6 +39,11 @@ fn the_quick_start_works_as_typed() {
 }
 
 #[test]
+fn the_tls_example_works_as_typed() {
+    follow("examples/tls/README.md");
+}
+
+#[test]
 fn a_board_takes_setup_files_as_people_write_them() {
     let script = format!("{ROOT}/tests/board/setup_files.py");
     Tool::start(&Daemon::new("setup-files", ""), "env", &[&path(), "python", &script]).succeed();

@@ -1,0 +1,141 @@
+//! Makes `config/gateway.toml` and `docs/configuration.md` from the table of keys.
+
+use gatewayd::config::reference::INTRODUCTION;
+use gatewayd::config::table::{Entry, Section};
+use gatewayd::config::{Config, FILE_BYTES_MAX, SECTIONS};
+use gatewayd::limits;
+use gatewayd::units::show_bytes;
+
+/// Characters of a comment line in the shipped file.
+const WIDTH: usize = 118;
+
+/// `config/gateway.toml`: every key with its default, commented out.
+pub fn shipped_file() -> String {
+    let first =
+        "Configuration of gatewayd. Every key stands here with its default: remove the \"#\" to change it.";
+    let paragraphs: Vec<String> =
+        [first].iter().chain(&INTRODUCTION).map(|text| comment("#", text)).collect();
+    let mut out = paragraphs.join("#\n");
+    let defaults = Config::default();
+    for section in SECTIONS {
+        out += &format!("\n{}", comment("#", section.about));
+        let mut tables = (section.tables)(&defaults);
+        if tables.is_empty() {
+            out += &template(section);
+        }
+        // The first table of a section explains the keys, and most people come for MQTT.
+        tables.sort_by_key(|(name, _)| *name != "mqtt");
+        for (at, (name, entries)) in tables.iter().enumerate() {
+            out += &format!("{}{}", if at == 0 { "" } else { "\n" }, section.header_line(name));
+            for entry in entries {
+                out.extend((at == 0).then(|| comment("#", &explanation(entry))));
+                out.extend(entry.assignment().map(|line| format!("#{line}")));
+            }
+        }
+    }
+    out
+}
+
+/// A table to copy, for a section that has none by default.
+fn template(section: &Section) -> String {
+    let mut out = format!("#\n#   {}\n", section.header());
+    for (name, entry) in section.manual() {
+        out += &comment("#   #", &explanation(&entry));
+        let value = entry.value.as_deref().or_else(|| entry.form.required.map(|_| "\"...\""));
+        out.extend(value.map(|value| format!("#   {name} = {value}\n")));
+    }
+    out
+}
+
+/// `docs/configuration.md`.
+pub fn markdown() -> String {
+    let mut out = format!(
+        "# Configuration\n\n<!-- Generated from src/config. -->\n\n{}\n",
+        INTRODUCTION.join("\n\n").replace("Sizes and durations", "[Sizes and durations](values.md)")
+    );
+    for section in SECTIONS {
+        let mut keys = section.manual();
+        let shared =
+            if section.header() == "[bridge.NAME]" { take_uplink_keys(&mut keys) } else { String::new() };
+        out += &format!("\n## `{}`\n\n{}{shared}\n\n", section.header(), section.about);
+        out += "| key | default | meaning (values) |\n|---|---|---|\n";
+        for (name, key) in &keys {
+            let absent = if key.form.required.is_some() { "required" } else { "" };
+            let default = key.value.as_ref().map_or_else(|| absent.to_owned(), |value| format!("`{value}`"));
+            out +=
+                &format!("| `{name}` | {default} | {}{} |\n", key.summary.replace('|', "\\|"), values(key));
+        }
+    }
+    out += "\n## Fixed limits\n\n| of | limit |\n|---|---|\n";
+    out.extend(fixed_limits().iter().map(|(what, limit)| format!("| {what} | {limit} |\n")));
+    out
+}
+
+/// Replaces the keys that a bridge shares with an uplink by a sentence.
+fn take_uplink_keys(keys: &mut Vec<(String, Entry)>) -> String {
+    let uplink = SECTIONS.iter().find(|section| section.name == "uplink").unwrap().manual();
+    let count = keys.iter().zip(&uplink).take_while(|(own, other)| own.0 == other.0).count();
+    let differing = keys.drain(..count).zip(&uplink).filter(|(own, other)| own.1.value != other.1.value);
+    let defaults: Vec<_> =
+        differing.map(|((name, key), _)| format!("`{name} = {}`", key.value.unwrap())).collect();
+    format!(
+        " It also takes the uplink's keys from `{}` to `{}`, with the defaults {}.",
+        uplink[0].0,
+        uplink[count - 1].0,
+        defaults.join(" and ")
+    )
+}
+
+/// The range or the choices of a key, and what `""` means. Its default and summary show a plain type already.
+fn values(key: &Entry) -> String {
+    let is_shown = |part: &str| match part {
+        "\"\": none" => key.value.as_deref() == Some("\"\""),
+        _ if part.starts_with("a rate") => false,
+        _ if part.contains("such as") || part.contains("queue:NAME") => true,
+        _ => !(part.contains('"') || part.contains(" to ")),
+    };
+    let parts: Vec<_> = key.form.takes.split("; ").filter(|part| !is_shown(part)).collect();
+    if parts.is_empty() { String::new() } else { format!(" ({})", parts.join("; ").replace(" to ", "–")) }
+}
+
+fn fixed_limits() -> Vec<(&'static str, String)> {
+    let size = |bytes: usize| show_bytes(bytes as u64);
+    let window = format!("{}; up to 65535 while there is room", limits::PUBLISHER_WINDOW_SURE);
+    vec![
+        (
+            "topic name or filter",
+            format!("{} bytes, {} levels", limits::TOPIC_BYTES_MAX, limits::TOPIC_LEVELS_MAX),
+        ),
+        ("topic that reaches AMQP queues", format!("{} bytes", limits::SHARED_ADDRESS_BYTES_MAX)),
+        ("client identifier", size(limits::CLIENT_IDENTIFIER_BYTES_MAX)),
+        ("subscriptions per session", limits::SUBSCRIPTIONS_PER_SESSION_MAX.to_string()),
+        ("their filters together", size(limits::FILTER_BYTES_PER_SESSION_MAX)),
+        ("unacknowledged publishes per MQTT 5 client", limits::RECEIVE_MAXIMUM.to_string()),
+        ("unreleased QoS 2 publishes per client", window),
+        ("topic aliases per connection and direction", limits::TOPIC_ALIASES_MAX.to_string()),
+        ("an uplink's exchange, key, queue, topic, client ID or ALPN", "255 bytes".to_owned()),
+        ("exchanges", "10000".to_owned()),
+        ("bindings", "200000, and one per 1.5KiB of `memory_max`".to_owned()),
+        ("arguments per declaration", size(limits::ARGUMENTS_BYTES_MAX)),
+        ("declarations, filters and wills together", "a quarter of the store and of `memory_max`".to_owned()),
+        ("the store", "three quarters of `gateway_bytes_max` after the 4MiB journal".to_owned()),
+        ("a configuration, password or ACL file", show_bytes(FILE_BYTES_MAX)),
+    ]
+}
+
+/// The summary, with what the key takes where its default does not show that.
+fn explanation(Entry { summary, form, .. }: &Entry) -> String {
+    if form.takes.contains('"') { format!("{summary} Takes {}.", form.takes) } else { (*summary).to_owned() }
+}
+
+/// `text` in lines that begin with `lead`.
+fn comment(lead: &str, text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.replace('`', "").split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
+            _ => lines.push(format!("{lead} {word}")),
+        }
+    }
+    lines.join("\n") + "\n"
+}
