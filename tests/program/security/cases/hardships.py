@@ -77,13 +77,14 @@ def a_full_disk_drops_the_oldest_and_leaves_no_hole(gateway):
     # Only the gateway sees the small disk. A link below the mount leads others to its control socket.
     mount = 'ln -s /proc/$$/cwd/state/control.sock state && mount -t tmpfs -o size=32m none state && exec "$@"'
     fill_backlog(gateway, 800, ["unshare", "-rm", "sh", "-c", mount, "-"])
-    # A write to the backlog may still be under way, and drop more.
-    kept, away = [], Mqtt(client="away", keep=True)
-    while 799 not in kept:
-        kept += map(int, away.topics(1))
+    # A last move to the backlog may follow within a second, and drop more.
+    losses = None
+    while losses != (losses := get("losses")):
+        time.sleep(2)
+    kept = list(map(int, resume_session()))
     same([(a, b) for a, b in zip(kept, kept[1:], strict=False) if b != a + 1], [], "holes")
-    assert kept[0] > 0, "the disk was not full"
-    same(sum(loss["messages"] for loss in get("losses")), kept[0])
+    assert kept[0] > 0 and kept[-1] == 799, kept
+    same(sum(loss["messages"] for loss in losses), kept[0])
 
 
 def a_delivered_backlog_gives_its_room_back(gateway):
