@@ -15,7 +15,7 @@ const ROUNDS_MAX: u32 = 20_000;
 /// Brings everything to rest and judges it.
 pub fn settle(world: &mut World) -> Check {
     world.trace.note(format_args!("misfortune ends"));
-    world.machine.disk.power_cut_at(u64::MAX);
+    keep_power_on(world)?;
     world.end_of_full_disk();
     world.machine.disk.set_out_of_descriptors(false);
     for link in world.links.values_mut() {
@@ -31,9 +31,19 @@ pub fn settle(world: &mut World) -> Check {
     audit_flash(world)?;
     // What is kept is kept beyond a clean stop, too.
     world.stop_cleanly()?;
+    keep_power_on(world)?;
     come_to_rest(world, &durable)?;
     checker::at_rest(world)?;
     world.check_readings()
+}
+
+/// A cut that was meant for the start may fall at its very end, or still be ahead.
+fn keep_power_on(world: &mut World) -> Check {
+    while world.machine.disk.power_is_off() && !world.given_up {
+        world.cut_power()?;
+    }
+    world.machine.disk.power_cut_at(u64::MAX);
+    Ok(())
 }
 
 /// Carries everything until nothing moves any more; `present` reconnect when they are away.

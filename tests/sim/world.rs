@@ -92,7 +92,7 @@ pub struct World {
     /// What the gateway asked for and the next round does.
     pub outputs: VecDeque<Output>,
     pub full_until: u64,
-    given_up: bool,
+    pub given_up: bool,
     /// A gateway call was made, and no round since.
     pub kicked: bool,
     /// The narrowest bound that any queue had.
@@ -376,7 +376,7 @@ impl World {
 
     // Ends and starts.
 
-    fn cut_power(&mut self) -> Check {
+    pub fn cut_power(&mut self) -> Check {
         self.outcome.power_cuts += 1;
         self.trace.note(format_args!("the power goes at operation {}", self.machine.disk.operations()));
         self.everybody_is_cut_off();
