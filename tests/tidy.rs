@@ -130,7 +130,7 @@ const EDGES: [(&str, &[&str]); 24] = [
     ("main", &["cli", "config", "net", "settings"]),
 ];
 
-/// The same for the rooms of `src/broker`. Every room may use `mutation`.
+/// The same for the rooms of `src/broker`. Every room may use `mutation`. `calls`, the public face, stands above them all.
 const ROOM_EDGES: [(&str, &[&str]); 10] = [
     ("terms", &[]),
     ("ledger", &["terms"]),
@@ -140,29 +140,15 @@ const ROOM_EDGES: [(&str, &[&str]); 10] = [
     ("queue", &["terms", "ledger", "routing", "insight", "turn"]),
     ("session", &["terms", "ledger", "routing", "insight", "turn", "queue"]),
     ("named", &["terms", "ledger", "routing", "insight", "turn", "queue"]),
-    ("backlog", &["terms", "ledger", "turn", "queue"]),
+    ("backlog", &["terms", "ledger", "turn", "queue", "session"]),
     ("recovery", &["terms", "ledger", "turn", "queue", "session", "named", "backlog"]),
 ];
 
 /// Files in rooms that name `Broker` and so reach every room, with the reason. Remove rows; do not add any.
-const UPWARD: &[(&[&str], &str)] = &[
-    (&["insight/calls"], "status reads every room"),
-    (
-        &["session/mod", "session/acknowledgements"],
-        "the calls of MQTT clients, which also publish and subscribe",
-    ),
-    (&["session/will"], "a will is published"),
-    (&["session/share", "session/share/moves"], "a shared subscription spans several sessions"),
-    (&["named/consumers", "named/topology"], "the calls of AMQP clients and services, which also end queues"),
-    (&["named/dead_letters"], "a dead letter is routed"),
-    (&["session/users"], "the user of a session decides whether it is opened"),
-    (&["session/replay"], "retained values are searched for a session"),
-    (&["named/sweep"], "bindings join exchanges, queues and the ledger"),
-    (&["backlog/pressure"], "all queues share flash and memory"),
-    (&["named/spool"], "a spool spans several queues"),
-    (&["backlog/eviction", "backlog/read_back"], "a chunk has takers in many queues"),
-    (&["recovery/mod", "recovery/chunks", "recovery/rewrite"], "recovery fills every room"),
-];
+const UPWARD: &[(&[&str], &str)] = &[(
+    &["recovery/mod", "recovery/chunks", "recovery/rewrite"],
+    "recovery builds the broker, or writes all of it anew",
+)];
 
 /// What only some places may name, and why not the others.
 struct Reserved {
@@ -297,6 +283,9 @@ fn rooms_of_the_broker_use_only_rooms_below_them() {
             at_root += 1;
             continue;
         };
+        if room == "calls" {
+            continue;
+        }
         let (_, allowed) = ROOM_EDGES.iter().find(|(known, _)| *known == room).expect("a row in ROOM_EDGES");
         let up = "super::".repeat(name.trim_end_matches("/mod").split('/').count());
         let code: Vec<_> = file.code().take(file.lines_before_tests()).map(|(_, line)| line).collect();

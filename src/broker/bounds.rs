@@ -1,10 +1,14 @@
-//! New bounds for a broker that runs.
+//! The bounds of the whole broker: taking new ones, and keeping those that all queues share.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use super::Broker;
+use super::ledger::held::Held;
+use super::named::queues::named_bounds;
+use super::queue::Queue;
 use super::terms::policy::Policy;
-use super::terms::queue::{Overflow, QueueIndex, QueueKind};
+use super::terms::queue::{Overflow, QueueKind};
 use crate::time::Now;
 
 impl Broker {
@@ -16,7 +20,7 @@ impl Broker {
         }
         if policy.session_expiry_max != self.policy.session_expiry_max {
             // Those that are away may be over now.
-            self.expire_in(now.mono, Duration::ZERO);
+            self.session_room(now).expire_in(Duration::ZERO);
         }
         self.policy = Policy {
             flash_quota_bytes: self.policy.flash_quota_bytes,
@@ -27,14 +31,14 @@ impl Broker {
             let Some(queue) = self.queues.live(index) else { continue };
             let bounds = match queue.kind() {
                 QueueKind::Session => self.policy.bounds_of(&queue.name),
-                QueueKind::Named => self.bounds_of_named(&queue.name, queue.named()),
+                QueueKind::Named => named_bounds(&self.policy, &queue.name, queue.named()),
                 // Its bounds come with the plan of the collection.
                 QueueKind::Collection => continue,
             };
             let Some(queue) = self.queues.live_mut(index) else { continue };
             let changed = std::mem::replace(&mut queue.bounds, bounds) != bounds;
             if changed && bounds.overflow == Overflow::DropOldest {
-                self.keep_queue_bounds(now, index);
+                self.with_queue(now, index, Queue::apply_bounds);
             }
         }
         self.bury_dead(now);
@@ -46,12 +50,11 @@ impl Broker {
         self.policy.flash_quota_bytes
     }
 
-    /// Drops a queue's oldest messages while it is over its own bounds.
-    pub(crate) fn keep_queue_bounds(&mut self, now: Now, index: QueueIndex) {
-        self.with_queue(now, index, |queue, turn| {
-            if queue.keep_bounds(turn) {
-                queue.dispatch(turn);
-            }
-        });
+    /// Makes room after `newest` was routed. True when it had to go itself, which its publisher is told.
+    #[inline]
+    pub(super) fn keep_common_bounds(&mut self, now: Now, newest: &Rc<Held>) -> bool {
+        let is_over = self.ledger.bytes_to_keep() > self.policy.flash_quota_bytes
+            || self.memory.get() > self.policy.memory_max;
+        is_over && self.backlog_room(now).keep_common_bounds(newest)
     }
 }

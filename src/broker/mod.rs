@@ -16,29 +16,31 @@
 //! | `queue` | the queues, their bounds, and how messages leave them |
 //! | `session`, `named` | the behaviour of MQTT sessions and of named queues |
 //! | `backlog`, `recovery` | moving rows between the files, and the start |
+//! | `calls` | the public calls |
 //!
-//! Only the files that hold calls across rooms name [`Broker`]; `tests/tidy.rs` lists them.
+//! A room is lent what it needs (`loans.rs`). Only `calls`, the files beside this one, and `recovery`, which builds it, name [`Broker`].
 
-mod allowance;
 mod backlog;
 mod batch;
 mod bounds;
-mod collection;
+mod calls;
+mod dead_letters;
 mod import;
 mod insight;
 mod ledger;
+mod loans;
 pub mod mutation;
 mod named;
 mod publish;
 mod queue;
-mod turn;
-
 mod recovery;
 mod routing;
 mod session;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod timeouts;
+mod turn;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -46,7 +48,7 @@ use std::rc::Rc;
 
 use crate::ids::BatchNumber;
 use crate::store::batch::{Batch, Persisted};
-use crate::time::{Mono, Now};
+use crate::time::Now;
 use batch::View;
 use insight::Insight;
 use ledger::Ledger;
@@ -58,7 +60,7 @@ use routing::Routing;
 use session::retained::Retained;
 use session::state::Sessions;
 use session::wills::Wills;
-use turn::Turn;
+use terms::allowance::Allowance;
 use turn::agenda::Agenda;
 use turn::chunks::Backlog;
 use turn::receipt::Losses;
@@ -115,8 +117,7 @@ pub struct Broker {
     events: VecDeque<Event>,
     counters: Counters,
     memory: Rc<Cell<u64>>,
-    /// Bytes that sessions' topic filters, wills, exchanges, named queues and bindings take.
-    kept_bytes: usize,
+    allowance: Allowance,
 }
 
 impl Broker {
@@ -141,7 +142,7 @@ impl Broker {
             events: VecDeque::new(),
             counters: Counters::default(),
             memory: Rc::new(Cell::new(0)),
-            kept_bytes: 0,
+            allowance: Allowance::default(),
         }
     }
 
@@ -195,7 +196,7 @@ impl Broker {
         self.ledger.is_congested()
             || self.ledger.is_clogged()
             || self.readings_congested
-            || self.is_window_filling()
+            || self.gauges().is_window_filling()
     }
 
     /// More readings wait for a flush that is under way than memory should hold, or no more.
@@ -234,38 +235,6 @@ impl Broker {
         self.bury_dead(now);
     }
 
-    /// When [`Broker::handle_timeout`] or [`Broker::close_batch`] has something to do, if nothing else happens.
-    #[must_use]
-    pub fn poll_timeout(&self) -> Option<Mono> {
-        let all = [
-            self.ledger.deadline(),
-            self.sessions.expiry_at,
-            self.agenda.deadline(),
-            self.wills.due_at,
-            self.retained.next_expiry(),
-            self.backlog_deadline(),
-            (!self.sessions.replays.is_empty() || self.routing.has_leftovers()).then_some(Mono(0)),
-        ];
-        all.into_iter().flatten().min()
-    }
-
-    /// Time passed: sessions may expire, wills and messages come due.
-    pub fn handle_timeout(&mut self, now: Now) {
-        if self.sessions.expiry_at.is_some_and(|at| at <= now.mono) {
-            self.expire_sessions(now);
-        }
-        if self.wills.due_at.is_some_and(|at| at <= now.mono) {
-            self.find_due_wills(now);
-        }
-        self.expire_retained(now);
-        self.settle_deferred(now);
-        self.look_at_queues(now);
-        self.tend_backlog(now);
-        self.continue_replay(now);
-        self.sweep_bindings(now);
-        self.bury_dead(now);
-    }
-
     fn write_batch(&mut self) -> Option<Batch> {
         let Self { queues, routing, wills, backlog, losses, ledger, .. } = self;
         ledger.close(&View { queues, routing, wills, backlog, losses })
@@ -283,48 +252,5 @@ impl Broker {
 
     fn queue_mut(&mut self, index: QueueIndex) -> Option<&mut Queue> {
         self.queues.get_mut(index)
-    }
-
-    /// The queues, and beside them all that a queue borrows to act.
-    #[inline]
-    fn turn(&mut self, now: Now) -> (&mut Queues, Turn<'_>) {
-        let Self {
-            queues, policy, memory, ledger, backlog, losses, counters, events, agenda, insight, ..
-        } = self;
-        let traces = &mut insight.traces;
-        (queues, Turn { now, policy, memory, ledger, backlog, losses, counters, events, agenda, traces })
-    }
-
-    /// Gives a turn to a queue that cannot be gone.
-    #[inline]
-    #[track_caller]
-    fn with_queue<T>(
-        &mut self,
-        now: Now,
-        index: QueueIndex,
-        act: impl FnOnce(&mut Queue, &mut Turn<'_>) -> T,
-    ) -> Option<T> {
-        let (queues, mut turn) = self.turn(now);
-        Some(act(queues.live_mut(index)?, &mut turn))
-    }
-
-    fn dispatch(&mut self, now: Now, index: QueueIndex) {
-        self.with_queue(now, index, Queue::dispatch);
-    }
-
-    fn write_record(&mut self, now: Now, index: QueueIndex) -> Gate {
-        self.queues.live_mut(index).map_or(Gate::Open, |queue| queue.write_record(now.mono, &mut self.ledger))
-    }
-
-    fn arm(&mut self, now: Mono, index: QueueIndex) {
-        if let Some(queue) = self.queues.live_mut(index) {
-            queue.arm(now, &mut self.agenda);
-        }
-    }
-
-    fn look_later(&mut self, now: Mono, index: QueueIndex, expires_at: Mono) {
-        if let Some(queue) = self.queues.live_mut(index) {
-            queue.look_later(now, &mut self.agenda, expires_at);
-        }
     }
 }

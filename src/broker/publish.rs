@@ -99,8 +99,8 @@ impl Broker {
             let offered = if queue.kind() == QueueKind::Named && avoid.contains(&queue.name) {
                 None
             } else if queue.named().is_some_and(|named| named.spool.is_some()) {
-                // A spool spans several queues, so the whole broker acts.
-                let offered = self.offer_spool(now, by.queue, held);
+                // A spool spans several queues.
+                let offered = self.named_room(now).offer_spool(by.queue, held);
                 (table, turn) = self.turn(now);
                 offered
             } else if queue.bounds.overflow == Overflow::Reject {
@@ -171,27 +171,16 @@ impl Broker {
             self.routing.exchanges.matches(&self.routing.index, work, message, also, &mut visit);
         }
         while let Some(share) = self.routing.matching_shares.pop() {
-            self.match_share(share, number, publisher, message, &mut matches);
+            self.sessions.match_share(&mut self.queues, share, number, publisher, message, &mut matches);
         }
         matches
     }
 
     /// Offers a transient message to one named queue, without routing it or counting a publish. False when it is not taken.
     pub fn enqueue(&mut self, now: Now, index: QueueIndex, message: Message) -> bool {
-        let offered = self.offer_named(now, index, &Held::new(message, &self.memory));
-        self.bury_dead(now);
+        let held = Held::new(message, &self.memory);
+        let offered = self.in_named(now, |room| room.offer_named(index, &held));
         offered.is_some_and(|offered| offered != Offered::Refused)
-    }
-
-    /// Offers a copy to one named queue, which may be gone.
-    pub(super) fn offer_named(&mut self, now: Now, index: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
-        let (queues, mut turn) = self.turn(now);
-        let crowded =
-            queues.rejecting_are_crowded(index, held.message.charge() as u64, turn.policy, turn.memory.get());
-        queues
-            .get_mut(index)
-            .filter(|queue| queue.kind() == QueueKind::Named)?
-            .offer_named(&mut turn, held, crowded)
     }
 
     /// The queues that would get a message of this address from the exchange that joins all protocols.

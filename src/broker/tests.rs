@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::*;
 use crate::ids::ConnectionId;
 use crate::message::{Assurance, Message};
-use crate::time::Wall;
+use crate::time::{Mono, Wall};
 
 const ME: ConnectionId = ConnectionId(7);
 const OTHER: ConnectionId = ConnectionId(8);
@@ -489,5 +489,9 @@ fn the_account_has_room_for_the_numbers_that_are_allowed() {
         broker.bind(now(0), source, target, &key, BindingArguments::default()).expect("room");
     }
     let kept_max = broker.policy.flash_quota_bytes / 4;
-    assert!(broker.kept_bytes as u64 <= kept_max / 10 * 9, "{} of {kept_max}", broker.kept_bytes);
+    assert!(
+        broker.allowance.kept_bytes as u64 <= kept_max / 10 * 9,
+        "{} of {kept_max}",
+        broker.allowance.kept_bytes
+    );
 }

@@ -3,6 +3,8 @@
 //!
 //! To clients they look like last known values, so a new subscription gets them at once, with the retain mark. None is kept.
 
+use std::fmt::Debug;
+
 use crate::broker::terms::queue::QueueIndex;
 use crate::ids::QueueId;
 
@@ -12,4 +14,27 @@ pub struct WantedFigures {
     pub(crate) queue: QueueIndex,
     pub(crate) id: QueueId,
     pub(crate) filter: Box<str>,
+}
+
+/// New subscriptions that may wait for their first figures, and bytes of their filters. Those beyond wait for the next
+/// figures of all.
+const WANTED_MAX: usize = 256;
+const WANTED_BYTES_MAX: usize = 64 * 1024;
+
+/// The subscriptions to figures.
+#[derive(Debug, Default)]
+pub(crate) struct Audience {
+    pub subscriptions: usize,
+    pub newcomers: Vec<WantedFigures>,
+}
+
+impl Audience {
+    /// A subscription was made that gets what is known at once.
+    pub fn welcome(&mut self, queue: QueueIndex, id: QueueId, filter: &str) {
+        let bytes: usize = self.newcomers.iter().map(|wanted| wanted.filter.len()).sum();
+        let fits = self.newcomers.len() < WANTED_MAX && bytes + filter.len() <= WANTED_BYTES_MAX;
+        if fits && !self.newcomers.iter().any(|wanted| wanted.id == id && *wanted.filter == *filter) {
+            self.newcomers.push(WantedFigures { queue, id, filter: filter.into() });
+        }
+    }
 }

@@ -1,12 +1,11 @@
 //! What the broker shows of itself: status, figures, traces, and taps on passing messages.
 
-pub(crate) mod calls;
 pub(crate) mod figures;
 pub(crate) mod status;
 pub(crate) mod taps;
 pub(crate) mod trace;
 
-use figures::WantedFigures;
+use figures::Audience;
 use taps::Taps;
 use trace::Traces;
 
@@ -16,18 +15,11 @@ pub(crate) struct Insight {
     pub traces: Traces,
     /// Who looks at messages as they are published; as a rule nobody.
     pub taps: Taps,
-    /// Subscriptions to the gateway's own figures.
-    pub system_subscriptions: usize,
-    pub wanted_figures: Vec<WantedFigures>,
+    pub audience: Audience,
 }
 
 impl Insight {
     pub fn new(seed: u64) -> Self {
-        Self {
-            traces: Traces::default(),
-            taps: Taps::new(seed),
-            system_subscriptions: 0,
-            wanted_figures: Vec::new(),
-        }
+        Self { traces: Traces::default(), taps: Taps::new(seed), audience: Audience::default() }
     }
 }

@@ -96,7 +96,7 @@ impl Queue {
         if self.keep_bounds(turn) {
             self.dispatch_named(turn);
         }
-        self.arm(turn.now.mono, turn.agenda);
+        self.arm_front(turn);
     }
 
     /// Hands over what credit, output and bounds allow.
@@ -121,7 +121,7 @@ impl Queue {
             }
         }
         if handed_over && self.messages as usize > self.in_flight.len() {
-            self.arm(turn.now.mono, turn.agenda);
+            self.arm_front(turn);
         }
         if self.cold.is_some() {
             self.want_rows(turn.backlog, turn.is_memory_short());
@@ -182,7 +182,7 @@ impl Queue {
         turn.counters.fetched += 1;
         turn.trace(TraceStep::Delivered, &self.name, &held, "asked for");
         self.need_rows(turn.backlog, turn.is_memory_short());
-        self.arm(turn.now.mono, turn.agenda);
+        self.arm_front(turn);
         Some(Got { number, held, redelivered, returns, failures, ready: self.ready_len() })
     }
 

@@ -5,46 +5,45 @@
 
 use std::time::Duration;
 
-use crate::broker::Broker;
-use crate::broker::allowance::binding_bytes;
+use super::NamedRoom;
+use super::charges::binding_bytes;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::gate::Gate;
 use crate::broker::ledger::rows::RecordKey;
 use crate::broker::routing::exchange::{Binding, Exchange, ExchangeIndex, Target};
 use crate::broker::terms::queue::QueueIndex;
-use crate::time::Now;
 
 const SLICE_BINDINGS: usize = 512;
 /// What removing a binding counts as work.
 const BINDING_WORK: u64 = 32;
 const SOON: Urgency = Urgency::Lazy(Duration::from_secs(1));
 
-impl Broker {
+impl NamedRoom<'_> {
     /// Removes the next slice of bindings that are left over.
-    pub(crate) fn sweep_bindings(&mut self, now: Now) {
+    pub fn sweep_bindings(&mut self) {
         if let Some(index) = self.routing.deleted_queues.pop() {
             self.queues.release(index);
-            self.unbind_deleted_queue(now, index);
+            self.unbind_deleted_queue(index);
         } else if let Some(exchange) = self.routing.deleted_exchanges.pop() {
-            self.unbind_deleted_exchange(now, exchange);
+            self.unbind_deleted_exchange(exchange);
         } else {
             return;
         }
         // Encoding the records of all slices in one batch would be a long step too.
-        self.commit(now);
+        self.commit();
     }
 
     /// Sweeps ahead of time for a command to which leftovers matter.
-    pub(super) fn sweep_while(&mut self, now: Now, matter: impl Fn(&Self) -> bool) {
+    pub fn sweep_while(&mut self, matter: impl Fn(&Self) -> bool) {
         while self.routing.has_leftovers() && matter(self) {
-            self.sweep_bindings(now);
+            self.sweep_bindings();
         }
     }
 
-    pub(super) fn unbind_deleted_queue(&mut self, now: Now, index: QueueIndex) {
+    pub fn unbind_deleted_queue(&mut self, index: QueueIndex) {
         let mut budget = SLICE_BINDINGS;
-        for exchange in self.unbind_within(now, Target::Queue(index), &mut budget) {
-            self.end_exchange(now, exchange);
+        for exchange in self.unbind_within(Target::Queue(index), &mut budget) {
+            self.end_exchange(exchange);
         }
         if budget == 0 {
             self.queues.reserve(index);
@@ -52,29 +51,29 @@ impl Broker {
         }
     }
 
-    pub(super) fn unbind_deleted_exchange(&mut self, now: Now, mut exchange: Exchange) {
+    pub fn unbind_deleted_exchange(&mut self, mut exchange: Exchange) {
         for _ in 0..SLICE_BINDINGS {
             let Some(((target, key), alike)) = exchange.bindings.pop_first() else { return };
             exchange.remove_route(&mut self.routing.index, target, &key);
             for binding in &alike {
-                self.forget_binding(now, &key, binding, SOON);
+                self.forget_binding(&key, binding, SOON);
             }
         }
         self.routing.deleted_exchanges.push(exchange);
     }
 
     /// Takes out all that leads to `target`; returns the exchanges that go with their last binding now.
-    pub(super) fn unbind_target(&mut self, now: Now, target: Target) -> Vec<ExchangeIndex> {
+    pub fn unbind_target(&mut self, target: Target) -> Vec<ExchangeIndex> {
         let mut unlimited = usize::MAX;
-        self.unbind_within(now, target, &mut unlimited)
+        self.unbind_within(target, &mut unlimited)
     }
 
-    fn unbind_within(&mut self, now: Now, target: Target, budget: &mut usize) -> Vec<ExchangeIndex> {
+    fn unbind_within(&mut self, target: Target, budget: &mut usize) -> Vec<ExchangeIndex> {
         let mut ending = Vec::new();
         for (source, bindings) in self.routing.exchanges.unbind_all(&mut self.routing.index, target, budget) {
             // The implicit bindings of the default exchange are not counted.
             for (key, binding) in bindings.iter().filter(|_| source != ExchangeIndex::DEFAULT) {
-                self.forget_binding(now, key, binding, SOON);
+                self.forget_binding(key, binding, SOON);
             }
             ending.extend(self.ends_unbound(source).then_some(source));
         }
@@ -82,20 +81,14 @@ impl Broker {
     }
 
     /// Takes a removed binding off the accounts, and its record off the flash.
-    pub(super) fn forget_binding(
-        &mut self,
-        now: Now,
-        key: &str,
-        binding: &Binding,
-        urgency: Urgency,
-    ) -> Gate {
-        self.counters.searched += BINDING_WORK;
+    pub fn forget_binding(&mut self, key: &str, binding: &Binding, urgency: Urgency) -> Gate {
+        self.turn.counters.searched += BINDING_WORK;
         self.routing.bindings -= 1;
-        self.drops(binding_bytes(key, &binding.arguments));
+        self.allowance.refund(binding_bytes(key, &binding.arguments));
         if binding.number == 0 {
             return Gate::Open;
         }
         self.routing.recorded_bindings.remove(&binding.number);
-        Gate::Batch(self.ledger.touch(now.mono, RecordKey::Binding(binding.number), urgency))
+        Gate::Batch(self.turn.ledger.touch(self.turn.now.mono, RecordKey::Binding(binding.number), urgency))
     }
 }

@@ -34,6 +34,10 @@ impl Queue {
         backlog.wanted.push_back((self.index, self.id));
     }
 
+    pub fn ask_for_rows(&mut self, turn: &mut Turn<'_>) {
+        self.want_rows(turn.backlog, turn.is_memory_short());
+    }
+
     /// Moves what comes next in a level to what is ready.
     pub fn advance(&mut self, level: u8) {
         let Some(mut region) = self.cold.as_mut().and_then(|cold| cold.regions.remove(&level)) else {

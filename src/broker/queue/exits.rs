@@ -167,6 +167,13 @@ impl Queue {
         self.is_over() && self.bounds.overflow == Overflow::DropOldest && self.drop_excess(turn)
     }
 
+    /// [`Queue::keep_bounds`], and hands over what that makes ready.
+    pub fn apply_bounds(&mut self, turn: &mut Turn<'_>) {
+        if self.keep_bounds(turn) {
+            self.dispatch(turn);
+        }
+    }
+
     fn drop_excess(&mut self, turn: &mut Turn<'_>) -> bool {
         let newest = is_made(Mutation::DropNewest);
         let mut shed = false;
@@ -177,7 +184,7 @@ impl Queue {
                 None => break,
             }
         }
-        self.arm(turn.now.mono, turn.agenda);
+        self.arm_front(turn);
         shed
     }
 
@@ -222,13 +229,13 @@ impl Queue {
     }
 
     /// Sets a named queue's timer for its front message and its own expiry. Needed whenever the front changes.
-    pub fn arm(&mut self, now: Mono, agenda: &mut Agenda) {
+    pub fn arm_front(&mut self, turn: &mut Turn<'_>) {
         if let Some(named) = self.named() {
             let front =
                 named.next_expiry(&self.ready).unwrap_or(NEVER).min(self.cold_expiry().unwrap_or(NEVER));
             let at = front.min(named.unused_until());
             if at != NEVER {
-                self.look_by(at.max(now) + PRECISION, agenda);
+                self.look_by(at.max(turn.now.mono) + PRECISION, turn.agenda);
             }
         }
     }

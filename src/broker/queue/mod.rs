@@ -5,6 +5,8 @@
 
 pub(crate) mod cold;
 pub(crate) mod cold_parts;
+pub(crate) mod cold_returns;
+mod collection;
 pub(crate) mod entry;
 pub(crate) mod exits;
 pub(crate) mod named;

@@ -1,11 +1,15 @@
 //! The table of all queues, found by position, by name and by the identifier that they have on flash.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
+use super::named::{Named, QueueFacts};
 use super::session::Session;
 use super::{Queue, Role};
+use crate::broker::ledger::gate::Gate;
 use crate::broker::terms::policy::Policy;
 use crate::broker::terms::queue::{Overflow, QueueIndex};
+use crate::broker::turn::Turn;
 use crate::collections;
 use crate::collections::Map;
 use crate::ids::QueueId;
@@ -61,6 +65,53 @@ impl Queues {
     #[track_caller]
     pub fn live_session(&mut self, index: QueueIndex) -> Option<&mut Session> {
         self.live_mut(index)?.role.sure_session()
+    }
+
+    /// Gives a turn to a queue that cannot be gone.
+    #[inline]
+    #[track_caller]
+    pub fn act<T>(
+        &mut self,
+        index: QueueIndex,
+        turn: &mut Turn<'_>,
+        act: impl FnOnce(&mut Queue, &mut Turn<'_>) -> T,
+    ) -> Option<T> {
+        Some(act(self.live_mut(index)?, turn))
+    }
+
+    /// Has the record of a queue written at once.
+    pub fn write_record(&mut self, index: QueueIndex, turn: &mut Turn<'_>) -> Gate {
+        self.live_mut(index).map_or(Gate::Open, |queue| queue.write_record(turn.now.mono, turn.ledger))
+    }
+
+    pub fn record_gate(&self, index: QueueIndex) -> Gate {
+        self.get(index).map_or(Gate::Open, Queue::record_gate)
+    }
+
+    pub fn named(&self, index: QueueIndex) -> Option<&Named> {
+        self.get(index)?.named()
+    }
+
+    pub fn named_mut(&mut self, index: QueueIndex) -> Option<&mut Named> {
+        self.get_mut(index)?.role.named_mut()
+    }
+
+    /// The named queue of this name.
+    pub fn named_queue(&self, name: &str) -> Option<QueueIndex> {
+        self.named.get(name).copied()
+    }
+
+    /// A named queue, to look at.
+    pub fn queue_facts(&self, index: QueueIndex) -> Option<QueueFacts<'_>> {
+        let queue = self.get(index)?;
+        let named = queue.named()?;
+        Some(QueueFacts {
+            name: &queue.name,
+            options: &named.options,
+            owner: named.owner,
+            ready: queue.ready_len(),
+            consumers: named.consumers.len(),
+        })
     }
 
     /// The durable queue with this identifier.

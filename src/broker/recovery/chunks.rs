@@ -9,7 +9,6 @@ use std::rc::Rc;
 
 use super::Recovered;
 use crate::broker::Broker;
-use crate::broker::backlog::read_back;
 use crate::broker::ledger::held::{Held, Taker};
 use crate::broker::ledger::rows;
 use crate::broker::ledger::rows::{ColdPart, RecordKey, RowKind, StoredChange};
@@ -17,6 +16,7 @@ use crate::broker::ledger::summary::Chunk;
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::Queue;
 use crate::broker::queue::cold::{Behind, ChunkRef, OpenChunk, read_held};
+use crate::broker::queue::cold_returns;
 use crate::broker::queue::entry::{Entry, remaining_of};
 use crate::broker::session::records::SessionRecord;
 use crate::broker::terms::counters::LossReason;
@@ -100,12 +100,6 @@ impl ColdRows {
         true
     }
 
-    /// Rows of chunks that are kept in memory.
-    #[cfg(test)]
-    pub fn rows_kept(&self) -> usize {
-        self.read.values().map(BTreeMap::len).sum()
-    }
-
     /// Gives every queue what it has in the backlog.
     pub fn recover(&self, broker: &mut Broker, now: Now) -> usize {
         broker.backlog.adopted = self.adopted.adopted;
@@ -178,7 +172,7 @@ impl ColdRows {
             bytes: part.map_or(chunk.bytes, |part| part.bytes),
             redelivered: queue.named().is_some()
                 || queue.session().is_some_and(|session| session.was_connected)
-                || read_back::is_redelivered(taker.flags),
+                || cold_returns::is_redelivered(taker.flags),
             flags: taker.flags,
             expires_at: first_expiry(now, queue, chunk),
         };
@@ -203,7 +197,7 @@ impl ColdRows {
         if let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) {
             region.order = 0;
         }
-        broker.look_at_cold(now.mono, index);
+        broker.with_queue(now, index, Queue::look_at_cold);
     }
 
     /// The messages of a part whose exchange may be under way, as they stand in memory.
@@ -220,7 +214,7 @@ impl ColdRows {
         };
         let mut entries = Vec::new();
         let mut survivors = Vec::new();
-        let identifier = read_back::identifier_of(queue);
+        let identifier = cold_returns::identifier_of(queue);
         for (key, (place, body)) in rows.range(..=last) {
             if !part.wants(*key) {
                 continue;
@@ -233,7 +227,7 @@ impl ColdRows {
             let held = Held::cold(message, memory, *place, &part.chunk);
             part.messages = part.messages.saturating_sub(1);
             part.bytes = part.bytes.saturating_sub(held.message.charge() as u64);
-            entries.push(Entry { identifier, ..read_back::entry_of(queue, part, held) });
+            entries.push(Entry { identifier, ..cold_returns::entry_of(queue, part, held) });
         }
         survivors.extend(part.survivors.iter().filter(|key| **key > last));
         part.survivors = survivors;
@@ -325,10 +319,10 @@ impl Broker {
     /// Puts the rows of the window in their places before, between and behind the chunks.
     pub(crate) fn settle_recovered(&mut self) {
         for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
-            self.give_back(index);
             let Some(queue) = self.queues.live_mut(index).filter(|queue| queue.cold.is_some()) else {
                 continue;
             };
+            queue.give_back();
             let offset = queue.cold.as_ref().map_or(0, |cold| u64::from(cold.messages()));
             if let Some(named) = queue.role.named_mut() {
                 named.skip_orders(offset);
@@ -408,7 +402,7 @@ mod tests {
         for (place, body) in (1000..2000).map(row) {
             recovered.chunk_row(chunk.number, place, RowKind::Message.code(), body);
         }
-        assert_eq!(recovered.cold.rows_kept(), 0);
+        assert_eq!(recovered.cold.read.values().map(BTreeMap::len).sum::<usize>(), 0);
         let left: Vec<_> = recovered.messages.keys().map(|key| key.0).collect();
         assert_eq!(left, (2000..2010).collect::<Vec<_>>(), "of two rows that of the chunk counts");
     }

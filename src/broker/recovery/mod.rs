@@ -23,12 +23,13 @@ use super::queue::entry::{Entry, expiry, remaining};
 use super::queue::named::Named;
 use super::queue::session::{Releasing, Session};
 use super::queue::{Queue, Role};
+use super::session::publisher_window::window_bytes;
 use super::session::records::{SessionRecord, read_will};
 use super::session::wills::Will;
 use super::terms::counters::LossReason;
 use super::terms::policy::Policy;
 use super::terms::queue::{NEVER, QueueIndex, QueueKind, UNBOUNDED};
-use super::terms::subscription::{SEVERAL_IDENTIFIERS, is_system};
+use super::terms::subscription::SEVERAL_IDENTIFIERS;
 use super::turn::chunks::Adopted;
 use crate::ids::{BatchNumber, QueueId, RowKey};
 use crate::invariant::Sure;
@@ -167,8 +168,8 @@ impl Recovered {
             if is_made(Mutation::RecoverBeyondBounds) {
                 continue;
             }
-            broker.keep_queue_bounds(now, index);
-            broker.arm(now.mono, index);
+            broker.with_queue(now, index, Queue::apply_bounds);
+            broker.with_queue(now, index, Queue::arm_front);
         }
         broker.bury_dead(now);
         summary.sessions = broker.queues.sessions.len();
@@ -177,9 +178,9 @@ impl Recovered {
         summary.retained = broker.retained.len();
         summary.wills = wills.len();
         for (number, will) in wills {
-            broker.recover_will(now, number, will);
+            broker.session_room(now).recover_will(number, will);
         }
-        broker.end_unkept_sessions(now);
+        broker.session_room(now).end_unkept_sessions();
         (broker, summary)
     }
 
@@ -259,12 +260,12 @@ impl Recovered {
         records.sort_by_key(|(key, _)| pass(key));
         for (key, (place, content)) in records {
             let read = match key {
-                RecordKey::Exchange(number) => recover_exchange(broker, *number, content),
+                RecordKey::Exchange(number) => recover_exchange(broker, now, *number, content),
                 RecordKey::Queue(id) => recover_named(broker, now, *id, content),
                 RecordKey::Binding(number) => {
                     broker.ledger.recovered_id(*number);
                     BindingRecord::read(content).map(|record| {
-                        if broker.recover_binding(*number, record).is_none() {
+                        if broker.named_room(now).recover_binding(*number, record).is_none() {
                             // Its queue or exchange was deleted, and the sweep had not come to it.
                             broker.ledger.touch_soon(now.mono, RecordKey::Binding(*number));
                         }
@@ -441,10 +442,8 @@ impl Recovered {
                 queue.ready.push_back(entry);
             }
         }
-        if first_expiry != NEVER {
-            broker.look_later(now.mono, index, first_expiry);
-        }
-        broker.recover_shares(index);
+        queue.look_later(now.mono, &mut broker.agenda, first_expiry);
+        broker.sessions.shares.attribute(queue);
     }
 
     fn is_settled(&self, queue: QueueId, key: RowKey) -> bool {
@@ -482,19 +481,19 @@ impl Recovered {
             if let Some(cold) = &mut queue.cold {
                 cold.may_be_sent(session.sent_up_to);
             }
+            broker.allowance.charge(window_bytes(session));
             tag_entries(queue, &tagged);
-            broker.keeps_window(index);
         }
     }
 }
 
-fn recover_exchange(broker: &mut Broker, number: u64, content: &[u8]) -> Option<()> {
+fn recover_exchange(broker: &mut Broker, now: Now, number: u64, content: &[u8]) -> Option<()> {
     broker.ledger.recovered_id(number);
     let record = ExchangeRecord::read(content)?;
     if broker.routing.exchanges.find(&record.name).is_some() {
         return None;
     }
-    broker.insert_exchange(&record.name, number, record.options);
+    broker.named_room(now).insert_exchange(&record.name, number, record.options);
     Some(())
 }
 
@@ -508,8 +507,8 @@ fn recover_named(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -> 
     let mut named = Named::new(record.options, now.mono);
     named.delays = delays;
     named.returned = record.returned.into_iter().collect();
-    let index = broker.recover_queue(now, id, &record.name, named)?;
-    broker.arm(now.mono, index);
+    let index = broker.named_room(now).recover_queue(id, &record.name, named)?;
+    broker.with_queue(now, index, Queue::arm_front);
     Some(())
 }
 
@@ -536,14 +535,13 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
     queue.record_batch = broker.ledger.persisted();
     let index = queue.index;
     for (filter, options) in &record.subscriptions {
-        broker.index_filter(index, filter, *options);
-        broker.keeps_filter(index, filter);
-        broker.insight.system_subscriptions += usize::from(is_system(filter));
+        broker.session_room(now).index_filter(index, filter, *options);
+        broker.session_room(now).charge_filter(index, filter);
     }
     if was_connected {
         broker.ledger.touch_soon(now.mono, RecordKey::Session(id));
     }
-    broker.expire_in(now.mono, std::time::Duration::ZERO);
+    broker.session_room(now).expire_in(std::time::Duration::ZERO);
     Some(())
 }
 
@@ -647,7 +645,7 @@ impl Broker {
                 named.push(&mut queue.ready, entry);
             }
         }
-        self.arm(now.mono, index);
+        self.with_queue(now, index, Queue::arm_front);
     }
 
     /// The start found damage: what is gone is unknown, so the receipt names the file.

@@ -5,8 +5,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use super::SessionRoom;
 use super::state::PendingReplay;
-use crate::broker::Broker;
 use crate::broker::ledger::held::{Held, TAKER_RETAIN};
 use crate::broker::queue::Queue;
 use crate::broker::queue::entry::Entry;
@@ -14,14 +14,13 @@ use crate::broker::terms::queue::QueueIndex;
 use crate::broker::terms::subscription::SubscribeOptions;
 use crate::broker::turn::Turn;
 use crate::message::{Assurance, Message};
-use crate::time::Now;
 
 /// Values that one slice looks at: all of them with the default `retained_max`.
 const SLICE_VALUES: usize = 10_000;
 
-impl Broker {
+impl SessionRoom<'_> {
     /// Begins the replay for a subscription that was just made.
-    pub(super) fn replay_retained(&mut self, now: Now, index: QueueIndex, filter: &str) {
+    pub fn replay_retained(&mut self, index: QueueIndex, filter: &str) {
         let Some(id) = self.queues.live(index).map(|queue| queue.id) else { return };
         let replay = PendingReplay { index, id, filter: filter.into(), from: "".into() };
         let (queues, pending) = (&self.queues, &mut self.sessions.replays);
@@ -31,21 +30,21 @@ impl Broker {
         if pending.iter().any(|other| other.id == id) {
             pending.push_back(replay);
         } else {
-            self.replay_slice(now, replay);
+            self.replay_slice(replay);
         }
     }
 
     /// Takes the next slice of the replay whose turn it is.
-    pub(crate) fn continue_replay(&mut self, now: Now) {
+    pub fn continue_replay(&mut self) {
         if let Some(replay) = self.sessions.replays.pop_front() {
-            self.replay_slice(now, replay);
+            self.replay_slice(replay);
         }
     }
 
-    fn replay_slice(&mut self, now: Now, replay: PendingReplay) {
+    fn replay_slice(&mut self, replay: PendingReplay) {
         let Some(options) = replay.options(self.queues.get(replay.index)) else { return };
-        let (entries, next) = self.search_slice(now, &replay, options);
-        self.with_queue(now, replay.index, |queue, turn| {
+        let (entries, next) = self.search_slice(&replay, options);
+        self.queues.act(replay.index, &mut self.turn, |queue, turn| {
             let order = replay_order(&replay.filter);
             if replay.from.is_empty() && next.is_some() {
                 queue.drop_replays(turn, |entry| entry.order == order);
@@ -53,14 +52,12 @@ impl Broker {
             queue.add_replays(turn, entries, order, replay.from.is_empty());
             queue.dispatch(turn);
         });
-        self.bury_dead(now);
         self.sessions.replays.extend(next.map(|from| PendingReplay { from, ..replay }));
     }
 
     /// The entries of a slice, and the address at which the next one begins.
     fn search_slice(
         &mut self,
-        now: Now,
         replay: &PendingReplay,
         options: SubscribeOptions,
     ) -> (Vec<Entry>, Option<Box<str>>) {
@@ -69,7 +66,8 @@ impl Broker {
         // [MQTT-3.8.3-3]
         let spared = self.queues.live(replay.index).filter(|_| options.no_local).map(|queue| &*queue.name);
         let is_wanted = |message: &Message| {
-            message.publisher().is_none_or(|by| Some(&*by.client) != spared) && self.is_upheld(message)
+            message.publisher().is_none_or(|by| Some(&*by.client) != spared)
+                && self.sessions.is_upheld(message)
         };
         let mut searched = 0;
         let slice = candidates.by_ref().take(SLICE_VALUES).inspect(|_| searched += 1);
@@ -85,8 +83,8 @@ impl Broker {
                     ..Entry::new(Rc::clone(held), assurance)
                 }
             });
-        let entries = entries.filter(|entry| entry.expires_at > now.mono).collect();
-        self.counters.searched += searched;
+        let entries = entries.filter(|entry| entry.expires_at > self.turn.now.mono).collect();
+        self.turn.counters.searched += searched;
         (entries, candidates.next().map(|(held, _)| held.message.address.clone()))
     }
 }

@@ -1,6 +1,7 @@
 //! Sessions belong to users: who may open one, how many there may be, and what a session's user may be given.
 
-use crate::broker::Broker;
+use super::SessionRoom;
+use super::state::Sessions;
 use crate::broker::ledger::gate::Gate;
 use crate::broker::queue::Queue;
 use crate::broker::terms::access::{AccessRules, SessionUser};
@@ -9,11 +10,9 @@ use crate::broker::terms::subscription::{SessionRefused, SessionTerms};
 use crate::broker::turn::event::Opened;
 use crate::ids::ConnectionId;
 use crate::message::Message;
-use crate::time::Now;
 
-impl Broker {
-    /// Takes the rules of a start or a reload. Without any, everybody may do everything.
-    pub fn set_access_rules(&mut self, now: Now, rules: Box<dyn AccessRules>) {
+impl SessionRoom<'_> {
+    pub fn set_access_rules(&mut self, rules: Box<dyn AccessRules>) {
         self.sessions.rules = Some(rules);
         // Whoever is connected since the time without users came without a name.
         let is_nameless = |queue: &&Queue| {
@@ -22,63 +21,40 @@ impl Broker {
                 .is_some_and(|session| session.owner.is_some() && session.user == SessionUser::Unclaimed)
         };
         for index in self.queues.iter().filter(is_nameless).map(|queue| queue.index).collect::<Vec<_>>() {
-            self.assign(now, index, self.session_user(None));
+            self.assign(index, self.session_user(None));
         }
     }
 
-    /// [`Broker::open_session`] for a client that has logged in as `user`, or as nobody.
-    ///
-    /// # Errors
-    /// When the session is another user's, which leaves it and its connection untouched, or there are too many.
     pub fn open_session_as(
         &mut self,
-        now: Now,
         (name, user): (&str, Option<&str>),
         terms: SessionTerms,
         connection: ConnectionId,
     ) -> Result<Opened, SessionRefused> {
-        self.expire_if_due(now, name);
+        self.expire_if_due(name);
         let user = self.session_user(user);
         let existing = self.queues.sessions.get(name).and_then(|index| self.queues.live(*index)?.session());
         if existing.is_some_and(|session| session.user != user && self.may_return(&session.user)) {
             return Err(SessionRefused::OtherUser);
         }
-        let opened = self.open_session(now, name, terms, connection)?;
-        Ok(match self.assign(now, opened.queue, user) {
+        let opened = self.open_session(name, terms, connection)?;
+        Ok(match self.assign(opened.queue, user) {
             Some(gate) => Opened { gate, ..opened },
             None => opened,
         })
     }
 
-    /// Ends the connection of a session and lets the next client have it, whatever its user. Answers what that waits
-    /// for, or `None` when there is no such session.
-    pub fn release_session(&mut self, now: Now, name: &str) -> Option<Gate> {
+    pub fn release_session(&mut self, name: &str) -> Option<Gate> {
         let index = *self.queues.sessions.get(name)?;
-        self.displace(now, index);
-        Some(self.assign(now, index, SessionUser::Unclaimed).unwrap_or(Gate::Open))
+        self.displace(index);
+        Some(self.assign(index, SessionUser::Unclaimed).unwrap_or(Gate::Open))
     }
 
     /// `sessions_max` bounds all sessions, but those whose client is away keep out no client that leaves nothing behind.
-    pub(super) fn has_room_for_session(&self, terms: SessionTerms) -> bool {
+    pub fn has_room_for_session(&self, terms: SessionTerms) -> bool {
         let connected = || self.queues.iter().filter_map(|queue| queue.session()?.owner).count();
-        self.queues.sessions.len() < self.policy.sessions_max
-            || terms.expiry_s == 0 && connected() < self.policy.sessions_max
-    }
-
-    /// Whether a member of a shared subscription would be given the message.
-    pub(super) fn may_be_given(&self, member: &Queue, message: &Message) -> bool {
-        let (Some(rules), Some(session)) = (&self.sessions.rules, member.session()) else { return true };
-        match &session.user {
-            SessionUser::Named(user) => rules.may_read(Some(user), &member.name, message),
-            // Its user is not known before its client comes back. The delivery asks then.
-            SessionUser::Unclaimed if rules.has_users() => true,
-            SessionUser::Unclaimed | SessionUser::Anonymous => rules.may_read(None, &member.name, message),
-        }
-    }
-
-    /// Whether a retained message is handed to new subscriptions.
-    pub(super) fn is_upheld(&self, retained: &Message) -> bool {
-        self.sessions.rules.as_ref().is_none_or(|rules| rules.upholds(retained))
+        self.queues.sessions.len() < self.turn.policy.sessions_max
+            || terms.expiry_s == 0 && connected() < self.turn.policy.sessions_max
     }
 
     fn session_user(&self, user: Option<&str>) -> SessionUser {
@@ -102,10 +78,28 @@ impl Broker {
     }
 
     /// Answers a gate when that changes a record on flash.
-    fn assign(&mut self, now: Now, index: QueueIndex, user: SessionUser) -> Option<Gate> {
+    fn assign(&mut self, index: QueueIndex, user: SessionUser) -> Option<Gate> {
         let queue = self.queues.get_mut(index)?;
         let session = queue.role.session_mut().filter(|session| session.user != user)?;
         session.user = user;
-        queue.durable.then(|| queue.write_record(now.mono, &mut self.ledger))
+        queue.durable.then(|| queue.write_record(self.turn.now.mono, self.turn.ledger))
+    }
+}
+
+impl Sessions {
+    /// Whether a member of a shared subscription would be given the message.
+    pub fn may_be_given(&self, member: &Queue, message: &Message) -> bool {
+        let (Some(rules), Some(session)) = (&self.rules, member.session()) else { return true };
+        match &session.user {
+            SessionUser::Named(user) => rules.may_read(Some(user), &member.name, message),
+            // Its user is not known before its client comes back. The delivery asks then.
+            SessionUser::Unclaimed if rules.has_users() => true,
+            SessionUser::Unclaimed | SessionUser::Anonymous => rules.may_read(None, &member.name, message),
+        }
+    }
+
+    /// Whether a retained message is handed to new subscriptions.
+    pub fn is_upheld(&self, retained: &Message) -> bool {
+        self.rules.as_ref().is_none_or(|rules| rules.upholds(retained))
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod receipt;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 use super::insight::trace::{TraceStep, Traces};
 use super::ledger::Ledger;
@@ -27,7 +28,7 @@ pub(crate) struct Turn<'a> {
     pub now: Now,
     pub policy: &'a Policy,
     /// Bytes that messages take in memory.
-    pub memory: &'a Cell<u64>,
+    pub memory: &'a Rc<Cell<u64>>,
     pub ledger: &'a mut Ledger,
     pub backlog: &'a mut Backlog,
     pub losses: &'a mut Losses,
@@ -58,7 +59,7 @@ impl Turn<'_> {
         }
     }
 
-    pub const fn is_memory_short(&self) -> bool {
+    pub fn is_memory_short(&self) -> bool {
         self.policy.is_memory_short(self.memory.get())
     }
 }

@@ -3,18 +3,16 @@
 
 use std::rc::Rc;
 
-use crate::broker::Broker;
-use crate::broker::insight::trace::TraceStep;
-use crate::broker::ledger::held::Held;
-use crate::broker::mutation::{Mutation, is_made};
-use crate::broker::queue::exits::EXPIRED_MAX;
-use crate::broker::routing::Envelope;
-use crate::broker::routing::exchange::ExchangeIndex;
-use crate::broker::terms::counters::LossReason;
-use crate::broker::terms::queue::QueueIndex;
-use crate::broker::turn::agenda::{Dead, Origin};
-use crate::broker::turn::receipt::Run;
-use crate::invariant::Sure;
+use super::Broker;
+use super::insight::trace::TraceStep;
+use super::ledger::held::Held;
+use super::queue::exits::EXPIRED_MAX;
+use super::routing::Envelope;
+use super::routing::exchange::ExchangeIndex;
+use super::terms::counters::LossReason;
+use super::terms::queue::QueueIndex;
+use super::turn::agenda::{Dead, Origin};
+use super::turn::receipt::Run;
 use crate::message::Message;
 use crate::time::Now;
 
@@ -57,7 +55,7 @@ impl Broker {
     }
 
     /// Routes the messages that an exchange held back and whose time has come, as if they came now.
-    fn route_due(&mut self, now: Now, index: QueueIndex, exchange: ExchangeIndex) {
+    pub(super) fn route_due(&mut self, now: Now, index: QueueIndex, exchange: ExchangeIndex) {
         for _ in 0..EXPIRED_MAX {
             let Some(queue) = self.queues.live_mut(index) else { return };
             let due = queue.role.sure_named().and_then(|named| named.pop_expired(&mut queue.ready, now.mono));
@@ -101,44 +99,5 @@ impl Broker {
         turn.counters.unrouted += 1;
         turn.trace(TraceStep::Dropped, &from.queue, held, LossReason::Unrouted.name());
         turn.count_lost(&from.queue, from.kind, LossReason::Unrouted, Run::of(&held.message, from.key));
-    }
-
-    /// Forgets the last known values that have expired.
-    pub(crate) fn expire_retained(&mut self, now: Now) {
-        while let Some(address) = self.retained.expired(now.mono) {
-            let Some(old) = self.retained.remove(&address).sure("an expiry has its value") else { return };
-            self.unretain(now.mono, &old);
-        }
-    }
-
-    /// Looks at the queues in which something may have come due.
-    pub(crate) fn look_at_queues(&mut self, now: Now) {
-        while let Some(index) = self.agenda.pop_timer(now.mono) {
-            self.look_at_queue(now, index);
-        }
-        self.bury_dead(now);
-    }
-
-    fn look_at_queue(&mut self, now: Now, index: QueueIndex) {
-        let (queues, mut turn) = self.turn(now);
-        let Some(queue) = queues.live_mut(index) else { return };
-        queue.look_at = None;
-        match queue.named().map(|named| (named.unused_until(), named.delays)) {
-            None if is_made(Mutation::KeepExpired) => return,
-            None => {
-                queue.expire_waiting(&mut turn);
-                return self.sift_expired(now.mono, index);
-            }
-            Some((unused_until, _)) if unused_until <= now.mono => {
-                self.end_queue(now, index);
-                return;
-            }
-            Some((_, Some(exchange))) => self.route_due(now, index, exchange),
-            Some((_, None)) => queue.expire_heads(&mut turn, true),
-        }
-        // Cold messages that may have expired are read first; that sets the timer again.
-        if !self.awaits_expiry(now.mono, index) {
-            self.arm(now.mono, index);
-        }
     }
 }

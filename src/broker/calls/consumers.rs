@@ -2,7 +2,7 @@
 //! is gone; such a call does nothing.
 
 use crate::broker::Broker;
-use crate::broker::queue::named::Named;
+use crate::broker::queue::Queue;
 use crate::broker::terms::client::{Client, ConsumeRefused, Credit, Settlement, Subscriber};
 use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::broker::turn::event::{Event, Got};
@@ -19,7 +19,7 @@ impl Broker {
         index: QueueIndex,
         subscriber: Subscriber,
     ) -> Result<(), ConsumeRefused> {
-        let named = self.named_mut(index).ok_or(ConsumeRefused::Missing)?;
+        let named = self.queues.named_mut(index).ok_or(ConsumeRefused::Missing)?;
         let taken = named.consumers.iter().any(|consumer| consumer.subscriber.exclusive);
         if taken || subscriber.exclusive && !named.consumers.is_empty() {
             return Err(ConsumeRefused::Exclusive);
@@ -32,20 +32,21 @@ impl Broker {
 
     /// A consumer leaves; what it has not settled stays with its connection. An auto-delete queue goes with its last.
     pub fn cancel(&mut self, now: Now, index: QueueIndex, client: impl Into<Client>, handle: u64) {
-        let Some(named) = self.named_mut(index) else { return };
+        let Some(named) = self.queues.named_mut(index) else { return };
         if named.remove_consumer(client.into(), handle).is_none() {
             return;
         }
         named.used_at = now.mono;
         if named.options.auto_delete && named.consumers.is_empty() {
-            self.end_queue(now, index);
+            self.named_room(now).end_queue(index);
             return;
         }
-        self.arm(now.mono, index);
-        if self.queue(index).is_some_and(|queue| queue.cold.is_some()) {
-            self.give_back(index);
-        }
+        self.with_queue(now, index, |queue, turn| {
+            queue.arm_front(turn);
+            queue.give_back();
+        });
         if let Some(active) = self
+            .queues
             .named(index)
             .filter(|named| named.settings().single_active)
             .and_then(|named| named.consumers.first())
@@ -66,7 +67,7 @@ impl Broker {
         credit: Credit,
     ) {
         let client = client.into();
-        let Some(named) = self.named_mut(index) else { return };
+        let Some(named) = self.queues.named_mut(index) else { return };
         if let Some(consumer) = named.consumers.iter_mut().find(|consumer| consumer.is(client, handle)) {
             consumer.subscriber.credit = credit;
         }
@@ -75,22 +76,22 @@ impl Broker {
 
     /// Hands over what credit allows: a consumer's output or shared credit has room again.
     pub fn hand_over(&mut self, now: Now, index: QueueIndex) {
-        if self.named(index).is_some() {
-            self.dispatch(now, index);
+        if self.queues.named(index).is_some() {
+            self.with_queue(now, index, Queue::dispatch);
             self.bury_dead(now);
         }
     }
 
     /// Somebody asked for the queue by its name: it counts as used.
     pub fn renew_queue(&mut self, now: Now, index: QueueIndex) {
-        if let Some(named) = self.named_mut(index) {
+        if let Some(named) = self.queues.named_mut(index) {
             named.used_at = now.mono;
         }
     }
 
     /// The next message, for one who asks for it.
     pub fn get(&mut self, now: Now, index: QueueIndex, settled: bool) -> Option<Got> {
-        self.named(index)?;
+        self.queues.named(index)?;
         self.with_queue(now, index, |queue, turn| queue.expire_heads(turn, false));
         self.bury_dead(now);
         if self.awaits_rows(index) {
@@ -133,14 +134,15 @@ impl Broker {
     #[must_use]
     pub fn credit(&self, index: QueueIndex, client: impl Into<Client>, handle: u64) -> Option<Credit> {
         let client = client.into();
-        let consumer = self.named(index)?.consumers.iter().find(|consumer| consumer.is(client, handle))?;
+        let consumer =
+            self.queues.named(index)?.consumers.iter().find(|consumer| consumer.is(client, handle))?;
         Some(consumer.subscriber.credit)
     }
 
     /// False for a consumer that stands by while another is the queue's single active one.
     #[must_use]
     pub fn is_active_consumer(&self, index: QueueIndex, client: impl Into<Client>, handle: u64) -> bool {
-        self.named(index).is_some_and(|named| {
+        self.queues.named(index).is_some_and(|named| {
             !named.settings().single_active
                 || named.consumers.first().is_some_and(|first| first.is(client.into(), handle))
         })
@@ -168,19 +170,5 @@ impl Broker {
             self.hand_over(now, index);
         }
         in_flight
-    }
-
-    pub(crate) fn settle_deferred(&mut self, now: Now) {
-        while let Some((index, tag, settlement)) = self.agenda.deferred.pop_due(now.mono) {
-            self.settle_deliveries(now, std::iter::once((index, tag)), settlement);
-        }
-    }
-
-    pub(crate) fn named(&self, index: QueueIndex) -> Option<&Named> {
-        self.queue(index)?.named()
-    }
-
-    pub(crate) fn named_mut(&mut self, index: QueueIndex) -> Option<&mut Named> {
-        self.queue_mut(index)?.role.named_mut()
     }
 }

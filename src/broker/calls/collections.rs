@@ -6,21 +6,19 @@
 //!
 //! A reading's *sequence* counts the messages of its queue since the start; what holds across starts is its row key.
 
-use std::rc::Rc;
 use std::time::Duration;
 
-use super::Broker;
-use super::insight::trace::TraceStep;
-use super::ledger::Urgency;
-use super::ledger::held::{Held, Stage};
-use super::queue::entry::Entry;
-use super::queue::{Offered, Queue, Role};
-use super::routing::topic_index::mqtt_levels;
-use super::terms::counters::LossReason;
-use super::terms::queue::{CollectionPlan, Flushable, QueueBounds, QueueIndex, QueueKind};
-use super::terms::subscription::SubscribeOptions;
-use super::turn::Turn;
-use super::turn::receipt::Run;
+use crate::broker::Broker;
+use crate::broker::insight::trace::TraceStep;
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::held::{Held, Stage};
+use crate::broker::queue::entry::Entry;
+use crate::broker::queue::{Queue, Role};
+use crate::broker::routing::topic_index::mqtt_levels;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{CollectionPlan, Flushable, QueueBounds, QueueIndex, QueueKind};
+use crate::broker::terms::subscription::SubscribeOptions;
+use crate::broker::turn::receipt::Run;
 use crate::ids::RowKey;
 use crate::invariant::Sure;
 use crate::message::Assurance;
@@ -45,7 +43,7 @@ impl Broker {
                 let assurance_max = if *durable { Assurance::ExactlyOnce } else { Assurance::AtMostOnce };
                 self.routing.index.insert(mqtt_levels(filter), index.0, SubscribeOptions::new(assurance_max));
             }
-            self.keep_queue_bounds(now, index);
+            self.with_queue(now, index, Queue::apply_bounds);
         }
         let known: Vec<_> =
             self.queues.collections.iter().map(|(name, index)| (name.clone(), *index)).collect();
@@ -261,42 +259,5 @@ impl Broker {
         if unwanted && let Some(queue) = self.queues.remove(index) {
             queue.end(&mut self.turn(now).1, Urgency::Lazy(Duration::from_secs(1)));
         }
-    }
-}
-
-impl Queue {
-    /// A message for a collection. `binding` is the assurance of the route: at most once is no taker of the
-    /// acknowledgement, anything more keeps the reading on flash, whatever the publisher asked for.
-    pub fn collect(&mut self, turn: &mut Turn<'_>, held: &Rc<Held>, binding: Assurance) -> Offered {
-        let assurance = binding.min(Assurance::AtLeastOnce);
-        let unasked = held.message.assurance == Assurance::AtMostOnce;
-        let mut entry = Entry::new(Rc::clone(held), assurance);
-        let durable = entry.is_durable(self.durable);
-        if durable && unasked && turn.ledger.is_congested() {
-            // Nobody can be held back who does not wait for an acknowledgement.
-            entry.assurance = Assurance::AtMostOnce;
-            turn.counters.queued += 1;
-            self.lose(turn, &entry, LossReason::MemoryBound);
-            return Offered::Taken;
-        }
-        if durable {
-            turn.ledger.add_taker(held, self.id, assurance.code());
-
-            if unasked {
-                let soon = Urgency::Lazy(Duration::from_secs(1));
-                turn.ledger.want(turn.now.mono, if turn.ledger.is_bulky() { Urgency::Now } else { soon });
-            }
-        }
-        self.charge(&entry);
-        self.ready.push_back(entry);
-        turn.counters.queued += 1;
-        self.entered = self.entered.wrapping_add(1);
-        turn.agenda.has_readings = true;
-        self.keep_bounds(turn);
-        if durable { Offered::TakenDurably { likely: false } } else { Offered::Taken }
-    }
-
-    fn oldest_sequence(&self) -> u64 {
-        self.collection().map_or(0, |collection| collection.popped)
     }
 }

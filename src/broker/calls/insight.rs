@@ -1,10 +1,10 @@
 //! The calls of those who look on: status, traces, taps and the figures under `$SYS`.
 
-use super::figures::WantedFigures;
-use super::status::{BrokerStatus, QueueStatus};
-use super::taps::Seen;
-use super::trace::{TraceStep, Watch};
 use crate::broker::Broker;
+use crate::broker::insight::figures::WantedFigures;
+use crate::broker::insight::status::{BrokerStatus, QueueStatus};
+use crate::broker::insight::taps::Seen;
+use crate::broker::insight::trace::{TraceStep, Watch};
 use crate::broker::ledger::held::Held;
 use crate::broker::queue::Queue;
 use crate::broker::queue::named::Named;
@@ -15,11 +15,6 @@ use crate::broker::turn::receipt::LossReceipt;
 use crate::message::Message;
 use crate::time::{Now, Wall};
 use crate::topic::matches_text;
-
-/// New subscriptions that may wait for their first figures, and bytes of their filters. Those beyond wait for the next
-/// figures of all.
-const WANTED_MAX: usize = 256;
-const WANTED_BYTES_MAX: usize = 64 * 1024;
 
 impl Broker {
     /// Watches an address from now on, for [`WATCHED_FOR`] after the last call; answers what was seen of it.
@@ -74,18 +69,18 @@ impl Broker {
     /// True when somebody wants the gateway's own figures.
     #[must_use]
     pub const fn has_system_subscriptions(&self) -> bool {
-        self.insight.system_subscriptions > 0
+        self.insight.audience.subscriptions > 0
     }
 
     /// True while a new subscription waits for its first figures.
     #[must_use]
     pub const fn wants_figures(&self) -> bool {
-        !self.insight.wanted_figures.is_empty()
+        !self.insight.audience.newcomers.is_empty()
     }
 
     /// The new subscriptions that wait for their first figures, to be given to [`Broker::replay_figure`].
     pub fn take_wanted_figures(&mut self) -> Vec<WantedFigures> {
-        std::mem::take(&mut self.insight.wanted_figures)
+        std::mem::take(&mut self.insight.audience.newcomers)
     }
 
     /// Gives one of the gateway's own figures to a new subscription, if it matches: its client gets it as a last known
@@ -120,19 +115,6 @@ impl Broker {
         self.route(now, &Held::new(figure, &self.memory), &Envelope::default(), &[]);
         self.routing.exchanges.is_own = false;
         self.bury_dead(now);
-    }
-
-    /// A subscription to figures was made that gets what is known at once.
-    pub(crate) fn want_figures(&mut self, index: QueueIndex, filter: &str) {
-        let bytes: usize = self.insight.wanted_figures.iter().map(|wanted| wanted.filter.len()).sum();
-        if self.insight.wanted_figures.len() >= WANTED_MAX || bytes + filter.len() > WANTED_BYTES_MAX {
-            return;
-        }
-        let Some(id) = self.queues.live(index).map(|queue| queue.id) else { return };
-        let waits = |wanted: &WantedFigures| wanted.id == id && *wanted.filter == *filter;
-        if !self.insight.wanted_figures.iter().any(waits) {
-            self.insight.wanted_figures.push(WantedFigures { queue: index, id, filter: filter.into() });
-        }
     }
 
     /// Figures of the whole broker.

@@ -10,12 +10,14 @@ use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::queue::Queue;
 use crate::broker::queue::entry::{Entry, Flight};
 use crate::broker::routing::Envelope;
+use crate::broker::session::publisher_window::IDENTIFIER_BYTES;
 use crate::broker::terms::client::Client;
 use crate::broker::terms::counters::LossReason;
 use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::broker::terms::subscription::is_system;
 use crate::broker::turn::Turn;
 use crate::broker::turn::event::{Delivery, Routed};
+use crate::limits;
 use crate::message::{Assurance, DeathReason, Message};
 use crate::time::Now;
 
@@ -98,7 +100,7 @@ impl Broker {
         {
             queue.dispatch_session(&mut turn);
             if queue.session().is_some_and(|session| !session.share_waits.is_empty()) {
-                self.share_goes_on(now, index);
+                self.session_room(now).share_goes_on(index);
             }
             self.bury_dead(now);
             return true;
@@ -113,10 +115,20 @@ impl Broker {
         {
             consumer.blocked = blocked;
             if !blocked {
-                self.dispatch(now, index);
+                self.with_queue(now, index, Queue::dispatch);
                 self.bury_dead(now);
             }
         }
+    }
+
+    /// False when the session holds so many exactly-once publishes that there is no room for `identifier` as one more.
+    #[must_use]
+    pub fn may_publish_once(&self, session: QueueIndex, identifier: u16) -> bool {
+        self.queue(session).and_then(Queue::session).is_none_or(|session| {
+            session.publisher_window.len() < limits::PUBLISHER_WINDOW_SURE
+                || session.publisher_window.contains(&identifier)
+                || self.allowance.has_room(&self.policy, IDENTIFIER_BYTES)
+        })
     }
 
     /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.
@@ -130,16 +142,10 @@ impl Broker {
         message: Message,
         waiter: Client,
     ) -> Routed {
-        let Some(window) = self.queues.live_session(session).map(|session| &mut session.publisher_window)
-        else {
-            return Routed::nowhere();
-        };
-        if !window.insert(identifier) {
+        if !self.session_room(now).claim_identifier(session, identifier) {
             // Its takers got it the first time.
             return Routed { gate: self.window_gate(session), queues: 1, ..Routed::nowhere() };
         }
-        let held = window.len();
-        self.keeps_identifier(held);
         let envelope = Envelope { session: Some(session), ..Envelope::default().awaited_by(waiter) };
         let mut routed = self.publish(now, message, envelope);
         let kept_by = self.with_queue(now, session, |queue, turn| {
@@ -154,18 +160,7 @@ impl Broker {
     /// The publisher releases the identifier of an exactly-once publish; the answer waits for the gate.
     /// An identifier that is not known is answered all the same, and told by false. [MQTT-4.3.3-2]
     pub fn release_publish(&mut self, now: Now, session: QueueIndex, identifier: u16) -> (Gate, bool) {
-        let Some(window) = self.queues.live_session(session).map(|session| &mut session.publisher_window)
-        else {
-            return (Gate::Open, false);
-        };
-        let held = window.len();
-        let known = window.remove(&identifier);
-        if known {
-            self.drops_identifier(held);
-            self.with_queue(now, session, |queue, turn| {
-                queue.keep_step(turn, WindowChange::PublishReleased(queue.id, identifier))
-            });
-        }
+        let known = self.session_room(now).release_identifier(session, identifier);
         // A repeat waits too: the release itself may still be on its way to flash.
         (if is_made(Mutation::CompleteBeforeKept) { Gate::Open } else { self.window_gate(session) }, known)
     }

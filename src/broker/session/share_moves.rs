@@ -5,19 +5,18 @@
 //! one that keeps it too has taken it over.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::rc::Rc;
 
-use super::Among;
-use crate::broker::Broker;
+use super::SessionRoom;
 use crate::broker::ledger::held::Held;
 use crate::broker::queue::Queue;
 use crate::broker::queue::cold::Behind;
 use crate::broker::queue::entry::{Entry, Flight};
-use crate::broker::terms::queue::{NEVER, QueueIndex};
+use crate::broker::terms::queue::{Overflow, QueueIndex};
 use crate::ids::RowKey;
 use crate::invariant::Sure;
-use crate::message::Assurance;
-use crate::time::Now;
+use crate::message::{Assurance, Message};
 
 /// Messages that a member takes over at once.
 const MOVED_MAX: u16 = 256;
@@ -31,20 +30,32 @@ struct Moves {
     members: BTreeSet<QueueIndex>,
 }
 
-impl Broker {
+/// Whom a message of a share may go to.
+#[derive(Clone, Copy, Debug)]
+enum Among {
+    /// Members that keep it as who has it does, are there, and have room: what waits for one that is away, and may come
+    /// back, is not given up for memory that a cut may empty, nor for a queue that would lose another one for it.
+    Taking { from: QueueIndex, charge: u64 },
+    /// What the session that ended leaves behind: members that keep it, there or not, and have room.
+    Keeping { but: QueueIndex, charge: u64 },
+    /// Any but it, the last resort; those that reject only with room.
+    But { but: QueueIndex, charge: u64 },
+}
+
+impl SessionRoom<'_> {
     /// The member's connection is gone: what waits for it moves on to members that are there.
-    pub(crate) fn share_moves_on(&mut self, now: Now, index: QueueIndex) {
+    pub fn share_moves_on(&mut self, index: QueueIndex) {
         let Some(session) = self.queues.live_session(index) else { return };
         session.share_waits.clear();
         let Some(queue) = self.queues.live(index) else { return };
         for number in self.sessions.shares.of(queue) {
             let there = self.members(number).filter(|member| self.takes_over(*member)).count();
-            self.move_share(now, number, index, usize::from(MOVED_MAX) * there);
+            self.move_share(number, index, usize::from(MOVED_MAX) * there);
         }
     }
 
     /// A member has come: it gets what waits for members that are away.
-    pub(crate) fn share_arrives(&mut self, now: Now, index: QueueIndex) {
+    pub fn share_arrives(&mut self, index: QueueIndex) {
         if !self.takes_over(index) {
             return;
         }
@@ -53,12 +64,12 @@ impl Broker {
         numbers.iter().for_each(|number| self.lends_anew(*number));
         if let Some(session) = self.queues.live_session(index) {
             session.share_waits.extend(numbers);
-            self.take_over(now, index);
+            self.take_over(index);
         }
     }
 
     /// A session that is there becomes a member.
-    pub(crate) fn share_is_joined(&mut self, now: Now, index: QueueIndex, filter: &str) {
+    pub fn share_is_joined(&mut self, index: QueueIndex, filter: &str) {
         let Some(number) = self.sessions.shares.numbers.get(filter).copied().sure("a member has its share")
         else {
             return;
@@ -68,17 +79,17 @@ impl Broker {
             && let Some(session) = self.queues.live_session(index)
         {
             session.share_waits.insert(number);
-            self.take_over(now, index);
+            self.take_over(index);
         }
     }
 
     /// A member has settled something: it may have room for more of what waits for members that are away.
-    pub(crate) fn share_goes_on(&mut self, now: Now, index: QueueIndex) {
+    pub fn share_goes_on(&mut self, index: QueueIndex) {
         let Some(queue) = self.queues.live_mut(index) else { return };
         let Some(session) = queue.role.sure_session() else { return };
         session.share_after = session.share_after.saturating_sub(1);
         if session.share_after == 0 || queue.ready.is_empty() {
-            self.take_over(now, index);
+            self.take_over(index);
         }
     }
 
@@ -94,10 +105,10 @@ impl Broker {
 
     /// What is kept for another member may go to this one: it is there, and keeps it too.
     fn takes_over(&self, index: QueueIndex) -> bool {
-        self.queue(index).is_some_and(|queue| queue.durable && queue.consumer().is_some())
+        self.queues.get(index).is_some_and(|queue| queue.durable && queue.consumer().is_some())
     }
 
-    fn take_over(&mut self, now: Now, index: QueueIndex) {
+    fn take_over(&mut self, index: QueueIndex) {
         loop {
             let Some(session) = self.queues.live_session(index) else { return };
             let mut waits = std::mem::take(&mut session.share_waits).into_iter();
@@ -106,7 +117,7 @@ impl Broker {
             for number in waits.by_ref() {
                 let away: Vec<_> = self.members(number).filter(|one| self.is_away(*one)).collect();
                 for member in away {
-                    moved += self.move_share(now, number, member, usize::from(MOVED_MAX) - moved);
+                    moved += self.move_share(number, member, usize::from(MOVED_MAX) - moved);
                 }
                 if moved >= usize::from(MOVED_MAX) {
                     break;
@@ -127,12 +138,12 @@ impl Broker {
     }
 
     fn is_away(&self, index: QueueIndex) -> bool {
-        self.queue(index).is_some_and(|queue| queue.consumer().is_none())
+        self.queues.get(index).is_some_and(|queue| queue.consumer().is_none())
     }
 
     /// Moves what waits for a member to members that are there. Answers how many messages it was; when more waits, those
     /// members come back for it as they settle.
-    fn move_share(&mut self, now: Now, number: u32, from: QueueIndex, max: usize) -> usize {
+    fn move_share(&mut self, number: u32, from: QueueIndex, max: usize) -> usize {
         let Some(queue) = self.queues.live(from) else { return 0 };
         let durable = queue.durable;
         let cold = queue.lendable_part().map(|(_, key)| key);
@@ -167,13 +178,13 @@ impl Broker {
         for entry in taken.by_ref() {
             let (held, charge) = (Rc::clone(&entry.held), entry.charge());
             let was_durable = entry.is_durable(durable);
-            back = self.hand_on(now, entry, Among::Taking { from, charge }, &mut moves);
+            back = self.hand_on(entry, Among::Taking { from, charge }, &mut moves);
             if back.is_some() {
                 break;
             }
             moved += 1;
             if was_durable {
-                self.with_queue(now, from, |queue, turn| queue.settle_durable(turn, &held));
+                self.queues.act(from, &mut self.turn, |queue, turn| queue.settle_durable(turn, &held));
             }
         }
         if let Some(queue) = self.queues.live_mut(from) {
@@ -186,7 +197,7 @@ impl Broker {
             }
         }
         for member in moves.members {
-            self.dispatch(now, member);
+            self.queues.act(member, &mut self.turn, Queue::dispatch);
         }
         moved
     }
@@ -197,25 +208,20 @@ impl Broker {
         let taking = Among::Taking { from, charge: 0 };
         if max > 0
             && self.best_member(number, None, taking).is_some()
-            && let Some(cold) = self.queue_mut(from).and_then(|queue| queue.cold.as_mut())
+            && let Some(cold) = self.queues.get_mut(from).and_then(|queue| queue.cold.as_mut())
         {
             cold.lending = true;
-            self.want_rows(from);
+            self.queues.act(from, &mut self.turn, Queue::ask_for_rows);
         }
     }
 
     /// A member that is there may take over what the share brings.
-    pub(crate) fn is_taken_over(&self, number: u32) -> bool {
+    pub fn is_taken_over(&self, number: u32) -> bool {
         self.members(number).any(|member| self.takes_over(member))
     }
 
     /// Hands messages that were read for it on to members that are there: those that went, and those that stay.
-    pub(crate) fn lend(
-        &mut self,
-        now: Now,
-        from: QueueIndex,
-        entries: Vec<Entry>,
-    ) -> (Vec<Entry>, Vec<Entry>) {
+    pub fn lend(&mut self, from: QueueIndex, entries: Vec<Entry>) -> (Vec<Entry>, Vec<Entry>) {
         let mut moves = Moves::default();
         let (mut lent, mut staying) = (Vec::new(), Vec::new());
         let mut full = BTreeSet::new();
@@ -225,7 +231,7 @@ impl Broker {
             // Whoever has no room for one must not get the next before it.
             if share == 0
                 || full.contains(&share)
-                || self.hand_on(now, entry.clone(), taking, &mut moves).is_some()
+                || self.hand_on(entry.clone(), taking, &mut moves).is_some()
             {
                 full.insert(share);
                 staying.push(entry);
@@ -237,7 +243,7 @@ impl Broker {
             self.share_waits(share);
         }
         for member in moves.members {
-            self.dispatch(now, member);
+            self.queues.act(member, &mut self.turn, Queue::dispatch);
         }
         (lent, staying)
     }
@@ -245,7 +251,7 @@ impl Broker {
     /// A member has come: what nobody took may be for it.
     fn lends_anew(&mut self, number: u32) {
         for member in self.members(number).collect::<Vec<_>>() {
-            if let Some(cold) = self.queue_mut(member).and_then(|queue| queue.cold.as_mut()) {
+            if let Some(cold) = self.queues.get_mut(member).and_then(|queue| queue.cold.as_mut()) {
                 cold.lends_from = RowKey(0);
             }
         }
@@ -263,7 +269,7 @@ impl Broker {
 
     /// A session ended: what it had of shared subscriptions goes to their other members, but for exactly-once
     /// deliveries that were begun. [MQTT-4.8.2-5]
-    pub(crate) fn share_outlives(&mut self, now: Now, index: QueueIndex, queue: &mut Queue) {
+    pub fn share_outlives(&mut self, index: QueueIndex, queue: &mut Queue) {
         let begun = queue.in_flight.iter().filter(|f| {
             f.entry.assurance != Assurance::ExactlyOnce || matches!(f.flight, Flight::AwaitBatch(_))
         });
@@ -276,19 +282,21 @@ impl Broker {
             let mut left = Some(entry);
             // Whom nobody takes over from ends with its session.
             for among in keeping.into_iter().chain([Among::But { but: index, charge }]) {
-                left = left.and_then(|entry| self.hand_on(now, entry, among, &mut moves));
+                left = left.and_then(|entry| self.hand_on(entry, among, &mut moves));
             }
         }
         for member in moves.members {
-            self.dispatch(now, member);
-            self.keep_queue_bounds(now, member);
+            self.queues.act(member, &mut self.turn, Queue::dispatch);
+            self.queues.act(member, &mut self.turn, Queue::apply_bounds);
         }
     }
 
     /// Puts a message into the queue of another member, in the order of publishing. Gives it back when there is none.
-    fn hand_on(&mut self, now: Now, entry: Entry, among: Among, moves: &mut Moves) -> Option<Entry> {
+    fn hand_on(&mut self, entry: Entry, among: Among, moves: &mut Moves) -> Option<Entry> {
+        let now = self.turn.now;
         let share = entry.share;
-        let Some((member, options)) = self.choose(share, &entry.held.message, among) else {
+        let best = self.best_member(share, Some(&entry.held.message), among);
+        let Some((member, options)) = best.and_then(|at| self.sessions.shares.give_turn(share, at)) else {
             return Some(entry);
         };
         let Some(queue) = self.queues.live_mut(member) else { return Some(entry) };
@@ -300,9 +308,7 @@ impl Broker {
             return None;
         }
         if assurance == Assurance::AtMostOnce {
-            self.with_queue(now, member, |queue, turn| {
-                queue.send_once(turn, &entry.held, options, entry.expires_at)
-            });
+            queue.send_once(&mut self.turn, &entry.held, options, entry.expires_at);
             return None;
         }
         holds.insert(Rc::as_ptr(&entry.held));
@@ -311,7 +317,7 @@ impl Broker {
         let expires_at = entry.expires_at;
         // A row of the backlog has the takers that its chunk has: a new one is written, in the batch that settles the old.
         let held = if entry.is_cold() {
-            Held::new(entry.held.message.clone(), &self.memory)
+            Held::new(entry.held.message.clone(), self.turn.memory)
         } else {
             Rc::clone(&entry.held)
         };
@@ -325,19 +331,47 @@ impl Broker {
             ..Entry::new(held, assurance)
         };
         if durable {
-            moved.joined = self.ledger.join_taker(now.mono, &moved.held, id, moved.taker_flags());
+            moved.joined = self.turn.ledger.join_taker(now.mono, &moved.held, id, moved.taker_flags());
         }
-        let queue = self.queues.live_mut(member)?;
+
         if moved.joined {
             queue.joins.set(true);
         }
         queue.charge(&moved);
         put_in_place(queue, moved);
-        self.counters.queued += 1;
-        if expires_at != NEVER {
-            self.look_later(now.mono, member, expires_at);
-        }
+        self.turn.counters.queued += 1;
+        queue.look_later(now.mono, self.turn.agenda, expires_at);
         None
+    }
+
+    fn best_member(&self, number: u32, message: Option<&Message>, among: Among) -> Option<usize> {
+        self.sessions
+            .best_member(self.queues, number, message, |queue, kept| self.may_go_to(queue, kept, among))
+    }
+
+    fn may_go_to(&self, queue: &Queue, kept: bool, among: Among) -> bool {
+        let member = queue.index;
+        let keeps = queue.durable && kept;
+        match among {
+            Among::Taking { from, charge } => {
+                from != member && keeps && queue.consumer().is_some() && self.has_room(member, charge)
+            }
+            Among::Keeping { but, charge } => but != member && keeps && self.has_room(member, charge),
+            Among::But { but, charge } => {
+                but != member
+                    && (!kept
+                        || queue.bounds.overflow == Overflow::DropOldest
+                        || self.has_room(member, charge))
+            }
+        }
+    }
+
+    /// One more message of this size pushes none out of the queue.
+    fn has_room(&self, index: QueueIndex, charge: u64) -> bool {
+        self.queues.get(index).is_some_and(|queue| {
+            queue.messages < queue.bounds.messages_max
+                && queue.bytes.saturating_add(charge) <= queue.bounds.bytes_max
+        }) && !self.queues.rejecting_are_crowded(index, charge, self.turn.policy, self.turn.memory.get())
     }
 }
 

@@ -1,0 +1,181 @@
+//! Chunks are on flash: those whose rows are still as they were planned take the rows' place in their queues.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::BacklogRoom;
+use super::plan::may_move;
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::held::Stage;
+use crate::broker::ledger::rows::RecordKey;
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::queue::Queue;
+use crate::broker::queue::cold::{ChunkRef, Stand, Standing};
+use crate::broker::queue::cold_returns::{expiry_at, is_redelivered};
+use crate::broker::queue::entry::Entry;
+use crate::broker::terms::queue::{NEVER, QueueIndex};
+use crate::broker::turn::chunks::Moving;
+use crate::ids::{ChunkNumber, RowKey};
+use crate::invariant::Sure;
+use crate::time::Mono;
+
+impl BacklogRoom<'_> {
+    /// The chunks are on flash: those whose rows are as they were planned take their place.
+    pub fn adopt(&mut self, moving: Vec<Moving>, charges: &BTreeMap<ChunkNumber, u64>) {
+        let now = self.turn.now;
+        let places: BTreeMap<RowKey, usize> = moving
+            .iter()
+            .enumerate()
+            .flat_map(|(at, moving)| moving.rows.iter().map(move |held| (held.place.get().key, at)))
+            .collect();
+        let involved = rows_by_queue(&moving);
+        let mut waiting: BTreeMap<(usize, QueueIndex), usize> = BTreeMap::new();
+        for (index, rows) in &involved {
+            let Some(queue) = self.queues.get(*index) else { continue };
+            let beyond = queue.handed_out_order();
+            let entries = queue.levels().flat_map(|level| queue.coolable(level));
+            let movable = entries.filter(|entry| may_move(queue, entry, beyond));
+            for at in movable.filter_map(|entry| places.get(&entry.held.key())).take(*rows) {
+                *waiting.entry((*at, *index)).or_default() += 1;
+            }
+        }
+        let is_whole = |at: usize, moving: &Moving| {
+            if is_made(Mutation::AdoptUnseen) {
+                return charges.contains_key(&moving.chunk.number);
+            }
+            let owed = moving.queues.len();
+            charges.contains_key(&moving.chunk.number)
+                && moving
+                    .rows
+                    .iter()
+                    .all(|held| held.owed.get() as usize == owed && held.stage.get() == Stage::Written)
+                && moving.queues.iter().zip(moving.chunk.takers.borrow().iter()).all(|(index, taker)| {
+                    self.queues.get(*index).is_some_and(|queue| queue.id == taker.queue)
+                        && waiting.get(&(at, *index)) == Some(&moving.rows.len())
+                })
+        };
+        let whole: Vec<bool> = moving.iter().enumerate().map(|(at, moving)| is_whole(at, moving)).collect();
+        for (index, rows) in &involved {
+            let Some(queue) = self.queues.get_mut(*index) else { continue };
+            take_out(queue, *rows, |key| places.get(&key).is_some_and(|at| whole.get(*at) == Some(&true)));
+        }
+        let mut records = BTreeSet::new();
+        for (moving, whole) in moving.into_iter().zip(whole) {
+            let number = moving.chunk.number;
+            self.turn.backlog.adopted = self.turn.backlog.adopted.max(number);
+            if !whole {
+                self.turn.backlog.void.insert(number);
+                self.turn.backlog.discard(number, self.turn.ledger.open_batch());
+                continue;
+            }
+            let charge = charges.get(&number).copied().unwrap_or(0);
+            self.place(Moving { chunk: Chunk { charge, ..moving.chunk }, ..moving }, &mut records);
+        }
+        let urgency =
+            if self.gauges().is_pressed() { Urgency::Now } else { Urgency::Lazy(Duration::from_secs(1)) };
+        for record in records {
+            self.turn.ledger.touch(now.mono, record, urgency);
+        }
+        self.turn.ledger.moved_out(now.mono, urgency);
+        for index in involved.into_keys() {
+            self.queues.act(index, &mut self.turn, Queue::settle_regions);
+        }
+    }
+
+    /// Puts an adopted chunk in the place of its rows.
+    fn place(&mut self, moving: Moving, records: &mut BTreeSet<RecordKey>) {
+        for held in &moving.rows {
+            self.turn.ledger.move_out(held);
+        }
+        let expires: Vec<Mono> =
+            moving.queues.iter().map(|index| self.first_expiry(*index, &moving)).collect();
+        let chunk = Rc::new(moving.chunk);
+        let takers = chunk.takers.borrow().clone();
+        for ((index, taker), expires_at) in moving.queues.iter().zip(takers).zip(expires) {
+            let Some(queue) = self.queues.live_mut(*index) else { continue };
+            let level = queue.level_of(chunk.priority);
+            let part = ChunkRef {
+                chunk: Rc::clone(&chunk),
+                from: chunk.first,
+                survivors: Vec::new(),
+                messages: chunk.messages,
+                bytes: chunk.bytes,
+                redelivered: is_redelivered(taker.flags),
+                flags: taker.flags,
+                expires_at,
+            };
+            records.insert(RecordKey::Cold(queue.id));
+            queue.cold.get_or_insert_default().insert_chunk(level, part);
+        }
+        self.turn.backlog.insert(chunk);
+    }
+
+    /// When the first of the rows expires in a queue.
+    fn first_expiry(&self, index: QueueIndex, moving: &Moving) -> Mono {
+        let Some(queue) = self.queues.live(index) else { return NEVER };
+        let known = moving.chunk.known_since;
+        let expiries = moving.rows.iter().map(|held| expiry_at(known, queue, held));
+        expiries.min().unwrap_or(NEVER)
+    }
+}
+
+/// How many of the moving rows each queue is owed.
+fn rows_by_queue(moving: &[Moving]) -> BTreeMap<QueueIndex, usize> {
+    let mut rows = BTreeMap::new();
+    for moving in moving {
+        for index in &moving.queues {
+            *rows.entry(*index).or_default() += moving.rows.len();
+        }
+    }
+    rows
+}
+
+/// Takes the entries out whose row moved. Those between them stay between the chunks, those behind become the tail.
+/// The search ends once `rows_max` are found.
+fn take_out(queue: &mut Queue, rows_max: usize, moved: impl Fn(RowKey) -> bool) {
+    for level in queue.levels() {
+        let is_moved =
+            |entry: &Entry| moved(entry.held.place.get().key) && entry.held.stage.get() == Stage::Written;
+        let last_moved = |list: &VecDeque<Entry>| {
+            let found = list.iter().enumerate().filter(|(_, entry)| is_moved(entry));
+            found.take(rows_max).last().map(|(at, _)| at)
+        };
+        if let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) {
+            region.kept.retain(|(_, entry)| !is_moved(entry));
+            let Some(last) = last_moved(&region.tail) else { continue };
+            let front = region.tail.drain(..=last).collect();
+            if region.tail.len() < region.tail.capacity() / 4 {
+                region.tail.shrink_to_fit();
+            }
+            keep_rest(&mut region.kept, front, is_moved);
+            continue;
+        }
+        let Some(list) = queue.level_mut(level).sure("the queue has this level") else { continue };
+        let (Some(first), Some(last)) = (list.iter().position(is_moved), last_moved(list)) else {
+            continue;
+        };
+        let order = list.get(first).map_or(0, |entry| entry.order.saturating_sub(1));
+        let tail = list.split_off(last + 1);
+        let front = list.split_off(first);
+        list.shrink_to_fit();
+        let region = queue.cold.get_or_insert_default().regions.entry(level).or_default();
+        region.order = order;
+        region.tail = tail;
+        keep_rest(&mut region.kept, front, is_moved);
+    }
+}
+
+/// Keeps those entries of a run that did not move.
+fn keep_rest(kept: &mut VecDeque<(Stand, Entry)>, run: VecDeque<Entry>, is_moved: impl Fn(&Entry) -> bool) {
+    let mut standing = Standing::new();
+    let mut rest = Vec::new();
+    for entry in run.into_iter().rev() {
+        let stand = standing.of(&entry);
+        if !is_moved(&entry) {
+            rest.push((stand, entry));
+        }
+    }
+    kept.extend(rest.into_iter().rev());
+}

@@ -1,0 +1,115 @@
+//! How full the window and memory are, and what follows: when rows move, and when publishers wait.
+
+use std::cell::Cell;
+
+use crate::broker::ledger::Ledger;
+use crate::broker::terms::policy::Policy;
+use crate::broker::turn::chunks::Backlog;
+use crate::time::Mono;
+
+/// Rows that wait in memory are pressure from here on, whatever the window could hold: bytes of the window.
+const HOT_BYTES_MAX: u64 = 1 << 20;
+/// So many chunks that wait to be removed are worth a change of their own.
+pub(super) const UNTIDY_MAX: usize = 32;
+
+/// How far a bound may be passed while rows move to the backlog. The window's file has room for that.
+pub(super) const fn ceiling(bound: u64) -> u64 {
+    bound.saturating_add(bound / 8)
+}
+
+/// A bound that all queues share.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Bound {
+    Window,
+    Memory,
+}
+
+pub(crate) struct Gauges<'a> {
+    pub backlog: &'a Backlog,
+    pub ledger: &'a Ledger,
+    pub policy: &'a Policy,
+    pub memory: &'a Cell<u64>,
+}
+
+impl Gauges<'_> {
+    /// When the backlog has something to do.
+    pub fn backlog_deadline(&self) -> Option<Mono> {
+        let backlog = &self.backlog;
+        if backlog.quota == 0 {
+            return None;
+        }
+        let reads =
+            (backlog.reading.is_none() && !backlog.wanted.is_empty()).then_some(backlog.read_not_before);
+        let changes = if backlog.changing.is_some() {
+            None
+        } else if self.awaits_room() {
+            backlog.retry_at
+        } else if self.is_pressed() {
+            Some(if self.is_urgent() { Mono(0) } else { backlog.not_before })
+        } else if backlog.untidy() > UNTIDY_MAX || backlog.compacting {
+            Some(backlog.not_before)
+        } else if self.ledger.has_live_messages() || backlog.untidy() > 0 {
+            Some(backlog.tick_at.max(backlog.not_before))
+        } else {
+            None
+        };
+        [reads, changes].into_iter().flatten().min()
+    }
+
+    /// Publishers of durable messages are to wait until rows have moved.
+    pub fn is_window_filling(&self) -> bool {
+        let backlog = &self.backlog;
+        // Only as long as rows do move, or will: what is dead in the window, and what lives in memory only, do not.
+        let moves = backlog.changing.is_some() || backlog.takes() && self.is_pressed();
+        if backlog.refused { self.awaits_room() } else { moves && self.is_nearly_full() }
+    }
+
+    /// The backlog refuses rows and holds older messages than the window does: dropping in the window would leave a hole.
+    pub fn awaits_room(&self) -> bool {
+        self.backlog.retry_at.is_some() && self.is_pressed() && self.is_nearly_full()
+    }
+
+    pub fn is_pressed(&self) -> bool {
+        let live = self.ledger.live_bytes();
+        let grown = self.backlog.fruitless_at.is_none_or(|then| live > then + then / 8);
+        grown && live > HOT_BYTES_MAX.min(self.policy.flash_quota_bytes / 2)
+    }
+
+    /// What is short, a sentence each, for `status`.
+    pub fn shortages(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let (used, bound) = self.level(Bound::Memory);
+        let memory = (used > bound)
+            .then_some("messages take more than memory_max: the fullest queues lose their oldest");
+        let backlog = (self.backlog.refused && self.is_pressed())
+            .then_some("backlog.redb takes no more messages: the disk is full or fails");
+        memory.into_iter().chain(backlog)
+    }
+
+    /// What live messages use, and the bound.
+    pub fn level(&self, bound: Bound) -> (u64, u64) {
+        match bound {
+            Bound::Window => (self.ledger.bytes_needed(), self.policy.flash_quota_bytes),
+            Bound::Memory => {
+                (self.memory.get().saturating_sub(self.ledger.elided_memory_bytes()), self.policy.memory_max)
+            }
+        }
+    }
+
+    pub fn is_passed(&self, bound: Bound) -> bool {
+        let (used, most) = self.level(bound);
+        let rows_move = self.backlog.takes() && self.backlog.changing.is_some();
+        used > if rows_move { ceiling(most) } else { most }
+    }
+
+    fn is_nearly_full(&self) -> bool {
+        let (kept, quota) = (self.ledger.bytes_to_keep(), self.policy.flash_quota_bytes);
+        self.backlog.quota > 0
+            && (kept > quota / 8 * 7 || self.memory.get() > self.policy.memory_max / 8 * 7)
+            && self.ledger.has_live_messages()
+    }
+
+    fn is_urgent(&self) -> bool {
+        let live = self.ledger.live_bytes();
+        !self.backlog.refused && live > (HOT_BYTES_MAX / 2 * 3).min(self.policy.flash_quota_bytes / 4 * 3)
+    }
+}

@@ -1,0 +1,185 @@
+//! Chooses the rows that leave the window, and groups them into chunks. A plan changes no queue.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::BacklogRoom;
+use crate::broker::ledger::held::{Held, Stage, Taker};
+use crate::broker::ledger::rows;
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::queue::Queue;
+use crate::broker::queue::entry::Entry;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::turn::chunks::Moving;
+use crate::ids::{BatchNumber, ChunkNumber, RowKey};
+use crate::store::chunk::CHUNK_BYTES;
+use crate::time::{Mono, Now};
+
+/// Copies that one change takes out of queues: a row of a wide fan-out is little on flash and much work.
+const ROUND_COPIES: usize = 16_384;
+/// Rows that it takes however wide the fan-out is, since each chunk costs every queue memory.
+const ROUND_ROWS_MIN: usize = 64;
+/// What expires sooner stays: a chunk of which a row is gone when it is on flash was written in vain.
+const SOON: Duration = Duration::from_secs(5);
+/// Chunks of one change.
+const CHUNKS_PER_CHANGE_MAX: usize = 512;
+/// With so many chunks only large ones are added: each takes memory.
+const CHUNKS_MANY: usize = 8_192;
+const LARGE_BYTES: u64 = 16 * 1024;
+/// What the upper bound of a row's length is above its length, mostly.
+const SLACK_BYTES: usize = 16;
+
+/// A row that may move.
+struct Candidate {
+    held: Rc<Held>,
+    takers: Vec<(Taker, QueueIndex)>,
+}
+
+/// Who is owed a row, at which priority, and about how long it lasts.
+type Group = (Vec<Taker>, u8, u32);
+
+impl BacklogRoom<'_> {
+    /// Rows of batches up to `until` that may move, oldest first, in chunks.
+    pub fn plan(&mut self, until: BatchNumber, budget: u64) -> Vec<Moving> {
+        let now = self.turn.now;
+        let mut found: BTreeMap<RowKey, Candidate> = BTreeMap::new();
+        for queue in self.queues.iter().filter(|queue| queue.may_cool()) {
+            let until = until.min(self.turn.ledger.persisted());
+            gather(queue, queue.index, until, now.mono + SOON, budget, &mut found);
+        }
+        let mut groups: BTreeMap<Group, Vec<(Candidate, u64)>> = BTreeMap::new();
+        let mut taken = 0;
+        for mut candidate in found.into_values() {
+            if candidate.held.owed.get() as usize != candidate.takers.len() {
+                // Somebody has it in flight, or keeps it as a last value.
+                continue;
+            }
+            let bytes = row_bytes(&candidate.held);
+            if taken > 0 && taken + bytes > budget {
+                break;
+            }
+            taken += bytes;
+            candidate.takers.sort_unstable();
+            let takers = candidate.takers.iter().map(|(taker, _)| *taker).collect();
+            let message = &candidate.held.message;
+            let lasting = lasting(message.time_to_live_ms.filter(|_| self.is_looked_over(&candidate)));
+            let group = (takers, message.priority, lasting);
+            groups.entry(group).or_default().push((candidate, bytes));
+        }
+        let many = self.turn.backlog.chunks.len() > CHUNKS_MANY;
+        let mut moving = Vec::new();
+        for ((takers, priority, _), candidates) in groups {
+            let mut rest = candidates.into_iter().peekable();
+            while rest.peek().is_some() && moving.len() < CHUNKS_PER_CHANGE_MAX {
+                let (mut rows, mut filled) = (Vec::new(), 0);
+                while let Some((candidate, bytes)) =
+                    rest.next_if(|(_, bytes)| filled == 0 || filled + bytes <= CHUNK_BYTES as u64)
+                {
+                    filled += bytes;
+                    rows.push(candidate);
+                }
+                if !many || filled >= LARGE_BYTES {
+                    self.turn.backlog.last = ChunkNumber(self.turn.backlog.last.0 + 1);
+                    moving.extend(moving_of(now, self.turn.backlog.last, &takers, priority, rows));
+                }
+            }
+        }
+        moving
+    }
+
+    /// A session is owed it: what has expired leaves those at once, wherever it stands.
+    fn is_looked_over(&self, candidate: &Candidate) -> bool {
+        candidate
+            .takers
+            .iter()
+            .any(|(_, index)| self.queues.get(*index).is_some_and(|queue| queue.named().is_none()))
+    }
+}
+
+fn moving_of(
+    now: Now,
+    number: ChunkNumber,
+    takers: &[Taker],
+    priority: u8,
+    rows: Vec<Candidate>,
+) -> Option<Moving> {
+    let (first, last) = (rows.first()?, rows.last()?);
+    let queues = first.takers.iter().map(|(_, index)| *index).collect();
+    let chunk = Chunk {
+        number,
+        charge: 0,
+        first: first.held.place.get().key,
+        last: last.held.place.get().key,
+        messages: u32::try_from(rows.len()).unwrap_or(u32::MAX),
+        bytes: rows.iter().map(|row| row.held.message.charge() as u64).sum(),
+        priority,
+        first_received_at: first.held.message.received_at,
+        last_received_at: last.held.message.received_at,
+        trusted: first.held.message.received_trusted,
+        time_to_live_ms: rows.iter().filter_map(|row| row.held.message.time_to_live_ms).min(),
+        known_since: now,
+        takers: RefCell::new(takers.to_vec()),
+    };
+    Some(Moving { chunk, rows: rows.into_iter().map(|row| row.held).collect(), queues })
+}
+
+/// Collects the rows of a queue that may move, and that the queue is owed them.
+fn gather(
+    queue: &Queue,
+    index: QueueIndex,
+    until: BatchNumber,
+    expiring_by: Mono,
+    budget: u64,
+    found: &mut BTreeMap<RowKey, Candidate>,
+) {
+    let beyond = queue.handed_out_order();
+    for level in queue.levels() {
+        let (mut last, mut bytes, mut copies) = (RowKey(0), 0, 0);
+        for entry in queue.coolable(level) {
+            let key = entry.held.place.get().key;
+            let is_enough = bytes > budget || copies >= ROUND_COPIES;
+            if entry.held.stage.get() == Stage::Written && key.batch() > until || is_enough {
+                break;
+            }
+            // Where the order of keys is not that of the queue, the order would not be kept.
+            if !may_move(queue, entry, beyond) || key <= last || entry.expires_at <= expiring_by {
+                continue;
+            }
+            last = key;
+            bytes += row_bytes(&entry.held);
+            copies += (entry.held.owed.get() as usize).min(ROUND_COPIES / ROUND_ROWS_MIN);
+            let taker = Taker { queue: queue.id, flags: entry.taker_flags() };
+            let candidate = found
+                .entry(key)
+                .or_insert_with(|| Candidate { held: Rc::clone(&entry.held), takers: Vec::new() });
+            candidate.takers.push((taker, index));
+        }
+    }
+}
+
+/// True for a message whose row may leave the window as far as this queue is concerned; `beyond` is
+/// [`Queue::handed_out_order`].
+pub(super) fn may_move(queue: &Queue, entry: &Entry, beyond: u64) -> bool {
+    entry.held.stage.get() == Stage::Written
+        && entry.is_durable(queue.durable)
+        // A chunk names its takers itself, whatever the row's own set says.
+        && (!entry.joined || entry.share != 0)
+        && !entry.twin
+        && !entry.retained
+        && entry.returns == 0
+        && (queue.named().is_none() || entry.order > beyond)
+}
+
+/// Messages that last about as long expire about in the order of their keys: a chunk of them loses its first rows, and one
+/// of messages that never expire is never read for it.
+fn lasting(time_to_live_ms: Option<u64>) -> u32 {
+    time_to_live_ms.map_or(0, |ms| 1 + ms.max(1).ilog2())
+}
+
+/// What a row takes of a chunk, roughly.
+fn row_bytes(held: &Held) -> u64 {
+    let bytes = rows::message_bytes(&held.message);
+    (bytes + 20 * (1 + bytes / crate::limits::ROW_BYTES_MAX)).saturating_sub(SLACK_BYTES) as u64
+}

@@ -1,0 +1,54 @@
+//! The store's side of the backlog: what it is asked for, and its answers.
+
+use crate::broker::Broker;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::turn::chunks::BacklogRequest;
+use crate::store::chunk::{BacklogChanged, ChunkRows};
+use crate::time::Now;
+
+impl Broker {
+    /// The next thing that the store is asked for beside batches.
+    pub fn next_backlog_request(&mut self, now: Now) -> Option<BacklogRequest> {
+        if self.backlog.quota == 0 {
+            return None;
+        }
+        if !self.backlog.wanted.is_empty() {
+            self.backlog_room(now).request_rows();
+        }
+        self.backlog.requests.pop_front()
+    }
+
+    /// The change was made, or failed as a whole.
+    pub fn backlog_changed(&mut self, now: Now, changed: Option<BacklogChanged>) {
+        self.in_backlog(now, |room| room.backlog_changed(changed));
+    }
+
+    /// The rows that were asked for; none, when they cannot be read now.
+    pub fn backlog_read(&mut self, now: Now, read: Option<ChunkRows>) {
+        let Some((reading, rows)) = self.backlog_room(now).end_read(read) else { return };
+        if reading.sifts {
+            self.in_sessions(now, |room| room.sift(reading.index, reading.number, rows));
+        } else {
+            self.in_backlog(now, |room| room.take_rows(reading.index, reading.level, reading.number, rows));
+        }
+    }
+
+    /// True when who asks for a message has to ask again once rows were read.
+    pub fn awaits_rows(&mut self, index: QueueIndex) -> bool {
+        let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.awaits_rows()) else {
+            return false;
+        };
+        queue.need_rows(&mut self.backlog, self.policy.is_memory_short(self.memory.get()));
+        true
+    }
+
+    /// Counts bytes against the flash budget that neither a batch nor the backlog wrote.
+    pub fn spend_flash(&mut self, now: Now, bytes: u64) {
+        self.ledger.spend(now.mono, bytes);
+    }
+
+    /// What is short, a sentence each, for `status`.
+    pub fn shortages(&self) -> impl Iterator<Item = &'static str> {
+        self.gauges().shortages()
+    }
+}

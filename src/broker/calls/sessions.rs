@@ -1,0 +1,188 @@
+//! Calls about an MQTT session as a whole: opening and leaving it, subscriptions, and the will.
+
+use std::time::Duration;
+
+use crate::broker::Broker;
+use crate::broker::ledger::gate::Gate;
+use crate::broker::queue::Queue;
+use crate::broker::queue::session::Kept;
+use crate::broker::routing::Envelope;
+use crate::broker::session::wills::Will;
+use crate::broker::terms::access::AccessRules;
+use crate::broker::terms::allowance::Allowance;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::{
+    Replay, SessionRefused, SessionTerms, SubscribeOptions, WillNumber, shared_filter,
+};
+use crate::broker::turn::event::Opened;
+use crate::ids::{ConnectionId, QueueId};
+use crate::limits;
+use crate::message::Message;
+use crate::time::Now;
+use crate::topic::matches_text;
+
+impl Broker {
+    /// Takes the rules of a start or a reload. Without any, everybody may do everything.
+    pub fn set_access_rules(&mut self, now: Now, rules: Box<dyn AccessRules>) {
+        self.in_sessions(now, |room| room.set_access_rules(rules));
+    }
+
+    /// Opens the session `name` for `connection`: resumes the one that is there, or begins a new one when the terms say
+    /// so or when there is none. Messages flow from [`Broker::attach`] on.
+    ///
+    /// # Errors
+    /// When there are too many sessions.
+    pub fn open_session(
+        &mut self,
+        now: Now,
+        name: &str,
+        terms: SessionTerms,
+        connection: ConnectionId,
+    ) -> Result<Opened, SessionRefused> {
+        self.in_sessions(now, |room| room.open_session(name, terms, connection))
+    }
+
+    /// [`Broker::open_session`] for a client that has logged in as `user`, or as nobody.
+    ///
+    /// # Errors
+    /// When the session is another user's, which leaves it and its connection untouched, or there are too many.
+    pub fn open_session_as(
+        &mut self,
+        now: Now,
+        client: (&str, Option<&str>),
+        terms: SessionTerms,
+        connection: ConnectionId,
+    ) -> Result<Opened, SessionRefused> {
+        self.in_sessions(now, |room| room.open_session_as(client, terms, connection))
+    }
+
+    /// Ends the connection of a session and lets the next client have it, whatever its user. Answers what that waits
+    /// for, or `None` when there is no such session.
+    pub fn release_session(&mut self, now: Now, name: &str) -> Option<Gate> {
+        self.in_sessions(now, |room| room.release_session(name))
+    }
+
+    /// The connection's reply has left: what waited is delivered, first what was in flight before.
+    pub fn attach(&mut self, now: Now, index: QueueIndex, connection: ConnectionId, credit_max: u32) {
+        self.in_sessions(now, |room| room.attach(index, connection, credit_max));
+    }
+
+    /// The connection ended. A clean session ends with it, a kept one waits for its client.
+    pub fn detach(&mut self, now: Now, index: QueueIndex, connection: ConnectionId) {
+        self.in_sessions(now, |room| room.detach(index, connection));
+    }
+
+    /// How long the operator lets a session wait for its client, at most; `None` is for ever.
+    #[must_use]
+    pub const fn session_expiry_max(&self) -> Option<Duration> {
+        self.policy.session_expiry_max
+    }
+
+    /// The client changes how long its session waits for it. A session that ends with its connection stays so.
+    pub fn set_session_expiry(&mut self, index: QueueIndex, expiry_s: u32) {
+        if let Some(queue) = self.queue_mut(index).filter(|queue| queue.durable)
+            && let Some(session) = queue.role.sure_session()
+        {
+            session.expiry_s = expiry_s;
+        }
+    }
+
+    /// False when no last known values are kept.
+    #[must_use]
+    pub const fn retains(&self) -> bool {
+        self.policy.retained_max > 0
+    }
+
+    /// True when the session may have a subscription with this filter: it has it, or there is room for one more.
+    #[must_use]
+    pub fn may_subscribe(&self, index: QueueIndex, filter: &str) -> bool {
+        let Some(session) = self.queues.live(index).and_then(Queue::session) else { return false };
+        if session.subscriptions.contains_key(filter) {
+            return true;
+        }
+        let more = Kept::of(filter);
+
+        session.subscriptions.len() < limits::SUBSCRIPTIONS_PER_SESSION_MAX
+            && session.kept.bytes + more.bytes <= limits::FILTER_BYTES_PER_SESSION_MAX
+            && session.kept.levels + more.levels <= limits::FILTER_LEVELS_PER_SESSION_MAX
+            && Allowance::allows_nodes(&self.policy, self.routing.index.nodes() + more.levels)
+            && self.allowance.has_room(&self.policy, more.bytes)
+    }
+
+    /// Subscribes, or changes a subscription, and delivers the last known values that match. [MQTT-3.8.4-3]
+    /// The reply waits for the gate. `filter` is valid.
+    pub fn subscribe(
+        &mut self,
+        now: Now,
+        index: QueueIndex,
+        filter: &str,
+        options: SubscribeOptions,
+        replay: Replay,
+    ) -> Gate {
+        self.in_sessions(now, |room| room.subscribe(index, filter, options, replay))
+    }
+
+    /// Ends a subscription; messages that it brought stay. The reply waits for the gate. False when there was none.
+    pub fn unsubscribe(&mut self, now: Now, index: QueueIndex, filter: &str) -> (Gate, bool) {
+        self.in_sessions(now, |room| room.unsubscribe(index, filter))
+    }
+
+    /// The subscription identifiers that several, from [`SEVERAL_IDENTIFIERS`](crate::broker::SEVERAL_IDENTIFIERS) on, stands
+    /// for: of all subscriptions of a session that match `address` and brought the message.
+    pub fn subscription_identifiers<'a>(
+        &'a self,
+        index: QueueIndex,
+        address: &'a str,
+        several: u32,
+    ) -> impl Iterator<Item = u32> + 'a {
+        let subscriptions = self.queue(index).into_iter().flat_map(|queue| queue.subscriptions());
+        let with = subscriptions.filter(|(_, options)| options.identifier != 0);
+        let matching = with.filter(move |(filter, options)| {
+            let shared = shared_filter(filter);
+            options.is_meant(shared.is_some(), several) && matches_text(shared.unwrap_or(filter), address)
+        });
+        matching.map(|(_, options)| options.identifier)
+    }
+
+    /// True when there is room for one more will.
+    #[must_use]
+    pub fn may_register_will(&self, will: &Message) -> bool {
+        self.allowance.has_room(&self.policy, will.charge())
+    }
+
+    /// A registered will.
+    #[must_use]
+    pub fn will(&self, number: WillNumber) -> Option<&Will> {
+        self.wills.by_number.get(&number.0)
+    }
+
+    /// Registers a connected client's will. One that matters after a power cut is on flash within a batch.
+    pub fn set_will(&mut self, now: Now, will: Will) -> WillNumber {
+        self.in_sessions(now, |room| room.set_will(will))
+    }
+
+    /// The client took leave: its will is forgotten. [MQTT-3.1.2-10]
+    pub fn forget_will(&mut self, now: Now, number: WillNumber) {
+        self.session_room(now).take_will(number);
+    }
+
+    /// The connection ended without leave: its will is published, in the batch that forgets it. [MQTT-3.1.2-8]
+    ///
+    /// One with a delay waits as long as the client's session does, at most; it is forgotten when the client is back
+    /// already. `session` is the session that the connection had. [MQTT-3.1.3-9]
+    pub fn execute_will(&mut self, now: Now, number: WillNumber, session: QueueId) {
+        if !self.session_room(now).withhold_will(number, session) {
+            self.publish_will(now, number);
+        }
+    }
+
+    /// Publishes a will now, in the batch that forgets it.
+    pub fn publish_will(&mut self, now: Now, number: WillNumber) {
+        let Some(will) = self.session_room(now).take_will(number) else { return };
+        let session = self.queues.sessions.get(&will.client).copied();
+        let mut message =
+            Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
+        message.note_publisher(will.user.as_deref(), &will.client);
+        self.publish(now, message, Envelope { session, ..Envelope::default() });
+    }
+}

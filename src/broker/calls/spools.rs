@@ -1,0 +1,142 @@
+//! The calls of an uplink about its spool.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::broker::Broker;
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::held::Held;
+use crate::broker::queue::spool::{
+    SPOOL_PREFIX, SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues,
+};
+use crate::broker::terms::client::Settlement;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::turn::receipt::LossReceipt;
+use crate::ids::BatchNumber;
+use crate::message::Message;
+use crate::time::Now;
+
+impl Broker {
+    /// Names of the spools that have queues, configured or not.
+    #[must_use]
+    pub fn spool_names(&self) -> Vec<String> {
+        let names =
+            self.queues.named.keys().filter_map(|name| name.strip_prefix(SPOOL_PREFIX)?.split('/').next());
+        let mut names: Vec<String> = names.map(str::to_owned).collect();
+        names.sort();
+        names.dedup();
+        names
+    }
+
+    /// Opens the spool of this name and creates what it lacks.
+    ///
+    /// Serial numbers continue above the stored reservation and above the clock in microseconds, so they keep rising
+    /// when either is lost. `random` keeps apart two starts that had neither.
+    pub fn open_spool(&mut self, now: Now, name: &str, random: u64) -> SpoolIndex {
+        self.in_named(now, |room| room.open_spool(name, random))
+    }
+
+    /// Gives a spool its filters and bounds. Without a plan it takes nothing and keeps what it has.
+    pub fn plan_spool(&mut self, now: Now, spool: SpoolIndex, plan: Option<SpoolPlan>) {
+        self.in_named(now, |room| room.plan_spool(spool, plan));
+    }
+
+    /// Deletes a spool. What it still holds is lost, with a receipt.
+    pub fn end_spool(&mut self, now: Now, spool: SpoolIndex) {
+        self.in_named(now, |room| room.end_spool(spool));
+    }
+
+    /// Begins a new segment for newcomers if the youngest holds a message older than `age`, and a slot is free.
+    pub fn begin_segment(&mut self, now: Now, spool: SpoolIndex, age: Duration) {
+        self.in_named(now, |room| room.begin_segment(spool, age));
+    }
+
+    /// Deletes the old segments that are empty.
+    pub fn end_empty_segments(&mut self, now: Now, spool: SpoolIndex) {
+        self.in_named(now, |room| room.end_empty_segments(spool));
+    }
+
+    /// Adds a message that no publisher waits for. It keeps its serial number if it has one.
+    pub fn add_to_spool(&mut self, now: Now, spool: SpoolIndex, lane: SpoolLane, message: Message) {
+        self.in_named(now, |room| room.add_to_spool(spool, lane, message));
+    }
+
+    /// Puts a message into the ordinary durable queue `name`, which is created if need be.
+    pub fn park(&mut self, now: Now, name: &str, message: Message) {
+        self.in_named(now, |room| room.park(name, message));
+    }
+
+    /// Stores the uplink's state in the open batch.
+    pub fn set_spool_memo(&mut self, now: Now, spool: SpoolIndex, memo: Vec<u8>) {
+        self.in_named(now, |room| room.set_spool_memo(spool, memo));
+    }
+
+    /// The queues of a spool.
+    #[must_use]
+    pub fn spool_queues(&self, spool: SpoolIndex) -> &SpoolQueues {
+        self.queues.spool_queues(spool)
+    }
+
+    /// The spool's figures.
+    #[must_use]
+    pub fn spool_account(&self, spool: SpoolIndex) -> SpoolAccount {
+        self.queues.spool_account(spool)
+    }
+
+    /// True when a message of `bytes` fits without a loss.
+    #[must_use]
+    pub fn spool_has_room(&self, spool: SpoolIndex, bytes: u64) -> bool {
+        self.queues.spool_has_room(spool, bytes, &self.policy, self.memory.get())
+    }
+
+    /// While muted, a spool takes nothing that is routed.
+    pub fn mute_spool(&mut self, spool: SpoolIndex, muted: bool) {
+        self.queues.spool_mut(spool).muted = muted;
+    }
+
+    /// Accepts the delivery `tag` of a named queue and spools its message. Both go into one batch.
+    pub fn move_to_spool(
+        &mut self,
+        now: Now,
+        spool: SpoolIndex,
+        (queue, tag): (QueueIndex, u64),
+        held: &Rc<Held>,
+        keeps_serial: bool,
+    ) {
+        let mut message = held.message.clone();
+        if let Some(annotations) = message.annotations.as_mut().filter(|_| !keeps_serial) {
+            annotations.serial = None;
+        }
+        self.add_to_spool(now, spool, SpoolLane::Live, message);
+        // A publisher that still waits must wait for the copy.
+        self.ledger.dropped(held);
+        self.settle_deliveries(now, std::iter::once((queue, tag)), Settlement::Accept);
+    }
+
+    /// What the uplink stored with [`Broker::set_spool_memo`].
+    #[must_use]
+    pub fn spool_memo(&self, spool: SpoolIndex) -> &[u8] {
+        &self.queues.spool(spool).memo
+    }
+
+    /// The loss receipts of the spool's queues.
+    pub fn spool_receipts(&self, spool: SpoolIndex) -> impl Iterator<Item = &LossReceipt> {
+        let head = &*self.queues.spool_queue(spool.0).name;
+        self.loss_receipts().filter(move |receipt| receipt.queue.split('/').next() == Some(head))
+    }
+
+    /// The batch that holds the changes made now.
+    #[must_use]
+    pub const fn open_batch(&self) -> BatchNumber {
+        self.ledger.open_batch()
+    }
+
+    /// Has the open batch written as soon as the store is idle. False while the flash budget delays commits.
+    pub fn hurry_batch(&mut self, now: Now) -> bool {
+        let affordable = !self.ledger.budget().is_overspent(now.mono);
+        if affordable {
+            self.ledger.want(now.mono, Urgency::Now);
+        }
+        affordable
+    }
+}

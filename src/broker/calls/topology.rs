@@ -1,0 +1,186 @@
+//! Calls that look up, declare and delete named queues, exchanges and bindings.
+//!
+//! The caller looks up what exists and compares it with what a client asks for. A reply waits for the gate that a call answers.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::broker::Broker;
+use crate::broker::ledger::gate::Gate;
+use crate::broker::queue::named::{QueueFacts, QueueOptions};
+use crate::broker::routing::exchange::{
+    BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, Exchanges, MessageReader, Target,
+};
+use crate::broker::terms::client::Client;
+use crate::broker::terms::queue::{QueueIndex, TopologyRefused};
+use crate::ids::ConnectionId;
+use crate::time::Now;
+
+impl Broker {
+    /// How headers of messages are read. Set once, before anything is routed.
+    pub fn read_messages_with(&mut self, reader: MessageReader) {
+        self.routing.exchanges.reader = reader;
+    }
+
+    /// The exchange of this name.
+    #[must_use]
+    pub fn exchange(&self, name: &str) -> Option<ExchangeIndex> {
+        self.routing.exchanges.find(name)
+    }
+
+    /// What an exchange was declared with.
+    #[must_use]
+    pub fn exchange_options(&self, index: ExchangeIndex) -> Option<&ExchangeOptions> {
+        self.routing.exchanges.get(index).map(|exchange| &exchange.options)
+    }
+
+    /// An exchange's name.
+    #[must_use]
+    pub fn exchange_name(&self, index: ExchangeIndex) -> Option<&Rc<str>> {
+        self.routing.exchanges.get(index).map(|exchange| &exchange.name)
+    }
+
+    /// True for an exchange that no client may delete.
+    #[must_use]
+    pub const fn is_predeclared(index: ExchangeIndex) -> bool {
+        Exchanges::is_predeclared(index)
+    }
+
+    /// True when the exchange routes by patterns, so that rules about topics apply to its keys.
+    #[must_use]
+    pub fn is_topic_exchange(&self, index: ExchangeIndex) -> bool {
+        self.exchange_options(index).is_some_and(|options| options.kind == ExchangeKind::Topic)
+    }
+
+    /// The named queue of this name.
+    #[must_use]
+    pub fn named_queue(&self, name: &str) -> Option<QueueIndex> {
+        self.queues.named_queue(name)
+    }
+
+    /// A named queue, to look at.
+    #[must_use]
+    pub fn queue_facts(&self, index: QueueIndex) -> Option<QueueFacts<'_>> {
+        self.queues.queue_facts(index)
+    }
+
+    /// What the reply to a declaration of something that exists waits for: it may be on its way to flash.
+    #[must_use]
+    pub fn queue_gate(&self, index: QueueIndex) -> Gate {
+        self.queues.record_gate(index)
+    }
+
+    /// The same for an exchange.
+    #[must_use]
+    pub fn exchange_gate(&self, index: ExchangeIndex) -> Gate {
+        self.routing.exchanges.get(index).map_or(Gate::Open, |exchange| Gate::Batch(exchange.record_batch))
+    }
+
+    /// The encoded arguments of each binding from `source` to `target` under this key.
+    #[must_use]
+    pub fn binding_arguments(&self, source: ExchangeIndex, target: Target, key: &str) -> Vec<Bytes> {
+        let alike = self
+            .routing
+            .exchanges
+            .get(source)
+            .and_then(|exchange| exchange.bindings.get(&(target, key.into())));
+        alike.into_iter().flatten().map(|binding| binding.arguments.encoded.clone()).collect()
+    }
+
+    /// Creates an exchange under a name that is free.
+    ///
+    /// # Errors
+    /// When there are too many, or there is no room for its name and arguments.
+    pub fn create_exchange(
+        &mut self,
+        now: Now,
+        name: &str,
+        options: ExchangeOptions,
+    ) -> Result<Gate, TopologyRefused> {
+        self.in_named(now, |room| room.create_exchange(name, options))
+    }
+
+    /// Deletes an exchange with all bindings from it and to it.
+    ///
+    /// # Errors
+    /// When it is bound and `if_unused`.
+    pub fn delete_exchange(
+        &mut self,
+        now: Now,
+        index: ExchangeIndex,
+        if_unused: bool,
+    ) -> Result<Gate, TopologyRefused> {
+        self.in_named(now, |room| room.delete_exchange(index, if_unused))
+    }
+
+    /// Binds; the same binding again changes nothing. Source and target exist.
+    ///
+    /// # Errors
+    /// When there are too many bindings, or there is no room for its key and arguments.
+    pub fn bind(
+        &mut self,
+        now: Now,
+        source: ExchangeIndex,
+        target: Target,
+        key: &str,
+        arguments: BindingArguments,
+    ) -> Result<Gate, TopologyRefused> {
+        self.in_named(now, |room| room.bind(source, target, key, arguments))
+    }
+
+    /// Ends a binding; one that is not there is no error.
+    pub fn unbind(
+        &mut self,
+        now: Now,
+        source: ExchangeIndex,
+        target: Target,
+        key: &str,
+        encoded: &[u8],
+    ) -> Gate {
+        self.in_named(now, |room| room.unbind(source, target, key, encoded))
+    }
+
+    /// Creates a named queue under a name that is free; an exclusive one belongs to `client`.
+    ///
+    /// # Errors
+    /// When there are too many, or there is no room for its name and arguments.
+    pub fn create_queue(
+        &mut self,
+        now: Now,
+        name: &str,
+        options: QueueOptions,
+        client: impl Into<Client>,
+    ) -> Result<(QueueIndex, Gate), TopologyRefused> {
+        self.in_named(now, |room| room.create_queue(name, options, client))
+    }
+
+    /// Deletes a named queue; answers how many messages went with it.
+    ///
+    /// # Errors
+    /// When it has consumers and `if_unused`, or messages and `if_empty`.
+    pub fn delete_queue(
+        &mut self,
+        now: Now,
+        index: QueueIndex,
+        if_unused: bool,
+        if_empty: bool,
+    ) -> Result<(usize, Gate), TopologyRefused> {
+        self.in_named(now, |room| room.delete_queue(index, if_unused, if_empty))
+    }
+
+    /// Drops the messages that are ready; answers how many.
+    pub fn purge_queue(&mut self, now: Now, index: QueueIndex) -> (usize, Gate) {
+        self.in_named(now, |room| room.purge_queue(index))
+    }
+
+    /// The connection is over: its own queues end with it.
+    pub fn end_connection(&mut self, now: Now, connection: ConnectionId) {
+        self.in_named(now, |room| room.end_connection(connection));
+    }
+
+    /// Everything that was changed is in the batch that this gate waits for.
+    pub fn commit(&mut self, now: Now) -> Gate {
+        self.in_named(now, |room| room.commit())
+    }
+}

@@ -1,0 +1,90 @@
+//! What exchanges, named queues and bindings are charged of the allowance, and whether one more fits.
+
+use std::collections::VecDeque;
+
+use super::NamedRoom;
+use crate::broker::queue::entry::Entry;
+use crate::broker::queue::named::QueueOptions;
+use crate::broker::routing::exchange::{
+    BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, HashOn,
+};
+use crate::broker::terms::allowance::Allowance;
+use crate::broker::terms::queue::TopologyRefused;
+use crate::limits;
+use crate::message::Value;
+use crate::store::stored_bytes;
+
+/// Memory of one binding: 45 000 of a direct exchange with keys of 16 bytes took 371 each.
+const BINDING_BYTES: u64 = 384;
+/// Bytes of a record beside its names, keys and arguments, roughly.
+const RECORD_BYTES: usize = 64;
+/// Bindings of all exchanges: a peer must not fill memory with them.
+const BINDINGS_MAX: usize = 200_000;
+
+/// What an exchange is charged: its row, and that of the queue that holds back what it delays.
+pub(crate) fn exchange_bytes(name: &str, options: &ExchangeOptions) -> usize {
+    let hash_on = match &options.hash_on {
+        HashOn::Address => 0,
+        HashOn::Header(name) | HashOn::Property(name) => name.len(),
+    };
+    let alternate = options.alternate.as_ref().map_or(0, |alternate| alternate.len());
+    let delayed = if options.delayed { row_bytes(name.len()) } else { 0 };
+    row_bytes(name.len() + options.arguments.len() + alternate + hash_on) + delayed
+}
+
+/// What a named queue is charged: its row, and its lists of messages of each priority.
+pub(crate) fn queue_bytes(name: &str, options: &QueueOptions) -> usize {
+    let to = options.settings.dead_letter.as_ref();
+    let to = to.map_or(0, |to| to.exchange.len() + to.address.as_ref().map_or(0, |address| address.len()));
+    let lists = usize::from(options.settings.priority_max) * size_of::<VecDeque<Entry>>();
+    row_bytes(name.len() + options.arguments.len() + to) + lists
+}
+
+/// What a binding is charged: its row, and what it asks of headers as it is in memory.
+pub(crate) fn binding_bytes(key: &str, arguments: &BindingArguments) -> usize {
+    let headers = &arguments.headers.entries;
+    let encoded = arguments.encoded.len() * if headers.is_empty() { 1 } else { 2 };
+    row_bytes(key.len() + encoded) + headers.len() * size_of::<(Box<str>, Value)>()
+}
+
+/// What a row with so many bytes that a client chose takes.
+fn row_bytes(chosen: usize) -> usize {
+    usize::try_from(stored_bytes(RECORD_BYTES + chosen)).unwrap_or(usize::MAX)
+}
+
+impl NamedRoom<'_> {
+    /// Whether there is room for something that is charged `bytes` and was declared with these arguments.
+    pub fn room_to_declare(&self, arguments: &[u8], bytes: usize) -> Result<(), TopologyRefused> {
+        if arguments.len() > limits::ARGUMENTS_BYTES_MAX {
+            return Err(TopologyRefused::TooLarge);
+        }
+        if self.allowance.has_room(self.turn.policy, bytes) { Ok(()) } else { Err(TopologyRefused::Crowded) }
+    }
+
+    /// Whether there is room for one more binding.
+    pub fn room_to_bind(
+        &self,
+        source: ExchangeIndex,
+        key: &str,
+        arguments: &BindingArguments,
+    ) -> Result<(), TopologyRefused> {
+        if self.routing.bindings >= BINDINGS_MAX
+            || !Allowance::allows_table(self.turn.policy, (self.routing.bindings as u64 + 1) * BINDING_BYTES)
+        {
+            return Err(TopologyRefused::TooMany);
+        }
+        if self
+            .routing
+            .exchanges
+            .get(source)
+            .is_some_and(|exchange| exchange.options.kind == ExchangeKind::Topic)
+        {
+            let nodes =
+                self.routing.index.nodes() + self.routing.exchanges.topic_nodes() + key.split('/').count();
+            if !Allowance::allows_nodes(self.turn.policy, nodes) {
+                return Err(TopologyRefused::Crowded);
+            }
+        }
+        self.room_to_declare(&arguments.encoded, binding_bytes(key, arguments))
+    }
+}

@@ -1,0 +1,188 @@
+//! Creates, purges and ends named queues, and puts back those that a start finds.
+
+use super::NamedRoom;
+use super::charges::queue_bytes;
+use crate::broker::insight::trace::TraceStep;
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::gate::Gate;
+use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::queue::named::{Named, QueueOptions, ReadyOverflow};
+use crate::broker::queue::spool::SPOOL_PREFIX;
+use crate::broker::queue::{Queue, Role};
+use crate::broker::routing::exchange::{Binding, BindingArguments, ExchangeIndex, Target};
+use crate::broker::terms::client::Client;
+use crate::broker::terms::policy::Policy;
+use crate::broker::terms::queue::{Overflow, QueueBounds, QueueIndex, TopologyRefused, UNBOUNDED};
+use crate::broker::turn::event::Event;
+use crate::ids::{BatchNumber, ConnectionId, QueueId};
+use crate::invariant::Sure;
+
+impl NamedRoom<'_> {
+    pub fn create_queue(
+        &mut self,
+        name: &str,
+        options: QueueOptions,
+        client: impl Into<Client>,
+    ) -> Result<(QueueIndex, Gate), TopologyRefused> {
+        if self.queues.named.len() >= self.turn.policy.queues_max {
+            return Err(TopologyRefused::TooMany);
+        }
+        self.room_to_declare(&options.arguments, queue_bytes(name, &options))?;
+        let durable = options.durable && !options.exclusive;
+        let mut named = Named::new(options, self.turn.now.mono);
+        named.owner = named.options.exclusive.then(|| client.into());
+        let id = self.turn.ledger.queue_id();
+        let index = self.insert_named(id, name, named, durable);
+        self.queues.act(index, &mut self.turn, Queue::arm_front);
+        Ok((index, self.queues.write_record(index, &mut self.turn)))
+    }
+
+    pub fn insert_named(&mut self, id: QueueId, name: &str, named: Named, durable: bool) -> QueueIndex {
+        let hidden = named.delays.is_some();
+        if !hidden {
+            // The other kind is charged with its exchange.
+            self.allowance.charge(queue_bytes(name, &named.options));
+        }
+        let bounds = named_bounds(self.turn.policy, name, Some(&named));
+        let index = self
+            .queues
+            .insert(Queue::new(id, name.into(), durable, bounds, Role::Named(Box::new(named))))
+            .index;
+        if !hidden {
+            let key = crate::message::swap_separators(name);
+            let arguments = BindingArguments::default();
+            let binding = Binding { number: 0, record_batch: BatchNumber(0), arguments, target_hash: 0 };
+            let target = Target::Queue(index);
+            self.routing.exchanges.bind(
+                &mut self.routing.index,
+                ExchangeIndex::DEFAULT,
+                target,
+                &key,
+                binding,
+            );
+        }
+        index
+    }
+
+    /// Puts a queue back that was found at start. `None` when another one has its name.
+    pub fn recover_queue(&mut self, id: QueueId, name: &str, mut named: Named) -> Option<QueueIndex> {
+        // The queue of an exchange that delays is not to be found by its name, so it needs none of its own.
+        if named.delays.is_none() && self.queues.named.contains_key(name) {
+            return None;
+        }
+        named.used_at = self.turn.now.mono;
+        let delays = named.delays;
+        let index = self.insert_named(id, name, named, true);
+        if let Some(exchange) = delays.and_then(|exchange| self.routing.exchanges.get_mut(exchange)) {
+            exchange.delay_queue = Some(index);
+        }
+        Some(index)
+    }
+
+    /// A durable exchange that delays keeps what it holds back in a queue of its own.
+    pub fn create_delay_queue(&mut self, exchange: ExchangeIndex, durable: bool) {
+        let Some(name) =
+            self.routing.exchanges.get(exchange).map(|exchange| format!("{} (delayed)", exchange.name))
+        else {
+            return;
+        };
+        let options = QueueOptions { durable, ..QueueOptions::default() };
+        let mut named = Named::new(options, self.turn.now.mono);
+        named.delays = Some(exchange);
+        let id = self.turn.ledger.queue_id();
+        let index = self.insert_named(id, &name, named, durable);
+        if let Some(exchange) = self.routing.exchanges.get_mut(exchange) {
+            exchange.delay_queue = Some(index);
+        }
+        self.queues.write_record(index, &mut self.turn);
+    }
+
+    pub fn delete_queue(
+        &mut self,
+        index: QueueIndex,
+        if_unused: bool,
+        if_empty: bool,
+    ) -> Result<(usize, Gate), TopologyRefused> {
+        let facts = self.queues.queue_facts(index).ok_or(TopologyRefused::Missing)?;
+        if if_unused && facts.consumers > 0 {
+            return Err(TopologyRefused::InUse);
+        }
+        if if_empty && facts.ready > 0 {
+            return Err(TopologyRefused::NotEmpty);
+        }
+        let ready = facts.ready;
+        Ok((ready, self.end_queue(index)))
+    }
+
+    /// Ends a named queue: its consumers are told, its bindings and messages go with it.
+    pub fn end_queue(&mut self, index: QueueIndex) -> Gate {
+        let Some(queue) = self.queues.remove(index).sure("the queue exists") else { return Gate::Open };
+        let Some(named) = queue.named().sure("the queue is a named one") else { return Gate::Open };
+        queue.in_flight.iter().for_each(|unsettled| self.turn.agenda.deferred.remove(unsettled.tag));
+        for consumer in &named.consumers {
+            self.turn.events.push_back(Event::ConsumerEnded {
+                client: consumer.subscriber.client,
+                consumer: consumer.subscriber.handle,
+            });
+        }
+        if named.delays.is_none() {
+            self.allowance.refund(queue_bytes(&queue.name, &named.options));
+        }
+        self.unbind_deleted_queue(index);
+        self.turn.counters.discarded += queue.held_copies() as u64;
+        queue.end(&mut self.turn, Urgency::Now).map_or(Gate::Open, Gate::Batch)
+    }
+
+    pub fn purge_queue(&mut self, index: QueueIndex) -> (usize, Gate) {
+        let mut count = 0;
+        let mut gate = Gate::Open;
+        let Self { queues, turn, .. } = self;
+        let Some(queue) = queues.get_mut(index) else { return (count, gate) };
+        while let Some(entry) = queue.pop_oldest_in_memory() {
+            count += 1;
+            turn.counters.discarded += 1;
+            turn.trace(TraceStep::Dropped, &queue.name, &entry.held, "purged");
+            if entry.is_durable(queue.durable) && !is_made(Mutation::ForgetPurge) {
+                queue.abandon(turn, &entry);
+                gate = Gate::Batch(turn.ledger.open_batch());
+            }
+        }
+        let cold = queue.purge_cold(turn);
+        if cold > 0 {
+            count += usize::try_from(cold).unwrap_or(usize::MAX);
+            self.turn.counters.discarded += cold;
+            gate = Gate::Batch(self.turn.ledger.open_batch());
+        }
+        if gate.batch().is_some() {
+            self.turn.ledger.want(self.turn.now.mono, Urgency::Now);
+        }
+        (count, gate)
+    }
+
+    pub fn end_connection(&mut self, connection: ConnectionId) {
+        let owned = |queue: &Queue| queue.named().is_some_and(|named| named.owner == Some(connection.into()));
+        let own: Vec<_> = self
+            .queues
+            .named
+            .values()
+            .copied()
+            .filter(|index| self.queues.get(*index).is_some_and(owned))
+            .collect();
+        for index in own {
+            self.end_queue(index);
+        }
+    }
+}
+
+/// The bounds of a named queue: its own choice of overflow comes first.
+pub(crate) fn named_bounds(policy: &Policy, name: &str, named: Option<&Named>) -> QueueBounds {
+    // A spool bounds the sum of its queues.
+    let mut bounds = if name.starts_with(SPOOL_PREFIX) { UNBOUNDED } else { policy.named_bounds_of(name) };
+    if let Some(overflow) = named.and_then(|named| named.settings().overflow) {
+        bounds.overflow = match overflow {
+            ReadyOverflow::DropOldest => Overflow::DropOldest,
+            ReadyOverflow::Reject | ReadyOverflow::RejectDeadLetter => Overflow::Reject,
+        };
+    }
+    bounds
+}

@@ -1,0 +1,172 @@
+//! A queue and its rows that were read back: their entries, their expiry, and leaving memory again when the consumer goes.
+
+use std::rc::Rc;
+
+use super::Queue;
+use super::cold::{ChunkRef, Standing};
+use super::entry::{Entry, remaining};
+use crate::broker::ledger::held::{Held, TAKER_AS_PUBLISHED, TAKER_CONNECTED};
+use crate::broker::terms::queue::QueueKind;
+use crate::broker::terms::subscription::SEVERAL_IDENTIFIERS;
+use crate::broker::turn::Turn;
+use crate::ids::RowKey;
+use crate::invariant::Sure;
+use crate::message::Assurance;
+use crate::time::{Mono, Now};
+
+impl Queue {
+    /// Rows of a level were read: drops what has expired or is too much, and hands over the rest.
+    pub fn go_on_after_read(&mut self, turn: &mut Turn<'_>, level: u8) {
+        self.advance(level);
+        self.expire_heads(turn, false);
+        self.keep_ready_bounds(turn);
+        self.keep_bounds(turn);
+        self.dispatch(turn);
+        self.expire_heads(turn, true);
+        self.arm_front(turn);
+        self.sift_expired(turn);
+        self.ask_for_rows(turn);
+    }
+
+    /// After rows moved: regions that hold no chunk are over, and a queue whose next message is cold now wants it.
+    pub fn settle_regions(&mut self, turn: &mut Turn<'_>) {
+        let Some(cold) = &self.cold else { return };
+        let bare = cold.regions.iter().filter(|(_, region)| region.front().is_none());
+        for level in bare.map(|(level, _)| *level).collect::<Vec<_>>() {
+            self.advance(level);
+        }
+        self.arm_front(turn);
+        self.look_at_cold(turn);
+        self.ask_for_rows(turn);
+    }
+
+    /// Sets a session's timer for the first cold message that may expire.
+    pub fn look_at_cold(&mut self, turn: &mut Turn<'_>) {
+        if self.kind() == QueueKind::Session
+            && let Some(at) = self.cold.as_ref().and_then(|cold| cold.first_expiry())
+        {
+            self.look_later(turn.now.mono, turn.agenda, at);
+        }
+    }
+
+    /// Has the chunks of a session sifted of which something may have expired.
+    pub fn sift_expired(&mut self, turn: &mut Turn<'_>) {
+        let expiring = self.expired_part(turn.now.mono).is_some();
+        if let Some(cold) = &mut self.cold {
+            cold.expiring = expiring;
+        }
+        if expiring { self.ask_for_rows(turn) } else { self.look_at_cold(turn) }
+    }
+
+    /// Sets a named queue's timer again. Cold messages that may have expired are read first, which sets it.
+    pub fn await_expiry(&mut self, turn: &mut Turn<'_>) {
+        if self.cold_expiry().is_some_and(|at| at <= turn.now.mono) && self.level_running_low().is_some() {
+            self.need_rows(turn.backlog, turn.is_memory_short());
+        } else {
+            self.arm_front(turn);
+        }
+    }
+
+    /// Discards all chunks unread, and answers how many messages they held.
+    pub fn purge_cold(&mut self, turn: &mut Turn<'_>) -> u64 {
+        let mut purged = 0;
+        while let Some(level) = self.oldest_level()
+            && let Some(part) = self.cold.as_mut().and_then(|cold| cold.pop_chunk(level))
+        {
+            purged += u64::from(part.messages);
+            self.discharge_part(&part);
+            self.part_changed(turn, &part.chunk);
+        }
+        self.settle_regions(turn);
+        purged
+    }
+
+    /// Takes the rows that were read back out of memory again, unless the queue has a consumer.
+    pub fn give_back(&mut self) {
+        if self.cold.is_none() || self.has_taker() || !self.may_cool() {
+            return;
+        }
+        let beyond = self.handed_out_order();
+        let is_named = self.named().is_some();
+        for level in self.levels() {
+            let returns = |entry: &Entry| entry.is_cold() && entry.returns == 0;
+            let Some(list) = self.level_mut(level).sure("the queue has this level") else { continue };
+            let first = if is_named { list.partition_point(|entry| entry.order <= beyond) } else { 0 };
+            if !list.range(first..).any(returns) {
+                continue;
+            }
+            let list = list.split_off(first);
+            give_back_level(self, level, list.into_iter().collect(), returns);
+        }
+    }
+}
+
+/// Puts what was ready in a level back into its region, and those messages whose rows are in the backlog out of memory.
+fn give_back_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl Fn(&Entry) -> bool) {
+    let order = list.first().map_or(0, |entry| entry.order.saturating_sub(1));
+    let mut kept = Vec::new();
+    let mut standing = Standing::new();
+    let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
+    for entry in list.into_iter().rev() {
+        let stand = standing.of(&entry);
+        let key = entry.held.place.get().key;
+        let Some(chunk) = entry.held.chunk().filter(|_| returns(&entry)) else {
+            kept.push((stand, entry));
+            continue;
+        };
+        let mut part = cold.take_chunk(level, chunk.number).unwrap_or_else(|| ChunkRef {
+            chunk: Rc::clone(&chunk),
+            from: RowKey(u64::MAX),
+            survivors: Vec::new(),
+            messages: 0,
+            bytes: 0,
+            redelivered: entry.redelivered,
+            flags: entry.taker_flags() & !TAKER_CONNECTED,
+            expires_at: entry.expires_at,
+        });
+        let at = part.survivors.partition_point(|other| *other < key);
+        part.survivors.insert(at, key);
+        part.messages += 1;
+        part.bytes += entry.charge();
+        part.expires_at = part.expires_at.min(entry.expires_at);
+        cold.insert_chunk(level, part);
+        if let Some(open) = cold.open.get_mut(&chunk.number) {
+            open.messages = open.messages.saturating_sub(1);
+            open.bytes = open.bytes.saturating_sub(entry.charge());
+            if open.messages == 0 {
+                cold.open.remove(&chunk.number);
+            }
+        }
+    }
+    if let Some(region) = cold.regions.get_mut(&level) {
+        region.order = order;
+        for (stand, entry) in kept.into_iter().rev() {
+            region.insert_kept(stand, entry);
+        }
+    }
+}
+
+/// The entry of a row that was read back, but for the identifier of its subscription.
+pub(crate) fn entry_of(queue: &Queue, part: &ChunkRef, held: Rc<Held>) -> Entry {
+    let assurance = Assurance::from_code(part.flags & 0x03).unwrap_or(Assurance::AtLeastOnce);
+    let expires_at = expiry_at(part.chunk.known_since, queue, &held);
+    let as_published = part.flags & TAKER_AS_PUBLISHED != 0;
+    Entry { redelivered: part.redelivered, expires_at, as_published, ..Entry::new(held, assurance) }
+}
+
+/// Which subscription brought a message is not kept: those that match it now are looked up when it is handed over.
+pub(crate) fn identifier_of(queue: &Queue) -> u32 {
+    let identified = queue.subscriptions().values().any(|options| options.identifier != 0);
+    if identified { SEVERAL_IDENTIFIERS } else { 0 }
+}
+
+/// When a message expires, by what is known of its age since `known`: when it moved, or the start that found it.
+pub(crate) fn expiry_at(known: Now, queue: &Queue, held: &Held) -> Mono {
+    let expires_at = queue.expiry_of(known.mono, &held.message);
+    remaining(known, expires_at, held)
+}
+
+/// The flag that a part's messages may have been sent.
+pub(crate) const fn is_redelivered(flags: u8) -> bool {
+    flags & TAKER_CONNECTED != 0
+}

@@ -1,0 +1,49 @@
+//! A collection's queue at work: it takes readings and keeps them until the series store has them.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::entry::Entry;
+use super::{Offered, Queue};
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::held::Held;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::turn::Turn;
+use crate::message::Assurance;
+
+impl Queue {
+    /// A message for a collection. `binding` is the assurance of the route: at most once is no taker of the
+    /// acknowledgement, anything more keeps the reading on flash, whatever the publisher asked for.
+    pub fn collect(&mut self, turn: &mut Turn<'_>, held: &Rc<Held>, binding: Assurance) -> Offered {
+        let assurance = binding.min(Assurance::AtLeastOnce);
+        let unasked = held.message.assurance == Assurance::AtMostOnce;
+        let mut entry = Entry::new(Rc::clone(held), assurance);
+        let durable = entry.is_durable(self.durable);
+        if durable && unasked && turn.ledger.is_congested() {
+            // Nobody can be held back who does not wait for an acknowledgement.
+            entry.assurance = Assurance::AtMostOnce;
+            turn.counters.queued += 1;
+            self.lose(turn, &entry, LossReason::MemoryBound);
+            return Offered::Taken;
+        }
+        if durable {
+            turn.ledger.add_taker(held, self.id, assurance.code());
+
+            if unasked {
+                let soon = Urgency::Lazy(Duration::from_secs(1));
+                turn.ledger.want(turn.now.mono, if turn.ledger.is_bulky() { Urgency::Now } else { soon });
+            }
+        }
+        self.charge(&entry);
+        self.ready.push_back(entry);
+        turn.counters.queued += 1;
+        self.entered = self.entered.wrapping_add(1);
+        turn.agenda.has_readings = true;
+        self.keep_bounds(turn);
+        if durable { Offered::TakenDurably { likely: false } } else { Offered::Taken }
+    }
+
+    pub fn oldest_sequence(&self) -> u64 {
+        self.collection().map_or(0, |collection| collection.popped)
+    }
+}

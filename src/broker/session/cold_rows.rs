@@ -1,0 +1,104 @@
+//! Sifts a session's chunk of the backlog for messages that have expired, or that another member of a share can take.
+
+use std::rc::Rc;
+
+use super::SessionRoom;
+use crate::broker::ledger::held::Held;
+use crate::broker::ledger::rows;
+use crate::broker::ledger::rows::RowKind;
+use crate::broker::queue::cold::{ChunkRef, OpenChunk};
+use crate::broker::queue::cold_returns::entry_of;
+use crate::broker::queue::entry::Entry;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::{NEVER, QueueIndex};
+use crate::ids::{ChunkNumber, RowKey};
+use crate::invariant::Sure;
+use crate::message::DeathReason;
+use crate::store::chunk::ChunkRows;
+
+impl SessionRoom<'_> {
+    /// Takes what has expired out of a chunk of a session, which was read as a whole, and what other members of shares take
+    /// over. What stays is not put in memory.
+    pub fn sift(&mut self, index: QueueIndex, number: ChunkNumber, rows: ChunkRows) {
+        let Some(queue) = self.queues.live_mut(index) else { return };
+        let lends = queue.lendable_part().is_some_and(|(part, _)| part == number);
+        let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
+        let lending = lends && std::mem::take(&mut cold.lending);
+        let Some(part) = cold.take_chunk(0, number).sure("the caller found the part") else { return };
+        let begun_at = part.next();
+        let shares = if lending { self.sessions.shares.of(queue) } else { Vec::new() };
+        let mut expired = Vec::new();
+        let mut staying = Vec::new();
+        for (place, kind, body) in rows.rows {
+            if RowKind::from_code(kind) != Some(RowKind::Message) || !part.wants(place.key) {
+                continue;
+            }
+            let Some((_, message)) = rows::read_message_row(&body) else { continue };
+            let entry = entry_of(queue, &part, Held::cold(message, self.turn.memory, place, &part.chunk));
+            if entry.expires_at <= self.turn.now.mono {
+                expired.push(entry);
+            } else {
+                let share = self.sessions.shares.bringing(&shares, &entry.held.message.address);
+                staying.push(Entry { share, ..entry });
+            }
+        }
+        let (lent, staying) = if lending { self.lend(index, staying) } else { (Vec::new(), staying) };
+        if lending && lent.is_empty() && !staying.iter().any(|entry| self.is_taken_over(entry.share)) {
+            // Nobody who is there takes anything of it: on with the next.
+            if let Some(cold) = self.queues.live_mut(index).and_then(|queue| queue.cold.as_mut()) {
+                cold.lends_from = RowKey(begun_at.0.saturating_add(1));
+                cold.lending = true;
+            }
+        }
+        self.sifted(index, part, (expired, lent, staying));
+        self.queues.act(index, &mut self.turn, |queue, turn| queue.go_on_after_read(turn, 0));
+    }
+
+    /// A part of which all was read goes back, without what has expired or was lent.
+    fn sifted(
+        &mut self,
+        index: QueueIndex,
+        mut part: ChunkRef,
+        (expired, lent, staying): (Vec<Entry>, Vec<Entry>, Vec<Entry>),
+    ) {
+        let bytes = staying.iter().map(Entry::charge).sum();
+        part.expires_at = staying.iter().map(|entry| entry.expires_at).min().unwrap_or(NEVER);
+        let key_of = |entry: &Entry| entry.held.place.get().key;
+        let staying: Vec<_> = staying.iter().map(key_of).collect();
+        let gone = (expired.len() + lent.len()) as u64;
+        let gone_bytes = expired.iter().chain(&lent).map(Entry::charge).sum::<u64>();
+        let last_gone = expired.iter().chain(&lent).map(key_of).max();
+        let unread = ChunkRef {
+            messages: part.messages.saturating_sub(u32::try_from(gone).unwrap_or(u32::MAX)),
+            bytes: part.bytes.saturating_sub(gone_bytes),
+            ..part.clone()
+        };
+        part.leave_only(staying, bytes, last_gone);
+        let lost = ChunkRef {
+            messages: unread.messages.saturating_sub(part.messages),
+            bytes: unread.bytes.saturating_sub(part.bytes),
+            ..unread
+        };
+        let Some(queue) = self.queues.live_mut(index) else { return };
+        let Some(cold) = &mut queue.cold else { return };
+        if gone > 0 {
+            let open = OpenChunk { chunk: Rc::clone(&part.chunk), messages: 0, bytes: 0 };
+            let open = cold.open.entry(part.chunk.number).or_insert(open);
+            open.messages += u32::try_from(gone).unwrap_or(u32::MAX);
+            open.bytes += gone_bytes;
+        }
+        if part.messages > 0 {
+            cold.insert_chunk(0, part);
+        }
+        expired.iter().chain(&lent).for_each(|entry| queue.discharge(entry));
+        for entry in expired {
+            queue.die(&mut self.turn, &entry, DeathReason::Expired);
+        }
+        for entry in lent {
+            queue.settle_durable(&mut self.turn, &entry.held);
+        }
+        if lost.messages > 0 {
+            queue.lose_part(&mut self.turn, &lost, LossReason::Damage);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Sessions whose client stays away too long end, and their messages get a loss receipt.
+
+use std::time::Duration;
+
+use super::SessionRoom;
+use crate::broker::insight::trace::TraceStep;
+use crate::broker::ledger::Urgency;
+use crate::broker::queue::Queue;
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::EXPIRY_NEVER;
+use crate::broker::turn::receipt::Run;
+use crate::message::Assurance;
+
+/// No session expires sooner after a start, or the expiry itself when that is shorter: that its client was connected
+/// when the power went is written lazily.
+const EXPIRY_GRACE: Duration = Duration::from_mins(10);
+
+/// Sessions are looked over for expiry at most this often.
+const EXPIRY_PRECISION: Duration = Duration::from_secs(1);
+
+impl SessionRoom<'_> {
+    /// How long a session waits for its client: what it asked for, or less where the operator says so.
+    pub fn expiry_of(&self, index: QueueIndex) -> Option<Duration> {
+        let asked = match self.queues.live(index)?.session()?.expiry_s {
+            EXPIRY_NEVER => None,
+            seconds => Some(Duration::from_secs(u64::from(seconds))),
+        };
+        match (asked, self.turn.policy.session_expiry_max) {
+            (Some(asked), Some(most)) => Some(asked.min(most)),
+            (asked, most) => asked.or(most),
+        }
+    }
+
+    /// Notes that a session may expire after this time.
+    pub fn expire_in(&mut self, left: Duration) {
+        let at = self.turn.now.mono + left + EXPIRY_PRECISION;
+        self.sessions.expiry_at = Some(self.sessions.expiry_at.map_or(at, |old| old.min(at)));
+    }
+
+    /// Ends the sessions that were away too long, and finds when to look again.
+    pub fn expire_sessions(&mut self) {
+        self.sessions.expiry_at = None;
+        for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
+            match self.time_left(index) {
+                Some(Duration::ZERO) => self.expire(index),
+                Some(left) => self.expire_in(left),
+                None => {}
+            }
+        }
+    }
+
+    /// The timer is coarse, so a session is looked at when its client asks for it. [MQTT-3.1.2-23]
+    pub fn expire_if_due(&mut self, name: &str) {
+        if let Some(index) = self.queues.sessions.get(name).copied()
+            && self.time_left(index) == Some(Duration::ZERO)
+        {
+            self.expire(index);
+        }
+    }
+
+    /// How much longer a session waits for its client; `None` while it is connected, or for ever.
+    fn time_left(&self, index: QueueIndex) -> Option<Duration> {
+        let now = self.turn.now;
+        let detached = self.queues.live(index)?.session()?.detached?;
+        let expiry = self.expiry_of(index)?;
+        let (boot, boot_began) = (self.sessions.boot, self.sessions.boot_began);
+        // The power cut may have come before the note that the client had come back.
+        let grace = if detached.boot == boot { Duration::ZERO } else { expiry.min(EXPIRY_GRACE) };
+        let left = expiry.saturating_sub(detached.elapsed(now, boot, boot_began));
+        Some(left.max(grace.saturating_sub(now.mono.since(boot_began))))
+    }
+
+    /// Ends the sessions that the start found and that do not outlive a connection.
+    pub fn end_unkept_sessions(&mut self) {
+        let unkept = |index: &QueueIndex| {
+            self.queues.get(*index).and_then(Queue::session).is_some_and(|session| session.expiry_s == 0)
+        };
+        for index in self.queues.durable.values().copied().filter(unkept).collect::<Vec<_>>() {
+            self.discard(index);
+            self.end(index, Urgency::Lazy(Duration::from_secs(1)));
+        }
+    }
+
+    fn expire(&mut self, index: QueueIndex) {
+        let reason = LossReason::SessionExpired;
+        self.queues.act(index, &mut self.turn, |queue, turn| {
+            for entry in queue.entries().filter(|entry| entry.assurance != Assurance::AtMostOnce) {
+                turn.trace(TraceStep::Dropped, &queue.name, &entry.held, reason.name());
+                turn.count_lost(
+                    &queue.name,
+                    queue.kind(),
+                    reason,
+                    Run::of(&entry.held.message, entry.held.key()),
+                );
+            }
+            for part in queue.cold.iter().flat_map(|cold| cold.chunks()) {
+                turn.count_lost(&queue.name, queue.kind(), reason, part.run());
+            }
+        });
+        self.end(index, Urgency::Lazy(Duration::from_secs(1)));
+    }
+}

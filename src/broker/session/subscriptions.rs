@@ -1,0 +1,120 @@
+//! A session's subscriptions: their place in the topic index, and what they are charged.
+
+use super::SessionRoom;
+use crate::broker::ledger::gate::Gate;
+use crate::broker::mutation::{Mutation, is_made};
+use crate::broker::queue::session::Kept;
+use crate::broker::routing::exchange::share_code;
+use crate::broker::routing::topic_index::mqtt_levels;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::{Replay, SubscribeOptions, is_system, shared_filter};
+use crate::invariant::Sure;
+
+impl SessionRoom<'_> {
+    pub fn subscribe(
+        &mut self,
+        index: QueueIndex,
+        filter: &str,
+        options: SubscribeOptions,
+        replay: Replay,
+    ) -> Gate {
+        let Some(session) = self.queues.live_session(index) else { return Gate::Open };
+        let old = session.subscriptions.insert(filter.into(), options);
+        let changed = old != Some(options);
+        if old.is_none() {
+            self.charge_filter(index, filter);
+        }
+        self.index_filter(index, filter, options);
+        let mut gate = if changed {
+            self.queues.write_record(index, &mut self.turn)
+        } else {
+            self.queues.record_gate(index)
+        };
+        if is_made(Mutation::SubscribeBeforeKept) {
+            gate = Gate::Open;
+        }
+        if shared_filter(filter).is_some() {
+            if old.is_none() && self.queues.get(index).is_some_and(|queue| queue.consumer().is_some()) {
+                self.share_is_joined(index, filter);
+            }
+        } else if replay == Replay::Always || replay == Replay::IfNew && old.is_none() {
+            self.replay_retained(index, filter);
+            if is_system(filter)
+                && let Some(queue) = self.queues.live(index)
+            {
+                self.audience.welcome(index, queue.id, filter);
+            }
+        }
+        gate
+    }
+
+    pub fn unsubscribe(&mut self, index: QueueIndex, filter: &str) -> (Gate, bool) {
+        if self.queues.live_session(index).and_then(|session| session.subscriptions.remove(filter)).is_none()
+        {
+            return (self.queues.record_gate(index), false);
+        }
+        self.unindex_filter(index, filter);
+        self.refund_filter(index, filter);
+        (self.queues.write_record(index, &mut self.turn), true)
+    }
+
+    /// Puts a subscription into the index. `filter` is valid.
+    pub fn index_filter(&mut self, index: QueueIndex, filter: &str, options: SubscribeOptions) {
+        let Some(inner) = shared_filter(filter) else {
+            self.routing.index.insert(mqtt_levels(filter), index.0, options);
+            return;
+        };
+        let number = self.sessions.shares.number(filter);
+        let Some(share) = self.sessions.shares.shares.get_mut(&number).sure("a number has its share") else {
+            return;
+        };
+        match share.members.iter_mut().find(|(member, _)| *member == index) {
+            Some((_, old)) => *old = options,
+            None => share.members.push((index, options)),
+        }
+        self.routing.index.insert(mqtt_levels(inner), share_code(number), SubscribeOptions::default());
+    }
+
+    /// Takes a subscription out of the index.
+    pub fn unindex_filter(&mut self, index: QueueIndex, filter: &str) {
+        let Some(inner) = shared_filter(filter) else {
+            self.routing.index.remove(mqtt_levels(filter), index.0);
+            return;
+        };
+        let Some(number) = self.sessions.shares.numbers.get(filter).copied().sure("a member has its share")
+        else {
+            return;
+        };
+        let Some(share) = self.sessions.shares.shares.get_mut(&number).sure("a number has its share") else {
+            return;
+        };
+        share.members.retain(|(member, _)| *member != index);
+        if share.members.is_empty() {
+            self.sessions.shares.shares.remove(&number);
+            self.sessions.shares.numbers.remove(filter);
+            self.routing.index.remove(mqtt_levels(inner), share_code(number));
+        }
+    }
+
+    /// A session has one more subscription.
+    pub fn charge_filter(&mut self, index: QueueIndex, filter: &str) {
+        let more = Kept::of(filter);
+        if let Some(session) = self.queues.live_session(index) {
+            session.kept.bytes += more.bytes;
+            session.kept.levels += more.levels;
+        }
+        self.allowance.charge(more.bytes);
+        self.audience.subscriptions += usize::from(is_system(filter));
+    }
+
+    /// A session has one subscription less.
+    fn refund_filter(&mut self, index: QueueIndex, filter: &str) {
+        let less = Kept::of(filter);
+        if let Some(session) = self.queues.live_session(index) {
+            session.kept.bytes = session.kept.bytes.saturating_sub(less.bytes);
+            session.kept.levels = session.kept.levels.saturating_sub(less.levels);
+        }
+        self.allowance.refund(less.bytes);
+        self.audience.subscriptions -= usize::from(is_system(filter));
+    }
+}

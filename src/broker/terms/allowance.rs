@@ -1,0 +1,44 @@
+//! What clients may keep here without sending messages: subscriptions, wills, identifiers of exactly-once publishes that
+//! they do not release, and what they declare. It is state: in memory, and on flash as far as it is durable, where a
+//! quarter of the quota is for it.
+//!
+//! Owns the account and the decision; what a refused client is answered is the protocol's.
+
+use std::fmt::Debug;
+
+use super::policy::Policy;
+
+/// Memory of one node of the topic index, roughly.
+const NODE_BYTES: u64 = 256;
+/// The part of the quota and of memory that all this may take.
+const SHARE: u64 = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct Allowance {
+    pub kept_bytes: usize,
+}
+
+impl Allowance {
+    pub const fn charge(&mut self, bytes: usize) {
+        self.kept_bytes += bytes;
+    }
+
+    pub const fn refund(&mut self, bytes: usize) {
+        debug_assert!(bytes <= self.kept_bytes, "only a charge is refunded");
+        self.kept_bytes = self.kept_bytes.saturating_sub(bytes);
+    }
+
+    pub fn has_room(&self, policy: &Policy, bytes: usize) -> bool {
+        (self.kept_bytes + bytes) as u64 <= policy.flash_quota_bytes.min(policy.memory_max) / SHARE
+    }
+
+    /// Whether a routing table may take so much memory.
+    pub const fn allows_table(policy: &Policy, bytes: u64) -> bool {
+        bytes <= policy.memory_max / SHARE
+    }
+
+    /// Whether the topic indexes may have so many nodes.
+    pub const fn allows_nodes(policy: &Policy, nodes: usize) -> bool {
+        Self::allows_table(policy, (nodes as u64).saturating_mul(NODE_BYTES))
+    }
+}
