@@ -294,12 +294,12 @@ impl Queue {
         }
     }
 
-    /// Hands over what credit, output and bounds allow. The gateway fetches a collection's readings itself.
+    /// Hands over what credit, output and bounds allow.
     pub fn dispatch(&mut self, turn: &mut Turn<'_>) {
         match self.kind() {
             QueueKind::Session => self.dispatch_session(turn),
             QueueKind::Named => self.dispatch_named(turn),
-            QueueKind::Collection => {}
+            QueueKind::Collection => self.dispatch_collection(turn),
         }
     }
 }

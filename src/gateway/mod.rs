@@ -59,7 +59,7 @@ use workers::Workers;
 pub use workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource};
 
 use crate::auth::{Acl, Challenge, Denied, Identity, Users};
-use crate::broker::{Broker, Client, Event, RecoverySummary};
+use crate::broker::{Broker, Client, Event, RecoverySummary, Service};
 use crate::ids::{BatchNumber, ConnectionId};
 use crate::limits;
 use crate::message::Message;
@@ -159,6 +159,7 @@ impl Gateway {
     ) -> Self {
         broker.read_messages_with(protocols::interop::READER);
         let readings = Readings::recovered(&broker);
+        broker.consume_readings(now, Service::Collections);
         let mut gateway = Self {
             uplinks: Uplinks::new(policy.id.clone(), uplinks::PROTOCOLS, !seed),
             logins: Logins::new(LoginPolicy::default(), seed),

@@ -20,13 +20,16 @@ impl Gateway {
     pub(super) fn serve(&mut self, now: Now, service: Service, event: ServiceEvent) {
         match service {
             Service::Direct => self.release_answers(),
-
             Service::Workers => match event {
                 ServiceEvent::Deliver(delivery) => self.deliver_to_worker(now, delivery),
                 ServiceEvent::ConsumerEnded { consumer } => self.worker_queue_ended(consumer),
                 ServiceEvent::GatesMayBeDue => {}
             },
-
+            Service::Collections => {
+                if let ServiceEvent::Deliver(delivery) = event {
+                    self.deliver_reading(now, &delivery);
+                }
+            }
             Service::Uplink => self.serve_uplinks(now, event),
         }
     }

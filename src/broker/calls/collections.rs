@@ -1,7 +1,7 @@
 //! Collections as takers: readings wait here until `series.redb` holds them.
 //!
-//! A collection is a queue without a connection. Its bindings come from the configuration; `gateway` takes the
-//! readings out in order, has them stored, and settles them once the chunk that holds them is synced. So a reading is
+//! A collection is a queue whose consumer is a service. Its bindings come from the configuration; the service gets the
+//! readings in order, has them stored, and settles them once the chunk that holds them is synced. So a reading is
 //! its message's row in the log until then, and gates, bounds, fan-out and recovery are those of any queue.
 //!
 //! A reading's *sequence* counts the messages of its queue since the start; what holds across starts is its row key.
@@ -11,16 +11,16 @@ use std::time::Duration;
 use crate::broker::Broker;
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::Urgency;
-use crate::broker::ledger::held::{Held, Stage};
+use crate::broker::ledger::held::Stage;
 use crate::broker::queue::entry::Entry;
 use crate::broker::queue::{Queue, Role};
 use crate::broker::routing::topic_index::mqtt_levels;
+use crate::broker::terms::client::Client;
 use crate::broker::terms::counters::LossReason;
 use crate::broker::terms::queue::{CollectionPlan, Flushable, QueueBounds, QueueIndex, QueueKind};
 use crate::broker::terms::subscription::SubscribeOptions;
 use crate::broker::turn::receipt::Run;
 use crate::ids::RowKey;
-use crate::invariant::Sure;
 use crate::message::Assurance;
 use crate::time::{Now, Wall};
 
@@ -98,28 +98,12 @@ impl Broker {
         self.queues.collections.iter().map(|(name, index)| (*index, &**name))
     }
 
-    /// True when some collection has readings that were not handed over.
-    #[must_use]
-    pub const fn has_readings(&self) -> bool {
-        self.agenda.has_readings
-    }
-
-    /// Hands over, once each and in order, the readings that came since the last call, with their sequences.
-    pub fn take_readings(&mut self, mut each: impl FnMut(QueueIndex, u64, &Held)) {
-        if !std::mem::replace(&mut self.agenda.has_readings, false) {
-            return;
-        }
+    /// A consumer joins all collections, also future ones. Its window is each collection's bound, and it settles a range of
+    /// tags at once with [`Broker::settle_readings`].
+    pub fn consume_readings(&mut self, now: Now, client: impl Into<Client>) {
+        self.agenda.collector = Some(client.into());
         for index in self.queues.collections.values().copied().collect::<Vec<_>>() {
-            let Some(queue) = self.queues.live_mut(index) else { continue };
-            let Some(collection) = queue.role.collection_mut().sure("the queue is a collection") else {
-                continue;
-            };
-            collection.handed = collection.handed.max(collection.popped);
-            let skipped = usize::try_from(collection.handed - collection.popped).unwrap_or(usize::MAX);
-            for (sequence, entry) in (collection.handed..).zip(queue.ready.iter().skip(skipped)) {
-                each(index, sequence, &entry.held);
-            }
-            collection.handed = collection.popped + queue.ready.len() as u64;
+            self.with_queue(now, index, Queue::dispatch);
         }
     }
 

@@ -28,10 +28,10 @@ impl Broker {
         self.insight.traces.is_active()
     }
 
-    /// The addresses that are watched.
+    /// True while this address is.
     #[must_use]
-    pub fn watched(&self) -> Vec<Box<str>> {
-        self.insight.traces.addresses()
+    pub fn is_watched(&self, address: &str) -> bool {
+        self.is_tracing() && self.insight.traces.addresses().iter().any(|watched| **watched == *address)
     }
 
     /// A message came to a step that only the caller sees. `name` is the queue or client, `why` what more is to be said.

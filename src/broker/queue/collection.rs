@@ -9,6 +9,7 @@ use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::Held;
 use crate::broker::terms::counters::LossReason;
 use crate::broker::turn::Turn;
+use crate::broker::turn::event::Event;
 use crate::message::Assurance;
 
 impl Queue {
@@ -38,9 +39,23 @@ impl Queue {
         self.ready.push_back(entry);
         turn.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);
-        turn.agenda.has_readings = true;
         self.keep_bounds(turn);
+        self.dispatch_collection(turn);
         if durable { Offered::TakenDurably { likely: false } } else { Offered::Taken }
+    }
+
+    /// Delivers the readings that the consumer has not seen. They stay where bounds can drop them, since a store that
+    /// fails must not hold memory.
+    pub fn dispatch_collection(&mut self, turn: &mut Turn<'_>) {
+        let (Some(client), Some(collection)) = (turn.agenda.collector, self.role.collection_mut()) else {
+            return;
+        };
+        let first = collection.handed.max(collection.popped);
+        let seen = usize::try_from(first - collection.popped).unwrap_or(usize::MAX);
+        for (sequence, entry) in (first..).zip(self.ready.iter().skip(seen)) {
+            turn.events.push_back(Event::Deliver(entry.delivery(client, self.index, sequence)));
+        }
+        collection.handed = collection.popped + self.ready.len() as u64;
     }
 
     pub fn oldest_sequence(&self) -> u64 {

@@ -553,7 +553,7 @@ fn recover_collection(broker: &mut Broker, id: QueueId, name: Box<str>) -> Optio
     let mut queue = Queue::new(id, name, true, UNBOUNDED, Role::Collection(Box::default()));
     queue.record_batch = broker.ledger.persisted();
     broker.queues.insert(queue);
-    broker.agenda.has_readings = true;
+
     Some(())
 }
 

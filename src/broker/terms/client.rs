@@ -21,6 +21,8 @@ pub enum Service {
     Workers,
     /// Uplinks and bridges.
     Uplink,
+    /// The series store, which takes the readings of all collections.
+    Collections,
 }
 
 impl Client {

@@ -25,8 +25,8 @@ pub(crate) struct Agenda {
     pub awaiting: VecDeque<(BatchNumber, QueueIndex, u32)>,
     /// Connections whose replies wait for a batch, in order of batches.
     pub waiting: VecDeque<(BatchNumber, Client)>,
-    /// A collection has readings that were not handed over.
-    pub has_readings: bool,
+    /// The consumer of all collections.
+    pub collector: Option<Client>,
 }
 
 impl Agenda {

@@ -16,7 +16,7 @@ use crate::time::Mono;
 pub struct Delivery {
     pub client: Client,
     pub queue: QueueIndex,
-    /// Names the delivery in its settlement; 0 when none is expected. A session's have 16 bits.
+    /// Names the delivery in its settlement; 0 when none is expected. A session's have 16 bits. A reading's is its sequence.
     pub tag: u64,
     /// The consumer's handle; 0 for a session.
     pub consumer: u64,

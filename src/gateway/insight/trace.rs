@@ -1,8 +1,6 @@
 //! `trace`: where messages of a topic go, and where they went wrong. From the first question on the topic is watched, and
 //! each step of the way shows how many came to it, the last example, and the setting that decides there.
 
-use std::sync::Arc;
-
 use super::figures::fill;
 use super::status::loss_document;
 use crate::auth::{Denial, Denied};
@@ -188,14 +186,12 @@ impl Gateway {
     }
 
     /// Readings were made of messages that are watched.
-    pub(crate) fn trace_parsed(&mut self, now: Now, parsed: &[(Arc<str>, Message)]) {
-        for (collection, message) in parsed {
-            let (step, why) = match ingest::fault(&message.body) {
-                Some((_, why)) => (TraceStep::Malformed, why),
-                None => (TraceStep::Parsed, kind_of(&message.body).to_owned()),
-            };
-            self.broker.note_step(now, step, message, (collection, &why));
-        }
+    pub(crate) fn trace_parsed(&mut self, now: Now, collection: &str, message: &Message) {
+        let (step, why) = match ingest::fault(&message.body) {
+            Some((_, why)) => (TraceStep::Malformed, why),
+            None => (TraceStep::Parsed, kind_of(&message.body).to_owned()),
+        };
+        self.broker.note_step(now, step, message, (collection, &why));
     }
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Gateway;
-use crate::broker::{Broker, LossReason, QueueIndex};
+use crate::broker::{Broker, Delivery, LossReason, QueueIndex};
 use crate::ingest::Taken;
 use crate::series::{Cause, EstimatedBy, FlushTo, Removal};
 use crate::time::{Mono, Now, Wall};
@@ -64,6 +64,11 @@ pub enum SeriesRequest {
 #[derive(Debug, Default)]
 pub(super) struct Readings {
     names: BTreeMap<QueueIndex, Arc<str>>,
+    /// The readings of this round, and their collections.
+    delivered: Vec<SeriesRequest>,
+    fresh: BTreeSet<QueueIndex>,
+    /// The broker's count of lost messages when collections were last looked over for drops.
+    lost_seen: u64,
     /// When each collection is to be flushed.
     due: BTreeMap<QueueIndex, Mono>,
     /// When the readings that nothing waited for are to be written to the row log.
@@ -239,49 +244,46 @@ impl Gateway {
         }
     }
 
+    /// The broker delivers a reading. It goes to the series store at the end of the round.
+    pub(super) fn deliver_reading(&mut self, now: Now, delivery: &Delivery) {
+        let (readings, index, message) = (&mut self.readings, delivery.queue, &delivery.held.message);
+        if !readings.names.contains_key(&index) {
+            readings.names.extend(self.broker.collections().map(|(index, name)| (index, name.into())));
+        }
+        // A reload may have ended the collection meanwhile.
+        let Some(collection) = readings.names.get(&index).cloned() else { return };
+        readings.fresh.insert(index);
+        let replayed = readings.recovered.get(&index).is_some_and(|first| delivery.tag < *first);
+        let by = if replayed { EstimatedBy::EarlierStart } else { EstimatedBy::ThisStart };
+        let estimated = (!message.received_trusted).then_some(by);
+        // Which start estimated its time is known now, and would not be after another.
+        readings.wanted |= estimated == Some(EstimatedBy::EarlierStart);
+        if self.broker.is_watched(&message.address) {
+            self.trace_parsed(now, &collection, message);
+        }
+        self.readings.delivered.push(SeriesRequest::Take(Taken {
+            collection,
+            sequence: delivery.tag,
+            topic: message.address.clone(),
+            received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
+            estimated,
+            replayed,
+            payload: message.body.clone(),
+        }));
+    }
+
     fn hand_over(&mut self, now: Now, requests: &mut Vec<SeriesRequest>) {
-        if !self.broker.has_readings() {
+        let lost = self.broker.counters().lost;
+        if std::mem::replace(&mut self.readings.lost_seen, lost) == lost && self.readings.delivered.is_empty()
+        {
             return;
         }
-        for (index, name) in self.broker.collections() {
-            self.readings.names.entry(index).or_insert_with(|| name.into());
-        }
-        let (names, recovered) = (&self.readings.names, &self.readings.recovered);
-        let mut earlier_estimates = false;
-        let mut fresh = Vec::new();
-        let traced = self.broker.watched();
-        let mut parsed = Vec::new();
-        self.broker.take_readings(|index, sequence, held| {
-            let Some(collection) = names.get(&index) else { return };
-            if fresh.last() != Some(&index) {
-                fresh.push(index);
-            }
-            let message = &held.message;
-            if traced.contains(&message.address) {
-                parsed.push((Arc::clone(collection), message.clone()));
-            }
-            let is_earlier = recovered.get(&index).is_some_and(|first| sequence < *first);
-            let by = if is_earlier { EstimatedBy::EarlierStart } else { EstimatedBy::ThisStart };
-            let estimated = (!message.received_trusted).then_some(by);
-            earlier_estimates |= estimated == Some(EstimatedBy::EarlierStart);
-            requests.push(SeriesRequest::Take(Taken {
-                collection: Arc::clone(collection),
-                sequence,
-                topic: message.address.clone(),
-                received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
-                estimated,
-                replayed: is_earlier,
-                payload: message.body.clone(),
-            }));
-        });
-        self.trace_parsed(now, &parsed);
-        // Which start's they are is known now, and would not be after another.
-        self.readings.wanted |= earlier_estimates;
+        requests.extend(std::mem::take(&mut self.readings.delivered));
         // Also of one whose new reading was dropped at once, with all before it.
         for index in self.broker.collections().map(|(index, _)| index).collect::<Vec<_>>() {
             self.forget_dropped(index, requests);
         }
-        for index in fresh {
+        for index in std::mem::take(&mut self.readings.fresh) {
             self.readings.due.entry(index).or_insert(now.mono + FLUSH_INTERVAL);
             if let Some(interval) = self.keep_interval(index) {
                 self.readings.keep_due.entry(index).or_insert(now.mono + interval);
