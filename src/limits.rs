@@ -69,3 +69,9 @@ pub const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Tables and arrays within each other in an AMQP field table. Dead-letter headers need four.
 pub const FIELD_TABLE_DEPTH_MAX: usize = 32;
+
+/// Changed records that wait for a batch before their source is held back: closing a batch encodes all of them in one step.
+pub const PENDING_RECORDS_MAX: usize = 2048;
+
+/// Work of one step of the machine, in which handing over one copy counts 1: about 2 ms on a server.
+pub const STEP_WORK: u64 = 32_768;

@@ -166,8 +166,13 @@ impl Broker {
     /// A measure of the work done since the start, in which handing over one copy counts 1.
     #[must_use]
     pub const fn work(&self) -> u64 {
-        let Counters { delivered, queued, lost, searched, .. } = self.counters;
-        delivered.wrapping_add(searched).wrapping_add(queued << 1).wrapping_add(lost << 3)
+        self.counters.work()
+    }
+
+    /// Records of queues, bindings and the like that have changed since the last batch closed.
+    #[must_use]
+    pub fn pending_records(&self) -> usize {
+        self.ledger.pending_records()
     }
 
     /// The newest batch on flash.
@@ -182,6 +187,11 @@ impl Broker {
         if self.agenda.waiting.back() != Some(&waiter) {
             self.agenda.waiting.push_back(waiter);
         }
+    }
+
+    /// Has the open batch written as soon as the store and the flash budget allow, even if nothing is left in it.
+    pub const fn demand_batch(&mut self) {
+        self.ledger.demand();
     }
 
     /// True when no batch is under way.

@@ -1,10 +1,11 @@
-//! What the rooms do as time passes, and when that is next.
+//! What the rooms do as time passes, and when that is next. One step does a bounded part of what is due.
 
 use super::Broker;
 use super::mutation::{Mutation, is_made};
 use super::queue::Queue;
 use super::terms::queue::QueueIndex;
 use crate::invariant::Sure;
+use crate::limits;
 use crate::time::{Mono, Now};
 
 impl Broker {
@@ -18,7 +19,7 @@ impl Broker {
             self.wills.due_at,
             self.retained.next_expiry(),
             self.gauges().backlog_deadline(),
-            (!self.sessions.replays.is_empty() || self.routing.has_leftovers()).then_some(Mono(0)),
+            (!self.sessions.replays.is_empty() || self.may_sweep()).then_some(Mono(0)),
         ];
         all.into_iter().flatten().min()
     }
@@ -31,35 +32,52 @@ impl Broker {
         if self.wills.due_at.is_some_and(|at| at <= now.mono) {
             self.session_room(now).find_due_wills();
         }
-        self.expire_retained(now);
-        self.settle_deferred(now);
-        self.look_at_queues(now);
+        self.agenda.is_behind = false;
+        self.repeat_for_a_step(now, Self::expire_retained);
+        self.repeat_for_a_step(now, Self::settle_deferred);
+        self.repeat_for_a_step(now, Self::follow_timer);
         self.backlog_room(now).tend_backlog();
         self.session_room(now).continue_replay();
-        self.named_room(now).sweep_bindings();
-        self.bury_dead(now);
-    }
-
-    /// Forgets the last known values that have expired.
-    fn expire_retained(&mut self, now: Now) {
-        while let Some(address) = self.retained.expired(now.mono) {
-            let Some(old) = self.retained.remove(&address).sure("an expiry has its value") else { return };
-            self.unretain(now.mono, &old);
-        }
-    }
-
-    fn settle_deferred(&mut self, now: Now) {
-        while let Some((index, tag, settlement)) = self.agenda.deferred.pop_due(now.mono) {
-            self.settle_deliveries(now, std::iter::once((index, tag)), settlement);
-        }
-    }
-
-    /// Looks at the queues in which something may have come due.
-    fn look_at_queues(&mut self, now: Now) {
-        while let Some(index) = self.agenda.pop_timer(now.mono) {
-            self.look_at_queue(now, index);
+        if self.may_sweep() {
+            self.named_room(now).sweep_bindings();
         }
         self.bury_dead(now);
+    }
+
+    fn may_sweep(&self) -> bool {
+        self.routing.has_leftovers() && self.pending_records() < limits::PENDING_RECORDS_MAX
+    }
+
+    /// Does `chore` until it finds nothing due, or the work of a step is used up.
+    fn repeat_for_a_step(&mut self, now: Now, chore: impl Fn(&mut Self, Now) -> Option<()>) {
+        let end = self.work() + limits::STEP_WORK;
+        while chore(self, now).is_some() {
+            self.counters.count_change();
+            if self.work() > end {
+                self.agenda.is_behind = true;
+                return;
+            }
+        }
+    }
+
+    fn expire_retained(&mut self, now: Now) -> Option<()> {
+        let address = self.retained.expired(now.mono)?;
+        let old = self.retained.remove(&address).sure("an expiry has its value")?;
+        self.unretain(now.mono, &old);
+        Some(())
+    }
+
+    fn settle_deferred(&mut self, now: Now) -> Option<()> {
+        let (index, tag, settlement) = self.agenda.deferred.pop_due(now.mono)?;
+        self.settle_deliveries(now, std::iter::once((index, tag)), settlement);
+        Some(())
+    }
+
+    fn follow_timer(&mut self, now: Now) -> Option<()> {
+        let index = self.agenda.pop_timer(now.mono)?;
+        self.look_at_queue(now, index);
+        self.bury_dead(now);
+        Some(())
     }
 
     fn look_at_queue(&mut self, now: Now, index: QueueIndex) {

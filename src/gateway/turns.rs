@@ -2,6 +2,7 @@
 //!
 //! One read can hold a thousand publishes, each for a thousand queues. A connection that has used up its turn keeps the
 //! rest of its input and goes to the end of a line, from which [`Gateway::handle_timeout`] takes one connection a call.
+//! One that declares faster than the flash takes records waits for the next batch instead.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -9,10 +10,9 @@ use std::time::Duration;
 use super::Gateway;
 use super::connections::Pause;
 use crate::ids::ConnectionId;
+use crate::limits::{PENDING_RECORDS_MAX, STEP_WORK};
 use crate::time::{Mono, Now};
 
-/// Work of a turn, in the units of [`Broker::work`](crate::broker::Broker::work): about 2 ms on a server.
-const TURN_WORK: u64 = 32_768;
 /// A connection that was not in line gets this part of a turn while others are.
 const NEWCOMER_SHARE: u64 = 16;
 /// Output of unfinished input is collected so long: a write to each subscriber costs more than a turn's copies do.
@@ -32,8 +32,8 @@ pub(super) struct Turns {
 impl Default for Turns {
     fn default() -> Self {
         Self {
-            work_max: TURN_WORK,
-            next_work: TURN_WORK,
+            work_max: STEP_WORK,
+            next_work: STEP_WORK,
             line: VecDeque::new(),
             collecting: Vec::new(),
             collect_until: Mono(0),
@@ -47,9 +47,12 @@ impl Turns {
     }
 }
 
-/// The broker's work at which a turn ends.
+/// The broker's work and pending records beyond which a turn ends.
 #[derive(Clone, Copy)]
-pub(super) struct TurnEnd(u64);
+pub(super) struct TurnEnd {
+    work: u64,
+    records: usize,
+}
 
 impl Gateway {
     /// Sets the work of a turn. The simulator makes it small, to cut input everywhere.
@@ -63,23 +66,33 @@ impl Gateway {
         self.connections.get(id).is_some_and(|endpoint| endpoint.pause == Pause::Turn)
     }
 
-    pub(super) const fn begin_turn(&self) -> TurnEnd {
-        TurnEnd(self.broker.work() + self.turns.next_work)
+    pub(super) fn begin_turn(&self) -> TurnEnd {
+        TurnEnd {
+            work: self.broker.work() + self.turns.next_work,
+            records: self.broker.pending_records().max(PENDING_RECORDS_MAX),
+        }
     }
 
     /// Asked before each packet. True when the connection has to wait.
     #[inline]
     pub(super) fn turn_ends(&mut self, end: TurnEnd, id: ConnectionId) -> bool {
-        self.broker.work() > end.0 && self.line_up(id)
+        (self.broker.work() > end.work || self.broker.pending_records() > end.records)
+            && self.line_up(end, id)
     }
 
     #[cold]
-    fn line_up(&mut self, id: ConnectionId) -> bool {
+    fn line_up(&mut self, end: TurnEnd, id: ConnectionId) -> bool {
         // It may have ended, or wait for something else.
         let Some(endpoint) = self.connections.get_mut(id).filter(|endpoint| endpoint.pause == Pause::None)
         else {
             return false;
         };
+        if self.broker.pending_records() > end.records {
+            endpoint.pause = Pause::Congested;
+            self.congested.push(id);
+            self.broker.demand_batch();
+            return true;
+        }
         endpoint.pause = Pause::Turn;
         self.turns.line.push_back(id);
         self.turns.next_work = self.turns.work_max / NEWCOMER_SHARE;

@@ -98,11 +98,10 @@ fn bound_often(disk: &SimDisk) -> (Store, Broker, QueueIndex) {
     (store, broker, queue)
 }
 
-/// All bindings are removed while the store takes no batch.
+/// All bindings are removed while the store takes no batch: "if unused" cannot be answered before.
 fn sweep(broker: &mut Broker) {
-    for _ in 0..MANY / 500 {
-        broker.handle_timeout(now(2));
-    }
+    broker.create_exchange(now(2), "spare", ExchangeOptions::new(ExchangeKind::Direct)).unwrap();
+    broker.delete_exchange(now(2), broker.exchange("spare").unwrap(), true).unwrap();
 }
 
 /// Ending a queue ends its bindings: too many for one batch, and the reply waits for the last of them.

@@ -310,6 +310,11 @@ impl Ledger {
         }
     }
 
+    /// Somebody waits for the open batch.
+    pub const fn demand(&mut self) {
+        self.urgent = true;
+    }
+
     /// Messages that wait to be written, in their order.
     pub fn pending(&self) -> impl Iterator<Item = &Rc<Held>> {
         self.pending.iter()
@@ -338,6 +343,11 @@ impl Ledger {
     /// Enough waits that closing the batch is worth a commit.
     pub const fn is_bulky(&self) -> bool {
         self.pending_bytes >= limits::BATCH_BYTES_SOFT || self.pending_rows >= PENDING_ROWS_MAX / 4
+    }
+
+    /// Records that the open batch has to encode.
+    pub fn pending_records(&self) -> usize {
+        self.dirty.len()
     }
 
     /// Bytes of rows that somebody needs.

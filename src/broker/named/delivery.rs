@@ -43,6 +43,7 @@ impl Queue {
             let flags = entry.assurance.code() | if connected { TAKER_CONNECTED } else { 0 };
             turn.ledger.add_taker(held, self.id, flags);
         }
+        self.stagger_growth();
         self.push_named(entry);
         turn.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);

@@ -96,6 +96,7 @@ impl NamedRoom<'_> {
         if self.routing.exchanges.bind(&mut self.routing.index, source, target, key, binding).is_none() {
             return Ok(Gate::Open);
         }
+        self.turn.counters.count_change();
         self.routing.bindings += 1;
         self.allowance.charge(bytes);
         if !durable {

@@ -38,6 +38,7 @@ impl NamedRoom<'_> {
     }
 
     pub fn insert_named(&mut self, id: QueueId, name: &str, named: Named, durable: bool) -> QueueIndex {
+        self.turn.counters.count_change();
         let hidden = named.delays.is_some();
         if !hidden {
             // The other kind is charged with its exchange.
@@ -140,6 +141,7 @@ impl NamedRoom<'_> {
         let Some(queue) = queues.get_mut(index) else { return (count, gate) };
         while let Some(entry) = queue.pop_oldest_in_memory() {
             count += 1;
+            turn.counters.searched += 2;
             turn.counters.discarded += 1;
             turn.trace(TraceStep::Dropped, &queue.name, &entry.held, "purged");
             if entry.is_durable(queue.durable) && !is_made(Mutation::ForgetPurge) {

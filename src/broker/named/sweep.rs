@@ -14,8 +14,6 @@ use crate::broker::routing::exchange::{Binding, Exchange, ExchangeIndex, Target}
 use crate::broker::terms::queue::QueueIndex;
 
 const SLICE_BINDINGS: usize = 512;
-/// What removing a binding counts as work.
-const BINDING_WORK: u64 = 32;
 const SOON: Urgency = Urgency::Lazy(Duration::from_secs(1));
 
 impl NamedRoom<'_> {
@@ -82,7 +80,7 @@ impl NamedRoom<'_> {
 
     /// Takes a removed binding off the accounts, and its record off the flash.
     pub fn forget_binding(&mut self, key: &str, binding: &Binding, urgency: Urgency) -> Gate {
-        self.turn.counters.searched += BINDING_WORK;
+        self.turn.counters.count_change();
         self.routing.bindings -= 1;
         self.allowance.refund(binding_bytes(key, &binding.arguments));
         if binding.number == 0 {

@@ -157,6 +157,7 @@ impl Queue {
         message.annotations = Some(annotations);
         turn.agenda.dead.push_back(Dead { message, exchange: target.exchange, from, avoid });
         turn.counters.dead_lettered += 1;
+        turn.counters.searched += 16;
         true
     }
 
@@ -221,6 +222,7 @@ impl Queue {
     /// Takes the messages out of a session that have expired and were not sent. [MQTT-3.3.2-5]
     pub fn expire_waiting(&mut self, turn: &mut Turn<'_>) {
         let now = turn.now.mono;
+        turn.counters.searched += self.ready.len() as u64;
         for entry in self.take_waiting(|entry| entry.expires_at <= now) {
             self.die(turn, &entry, DeathReason::Expired);
         }
@@ -259,6 +261,8 @@ impl Queue {
 
     /// The queue has left the table: flash forgets it and its messages. Answers the batch that says so.
     pub fn end(&self, turn: &mut Turn<'_>, urgency: Urgency) -> Option<BatchNumber> {
+        turn.counters.count_change();
+        turn.counters.searched += 2 * self.ready.len() as u64;
         if let Some(at) = self.look_at {
             turn.agenda.timers.remove(&(at, self.index));
         }

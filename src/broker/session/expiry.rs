@@ -10,7 +10,9 @@ use crate::broker::terms::counters::LossReason;
 use crate::broker::terms::queue::QueueIndex;
 use crate::broker::terms::subscription::EXPIRY_NEVER;
 use crate::broker::turn::receipt::Run;
+use crate::limits;
 use crate::message::Assurance;
+use crate::time::Mono;
 
 /// No session expires sooner after a start, or the expiry itself when that is shorter: that its client was connected
 /// when the power went is written lazily.
@@ -41,7 +43,12 @@ impl SessionRoom<'_> {
     /// Ends the sessions that were away too long, and finds when to look again.
     pub fn expire_sessions(&mut self) {
         self.sessions.expiry_at = None;
+        let end = self.turn.counters.work() + limits::STEP_WORK;
         for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
+            if self.turn.counters.work() > end {
+                self.sessions.expiry_at = Some(Mono(0));
+                return;
+            }
             match self.time_left(index) {
                 Some(Duration::ZERO) => self.expire(index),
                 Some(left) => self.expire_in(left),

@@ -37,6 +37,18 @@ pub struct Counters {
     pub searched: u64,
 }
 
+impl Counters {
+    /// The work done since the start, in which handing over one copy counts 1.
+    pub(crate) const fn work(&self) -> u64 {
+        self.delivered.wrapping_add(self.searched).wrapping_add(self.queued << 1).wrapping_add(self.lost << 3)
+    }
+
+    /// Counts the work of making or ending a queue, a binding or a retained value.
+    pub(crate) const fn count_change(&mut self) {
+        self.searched += 32;
+    }
+}
+
 /// Why messages were dropped.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum LossReason {

@@ -25,6 +25,8 @@ pub(crate) struct Agenda {
     pub awaiting: VecDeque<(BatchNumber, QueueIndex, u32)>,
     /// Connections whose replies wait for a batch, in order of batches.
     pub waiting: VecDeque<(BatchNumber, Client)>,
+    /// The last step ended before all that was due was done.
+    pub is_behind: bool,
     /// The consumer of all collections.
     pub collector: Option<Client>,
 }
@@ -32,6 +34,9 @@ pub(crate) struct Agenda {
 impl Agenda {
     /// The first timer or deferred settlement.
     pub fn deadline(&self) -> Option<Mono> {
+        if self.is_behind {
+            return Some(Mono(0));
+        }
         let timer = self.timers.first().map(|(at, _)| *at);
         match (timer, self.deferred.deadline()) {
             (Some(a), Some(b)) => Some(a.min(b)),

@@ -86,3 +86,43 @@ fn many_retained_values_come_in_slices_each_once_and_as_they_are_by_then() {
         "the next session in the leaver's place gets its CONNACK alone"
     );
 }
+
+#[test]
+fn a_client_that_binds_faster_than_the_flash_is_held_back_and_others_are_not() {
+    let mut machine = Machine::new(&Config::default());
+    let (client, bystander) = (machine.amqp(), machine.mqtt(&["CONNECT client=b"]));
+    machine.send(client, &declare("q", false));
+    machine.received(bystander);
+    let binds = (0..10_000).flat_map(|number| bind("q", "amq.direct", &number.to_string()));
+    let input: Vec<u8> = binds.chain(publish("amq.direct", "9999")).collect();
+    // No batch closes meanwhile.
+    machine.gateway.receive(machine.now, client, &input);
+    (0..20).for_each(|_| machine.gateway.handle_timeout(machine.now));
+    assert!(machine.gateway.broker().pending_records() < 2100);
+    machine.gateway.receive(machine.now, bystander, &packet::encode("PINGREQ").repeat(2));
+    assert_eq!(machine.received(bystander), ["PINGRESP"; 2]);
+    machine.pass(0);
+    assert_eq!(machine.gateway.broker().counters().queued, 1, "the last binding is there");
+}
+
+#[test]
+fn messages_and_sessions_that_expire_together_go_in_steps() {
+    for (session_s, message_s) in [(5, 500), (500, 5)] {
+        let mut machine = Machine::new(&Config::default());
+        for number in 0..200 {
+            let connect = format!("CONNECT version=5 client=c{number} session_expiry={session_s}");
+            machine.mqtt(&[&connect, "SUBSCRIBE id=1 filter=t qos=1", "DISCONNECT"]);
+        }
+        let publisher = machine.mqtt(&["CONNECT version=5 client=publisher"]);
+        let message =
+            packet::encode_for(&format!("PUBLISH topic=t qos=1 id=1 message_expiry={message_s}"), true);
+        (0..150).for_each(|_| machine.send(publisher, &message));
+        machine.now.mono.0 += 10_000_000;
+        let mut lost = 0;
+        while machine.step() {
+            let before = std::mem::replace(&mut lost, machine.gateway.broker().counters().lost);
+            assert!(lost - before < 5000, "{before} had expired, then {lost}");
+        }
+        assert_eq!(lost, 200 * 150);
+    }
+}
