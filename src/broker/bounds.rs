@@ -50,11 +50,11 @@ impl Broker {
         self.policy.flash_quota_bytes
     }
 
-    /// Makes room after `newest` was routed. True when it had to go itself, which its publisher is told.
+    /// Makes room after `newest` was routed. Answers how many of its own copies had to go.
     #[inline]
-    pub(super) fn keep_common_bounds(&mut self, now: Now, newest: &Rc<Held>) -> bool {
+    pub(super) fn keep_common_bounds(&mut self, now: Now, newest: &Rc<Held>) -> usize {
         let is_over = self.ledger.bytes_to_keep() > self.policy.flash_quota_bytes
             || self.memory.get() > self.policy.memory_max;
-        is_over && self.backlog_room(now).keep_common_bounds(newest)
+        if is_over { self.backlog_room(now).keep_common_bounds(newest) } else { 0 }
     }
 }

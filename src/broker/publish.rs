@@ -45,6 +45,7 @@ pub(super) struct Reach {
     pub queues: usize,
     refused: bool,
     refused_by: Option<QueueIndex>,
+    unkept: bool,
     elision: Elision,
 }
 
@@ -63,7 +64,7 @@ impl Broker {
             retained_batch = self.retain(now, &held, &mut elision);
             kept = Some(self.counters.retained_refused == refused);
         }
-        let Reach { queues, refused, refused_by, elision: of_queues } =
+        let Reach { queues, refused, refused_by, unkept, elision: of_queues } =
             self.route(now, &held, &envelope, &[]);
         if elision == Elision::NoDurableTaker {
             elision = of_queues;
@@ -76,7 +77,7 @@ impl Broker {
             }
         }
         self.bury_dead(now);
-        Routed { gate, queues, refused, refused_by, kept }
+        Routed { gate, queues, refused, refused_by, unkept, kept }
     }
 
     /// Offers a message to every queue that it reaches from an exchange but those named in `avoid`.
@@ -116,12 +117,13 @@ impl Broker {
             }
         }
         self.routing.matches = matches;
-        if self.keep_common_bounds(now, held) {
-            // A refusal frees the identifier of an exactly-once publish, so a repeat would reach its other takers twice.
-            refused |=
-                held.message.assurance != Assurance::ExactlyOnce || queues == 1 && !held.message.retain;
-        }
-        Reach { queues, refused, refused_by, elision }
+        let dropped = self.keep_common_bounds(now, held);
+        // A refusal frees the identifier of an exactly-once publish, so a repeat would reach its other takers twice.
+        let crowded_out = dropped > 0
+            && (held.message.assurance != Assurance::ExactlyOnce
+                || dropped >= queues && !held.message.retain);
+        let unkept = crowded_out && held.is_settled();
+        Reach { queues, refused: refused || crowded_out, refused_by, unkept, elision }
     }
 
     /// The queues that a message reaches from an exchange, each once with the best of its matching options.

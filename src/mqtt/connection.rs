@@ -79,7 +79,7 @@ pub enum End {
     Refused(ConnectReturnCode),
     /// CONNECT of version 5 was refused for this reason.
     RefusedFor(ReasonCode),
-    /// It sent the beginning of a large packet while memory was short.
+    /// It sent the beginning of a large packet while memory was short, or with MQTT 3 a message for which there is no room.
     OutOfMemory,
     /// The operator ended it.
     Kicked,
@@ -148,7 +148,9 @@ impl fmt::Display for End {
             Self::TakenOver => f.write_str("session taken over by a newer connection"),
             Self::Refused(code) => write!(f, "refused: {code}"),
             Self::RefusedFor(reason) => write!(f, "refused: reason code {:#04x}", reason.number()),
-            Self::OutOfMemory => f.write_str("memory_max is reached"),
+            Self::OutOfMemory => {
+                f.write_str("memory_max is reached, or the flash has no room for its message")
+            }
             Self::Kicked => f.write_str("ended by the operator"),
             Self::Shutdown => f.write_str("the gateway stops"),
         }

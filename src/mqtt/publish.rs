@@ -64,6 +64,9 @@ impl Connection {
             return Next::Continue;
         };
         let tells = self.version5.is_some();
+        // MQTT 3 can refuse only by closing, after which the client sends the message again. A repeat is not refused: it
+        // would block the client for ever, and with it the acknowledgements that may free the room.
+        let closes = |routed: &Routed| routed.unkept && !tells && !publish.duplicate;
         let (routed, reply) = match publish.qos {
             QualityOfService::ExactlyOnce => {
                 let number = identifier.number();
@@ -76,7 +79,7 @@ impl Connection {
                     Routed::nowhere()
                 };
                 let reason = outcome(&routed, allowed, tells);
-                if reason.is_failure() {
+                if reason.is_failure() || closes(&routed) {
                     // The exchange ends here; the identifier is free. [MQTT-4.3.3-9]
                     context.broker.release_publish(context.now, queue, number);
                 }
@@ -92,6 +95,9 @@ impl Connection {
                 (routed, Reply::PubAck(identifier, reason))
             }
         };
+        if closes(&routed) {
+            return Next::End(End::OutOfMemory);
+        }
         self.owe(context.broker, routed.gate, reply);
         Next::Continue
     }

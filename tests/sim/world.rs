@@ -273,9 +273,12 @@ impl World {
         };
         self.trace.note(format_args!("link {number} is closed: {why}"));
         let client = self.links.get(&number).and_then(|link| link.client);
+        // The way in which MQTT 3 refuses a message that a shared bound has dropped.
+        let is_refusal = why == "out_of_memory" && self.machine.gateway.broker().counters().lost > 0;
         let timeouts = ["keep_alive_timeout", "connect_timeout", "heartbeat_timeout", "handshake_timeout"];
         if let Some(client) = client
             && !timeouts.contains(&why)
+            && !is_refusal
         {
             return Err(format!("{client:?}: its connection was closed: {why}"));
         }

@@ -42,11 +42,11 @@ impl Bound {
 }
 
 impl BacklogRoom<'_> {
-    /// Makes room after `newest` was routed. True when it had to go itself, which its publisher is told.
+    /// Makes room after `newest` was routed. Answers how many of its own copies had to go.
     #[cold]
-    pub fn keep_common_bounds(&mut self, newest: &Rc<Held>) -> bool {
+    pub fn keep_common_bounds(&mut self, newest: &Rc<Held>) -> usize {
         let quota = self.turn.policy.flash_quota_bytes;
-        let mut refused = false;
+        let mut refused = 0;
         if self.turn.ledger.bytes_to_keep() > quota {
             refused = self.relieve(Bound::Window, newest);
             if self.turn.ledger.bytes_to_keep() > quota + quota / RESERVE_SHARE {
@@ -54,21 +54,21 @@ impl BacklogRoom<'_> {
             }
         }
         if self.turn.memory.get() > self.turn.policy.memory_max {
-            refused |= self.relieve(Bound::Memory, newest);
+            refused += self.relieve(Bound::Memory, newest);
         }
         refused
     }
 
-    /// Drops messages until the bound holds. True when `newest` was among them.
+    /// Drops messages until the bound holds. Answers how many were copies of `newest`.
     #[cold]
-    fn relieve(&mut self, bound: Bound, newest: &Rc<Held>) -> bool {
+    fn relieve(&mut self, bound: Bound, newest: &Rc<Held>) -> usize {
         if !self.gauges().is_passed(bound) {
-            return false;
+            return 0;
         }
         let mut heaviest = self.queues_by_weight(bound);
         self.turn.counters.searched += (self.queues.sessions.len() + self.queues.named.len()) as u64;
         let mut total: u64 = heaviest.iter().map(|(weight, _)| weight).sum();
-        let mut refused = false;
+        let mut refused = 0;
         for _ in 0..DROPS_MAX + 2 * heaviest.len() {
             let Some((weight, index)) = heaviest.pop() else { break };
             if !self.gauges().is_passed(bound) || self.is_spared(bound, index, total, newest) {
@@ -80,7 +80,7 @@ impl BacklogRoom<'_> {
             let left = bound.weight_of(queue);
             total -= weight - left;
             heaviest.extend((left > 0).then_some((left, index)));
-            refused |= Rc::ptr_eq(&entry.held, newest);
+            refused += usize::from(Rc::ptr_eq(&entry.held, newest));
             queue.lose(turn, &entry, bound.reason());
             queue.arm_front(turn);
         }

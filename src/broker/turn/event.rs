@@ -131,6 +131,8 @@ pub struct Routed {
     pub refused: bool,
     /// The last named queue that did.
     pub refused_by: Option<QueueIndex>,
+    /// A bound of the whole gateway refused it, and no durable taker has it.
+    pub unkept: bool,
     /// What became of the wish to keep it as the last known value, where it had one.
     pub kept: Option<bool>,
 }
@@ -139,6 +141,6 @@ impl Routed {
     /// Nothing was to be done.
     #[must_use]
     pub const fn nowhere() -> Self {
-        Self { gate: Gate::Open, queues: 0, refused: false, refused_by: None, kept: None }
+        Self { gate: Gate::Open, queues: 0, refused: false, refused_by: None, unkept: false, kept: None }
     }
 }

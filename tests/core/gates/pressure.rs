@@ -119,3 +119,30 @@ fn the_room_of_a_delivered_backlog_returns_while_the_gateway_runs() {
     world.pass(Duration::from_secs(5));
     assert!(world.disk.used_bytes() < before + (1 << 20), "{} bytes", world.disk.used_bytes());
 }
+
+#[test]
+fn a_message_for_which_memory_has_no_room_is_not_acknowledged() {
+    for (version, qos, refusal) in [
+        (4, 1, None),
+        (4, 2, None),
+        (5, 1, Some("PUBACK id=7 code=0x97")),
+        (5, 2, Some("PUBREC id=7 code=0x97")),
+    ] {
+        let mut world = world(|setup| setup.config.limits.memory_max = 1 << 20);
+        world.send("greedy", "CONNECT client=greedy");
+        world.send("greedy", "SUBSCRIBE id=1 filter=big qos=1");
+        for id in 1..=15 {
+            world.send("pub", &format!("PUBLISH topic=big qos=1 id={id} payload=x*100000"));
+        }
+        let try_as = |world: &mut World, name: &str| {
+            world.send(name, &format!("CONNECT client=sensor clean=0 version={version}"));
+            world.lines();
+            world.send(name, &format!("PUBLISH topic=kept/7 qos={qos} id=7 payload=x*200000"));
+            world.lines_of(name).into_iter().find(|line| line.starts_with("PUB"))
+        };
+        assert_eq!(try_as(&mut world, "first").as_deref(), refusal);
+        world.send("greedy", "DISCONNECT");
+        assert!(try_as(&mut world, "again").is_some_and(|line| line.ends_with("id=7")));
+        assert_eq!(drain(&mut world), [7]);
+    }
+}
