@@ -3,7 +3,7 @@
 use super::Broker;
 use super::mutation::{Mutation, is_made};
 use super::queue::Queue;
-use super::terms::queue::QueueIndex;
+use super::terms::queue::{NEVER, QueueIndex};
 use crate::invariant::Sure;
 use crate::limits;
 use crate::time::{Mono, Now};
@@ -83,7 +83,7 @@ impl Broker {
     fn look_at_queue(&mut self, now: Now, index: QueueIndex) {
         let (queues, mut turn) = self.turn(now);
         let Some(queue) = queues.live_mut(index) else { return };
-        queue.look_at = None;
+        queue.look_at = NEVER;
         match queue.named().map(|named| (named.unused_until(), named.delays)) {
             None if is_made(Mutation::KeepExpired) => return,
             None => {

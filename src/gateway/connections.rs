@@ -61,14 +61,17 @@ pub(super) struct Endpoint {
     /// It is in the list of connections with output.
     pub dirty: bool,
     pub ended: bool,
-    /// When the list of deadlines looks at it next.
-    pub check_at: Option<Mono>,
+    /// When the list of deadlines looks at it next, or [`UNLISTED`].
+    pub check_at: Mono,
     /// When it was accepted.
     pub since: Mono,
     /// Messages that it published, and that were pushed to it. They wrap around.
     pub messages_in: u32,
     pub messages_out: u32,
 }
+
+/// Stands for no deadline. An `Option` would cost each connection eight bytes.
+pub(super) const UNLISTED: Mono = Mono(u64::MAX);
 
 impl Endpoint {
     #[expect(clippy::cast_possible_truncation, reason = "the counter wraps around")]
@@ -136,7 +139,7 @@ impl Connections {
             blocked: false,
             dirty: false,
             ended: false,
-            check_at: None,
+            check_at: UNLISTED,
             since: now,
             messages_in: 0,
             messages_out: 0,

@@ -29,7 +29,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 pub use admission::Entrance;
 pub use connections::{Accept, ConnectionStatus, Protocol};
-use connections::{Connections, Endpoint, Pause};
+use connections::{Connections, Endpoint, Pause, UNLISTED};
 use deadlines::Deadlines;
 use direct_publish::DirectAnswers;
 pub use direct_publish::{DirectPublish, PublishRefused, Ticket};
@@ -319,10 +319,10 @@ impl Gateway {
         self.broker.handle_timeout(now);
         while let Some((checked_at, id)) = self.deadlines.pop_due(now.mono) {
             let Some(endpoint) = self.connections.get_mut(id) else { continue };
-            if endpoint.check_at != Some(checked_at) {
+            if endpoint.check_at != checked_at {
                 continue;
             }
-            endpoint.check_at = None;
+            endpoint.check_at = UNLISTED;
             let held_back = endpoint.is_held_back();
             let end = endpoint.protocol.handle_timeout(now.mono, held_back);
             if let Some(end) = end {
@@ -365,12 +365,6 @@ impl Gateway {
             endpoint.dirty = false;
         }
         Some(id)
-    }
-
-    /// True when some connection has output that [`Gateway::poll_dirty`] will name, or something is to be done.
-    #[must_use]
-    pub fn has_output(&self) -> bool {
-        !self.dirty.is_empty() || !self.outputs.is_empty()
     }
 
     /// What a connection has to send.
@@ -653,8 +647,8 @@ impl Gateway {
         }
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         let Some(at) = endpoint.protocol.deadline() else { return };
-        if endpoint.check_at.is_none_or(|check_at| at < check_at) {
-            endpoint.check_at = Some(self.deadlines.push(at, id));
+        if at < endpoint.check_at {
+            endpoint.check_at = self.deadlines.push(at, id);
         }
     }
 }

@@ -496,7 +496,7 @@ impl World {
                 self.gateway.handle_timeout(self.now);
                 moved |= self.round();
             }
-            if !moved && !self.gateway.has_output() {
+            if !moved {
                 return;
             }
         }

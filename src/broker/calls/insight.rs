@@ -31,7 +31,7 @@ impl Broker {
     /// True while this address is.
     #[must_use]
     pub fn is_watched(&self, address: &str) -> bool {
-        self.is_tracing() && self.insight.traces.addresses().iter().any(|watched| **watched == *address)
+        self.insight.traces.watches(address)
     }
 
     /// A message came to a step that only the caller sees. `name` is the queue or client, `why` what more is to be said.

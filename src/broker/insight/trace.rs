@@ -130,8 +130,8 @@ impl Traces {
         !self.0.is_empty()
     }
 
-    pub fn addresses(&self) -> Vec<Box<str>> {
-        self.0.iter().map(|watch| watch.address.clone()).collect()
+    pub fn watches(&self, address: &str) -> bool {
+        self.0.iter().any(|watch| *watch.address == *address)
     }
 
     /// Says who published what was received last: the broker knows connections only.

@@ -251,10 +251,9 @@ impl Queue {
     }
 
     fn look_by(&mut self, at: Mono, agenda: &mut Agenda) {
-        if self.look_at.is_none_or(|old| at < old) {
-            if let Some(old) = self.look_at.replace(at) {
-                agenda.timers.remove(&(old, self.index));
-            }
+        if at < self.look_at {
+            agenda.timers.remove(&(self.look_at, self.index));
+            self.look_at = at;
             agenda.timers.insert((at, self.index));
         }
     }
@@ -263,9 +262,7 @@ impl Queue {
     pub fn end(&self, turn: &mut Turn<'_>, urgency: Urgency) -> Option<BatchNumber> {
         turn.counters.count_change();
         turn.counters.searched += 2 * self.ready.len() as u64;
-        if let Some(at) = self.look_at {
-            turn.agenda.timers.remove(&(at, self.index));
-        }
+        turn.agenda.timers.remove(&(self.look_at, self.index));
         if !self.durable {
             return None;
         }

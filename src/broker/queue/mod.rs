@@ -23,7 +23,7 @@ use super::ledger::gate::Gate;
 use super::ledger::held::{HELD_BYTES, Held};
 use super::ledger::rows::RecordKey;
 use super::ledger::{Ledger, Urgency};
-use super::terms::queue::{QueueBounds, QueueIndex, QueueKind};
+use super::terms::queue::{NEVER, QueueBounds, QueueIndex, QueueKind};
 use super::terms::subscription::SubscribeOptions;
 use crate::ids::{BatchNumber, ConnectionId, QueueId, RowKey};
 use crate::invariant::Sure;
@@ -121,7 +121,7 @@ pub(crate) struct Queue {
     /// The batch that keeps the newest version of the session's record.
     pub record_batch: BatchNumber,
     /// When it is looked over for messages that have expired.
-    pub look_at: Option<Mono>,
+    pub look_at: Mono,
     /// Smoothed time from sending to settlement, microseconds.
     pub settle_us: u64,
     pub dropped: u64,
@@ -151,7 +151,7 @@ impl Queue {
             settled_below: Cell::new(RowKey(0)),
             joins: Cell::new(false),
             record_batch: BatchNumber(0),
-            look_at: None,
+            look_at: NEVER,
             settle_us: 0,
             dropped: 0,
             entered: 0,
