@@ -145,10 +145,7 @@ fn take_out(queue: &mut Queue, rows_max: usize, moved: impl Fn(RowKey) -> bool) 
         if let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) {
             region.kept.retain(|(_, entry)| !is_moved(entry));
             let Some(last) = last_moved(&region.tail) else { continue };
-            let front = region.tail.drain(..=last).collect();
-            if region.tail.len() < region.tail.capacity() / 4 {
-                region.tail.shrink_to_fit();
-            }
+            let front = take_front(&mut region.tail, last + 1);
             keep_rest(&mut region.kept, front, is_moved);
             continue;
         }
@@ -157,14 +154,23 @@ fn take_out(queue: &mut Queue, rows_max: usize, moved: impl Fn(RowKey) -> bool) 
             continue;
         };
         let order = list.get(first).map_or(0, |entry| entry.order.saturating_sub(1));
-        let tail = list.split_off(last + 1);
-        let front = list.split_off(first);
-        list.shrink_to_fit();
+        let mut tail = std::mem::take(list);
+        *list = take_front(&mut tail, first);
+        let front = take_front(&mut tail, last + 1 - first);
         let region = queue.cold.get_or_insert_default().regions.entry(level).or_default();
         region.order = order;
         region.tail = tail;
         keep_rest(&mut region.kept, front, is_moved);
     }
+}
+
+/// Takes the first entries of a list without copying the rest, which may be long.
+fn take_front(list: &mut VecDeque<Entry>, count: usize) -> VecDeque<Entry> {
+    let front = list.drain(..count).collect();
+    if list.len() < list.capacity() / 4 {
+        list.shrink_to_fit();
+    }
+    front
 }
 
 /// Keeps those entries of a run that did not move.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::broker::insight::trace::TraceStep;
 use crate::broker::ledger::held::{Held, TAKER_CONNECTED};
 use crate::broker::mutation::{Mutation, is_made};
-use crate::broker::queue::entry::{Entry, Flight, InFlight};
+use crate::broker::queue::entry::{Entry, Flight, InFlight, make_room};
 use crate::broker::queue::named::ReadyOverflow;
 use crate::broker::queue::{Offered, Queue};
 use crate::broker::terms::client::Settlement;
@@ -43,7 +43,7 @@ impl Queue {
             let flags = entry.assurance.code() | if connected { TAKER_CONNECTED } else { 0 };
             turn.ledger.add_taker(held, self.id, flags);
         }
-        self.stagger_growth();
+        make_room(&mut self.ready, self.index);
         self.push_named(entry);
         turn.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);

@@ -15,7 +15,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use super::Queue;
-use super::entry::Entry;
+use super::entry::{Entry, make_room};
 use crate::broker::ledger::held::TAKER_SHARED;
 use crate::broker::ledger::rows::{ColdPart, Settled};
 use crate::broker::ledger::summary::Chunk;
@@ -406,10 +406,10 @@ impl Queue {
 
     /// Puts a newcomer behind all that came before it. Sessions and collections.
     pub fn push(&mut self, entry: Entry) {
-        match self.cold.as_mut().and_then(|cold| cold.regions.get_mut(&0)) {
-            Some(region) => region.tail.push_back(entry),
-            None => self.ready.push_back(entry),
-        }
+        let region = self.cold.as_mut().and_then(|cold| cold.regions.get_mut(&0));
+        let list = region.map_or(&mut self.ready, |region| &mut region.tail);
+        make_room(list, self.index);
+        list.push_back(entry);
     }
 
     /// Moves a newcomer that [`Named::push`](super::named::Named::push) made ready behind what is cold.
@@ -419,6 +419,7 @@ impl Queue {
             && let Some(entry) = self.level_mut(level).and_then(VecDeque::pop_back)
             && let Some(region) = self.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level))
         {
+            make_room(&mut region.tail, self.index);
             region.tail.push_back(entry);
         }
     }

@@ -1,5 +1,6 @@
 //! A message's place in one queue: waiting, or in flight to a consumer.
 
+use std::collections::VecDeque;
 use std::ops::Deref;
 use std::rc::Rc;
 
@@ -197,3 +198,12 @@ pub(crate) fn remaining_of(now: Now, expires_at: Mono, received_at: Wall, truste
 
 /// A gap of the wall clock that is believed: 30 days.
 const PLAUSIBLE_MS: u64 = 30 * 24 * 3600 * 1000;
+
+/// Makes room for one more entry in a list of the queue at `index`. If the lists of a fan-out all doubled at the same
+/// message, one step would copy half of the broker's memory. So each queue grows by a factor of its own, from 1.5 to 2.
+#[inline]
+pub(crate) fn make_room(list: &mut VecDeque<Entry>, index: QueueIndex) {
+    if list.len() == list.capacity() && list.len() >= 128 {
+        list.reserve_exact(list.len() / 128 * (64 + index.0 as usize % 64));
+    }
+}

@@ -37,9 +37,6 @@ use session::{Attached, Session};
 /// Messages whose returns a queue's record tells, so that the record stays small.
 const RETURNED_MAX: usize = 1000;
 
-/// A power of two; see [`Queue::stagger_growth`].
-const STAGGERED_FROM: usize = 64;
-
 /// What a queue has beside the common parts.
 #[derive(Debug)]
 pub(crate) enum Role {
@@ -163,15 +160,6 @@ impl Queue {
     pub fn charge(&mut self, entry: &Entry) {
         self.messages += 1;
         self.bytes += entry.charge();
-    }
-
-    /// Called before a message is added. The lists of a fan-out's queues would all double at the same message, and copy
-    /// half of the broker's memory in one step. So each gets a capacity of its own early, which doubling preserves.
-    #[inline]
-    pub fn stagger_growth(&mut self) {
-        if self.ready.len() == STAGGERED_FROM {
-            self.ready.reserve_exact(1 + self.index.0 as usize % STAGGERED_FROM);
-        }
     }
 
     pub fn discharge(&mut self, entry: &Entry) {

@@ -48,7 +48,6 @@ impl Queue {
             turn.ledger.add_taker(held, self.id, flags);
         }
         self.charge(&entry);
-        self.stagger_growth();
         self.push(entry);
         self.look_later(turn.now.mono, turn.agenda, expires_at);
         turn.counters.queued += 1;
