@@ -3,6 +3,7 @@
 use super::endpoint::ProtocolEndpoint;
 use crate::endpoint::Peer;
 use crate::ids::ConnectionId;
+use crate::invariant::Sure;
 use crate::time::Mono;
 
 /// A connection as its listener hands it over.
@@ -169,6 +170,13 @@ impl Connections {
         let (slot, generation) = parts(id);
         let (current, endpoint) = self.slots.get_mut(slot as usize)?;
         if *current == generation { endpoint.as_deref_mut() } else { None }
+    }
+
+    /// A connection that was seen during this call into the machine.
+    #[inline]
+    #[track_caller]
+    pub fn live(&mut self, id: ConnectionId) -> Option<&mut Endpoint> {
+        self.get_mut(id).sure("only the driver removes a connection")
     }
 
     pub const fn len(&self) -> usize {

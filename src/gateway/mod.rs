@@ -229,7 +229,7 @@ impl Gateway {
             return;
         }
         self.keep_input(now, id, bytes);
-        let Some(endpoint) = self.connections.get(id) else { return };
+        let Some(endpoint) = self.connections.live(id) else { return };
         if endpoint.pause == Pause::None && endpoint.input.len() >= endpoint.needed {
             self.handle_kept(now, id);
         }
@@ -237,7 +237,7 @@ impl Gateway {
 
     /// Keeps input for later. All connections together may keep as much as messages may take; who goes beyond ends.
     fn keep_input(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) {
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(endpoint) = self.connections.live(id) else { return };
         if bytes.is_empty() || endpoint.ended {
             return;
         }
@@ -269,7 +269,7 @@ impl Gateway {
             ProtocolEndpoint::Mqtt(_) | ProtocolEndpoint::Undecided(..) => {}
             ProtocolEndpoint::Amqp(_) => self.sent_frames(now, id),
         }
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(endpoint) = self.connections.live(id) else { return };
         if endpoint.blocked && endpoint.protocol.output_bytes() <= limits::OUTPUT_BYTES_LOW {
             endpoint.blocked = false;
             if let Some(queue) = endpoint.protocol.as_mqtt().and_then(|connection| connection.queue()) {
@@ -298,7 +298,7 @@ impl Gateway {
         self.tally.flash_failures += u64::from(blocked && self.is_healthy());
         self.store.condition = condition;
         for id in self.connections.ids() {
-            let Some(endpoint) = self.connections.get_mut(id) else { continue };
+            let Some(endpoint) = self.connections.live(id) else { continue };
             if let Some(connection) = endpoint.protocol.as_amqp_mut() {
                 connection.set_blocked(blocked);
                 if !connection.peer().output.is_empty() && !std::mem::replace(&mut endpoint.dirty, true) {
@@ -478,7 +478,7 @@ impl Gateway {
         let mut input = std::mem::take(&mut endpoint.input);
         self.input_bytes -= input.len();
         let taken = self.handle_packets(now, id, &input);
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(endpoint) = self.connections.live(id) else { return };
         if taken >= input.len() || endpoint.ended {
             return;
         }

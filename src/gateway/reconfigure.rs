@@ -36,7 +36,7 @@ impl Gateway {
         }
         let mut revoked = 0;
         for id in self.connections.ids() {
-            let Some(endpoint) = self.connections.get_mut(id) else { continue };
+            let Some(endpoint) = self.connections.live(id) else { continue };
             let anonymous = anonymous.get(usize::from(endpoint.listener)).copied().unwrap_or(false);
             endpoint.protocol.set_allow_anonymous(anonymous);
             // A name is there from the start of its check, also while an AMQP handshake is half done.
