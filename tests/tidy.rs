@@ -191,6 +191,7 @@ const RESERVED: [Reserved; 6] = [
             "src/cli/",
             "src/main.rs",
             "src/store/backend.rs",
+            "src/store/exchange.rs",
             "src/config/source.rs",
             "src/time/zone.rs",
             "src/auth/password_file.rs",

@@ -67,7 +67,7 @@ pub enum ArchiveError {
     /// It is no backup of the gateway, or not a whole one.
     Damaged(String),
     /// A newer program wrote it.
-    TooNew(u64),
+    TooNew { found: u64, writer: Option<String> },
 }
 
 impl fmt::Display for ArchiveError {
@@ -75,8 +75,9 @@ impl fmt::Display for ArchiveError {
         match self {
             Self::Io(error) => error.fmt(f),
             Self::Damaged(what) => write!(f, "it is no whole backup: {what}"),
-            Self::TooNew(found) => {
-                write!(f, "it has format {found}, this version reads up to {FORMAT}: use a newer gatewayd")
+            Self::TooNew { found, writer } => {
+                write!(f, "it has format {found}, this version reads up to {FORMAT}: use a newer gatewayd")?;
+                writer.iter().try_for_each(|writer| write!(f, "; {} wrote it", writer.escape_debug()))
             }
         }
     }
@@ -215,7 +216,10 @@ pub fn read<E: From<ArchiveError>>(
     let json: Value = serde_json::from_slice(&first).map_err(|_| damaged("its beginning cannot be read"))?;
     match json.get("format").and_then(Value::as_u64) {
         Some(1..=FORMAT) => {}
-        Some(newer) if newer > FORMAT => return Err(ArchiveError::TooNew(newer).into()),
+        Some(found) if found > FORMAT => {
+            let writer = json.get("gatewayd").and_then(Value::as_str).map(|version| format!("{version:.20}"));
+            return Err(ArchiveError::TooNew { found, writer }.into());
+        }
         _ => return Err(damaged("its beginning names no format").into()),
     }
     add_sum(&mut sums, FIRST, &first);
@@ -425,7 +429,7 @@ mod tests {
             (END, b"{\"last_batch\":1,\"boot\":1,\"min_live_key\":0,\"damaged\":0,\"clean\":true,\"taken_at_ms\":0}".to_vec())
         };
         assert!(back(&forged(&[first(1), end()])).is_ok());
-        assert!(matches!(back(&forged(&[first(3), end()])), Err(ArchiveError::TooNew(3))));
+        assert!(matches!(back(&forged(&[first(3), end()])), Err(ArchiveError::TooNew { found: 3, .. })));
         for name in ["../../etc/passwd", "/etc/passwd", "00000001.exe", "00000002.rows", "gateway.redb", ""] {
             let result = back(&forged(&[first(1), (name, vec![]), end()]));
             assert!(matches!(result, Err(ArchiveError::Damaged(_))), "{name}: {result:?}");

@@ -3,7 +3,7 @@
 //! The files are made in a new folder beside the state folder, `NAME.restoring-N`; the next restore removes such a one that
 //! a kill left. Only when they are whole and on flash does one rename put it in place; where there was state already, the
 //! two folders change places, and the old one has the name `NAME.before-restore-N` from that moment on. A power cut leaves
-//! the old state or the new one.
+//! the old state or the new one. A folder that cannot be renamed has its files exchanged instead (`store::exchange`).
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufReader, Read};
@@ -11,7 +11,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
+use rustix::io::Errno;
 
 use super::backup::{sync_parent, tell_damage};
 use super::state_folder::{own_like, refused, state_in};
@@ -19,7 +20,7 @@ use super::{Exit, Io};
 use crate::backup::restore::{self, Bounds, Contents, RestoreError};
 use crate::config::Config;
 use crate::settings::store_options;
-use crate::store::{Disk, FileDisk, StoreError};
+use crate::store::{Disk, FileDisk, StoreError, exchange};
 use crate::time::calendar;
 
 /// `restore`.
@@ -90,6 +91,12 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
     }
     match put_in_place(command, &config, (old.is_some(), has_state), io.input) {
         Ok((contents, aside)) => {
+            if let Err(error) = exchange::finish(path) {
+                writeln!(io.err, "{}: {error}; the next start finishes the restore", path.display())?;
+                return Ok(Exit::Failed);
+            }
+            // An empty folder is not worth keeping.
+            let aside = aside.filter(|aside| fs::remove_dir(aside).is_err());
             writeln!(io.out, "{}: restored, {}", path.display(), told(&contents))?;
             if let Some(aside) = aside {
                 writeln!(io.out, "what was there before is in {}", aside.display())?;
@@ -133,14 +140,20 @@ fn put_in_place(
     input: &mut dyn Read,
 ) -> Result<(Contents, Option<PathBuf>), RestoreError> {
     let path = &config.storage.path;
-    let fresh = begin(path).map_err(StoreError::from)?;
+    let is_fixed = exists && is_fixed(path);
+    let fresh = if is_fixed { begin_inside(path) } else { begin(path) }.map_err(StoreError::from)?;
     let bounds = Bounds { store: store_options(config), series_bytes_max: config.storage.series_bytes_max };
     let made = (|| {
         let disk = FileDisk::new(&fresh).map_err(|error| StoreError::Io(error.to_string()))?;
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let source = open(&command.file, input).map_err(StoreError::from)?;
         let contents = restore::restore(source, &disk, &bounds)?;
-        let aside = finish(path, &fresh, exists, has_state).map_err(|error| {
+        let aside = if is_fixed {
+            own_like(&fresh, path).and_then(|()| exchange::commit(path)).map(Some)
+        } else {
+            finish(path, &fresh, exists, has_state)
+        };
+        let aside = aside.map_err(|error| {
             StoreError::Io(format!("{}: {error}{}", path.display(), advice_on_rename(&error)))
         })?;
         Ok((contents, aside))
@@ -150,6 +163,24 @@ fn put_in_place(
         drop(fs::remove_dir_all(&fresh));
     }
     made
+}
+
+/// Whether the folder has to stay where it is: it is a mount point or a link, or its parent cannot be written.
+fn is_fixed(path: &Path) -> bool {
+    let parent = path.join("..");
+    // Linux compares the mounts of a rename first, and never renames a dot. Device numbers would miss a bind mount.
+    let is_mount_point = rustix::fs::rename(path.join("."), parent.join(".")) == Err(Errno::XDEV);
+    is_mount_point || path.components().as_path().is_symlink() || access(&parent, Access::WRITE_OK).is_err()
+}
+
+/// A new folder inside the state folder, in place of what an earlier restore left.
+fn begin_inside(path: &Path) -> io::Result<PathBuf> {
+    let fresh = path.join(exchange::UNFINISHED);
+    if fresh.symlink_metadata().is_ok() {
+        fs::remove_dir_all(&fresh)?;
+    }
+    DirBuilder::new().mode(0o700).create(&fresh)?;
+    Ok(fresh)
 }
 
 /// A new folder beside the state folder. Removes what an earlier restore left.
@@ -201,11 +232,8 @@ fn finish(path: &Path, fresh: &Path, exists: bool, has_state: bool) -> io::Resul
 }
 
 fn advice_on_rename(error: &io::Error) -> &'static str {
-    match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
-        Some(rustix::io::Errno::BUSY | rustix::io::Errno::XDEV) => {
-            ": it is a mount point; let storage.path name a folder inside it"
-        }
-        Some(rustix::io::Errno::INVAL) => {
+    match Errno::from_io_error(error) {
+        Some(Errno::INVAL) => {
             ": this file system cannot exchange two folders; move the old one away, and restore again"
         }
         _ => "",

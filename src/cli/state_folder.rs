@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use super::{Exit, Io};
 use crate::config::Config;
-use crate::store::{Disk, FileDisk, FolderError};
+use crate::store::{Disk, FileDisk, FolderError, exchange};
 
 /// Files in the folder that hold nothing of the gateway's state.
-const WITHOUT_STATE: [&str; 3] = ["gateway.lock", "control.sock", "lost+found"];
+const WITHOUT_STATE: [&str; 4] = ["gateway.lock", "control.sock", "lost+found", exchange::UNFINISHED];
 
 /// The names in a folder that hold state; `None` when there is no folder.
 pub(super) fn state_in(path: &Path) -> io::Result<Option<Vec<String>>> {

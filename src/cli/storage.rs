@@ -27,10 +27,6 @@ pub enum StorageCommand {
 /// Bytes read at once.
 const BITE_BYTES: usize = 1 << 20;
 
-/// The files that are looked at.
-const FILES: [&str; 5] =
-    ["gateway.journal", "gateway.redb", "backlog.redb", "series.redb", "gateway.essentials"];
-
 /// Reads all files of a stopped gateway and says what does not verify.
 ///
 /// # Errors
@@ -95,7 +91,7 @@ pub fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit
 /// Goes through the files as a start would, without changing them. Answers what is damaged.
 fn look(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io::Result<Vec<String>> {
     let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX)?);
-    for name in FILES {
+    for name in store::FILES {
         if let Some(file) = disk.open(name, false)? {
             writeln!(out, "{name}: {} bytes, {} on the disk", file.len()?, file.allocated_bytes()?)?;
         }

@@ -18,6 +18,7 @@ use super::core::Core;
 use super::guard::{Guard, ban_file, descriptors, passwords};
 use super::http::{self, Door};
 use super::identity;
+use super::rehearsal;
 use super::reload::Reloader;
 use super::socket::departures;
 use super::socket::farewell;
@@ -56,8 +57,16 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 /// Why the daemon did not run.
 #[derive(Debug)]
 pub enum RunError {
-    /// Exit 78.
-    TooNew(OpenError),
+    /// A file has a format that this version does not read.
+    Format {
+        what: String,
+        /// The version that does.
+        writer: Option<String>,
+    },
+    /// The migration failed on a copy of the state.
+    Rehearsal(String),
+    /// The rehearsal is over. The next start migrates, with a start's time limit in place of the watchdog's.
+    StartAgain,
     Folder {
         /// `FILE:LINE:COLUMN: KEY`, as far as there is one.
         place: String,
@@ -77,7 +86,15 @@ pub enum RunError {
 impl fmt::Display for RunError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TooNew(error) | Self::Open(error) => write!(f, "failed to open the store: {error}"),
+            Self::Format { what, writer } => {
+                write!(f, "failed to open the store: {what}")?;
+                writer.iter().try_for_each(|writer| write!(f, "; gatewayd {writer} opened this folder last"))
+            }
+            Self::Rehearsal(what) => {
+                write!(f, "the migration failed on a copy, the state is unchanged: {what}")
+            }
+            Self::StartAgain => f.write_str("the update stays: the next start migrates the state"),
+            Self::Open(error) => write!(f, "failed to open the store: {error}"),
             Self::Folder { place, error } => write!(f, "{place}: {error}"),
             Self::Replay(error) => write!(f, "failed to read the store: {error}"),
             Self::Series(error) => write!(f, "failed to open the collections: {error}"),
@@ -95,7 +112,8 @@ impl RunError {
     #[must_use]
     pub const fn exit_status(&self) -> u8 {
         match self {
-            Self::TooNew(_) | Self::Series(StoreError::TooNew { .. }) => 78,
+            Self::Format { .. } | Self::Rehearsal(_) | Self::Series(StoreError::TooNew { .. }) => 78,
+            Self::StartAgain => 75,
             Self::Folder { .. }
             | Self::Open(_)
             | Self::Replay(_)
@@ -119,6 +137,13 @@ pub fn run(source: SettingsSource, settings: Settings) -> Result<(), RunError> {
     let listeners = Listeners::new();
     // A start that ends here is tried again and again: it leaves the flash alone.
     listeners.reserve(&settings).map_err(RunError::Bind)?;
+    rehearsal::remove_copy(&disk);
+    if let Some(mark) = rehearsal::awaited_mark(&disk) {
+        let stays = rehearse(&settings, clock, &disk, &mark);
+        rehearsal::remove_copy(&disk);
+        let stays = stays.map_err(|error| RunError::Rehearsal(error.to_string()))?;
+        return if stays { Err(RunError::StartAgain) } else { Ok(()) };
+    }
     let Started { store, gateway, series, .. } = start_gateway(&settings, clock, Arc::new(disk))?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -143,6 +168,30 @@ pub fn run(source: SettingsSource, settings: Settings) -> Result<(), RunError> {
     });
     runtime.shutdown_background();
     ran
+}
+
+/// Runs the gateway on a copy of the state, without listeners and uplinks. True when `mark` has ended it.
+fn rehearse(settings: &Settings, clock: Clock, state: &FileDisk, mark: &Path) -> Result<bool, RunError> {
+    let copy = rehearsal::make_copy(state).map_err(RunError::System)?;
+    let started = start_gateway(settings, clock, Arc::new(copy))?;
+    // This version may be misreading. If the damage is real, the version before repairs it.
+    if !started.damage.is_empty() {
+        return Err(RunError::Replay(StoreError::Corrupted(started.damage.join("; "))));
+    }
+    if started.series.0.is_migrating() {
+        return Err(RunError::Series(StoreError::Full("series.redb could not be migrated".into())));
+    }
+    let mut stays = false;
+    let ran = without_listeners(clock, started, async |core| {
+        let control = bind_control(&settings.config.control_socket()).map_err(io::Error::other)?;
+        spawn_local(watch::feed_watchdog(Rc::clone(core)));
+        let served = rehearsal::serve(core, &control.listener, mark).await;
+        control.remove();
+        stays = served?;
+        Ok(())
+    });
+    // After the verdict it does not matter how the copy was closed.
+    if stays { Ok(true) } else { ran.map(|_| false) }
 }
 
 /// The state folder, under its lock.
@@ -170,7 +219,14 @@ pub(super) fn offline(
 ) -> Result<Vec<String>, RunError> {
     let clock = Clock::start();
     let disk = folder(settings)?;
-    let Started { store, gateway, series, damage } = start_gateway(settings, clock, Arc::new(disk))?;
+    without_listeners(clock, start_gateway(settings, clock, Arc::new(disk))?, work)
+}
+
+fn without_listeners(
+    clock: Clock,
+    Started { store, gateway, series, damage }: Started,
+    work: impl AsyncFnOnce(&Rc<Core>) -> io::Result<()>,
+) -> Result<Vec<String>, RunError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(RunError::System)?;
     LocalSet::new().block_on(&runtime, async {
@@ -197,11 +253,15 @@ struct Started {
 /// Opens the store and makes a gateway of what is in it.
 fn start_gateway(settings: &Settings, clock: Clock, disk: Arc<dyn store::Disk>) -> Result<Started, RunError> {
     let config = &settings.config;
-    SeriesStore::check_format(&disk).map_err(RunError::Series)?;
+    let unreadable = |what| RunError::Format { what, writer: store::last_writer(&*disk) };
+    SeriesStore::check_format(&disk).map_err(|error| match error {
+        StoreError::TooNew { .. } => unreadable(error.to_string()),
+        _ => RunError::Series(error),
+    })?;
     let began = clock.now();
     let (mut store, found) =
         Store::open(Arc::clone(&disk), store_options(config)).map_err(|error| match error {
-            OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => RunError::TooNew(error),
+            OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => unreadable(error.to_string()),
             OpenError::Damaged { .. } | OpenError::Full(_) | OpenError::Io(_) => RunError::Open(error),
         })?;
     let mut recovered = Recovered::new();

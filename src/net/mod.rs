@@ -15,6 +15,7 @@ mod import;
 pub mod log;
 mod loss_log;
 mod process;
+mod rehearsal;
 mod reload;
 mod socket;
 mod stores;

@@ -1,18 +1,19 @@
-//! A real folder as the store's disk: the only file of the store that makes system calls.
+//! A real folder as the store's disk. Only this file and `exchange` make system calls.
 //!
 //! Owns the folder, its modes (folder 0700, files 0600), its lock and the calls that std lacks: reserving blocks,
 //! dropping cached pages, free space.
 
 use std::fs::{self, DirBuilder, File as StdFile, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, process};
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, statvfs};
 
 use super::disk::{Disk, File};
+use super::exchange;
 
 /// Name of the file whose lock keeps a second process out of the folder.
 const LOCK: &str = "gateway.lock";
@@ -72,7 +73,10 @@ impl FileDisk {
             drop(StdFile::open(parent.join(".")).and_then(|parent| parent.sync_all()));
         }
         let folder = StdFile::open(path).map_err(failed)?;
-        let mut lock = options().create(true).open(path.join(LOCK)).map_err(failed)?;
+        let is_new = !path.join(LOCK).exists();
+        // Root must not empty a file that a link of the gateway's user leads to.
+        let no_link = OFlags::NOFOLLOW.bits().cast_signed();
+        let mut lock = options().custom_flags(no_link).create(true).open(path.join(LOCK)).map_err(failed)?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -83,8 +87,13 @@ impl FileDisk {
             }
             Err(TryLockError::Error(error)) => return Err(failed(error)),
         }
-        lock.set_len(0).map_err(failed)?;
-        lock.write_all(format!("{}\n", process::id()).as_bytes()).map_err(failed)?;
+        if is_new && rustix::process::geteuid().is_root() {
+            // A lock that root has made would keep the gateway's user out. Some file systems have no owners.
+            drop(folder.metadata().and_then(|owner| fchown(&lock, Some(owner.uid()), Some(owner.gid()))));
+        }
+        // The number only improves a message: a full disk is no reason not to start.
+        drop(lock.set_len(0).and_then(|()| lock.write_all(format!("{}\n", process::id()).as_bytes())));
+        exchange::finish(path).map_err(failed)?;
         Ok(Self { path: path.to_owned(), folder, lock })
     }
 
@@ -112,11 +121,7 @@ impl Disk for FileDisk {
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
-            names.extend(entry?.file_name().into_string());
-        }
-        Ok(names)
+        exchange::names_in(&self.path)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -216,19 +216,6 @@ impl Store {
         pages == 1 && self.open.as_ref().is_some_and(|files| !files.should_apply(pages, batch.charged()))
     }
 
-    /// The body of the row at `key`, put together; `None` when there is none. Holds nothing open afterwards.
-    ///
-    /// # Errors
-    /// See [`StoreError`].
-    pub fn fetch(&mut self, key: RowKey) -> Result<Option<Vec<u8>>, StoreError> {
-        self.with_files(|files, _| {
-            if let Some(body) = files.overlay.fetch(key) {
-                return Ok(Some(body));
-            }
-            if files.overlay.is_deleted(key) { Ok(None) } else { files.log.fetch(key) }
-        })
-    }
-
     /// Call when there is nothing else to do: applies the journal when more than half of it is used. Returns whether
     /// it did.
     ///

@@ -6,6 +6,10 @@ use std::io;
 use super::disk::Disk;
 use super::error::OpenError;
 
+/// The files that hold the state.
+pub const FILES: [&str; 5] =
+    ["gateway.journal", "gateway.redb", "backlog.redb", "series.redb", "gateway.essentials"];
+
 /// Files set aside that are kept, for each name.
 const SET_ASIDE_MAX: usize = 3;
 

@@ -50,10 +50,6 @@ fn rows_come_back_after_append_after_apply_and_after_reopening() {
         assert!(persisted.syncs >= 1);
     }
     assert_eq!(replay(&mut store), expected);
-    for (key, (_, _, body)) in &expected {
-        assert_eq!(store.fetch(*key).unwrap().as_ref(), Some(body));
-    }
-    assert_eq!(store.fetch(RowKey(1 << 16)).unwrap(), None);
     assert_eq!(store.reopen().unwrap(), Some(BatchNumber(300)));
     assert_eq!(replay(&mut store), expected);
     store.close(Some(b"essentials")).unwrap();
@@ -90,11 +86,11 @@ fn a_batch_larger_than_the_journal_goes_through() {
     let body: Vec<u8> = (0..200_000u32).map(|i| i as u8).collect();
     let place = builder.push(1, &body).unwrap();
     store.append(builder.finish()).unwrap();
-    assert_eq!(store.fetch(place.key).unwrap(), Some(body));
+    assert_eq!(replay(&mut store)[&place.key].2, body);
     let mut builder = BatchBuilder::new(BatchNumber(2));
     builder.delete(place);
     store.append(builder.finish()).unwrap();
-    assert_eq!(store.fetch(place.key).unwrap(), None);
+    assert!(replay(&mut store).is_empty());
     disk.cut_power();
     let (mut store, recovery) = Store::open(disk.reboot().disk(), options()).unwrap();
     assert_eq!((recovery.last_batch, recovery.clean), (BatchNumber(2), false));

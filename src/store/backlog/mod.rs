@@ -48,7 +48,7 @@ use salvage::Salvage;
 pub(super) const BACKLOG: &str = "backlog.redb";
 
 /// Newest format that is read, and the one that is written.
-const VERSION: u8 = 1;
+pub(super) const VERSION: u8 = 1;
 
 const CHUNKS: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("chunks");
 const SUMMARIES: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("summaries");

@@ -34,12 +34,13 @@
 //! | 20 | 4 | pages of the file |
 //! | 24 | 8 | last batch known to be applied when the slot was written |
 //! | 32 | 8 | bytes that live rows were charged then |
-//! | 40 | 20 | zero |
+//! | 40 | 20 | version of the gatewayd that wrote it, as text; then zeros |
 //! | 60 | 4 | CRC-32 of bytes 0 to 59 |
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
 use crate::ids::BatchNumber;
+use crate::invariant::Sure;
 use crate::store::disk::PAGE_BYTES;
 use crate::store::fields::{u16_at, u32_at, u64_at};
 
@@ -103,7 +104,9 @@ impl RecordPage {
     /// Writes the header into a page whose payload is in place already.
     fn write(&self, page: &mut [u8]) {
         let used = usize::from(self.used);
-        let Some((header, rest)) = page.split_at_mut_checked(RECORD_HEADER_BYTES) else {
+        let Some((header, rest)) =
+            page.split_at_mut_checked(RECORD_HEADER_BYTES).sure("a page holds its header")
+        else {
             return;
         };
         let mut bytes = Vec::with_capacity(RECORD_HEADER_BYTES);
@@ -202,8 +205,30 @@ pub(crate) enum SlotPage {
     TooNew(u8),
 }
 
+/// The fields of a slot that keep their places in every format.
+#[derive(Debug)]
+pub(crate) struct Signature {
+    pub(crate) format: u8,
+    pub(crate) sequence: u64,
+    /// Format 1 does not name it.
+    pub(crate) writer: Option<String>,
+}
+
+impl Signature {
+    /// `None` when the page is no slot or does not verify.
+    pub(crate) fn read(page: &[u8]) -> Option<Self> {
+        if page.first_chunk() != Some(&SLOT_MAGIC) || u32_at(page, 60)? != crc32fast::hash(page.get(..60)?) {
+            return None;
+        }
+        let writer: String =
+            page.get(40..60)?.iter().copied().take_while(u8::is_ascii_graphic).map(char::from).collect();
+        let writer = (!writer.is_empty()).then_some(writer);
+        Some(Self { format: *page.get(4)?, sequence: u64_at(page, 8)?, writer })
+    }
+}
+
 impl Slot {
-    /// Reads a slot's page. Whatever the version, the magic, the version byte and the checksum stay in place.
+    /// Reads a slot's page.
     pub(crate) fn read(page: &[u8]) -> SlotPage {
         Self::parse(page).unwrap_or(SlotPage::Damaged)
     }
@@ -213,16 +238,12 @@ impl Slot {
         if bytes.iter().all(|&b| b == 0) {
             return Some(SlotPage::Blank);
         }
-        let crc = crc32fast::hash(bytes.get(..60)?);
-        if bytes.first_chunk::<4>() != Some(&SLOT_MAGIC) || u32_at(bytes, 60)? != crc {
-            return None;
-        }
-        let version = *bytes.get(4)?;
-        if version > JOURNAL_VERSION {
-            return Some(SlotPage::TooNew(version));
+        let Signature { format, sequence, .. } = Signature::read(bytes)?;
+        if format > JOURNAL_VERSION {
+            return Some(SlotPage::TooNew(format));
         }
         Some(SlotPage::Valid(Self {
-            sequence: u64_at(bytes, 8)?,
+            sequence,
             clean: *bytes.get(5)? == 1,
             boot: u32_at(bytes, 16)?,
             pages: u32_at(bytes, 20)?,
@@ -241,6 +262,7 @@ impl Slot {
         page.extend_from_slice(&self.pages.to_le_bytes());
         page.extend_from_slice(&self.applied.0.to_le_bytes());
         page.extend_from_slice(&self.charged.to_le_bytes());
+        page.extend_from_slice(env!("CARGO_PKG_VERSION").as_bytes());
         page.resize(60, 0);
         let crc = crc32fast::hash(&page);
         page.extend_from_slice(&crc.to_le_bytes());

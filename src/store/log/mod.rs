@@ -246,31 +246,6 @@ impl Log {
         Ok(())
     }
 
-    /// The body of the row at `key`.
-    pub(super) fn fetch(&self, key: RowKey) -> Result<Option<Vec<u8>>, StoreError> {
-        guarded(|| {
-            let transaction = self.database()?.begin_read().map_err(redb_error)?;
-            let table = transaction.open_table(TABLE).map_err(redb_error)?;
-            let mut assembler = Assembler::default();
-            for entry in table.range(key.0.max(1)..).map_err(redb_error)? {
-                let (found, value) = entry.map_err(redb_error)?;
-                let piece = Piece::read(value.value()).filter(|piece| piece.key.0 == found.value());
-                let Some(piece) = piece else {
-                    return Err(StoreError::Corrupted(format!("row {} does not verify", found.value())));
-                };
-                match assembler.push(&piece) {
-                    (Assembled::Single(place, _, body), _) => {
-                        return Ok((place.key == key).then(|| body.to_vec()));
-                    }
-                    (Assembled::Whole(place, _, body), _) => return Ok((place.key == key).then_some(body)),
-                    (Assembled::Nothing, None) if piece.key >= key => {}
-                    _ => return Ok(None),
-                }
-            }
-            Ok(None)
-        })
-    }
-
     /// The encoded pieces at `keys`; `None` for one that is not there or does not verify.
     pub(super) fn pieces(&self, keys: &[RowKey]) -> Result<Vec<Option<Vec<u8>>>, StoreError> {
         guarded(|| {

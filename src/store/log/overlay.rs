@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::ids::RowKey;
 use crate::store::batch::Place;
-use crate::store::row::{Assembled, Assembler, Piece, charge, fragments};
+use crate::store::row::{Piece, charge, fragments};
 
 /// Deletes of applied rows that wait at most; more of them call for an apply, so that memory stays bounded.
 pub(crate) const DELETES_MAX: usize = 65_536;
@@ -90,20 +90,6 @@ impl Overlay {
     pub(crate) fn deletes_piece(&self, key: RowKey) -> bool {
         let before = self.deletes.range(..=key).next_back();
         before.is_some_and(|(head, pieces)| key.0 - head.0 < u64::from(*pieces))
-    }
-
-    /// The body of the row at `key`; `None` when it is not here.
-    pub(crate) fn fetch(&self, key: RowKey) -> Option<Vec<u8>> {
-        let mut assembler = Assembler::default();
-        for (_, bytes) in self.rows.range(key..) {
-            match assembler.push(&Piece::read(bytes)?) {
-                (Assembled::Single(place, _, body), _) => return (place.key == key).then(|| body.to_vec()),
-                (Assembled::Whole(place, _, body), _) => return (place.key == key).then_some(body),
-                (Assembled::Nothing, None) => {}
-                _ => return None,
-            }
-        }
-        None
     }
 
     /// The encoded piece at `key`.

@@ -3,6 +3,8 @@
 
 mod cut;
 mod files;
+mod fixed_folder;
+mod formats;
 mod restored;
 
 use std::collections::BTreeMap;
