@@ -149,6 +149,26 @@ struct Extreme {
     digits: Option<Box<str>>,
 }
 
+/// A sum with what rounding took from it, by Knuth's two-sum.
+#[derive(Clone, Copy, Debug, Default)]
+struct Sum {
+    rounded: f64,
+    rest: f64,
+}
+
+impl Sum {
+    fn add(&mut self, number: f64) {
+        let rounded = self.rounded + number;
+        let added = rounded - self.rounded;
+        self.rest += (self.rounded - (rounded - added)) + (number - added);
+        self.rounded = rounded;
+    }
+
+    fn total(self) -> f64 {
+        self.rounded + self.rest
+    }
+}
+
 /// The values of one field in one window and group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cell {
@@ -156,9 +176,7 @@ pub(super) struct Cell {
     /// Readings that have the field, and those where it is a number.
     values: u64,
     numbers: u64,
-    sum: f64,
-    /// What rounding took from the sum.
-    rest: f64,
+    sum: Sum,
     min: Extreme,
     max: Extreme,
     first: (Moment, Value),
@@ -201,7 +219,7 @@ impl Cell {
         }
     }
 
-    /// Takes finite numbers of consecutive readings, at least one.
+    /// Takes finite numbers of readings in the order of time, at least one.
     pub fn add_numbers(&mut self, times: &[i64], offsets: &[u64], numbers: &[f64]) {
         self.values += numbers.len() as u64;
         // Only the two ends can be first or last.
@@ -209,8 +227,21 @@ impl Cell {
         for at in (0..numbers.len()).step_by(step) {
             self.add_scalar((times[at], offsets[at]), &Value::Number(numbers[at]));
         }
-        for (time, number) in times.iter().zip(numbers) {
-            self.add_number(*time, *number, None);
+        let (mut min, mut max, mut sum) = ((numbers[0], times[0]), (numbers[0], times[0]), self.sum);
+        for (&number, &time) in numbers.iter().zip(times) {
+            if number < min.0 {
+                min = (number, time);
+            } else if number > max.0 {
+                max = (number, time);
+            }
+            sum.add(number);
+        }
+        self.sum = sum;
+        self.add_extremes(min, max, None);
+        if self.needs.deviation || self.needs.percentiles {
+            numbers.iter().for_each(|number| self.count_number(*number));
+        } else {
+            self.numbers += numbers.len() as u64;
         }
     }
 
@@ -237,22 +268,24 @@ impl Cell {
         }
     }
 
-    #[inline]
     fn add_number(&mut self, time: i64, number: f64, digits: Option<&str>) {
-        if self.numbers == 0 || (number, time) < (self.min.number, self.min.time) {
-            self.min = Extreme { number, time, digits: digits.map(Box::from) };
+        self.sum.add(number);
+        self.add_extremes((number, time), (number, time), digits);
+        self.count_number(number);
+    }
+
+    fn add_extremes(&mut self, min: (f64, i64), max: (f64, i64), digits: Option<&str>) {
+        let extreme = |(number, time)| Extreme { number, time, digits: digits.map(Box::from) };
+        if self.numbers == 0 || min < (self.min.number, self.min.time) {
+            self.min = extreme(min);
         }
-        if self.numbers == 0 || (self.max.number, time) < (number, self.max.time) {
-            self.max = Extreme { number, time, digits: digits.map(Box::from) };
+        if self.numbers == 0 || (self.max.number, max.1) < (max.0, self.max.time) {
+            self.max = extreme(max);
         }
+    }
+
+    fn count_number(&mut self, number: f64) {
         self.numbers += 1;
-        let sum = self.sum + number;
-        self.rest += if self.sum.abs() >= number.abs() {
-            (self.sum - sum) + number
-        } else {
-            (number - sum) + self.sum
-        };
-        self.sum = sum;
         if self.needs.deviation {
             let before = number - self.mean;
             self.mean += before / self.numbers as f64;
@@ -275,8 +308,8 @@ impl Cell {
             _ if count == 0 => return Value::Missing,
             Function::Min => return extreme(&self.min),
             Function::Max => return extreme(&self.max),
-            Function::Average => (self.sum + self.rest) / count as f64,
-            Function::Sum => self.sum + self.rest,
+            Function::Average => self.sum.total() / count as f64,
+            Function::Sum => self.sum.total(),
             Function::Spread => self.max.number - self.min.number,
             Function::Deviation if count == 1 => return Value::Null,
             Function::Deviation => (self.squares / (count - 1) as f64).sqrt(),

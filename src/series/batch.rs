@@ -1,7 +1,9 @@
 //! A batch: what a query needs of some consecutive readings of one series, taken out of their chunk.
 
+use std::ops::Range;
+
 use super::bound::Bound;
-use super::chunk::Chunk;
+use super::chunk::{Chunk, Field};
 use super::condition::{Condition, Place};
 use super::query::{Item, Query};
 use super::registry::Origin;
@@ -74,12 +76,13 @@ impl<'m> Batch<'m> {
         let row_bytes = ROW_BYTES + size_of::<f64>() * numbers.len();
         let parts = Parts { projection, chunk, by: constant.is_none().then_some(by), mixed, row_bytes };
         let (taken, seen) = batch.take_rows(&parts, rows, bytes_max);
-        batch.times = gather(&chunk.times, &taken);
-        batch.offsets = gather(&chunk.stamps.offsets, &taken);
-        batch.measured = gather(&chunk.stamps.measured, &taken);
+        let taken = Taken::of(taken);
+        batch.times = taken.gather(&chunk.times);
+        batch.offsets = taken.gather(&chunk.stamps.offsets);
+        batch.measured = taken.gather(&chunk.stamps.measured);
         for (values, numbers) in batch.fields.iter_mut().zip(numbers) {
             if let Some(numbers) = numbers {
-                *values = Values::Numbers(gather(&numbers, &taken));
+                *values = Values::Numbers(taken.gather(&numbers));
             }
         }
         batch.payloads.shrink_to_fit();
@@ -98,11 +101,16 @@ impl<'m> Batch<'m> {
             return (rows[..count].to_vec(), count);
         }
         let places = Bound::all(condition.map(Condition::places).unwrap_or_default(), parts.chunk);
+        let numbers: Vec<Option<Vec<f64>>> = places.iter().map(Bound::numbers).collect();
         let mut taken = Vec::new();
         for (seen, row) in (1..).zip(rows.iter().copied()) {
             let own = parts.chunk.identity(row).and_then(Origin::read).filter(|own| query.takes(own));
             let Some(origin) = self.origin.or(own.as_ref()) else { continue };
-            if condition.is_some_and(|condition| !condition.holds(&|at| places[at].field(row, origin))) {
+            let field = |at: usize| match &numbers[at] {
+                Some(numbers) => Some(Field::Number(numbers[row])),
+                None => places[at].field(row, origin),
+            };
+            if condition.is_some_and(|condition| !condition.holds(&field)) {
                 continue;
             }
             self.take_row(parts, row, origin);
@@ -192,6 +200,25 @@ pub(super) fn group_bytes(group: &Group) -> usize {
     size_of::<Group>() + group.iter().map(|name| size_of::<Box<str>>() + name.len()).sum::<usize>()
 }
 
-fn gather<T: Copy>(all: &[T], rows: &[usize]) -> Vec<T> {
-    rows.iter().map(|row| all[*row]).collect()
+/// The rows of a chunk that a batch has.
+enum Taken {
+    Run(Range<usize>),
+    Scattered(Vec<usize>),
+}
+
+impl Taken {
+    fn of(rows: Vec<usize>) -> Self {
+        let first = rows.first().copied().unwrap_or(0);
+        let run = first..first + rows.len();
+        // Without an early exit the compiler compares several at once.
+        let differing = rows.iter().zip(run.clone()).fold(0, |bits, (row, next)| bits | (row ^ next));
+        if differing == 0 { Self::Run(run) } else { Self::Scattered(rows) }
+    }
+
+    fn gather<T: Copy>(&self, all: &[T]) -> Vec<T> {
+        match self {
+            Self::Run(run) => all[run.clone()].to_vec(),
+            Self::Scattered(rows) => rows.iter().map(|row| all[*row]).collect(),
+        }
+    }
 }

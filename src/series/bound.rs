@@ -6,9 +6,6 @@ use super::path::Path;
 use super::registry::Origin;
 use super::value::Value;
 
-/// From here on a double does not hold every integer.
-const EXACT_MAX: f64 = (1u64 << 53) as f64;
-
 /// See the module's head.
 pub(super) struct Bound<'c> {
     chunk: &'c Chunk,
@@ -33,8 +30,7 @@ impl<'c> Bound<'c> {
 
     /// The values of all readings, where the chunk has them as one column of ordinary numbers.
     pub fn numbers(&self) -> Option<Vec<f64>> {
-        let numbers = self.chunk.numbers(&self.paths.first()?.1)?;
-        numbers.iter().all(|number| number.abs() < EXACT_MAX).then_some(numbers)
+        self.chunk.numbers(&self.paths.first()?.1)
     }
 
     pub fn field<'f>(&'f self, row: usize, origin: &'f Origin) -> Option<Field<'f>> {
@@ -47,17 +43,7 @@ impl<'c> Bound<'c> {
     }
 
     pub fn value(&self, row: usize, origin: &Origin) -> Value {
-        match self.field(row, origin) {
-            None => Value::Missing,
-            Some(Field::Number(number)) if number.is_finite() && number.abs() >= EXACT_MAX => {
-                let digits = self.paths.iter().find_map(|(path, _)| self.chunk.text(row, path));
-                digits.map_or(Value::Number(number), Value::Large)
-            }
-            Some(Field::Number(number)) => Value::of(number),
-            Some(Field::Text(text)) => Value::Text(text.into()),
-            Some(Field::Truth(truth)) => Value::Truth(truth),
-            Some(Field::Null) => Value::Null,
-            Some(Field::Whole) => Value::Whole,
-        }
+        let digits = || self.paths.iter().find_map(|(path, _)| self.chunk.text(row, path));
+        self.field(row, origin).map_or(Value::Missing, |field| Value::of_field(field, digits))
     }
 }

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::aggregate::{Cell, Function, Needs};
 use super::batch::{Batch, Group, Projection, Values, group_bytes};
+use super::chunk::within;
 use super::condition::Place;
 use super::merge::Merge;
 use super::query::{Bucket, Query, QueryError};
@@ -109,6 +110,9 @@ impl<'q> Buckets<'q> {
         let only = |function| {
             is_one_group && query.aggregates.iter().all(|aggregate| aggregate.function == function)
         };
+        if only(Function::Last) && self.add_newest(member).is_some() {
+            return self.check_bytes();
+        }
         let order = if only(Function::Last) { Order::Newest } else { Order::Oldest };
         let ends_early = only(Function::Last) || only(Function::First);
         let mut missing: Vec<usize> = (0..self.needs.len()).collect();
@@ -129,6 +133,32 @@ impl<'q> Buckets<'q> {
         Ok(())
     }
 
+    /// Adds the newest reading straight from memory. `None` when that alone does not answer `last`.
+    fn add_newest(&mut self, member: &Member) -> Option<()> {
+        let (query, origin) = (self.projection.query, member.origin()?);
+        let passes = query.condition.as_ref().is_none_or(|condition| condition.decide(origin) == Some(true));
+        let row = member.newest().filter(|row| passes && query.span().contains(&row.time))?;
+        let value = |place: &Place| {
+            let (path, field) =
+                place.paths().iter().find_map(|path| Some((path, within(&row.payload, path)?)))?;
+            let digits = || path.text_in(str::from_utf8(&row.payload).ok()?).map(Box::from);
+            Some(Value::of_field(field, digits)).filter(Value::is_scalar)
+        };
+        let values: Vec<Value> = self.projection.fields.iter().map(value).collect::<Option<_>>()?;
+        let group: Group =
+            query.by.iter().map(|by| by.of_origin(origin).map(Box::from)).collect::<Option<_>>()?;
+        self.add_to_cells(&group, 1, |at, cell| cell.add((row.time, row.offset), &values[at]));
+        Some(())
+    }
+
+    const fn check_bytes(&self) -> Result<(), QueryError> {
+        if self.entries_bytes + self.counters_bytes > BYTES_MAX {
+            Err(QueryError::TooManyGroups)
+        } else {
+            Ok(())
+        }
+    }
+
     fn add(
         &mut self,
         context: &mut Context<'_>,
@@ -142,42 +172,40 @@ impl<'q> Buckets<'q> {
             if self.needs.iter().any(|needs| needs.steps) {
                 self.add_steps(context, member, batch, from..from + step)?;
             }
-            if self.entries_bytes + self.counters_bytes > BYTES_MAX {
-                return Err(QueryError::TooManyGroups);
-            }
+            self.check_bytes()?;
         }
         Ok(())
     }
 
     fn open(&mut self, group: &Group) -> &mut Entry {
-        if !self.entries.contains_key(group) {
+        self.entries.entry(group.clone()).or_insert_with(|| {
             let cells: Vec<Cell> = self.needs.iter().copied().map(Cell::new).collect();
             self.entries_bytes +=
                 group_bytes(group) + size_of::<Entry>() + cells.iter().map(Cell::bytes).sum::<usize>();
-            self.entries.insert(group.clone(), Entry { readings: 0, cells });
-        }
-        self.entries.get_mut(group).expect("it was just made")
+            Entry { readings: 0, cells }
+        })
     }
 
     /// Adds readings of one group.
     fn add_values(&mut self, batch: &Batch<'_>, rows: Range<usize>) {
-        let entry = self.open(batch.group(rows.start));
-        entry.readings += rows.len() as u64;
-        let (mut before, mut after) = (0, 0);
-        for (cell, values) in entry.cells.iter_mut().zip(&batch.fields) {
-            before += cell.bytes();
-            match values {
-                Values::Numbers(numbers) => {
-                    cell.add_numbers(
-                        &batch.times[rows.clone()],
-                        &batch.offsets[rows.clone()],
-                        &numbers[rows.clone()],
-                    );
-                }
-                Values::Mixed(values) => rows
-                    .clone()
-                    .for_each(|row| cell.add((batch.times[row], batch.offsets[row]), &values[row])),
+        let (times, offsets) = (&batch.times, &batch.offsets);
+        self.add_to_cells(batch.group(rows.start), rows.len(), |at, cell| match &batch.fields[at] {
+            Values::Numbers(numbers) => {
+                cell.add_numbers(&times[rows.clone()], &offsets[rows.clone()], &numbers[rows.clone()])
             }
+            Values::Mixed(values) => {
+                rows.clone().for_each(|row| cell.add((times[row], offsets[row]), &values[row]))
+            }
+        });
+    }
+
+    fn add_to_cells(&mut self, group: &Group, readings: usize, add: impl Fn(usize, &mut Cell)) {
+        let entry = self.open(group);
+        entry.readings += readings as u64;
+        let (mut before, mut after) = (0, 0);
+        for (at, cell) in entry.cells.iter_mut().enumerate() {
+            before += cell.bytes();
+            add(at, cell);
             after += cell.bytes();
         }
         self.entries_bytes = self.entries_bytes + after - before;

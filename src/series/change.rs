@@ -13,6 +13,7 @@ use super::retention::{Cause, Removal};
 use super::store::{FILE_BYTES_MIN, FlushTo, SeriesCounters, SeriesOptions, accepts};
 use super::tail::Pending;
 use crate::ids::RowKey;
+use crate::invariant::Sure as _;
 use crate::store::StoreError;
 
 /// A chunk with fewer bytes takes more readings.
@@ -121,7 +122,7 @@ impl Change<'_> {
         old: &[u8],
         lowest: u64,
     ) -> Result<u64, StoreError> {
-        let Some((id, ..)) = keys::read_chunk(key) else { return Ok(0) };
+        let Some((id, ..)) = keys::read_chunk(key).sure("only chunks are upgraded") else { return Ok(0) };
         let Some(bytes) = chunk::upgraded(old, lowest) else {
             return self.set_aside(rows, id, key, old).map(|()| 0);
         };
@@ -484,7 +485,7 @@ impl Change<'_> {
     }
 
     fn note_removal(&mut self, id: SeriesId, cause: Cause, first_ms: i64, bytes: usize, summary: Summary) {
-        let Some(series) = self.registry.get(id) else { return };
+        let Some(series) = self.registry.get(id).sure("a series with readings is known") else { return };
         let (readings, last_ms) = (summary.readings as u64, first_ms.saturating_add(summary.span));
         self.outcome.counters.expired += readings;
         self.state_mut(id).1.take_if(|newest| newest.time <= last_ms);

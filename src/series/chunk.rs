@@ -18,7 +18,7 @@ use super::document::{NUMBER, Payload, STRING, WHOLE, WORD, split, unescape};
 use super::integers;
 use super::path::{Found, Path};
 use super::stamps::{self, Stamps};
-use crate::collections::{self, Map};
+use crate::invariant::Sure as _;
 use crate::message::record::{Reader, put_bytes, put_integer};
 
 /// Readings in one chunk.
@@ -75,7 +75,7 @@ pub(super) struct Chunk {
     pub stamps: Stamps,
     pub estimated: Option<u32>,
     shapes: Vec<Shape>,
-    /// For each reading its shape and its place in that shape's columns.
+    /// For each reading its shape and its place in that shape's columns; empty when there is one shape.
     places: Vec<(u16, u32)>,
     identities: Option<Texts>,
 }
@@ -140,35 +140,35 @@ impl Field<'_> {
 impl Chunk {
     /// Takes rows apart.
     pub fn of(rows: &[Row], estimated: Option<u32>) -> Self {
-        let mut known: Map<Vec<u8>, u16> = collections::map(0);
-        let mut shapes: Vec<(Vec<u8>, SlotTexts<'_>)> = Vec::new();
+        let mut shapes: Vec<(Vec<u8>, SlotTexts<'_>, u32)> = Vec::new();
         let mut places = Vec::with_capacity(rows.len());
         let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
         for row in rows {
             split(&row.payload, &mut skeleton, &mut slots);
-            if shapes.len() >= SKELETONS_MAX && !known.contains_key(&skeleton) {
+            let find = |skeleton: &[u8]| shapes.iter().position(|(known, ..)| known == skeleton);
+            if shapes.len() >= SKELETONS_MAX && find(&skeleton).is_none() {
                 skeleton.clear();
                 skeleton.push(WHOLE);
                 slots.clear();
                 slots.push(super::document::Slot { kind: WHOLE, text: &row.payload });
             }
-            let shape = match known.get(&skeleton) {
-                Some(shape) => *shape,
-                None => {
-                    let shape = u16::try_from(shapes.len()).unwrap_or(u16::MAX);
-                    known.insert(skeleton.clone(), shape);
-                    shapes.push((skeleton.clone(), vec![Vec::new(); slots.len()]));
-                    shape
-                }
-            };
-            let Some((_, columns)) = shapes.get_mut(usize::from(shape)) else { continue };
-            let place = columns.first().map_or(0, Vec::len);
+            let shape = find(&skeleton).unwrap_or_else(|| {
+                shapes.push((skeleton.clone(), vec![Vec::new(); slots.len()], 0));
+                shapes.len() - 1
+            });
+            let (_, columns, readings) = &mut shapes[shape];
             for (column, slot) in columns.iter_mut().zip(&slots) {
                 column.push(slot.text);
             }
-            places.push((shape, u32::try_from(place).unwrap_or(u32::MAX)));
+            places.push((u16::try_from(shape).expect("skeletons are few"), *readings));
+            *readings += 1;
         }
-        let shapes = shapes.into_iter().map(|(skeleton, columns)| Shape::of(skeleton, &columns, rows.len()));
+        if shapes.len() == 1 {
+            places = Vec::new();
+        }
+        let shapes = shapes
+            .into_iter()
+            .map(|(skeleton, columns, readings)| Shape::of(skeleton, &columns, readings as usize));
         let mut chunk = Self {
             times: rows.iter().map(|row| row.time).collect(),
             stamps: Stamps {
@@ -180,12 +180,6 @@ impl Chunk {
             places,
             identities: None,
         };
-        for shape in 0..chunk.shapes.len() {
-            let readings = chunk.places.iter().filter(|(of, _)| usize::from(*of) == shape).count();
-            if let Some(shape) = chunk.shapes.get_mut(shape) {
-                shape.readings = readings;
-            }
-        }
         if rows.iter().any(|row| row.identity.is_some()) {
             let identities: Vec<&[u8]> =
                 rows.iter().map(|row| row.identity.as_deref().unwrap_or(&[])).collect();
@@ -253,8 +247,13 @@ impl Chunk {
             let skeleton = reader.bytes()?.to_vec();
             shapes.push(Shape { skeleton, columns: Vec::new(), readings: 0 });
         }
-        let numbers = if shapes.len() > 1 { integers::read(&mut reader, count)? } else { vec![0; count] };
-        let mut places = Vec::with_capacity(count);
+        let numbers = if let [only] = &mut shapes[..] {
+            only.readings = count;
+            Vec::new()
+        } else {
+            integers::read(&mut reader, count)?
+        };
+        let mut places = Vec::with_capacity(numbers.len());
         for number in numbers {
             let number = u16::try_from(number).ok()?;
             let shape = shapes.get_mut(usize::from(number))?;
@@ -293,7 +292,7 @@ impl Chunk {
 
     /// Appends the payload of reading `at`, as it came.
     pub fn payload(&self, at: usize, out: &mut Vec<u8>) {
-        let Some((shape, place)) = self.place(at) else { return };
+        let (shape, place) = self.place(at);
         let mut columns = shape.columns.iter();
         let mut copied = 0;
         for (position, byte) in shape.skeleton.iter().enumerate() {
@@ -302,7 +301,7 @@ impl Chunk {
             }
             out.extend_from_slice(shape.skeleton.get(copied..position).unwrap_or_default());
             copied = position + 1;
-            let Some(column) = columns.next() else { return };
+            let Some(column) = columns.next().sure("each slot has a column") else { return };
             if *byte == STRING {
                 out.push(b'"');
                 column.write(place, out);
@@ -335,9 +334,8 @@ impl Chunk {
 
     /// The field of reading `at`.
     pub fn field(&self, at: usize, located: &Located, path: &Path) -> Option<Field<'_>> {
-        let (number, _) = *self.places.get(at)?;
-        let (shape, place) = self.place(at)?;
-        match located.0.get(usize::from(number))? {
+        let (shape, place) = self.place(at);
+        match located.0.get(usize::from(self.shape(at)))? {
             Site::Nowhere => None,
             Site::Found(found) => Some(match found.kind {
                 super::path::Kind::Object | super::path::Kind::Array => Field::Whole,
@@ -376,7 +374,7 @@ impl Chunk {
 
     /// Readings with the same number here have the same fields, unless they are stored whole.
     pub fn shape(&self, at: usize) -> u16 {
-        self.places[at].0
+        self.places.get(at).map_or(0, |(shape, _)| *shape)
     }
 
     /// About the memory that it takes.
@@ -407,9 +405,9 @@ impl Chunk {
             .collect()
     }
 
-    fn place(&self, at: usize) -> Option<(&Shape, usize)> {
-        let (shape, place) = self.places.get(at)?;
-        Some((self.shapes.get(usize::from(*shape))?, usize::try_from(*place).ok()?))
+    fn place(&self, at: usize) -> (&Shape, usize) {
+        let place = self.places.get(at).map_or(at, |(_, place)| *place as usize);
+        (&self.shapes[usize::from(self.shape(at))], place)
     }
 }
 
@@ -432,10 +430,10 @@ impl Shape {
 pub(super) fn pack(rows: &[Row], estimated: Option<u32>) -> Vec<Packed> {
     let mut packed = Vec::new();
     let mut rest = rows;
-    let mut count = READINGS_MAX;
+    let (mut count, mut spared) = (READINGS_MAX, 1);
     while !rest.is_empty() {
         let mut bytes = 0;
-        let fits = rest.iter().take_while(|row| {
+        let fits = rest.iter().take(count).take_while(|row| {
             bytes += row.payload.len();
             bytes <= PAYLOAD_BYTES_MAX
         });
@@ -443,11 +441,13 @@ pub(super) fn pack(rows: &[Row], estimated: Option<u32>) -> Vec<Packed> {
         let (now, later) = rest.split_at(count.min(rest.len()));
         let chunk = Chunk::of(now, estimated).pack();
         if chunk.bytes.len() > BYTES_MAX && now.len() > 1 {
-            // As many as should fit, a little fewer.
-            count = (now.len() * BYTES_MAX / chunk.bytes.len() * 15 / 16).clamp(1, now.len() - 1);
+            // As many as should fit, less some 64ths: more with each try.
+            count = (now.len() * BYTES_MAX / chunk.bytes.len() * (64 - spared) / 64).clamp(1, now.len() - 1);
+            spared = (spared * 2).min(8);
             continue;
         }
         packed.push(chunk);
+        spared = 1;
         rest = later;
         // The next is likely to be alike: trying the most again would take the same rows apart many times.
         count = (count * 2).min(READINGS_MAX);
@@ -512,7 +512,8 @@ fn head(bytes: &[u8]) -> Option<Head<'_>> {
     Some(Head { summary, stamps, identities: flags & IDENTITIES != 0, reader })
 }
 
-fn within<'a>(payload: &'a [u8], path: &Path) -> Option<Field<'a>> {
+/// A field of a payload that is not taken apart.
+pub(super) fn within<'a>(payload: &'a [u8], path: &Path) -> Option<Field<'a>> {
     match Payload::of(payload) {
         Payload::Object(text) | Payload::Json(text) => {
             let found = path.find_in(text.as_bytes())?;

@@ -15,6 +15,7 @@
 //! ```
 
 use super::integers;
+use super::value::EXACT_MAX;
 use crate::collections::{self, Map};
 use crate::message::record::{Reader, put_bytes, put_integer};
 
@@ -22,6 +23,8 @@ use crate::message::record::{Reader, put_bytes, put_integer};
 pub(super) const TEXT_BYTES_MAX: usize = 64 << 20;
 /// Digits of a mantissa.
 const DIGITS_MAX: usize = 18;
+const POWERS: [f64; DIGITS_MAX + 1] =
+    [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18];
 
 /// The values of one place.
 #[derive(Clone, Debug)]
@@ -272,23 +275,31 @@ impl Numbers {
         }
     }
 
-    /// All values as numbers, where each is one; the quick way for sums.
+    /// All values as numbers, where each is one below 2^53; the quick way for sums.
     pub fn all(&self) -> Option<Vec<f64>> {
         if !self.exceptions.is_empty() {
             return None;
         }
-        Some(match &self.values {
+        let all: Vec<f64> = match &self.values {
             Values::Floats(_, values) => values.clone(),
             Values::Scaled(
                 Decimals::Same(most) | Decimals::Fewest { most, .. } | Decimals::EachScaled { most, .. },
                 mantissas,
-            ) => mantissas.iter().map(|mantissa| scaled_value(*mantissa, *most)).collect(),
+            ) => {
+                // Small mantissas need no look at each.
+                if mantissas.iter().fold(0, |bits, mantissa| bits | mantissa.unsigned_abs()) < 1 << 53 {
+                    let power = POWERS[usize::from(*most)];
+                    return Some(mantissas.iter().map(|mantissa| *mantissa as f64 / power).collect());
+                }
+                mantissas.iter().map(|mantissa| scaled_value(*mantissa, *most)).collect()
+            }
             Values::Scaled(Decimals::Each(decimals), mantissas) => mantissas
                 .iter()
                 .zip(decimals)
                 .map(|(mantissa, places)| scaled_value(*mantissa, u8::try_from(*places).unwrap_or(0)))
                 .collect(),
-        })
+        };
+        all.iter().all(|number| number.abs() < EXACT_MAX).then_some(all)
     }
 
     fn write(&self, at: usize, out: &mut Vec<u8>) {
@@ -414,7 +425,7 @@ fn scaled_value(mantissa: i64, places: u8) -> f64 {
         return std::str::from_utf8(&text).ok().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN);
     }
     // Both are exact up to 2^53 and 10^22, so the quotient is the number nearest to the decimal text.
-    mantissa as f64 / 10f64.powi(i32::from(places))
+    mantissa as f64 / POWERS[usize::from(places)]
 }
 
 /// Appends `mantissa` with a point before its last `places` digits.
@@ -448,6 +459,9 @@ fn write_decimal(mantissa: i64, places: u8, out: &mut Vec<u8>) {
 impl Texts {
     /// The column of these texts, as a dictionary where that is shorter.
     pub fn of(texts: &[&[u8]]) -> Self {
+        if let Some(first) = texts.first().filter(|first| texts.iter().all(|text| text == *first)) {
+            return Self { references: vec![0; texts.len()], ends: vec![first.len()], bytes: first.to_vec() };
+        }
         let mut known: Map<&[u8], i64> = collections::map(0);
         let mut dictionary = Self { references: Vec::new(), ends: Vec::new(), bytes: Vec::new() };
         let mut plain_bytes = 0;

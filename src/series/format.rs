@@ -233,17 +233,25 @@ impl Sink for Writer<'_> {
             return self.end();
         }
         self.begin();
-        let mut members = Vec::new();
+        let (out, mut before) = (&mut self.text, "{");
+        let mut put_name = |out: &mut Vec<u8>, name: &str| {
+            out.extend_from_slice(std::mem::replace(&mut before, ", ").as_bytes());
+            put_quoted(out, name);
+            out.extend_from_slice(b": ");
+        };
         if let Some(start) = bucket.start {
-            members.push(format!("\"_start\": {start}"));
+            put_name(out, "_start");
+            write!(out, "{start}").expect("memory takes it");
         }
         for (name, value) in self.by.iter().zip(bucket.group) {
-            members.push(format!("{}: {}", quoted(name), quoted(value)));
+            put_name(out, name);
+            put_quoted(out, value);
         }
         for (name, value) in self.aggregates.iter().zip(bucket.values) {
-            members.push(format!("{}: {}", quoted(name), value.json()));
+            put_name(out, name);
+            out.extend_from_slice(value.json().as_bytes());
         }
-        self.text.extend_from_slice(format!("{{{}}}", members.join(", ")).as_bytes());
+        out.push(b'}');
         self.end()
     }
 }
@@ -285,7 +293,7 @@ pub fn put_json(out: &mut Vec<u8>, item: &Item<'_>) {
         }
     }
     out.extend_from_slice(b"\"_topic\": ");
-    serde_json::to_writer(&mut *out, &*item.origin.topic).expect("memory takes it");
+    put_quoted(out, &item.origin.topic);
     write!(out, ", \"{}\": {}", time_name(item), item.time).expect("memory takes it");
     if !item.origin.tags.is_empty() {
         let tags: Vec<_> = item
@@ -363,6 +371,10 @@ fn write_row(out: &mut Vec<u8>, dialect: Dialect, columns: &[String], row: Vec<(
     let more = if more.is_empty() { String::new() } else { format!("{{{}}}", more.join(", ")) };
     let values = values.iter().map(|value| value.as_deref().unwrap_or_default());
     dialect.line(out, values.chain([more.as_str()]));
+}
+
+fn put_quoted(out: &mut Vec<u8>, text: &str) {
+    serde_json::to_writer(out, text).expect("memory takes it");
 }
 
 fn quoted(text: &str) -> String {

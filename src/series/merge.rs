@@ -12,6 +12,7 @@ use super::batch::{Batch, Projection};
 use super::query::QueryError;
 use super::snapshot::Member;
 use super::walk::{Context, END, Key, Order, Walk};
+use crate::invariant::Sure as _;
 
 /// Bytes that the batches of all waiting cursors share.
 const SHARED_BYTES: usize = 8 << 20;
@@ -94,7 +95,9 @@ impl<'m> Merge<'m> {
         end: Option<Key>,
         show: &mut impl FnMut(&mut Context<'_>, &'m Member, &Batch<'m>, Range<usize>) -> Flow,
     ) -> Flow {
-        let Some(Reverse((_, at))) = self.heap.pop() else { return Ok(false) };
+        let Some(Reverse((_, at))) = self.heap.pop().sure("a merge that is drained has a cursor") else {
+            return Ok(false);
+        };
         let end = end.unwrap_or_else(|| {
             self.position().map_or(END, |(major, minor)| (major, minor.saturating_add(1)))
         });

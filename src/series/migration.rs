@@ -8,6 +8,7 @@ use super::chunk;
 use super::database::{get, put, remove};
 use super::keys::{self, ChunkKey};
 use super::store::SeriesStore;
+use crate::invariant::Sure as _;
 use crate::store::StoreError;
 
 /// Bytes of chunks that one transaction rewrites.
@@ -43,7 +44,9 @@ impl SeriesStore {
                 while bytes < step_bytes
                     && let Some(key) = left.pop()
                 {
-                    let Some(old) = get(rows, &key)? else { continue };
+                    let Some(old) = get(rows, &key)?.sure("nothing removes chunks during a migration") else {
+                        continue;
+                    };
                     bytes += old.len();
                     next += change.upgrade(rows, &key, &old, next)?;
                 }

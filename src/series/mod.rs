@@ -8,6 +8,7 @@ mod aggregate;
 mod allowed;
 mod backend;
 mod batch;
+mod blocks;
 mod bound;
 mod buckets;
 mod change;

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::chunk::Row;
 use super::database::SeriesFile;
 use super::query::{Query, QueryError};
 use super::registry::{Origin, Series, SeriesId};
@@ -51,6 +52,15 @@ impl Member {
     #[must_use]
     pub fn collection(&self) -> &str {
         &self.series.collection
+    }
+
+    /// The newest reading, if it is known without a chunk.
+    pub(super) fn newest(&self) -> Option<&Row> {
+        let Series { extent, newest, .. } = &self.series;
+        let known = self.tail.iter().map(|pending| &pending.row).chain(newest);
+        known
+            .max_by_key(|row| (row.time, row.offset))
+            .filter(|row| extent.chunks == 0 || row.time >= extent.last)
     }
 }
 

@@ -1,17 +1,22 @@
 //! The stamps of a chunk: each reading's stream offset, and whether its time was measured by the sensor.
 //!
 //! An offset is a millisecond and a rank within it (`offsets`). For most readings the millisecond is their time and
-//! the rank is 0, so only the exceptions are stored.
+//! the rank is 0. In a burst many share a millisecond, and topics that take turns make equal steps from rank to rank.
 //!
 //! ```text
-//! stamps: lowest offset, highest - lowest (LEB128 each), details (bytes)
-//! details: nothing (consecutive offsets, no measured time), or three sparse columns: millisecond - time, rank, measured
-//! sparse: 0, value of all (zigzag) | 1, column | 2, count, column of positions, column of the values that are not 0
+//! stamps:  lowest offset, highest - lowest (LEB128 each), details (bytes)
+//! details: nothing (consecutive offsets, no measured time), or a byte and four columns of `integers`:
+//!          milliseconds; less each reading's time if the byte is 1
+//!          ranks of the readings whose millisecond is not that of the reading before
+//!          for the other readings, the step from the offset before
+//!          1 for a measured time, else 0
 //! ```
 
 use super::integers;
 use super::offsets::RANK_BITS;
 use crate::message::record::{Reader, put_bytes, put_integer};
+
+const LESS_TIME: u8 = 1;
 
 /// Offsets and marks, one for each reading.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -36,12 +41,30 @@ impl Stamps {
     }
 
     pub fn put(&self, out: &mut Vec<u8>, times: &[i64]) {
-        let lag = |(offset, time): (&u64, &i64)| (offset >> RANK_BITS).cast_signed().wrapping_sub(*time);
-        let rank = |offset: &u64| (offset % (1 << RANK_BITS)).cast_signed();
-        let mut details = Vec::new();
-        put_sparse(&mut details, &self.offsets.iter().zip(times).map(lag).collect::<Vec<_>>());
-        put_sparse(&mut details, &self.offsets.iter().map(rank).collect::<Vec<_>>());
-        put_sparse(&mut details, &self.measured.iter().copied().map(i64::from).collect::<Vec<_>>());
+        let arrivals: Vec<i64> =
+            self.offsets.iter().map(|offset| (offset >> RANK_BITS).cast_signed()).collect();
+        let lags: Vec<i64> =
+            arrivals.iter().zip(times).map(|(arrival, time)| arrival.wrapping_sub(*time)).collect();
+        let mut details = vec![LESS_TIME];
+        integers::put(&mut details, &lags);
+        if self.measured.contains(&true) {
+            // A backlog arrives at once, whatever its times are.
+            let mut plain = vec![0];
+            integers::put(&mut plain, &arrivals);
+            details = std::cmp::min_by_key(details, plain, Vec::len);
+        }
+        let (mut ranks, mut steps, mut before) = (Vec::with_capacity(times.len()), Vec::new(), -1);
+        for offset in self.offsets.iter().map(|offset| offset.cast_signed()) {
+            if offset >> RANK_BITS == before >> RANK_BITS {
+                steps.push(offset - before);
+            } else {
+                ranks.push(offset % (1 << RANK_BITS));
+            }
+            before = offset;
+        }
+        for column in [ranks, steps, self.measured.iter().copied().map(i64::from).collect()] {
+            integers::put(&mut details, &column);
+        }
         let (lowest, highest) = self.range();
         Stored { lowest, highest, details: &details }.put(out);
     }
@@ -74,48 +97,26 @@ impl<'a> Stored<'a> {
             });
         }
         let mut reader = Reader::new(self.details);
-        let mut column = || read_sparse(&mut reader, count);
-        let (lags, ranks, measured) = (column()?, column()?, column()?);
-        let offset = |((lag, rank), time): ((i64, i64), &i64)| {
-            (time.wrapping_add(lag) << RANK_BITS | rank).cast_unsigned()
-        };
-        Some(Stamps {
-            offsets: lags.into_iter().zip(ranks).zip(times).map(offset).collect(),
-            measured: measured.iter().map(|mark| *mark != 0).collect(),
-        })
-    }
-}
-
-fn put_sparse(out: &mut Vec<u8>, values: &[i64]) {
-    let first = values.first().copied().unwrap_or(0);
-    if values.iter().all(|value| *value == first) {
-        out.push(0);
-        return integers::put_signed(out, first);
-    }
-    let (positions, set): (Vec<i64>, Vec<i64>) =
-        (0..).zip(values.iter().copied()).filter(|(_, value)| *value != 0).unzip();
-    if set.len() > values.len() / 4 {
-        out.push(1);
-        return integers::put(out, values);
-    }
-    out.push(2);
-    put_integer(out, set.len() as u64);
-    integers::put(out, &positions);
-    integers::put(out, &set);
-}
-
-fn read_sparse(reader: &mut Reader<'_>, count: usize) -> Option<Vec<i64>> {
-    match reader.byte()? {
-        0 => Some(vec![integers::read_signed(reader)?; count]),
-        1 => integers::read(reader, count),
-        2 => {
-            let set = usize::try_from(reader.integer()?).ok().filter(|set| *set <= count)?;
-            let mut values = vec![0; count];
-            for (at, value) in integers::read(reader, set)?.into_iter().zip(integers::read(reader, set)?) {
-                *values.get_mut(usize::try_from(at).ok()?)? = value;
-            }
-            Some(values)
+        let is_less_time = reader.byte()? == LESS_TIME;
+        let mut offsets = integers::read(&mut reader, count)?;
+        if is_less_time {
+            offsets.iter_mut().zip(times).for_each(|(lag, time)| *lag = lag.wrapping_add(*time));
         }
-        _ => None,
+        let repeats = offsets.windows(2).filter(|pair| pair[0] == pair[1]).count();
+        let mut ranks = integers::read(&mut reader, count - repeats)?.into_iter();
+        let mut steps = integers::read(&mut reader, repeats)?.into_iter();
+        let (mut arrival, mut offset) = (-1, 0i64);
+        for value in &mut offsets {
+            offset = if *value == arrival {
+                offset.wrapping_add(steps.next()?)
+            } else {
+                *value << RANK_BITS | ranks.next()?
+            };
+            arrival = std::mem::replace(value, offset);
+        }
+        Some(Stamps {
+            offsets: offsets.into_iter().map(i64::cast_unsigned).collect(),
+            measured: integers::read(&mut reader, count)?.iter().map(|mark| *mark != 0).collect(),
+        })
     }
 }

@@ -2,6 +2,11 @@
 
 use std::fmt;
 
+use super::chunk::Field;
+
+/// From here on a double does not hold every integer.
+pub(super) const EXACT_MAX: f64 = (1u64 << 53) as f64;
+
 /// See the module's head.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub enum Value {
@@ -25,6 +30,20 @@ impl Value {
     #[must_use]
     pub const fn of(number: f64) -> Self {
         if number.is_finite() { Self::Number(number) } else { Self::Missing }
+    }
+
+    /// `digits` finds the text of a large number.
+    pub(super) fn of_field(field: Field<'_>, digits: impl FnOnce() -> Option<Box<str>>) -> Self {
+        match field {
+            Field::Number(number) if number.is_finite() && number.abs() >= EXACT_MAX => {
+                digits().map_or(Self::Number(number), Self::Large)
+            }
+            Field::Number(number) => Self::of(number),
+            Field::Text(text) => Self::Text(text.into()),
+            Field::Truth(truth) => Self::Truth(truth),
+            Field::Null => Self::Null,
+            Field::Whole => Self::Whole,
+        }
     }
 
     /// The number that it is, or that its text holds (`"21.5"`).
@@ -56,7 +75,8 @@ impl Value {
     }
 
     /// The memory that it takes.
-    pub(super) fn bytes(&self) -> usize {
+    #[must_use]
+    pub fn bytes(&self) -> usize {
         match self {
             Self::Large(text) | Self::Text(text) => size_of::<Self>() + text.len(),
             _ => size_of::<Self>(),

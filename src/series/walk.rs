@@ -76,6 +76,7 @@ struct Fetched {
     lowest: Key,
     key: Vec<u8>,
     start: i64,
+    offset_max: u64,
     bytes: Vec<u8>,
 }
 
@@ -244,7 +245,7 @@ impl<'m> Walk<'m> {
             Order::Offset => rows.sort_unstable_by_key(|row| offsets[*row]),
         }
         let bound = self.member.series.extent.offset_bound();
-        if offsets.iter().any(|offset| *offset >= bound) {
+        if fetched.offset_max >= bound {
             rows.retain(|row| offsets[*row] < bound);
         }
         let before =
@@ -323,7 +324,10 @@ impl<'m> Walk<'m> {
         }
         let at = self.fetched.partition_point(|fetched| fetched.lowest > lowest);
         self.fetched_bytes += bytes.len();
-        self.fetched.insert(at, Fetched { lowest, key: key.to_vec(), start, bytes: bytes.to_vec() });
+        self.fetched.insert(
+            at,
+            Fetched { lowest, key: key.to_vec(), start, offset_max: offsets.1, bytes: bytes.to_vec() },
+        );
         while let [farthest, .., next] = self.fetched.as_slice()
             && farthest.lowest > next.lowest.max(self.covered.start)
             && self.fetched_bytes > self.fetch_bytes

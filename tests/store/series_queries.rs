@@ -165,3 +165,26 @@ fn one_start_four_years_ahead_deletes_nothing_and_retention_leaves_receipts() {
     assert_eq!(receipts, [(Cause::Age, 2, NOW - 8 * DAY - 1)]);
     assert!(store.read_stream(&everything(), StreamStart::Offset(0)).unwrap().skipped);
 }
+
+/// `last` alone takes a short way; beside `count` it reads everything.
+#[test]
+fn last_from_memory_is_last_of_all_readings() {
+    let (mut store, mut random) = (open(&SimDisk::new(6), None), Random::new(6));
+    for n in 0..300 {
+        let payload = match random.below(5) {
+            0 => r#"{"value":null}"#.to_owned(),
+            1 => format!("{n} {}", "large".repeat(200)),
+            2 => format!(r#"{{"value":9007199254740993{n}}}"#),
+            _ => n.to_string(),
+        };
+        let measured_at = random.one_in(3).then(|| NOW + n / 4 - random.below(4).cast_signed());
+        store.push(Reading { measured_at, ..reading(NOW + n / 4, n % 2, payload) });
+        if random.one_in(5) {
+            flush(&mut store, None);
+        }
+        let until = random.one_in(4).then_some(NOW + n / 4);
+        let [short, long] =
+            ["last", "last,count"].map(|names| ask(&store, &Query { until, ..aggregates(names) }).0);
+        assert_eq!(Some(&*short[0]), long[0].split(',').next(), "{n}");
+    }
+}

@@ -21,11 +21,15 @@ impl SeriesThread {
     /// When the system makes no thread.
     pub fn query(&self, query: Query, format: Format) -> io::Result<mpsc::Receiver<Piece>> {
         self.work(query.time_limit, move |source, out| {
-            if format == Format::Prometheus { out(gauges(&query, source)?.into_bytes()); return Ok(()); }
-let mut writer = Writer::new(format, &query, out);
+            if format == Format::Prometheus {
+                out(gauges(&query, source)?.into_bytes());
+                return Ok(());
+            }
+            let mut writer = Writer::new(format, &query, out);
             let report = run(&query, source, &mut writer)?;
             if report.damaged > 0 {
-                tracing::warn!(collection = %query.collection, chunks = report.damaged, "chunks do not verify and were left out");
+                let (collection, chunks) = (&query.collection, report.damaged);
+                tracing::warn!(%collection, chunks, "chunks do not verify and were left out");
             }
             writer.finish();
             Ok(())

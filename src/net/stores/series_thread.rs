@@ -265,7 +265,10 @@ impl Owner {
                     self.collector.set_routes(routes);
                     self.store.set_rules(rules);
                 }
-                Ok(Request::Follow(query, pieces)) => self.followers.push((query, pieces)),
+                Ok(Request::Follow(query, pieces)) => {
+                    self.followers.retain(|(_, pieces)| !pieces.is_closed());
+                    self.followers.push((query, pieces));
+                }
                 Ok(Request::Overview(name, reply)) => {
                     let shown = overview::collection(&self.store, &self.collector, &name);
                     drop(reply.send(shown));

@@ -163,3 +163,22 @@ fn ordinary_streams_are_small() {
     assert!(power < 3.0, "{power}");
     assert!(status < 1.1, "{status}");
 }
+
+#[test]
+fn the_offsets_of_a_burst_and_of_a_backlog_take_less_than_a_bit() {
+    let mut random = Random::new(14);
+    // One of ten topics that take turns, at 137 readings a millisecond.
+    let burst = |n: u64| Row { offset: ((n / 137) << 10) + n % 137, ..row((n / 137).cast_signed(), "1") };
+    let backlog = |n: u64| Row {
+        offset: (1 << 50) + n,
+        measured: true,
+        ..row((n * 1000 + random.below(900)).cast_signed(), "1")
+    };
+    for rows in [(0..40_000).step_by(10).map(burst).collect::<Vec<_>>(), (0..4000).map(backlog).collect()] {
+        let (chunk, mut bytes) = (Chunk::of(&rows, None), Vec::new());
+        chunk.stamps.put(&mut bytes, &chunk.times);
+        assert!(bytes.len() < 200, "{}", bytes.len());
+        let stored = stamps::Stored::read(&mut Reader::new(&bytes)).unwrap();
+        assert_eq!(stored.decode(&chunk.times), Some(chunk.stamps));
+    }
+}
