@@ -1,5 +1,8 @@
 //! The routes of InfluxDB 1.x. Its clients send parameters that mean nothing here, so unknown ones are ignored.
 
+use serde_json::{Value, json};
+
+use super::Response;
 use super::query_string::pairs;
 use super::routes::{Access, Answer, Call, Operation, PLAIN, Parameter, Route, text};
 use crate::documents::Shape;
@@ -127,6 +130,19 @@ pub fn write(call: &Call) -> Result<(&str, i64), String> {
         }
         _ => Ok((name, unit_ns("precision", call.parameter("precision"))?.unwrap_or(1))),
     }
+}
+
+/// An error with the `code` and `message` that clients of InfluxDB 2 log.
+#[must_use]
+pub fn error_of_2(error: Response) -> Response {
+    let code = match error.status {
+        400 => "invalid",
+        403 => "forbidden",
+        413 => "request too large",
+        _ => "unavailable",
+    };
+    let why = &serde_json::from_str::<Value>(&error.body).unwrap_or_default()["error"];
+    Response { body: json!({ "code": code, "error": why, "message": why }).to_string().into(), ..error }
 }
 
 fn unit_ns(name: &str, unit: Option<&str>) -> Result<Option<i64>, String> {

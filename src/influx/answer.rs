@@ -13,6 +13,12 @@ use crate::series::{Out, Value};
 /// Text is passed on in pieces of about this size.
 const PIECE_BYTES: usize = 64 << 10;
 
+/// Takes what a `SELECT` finds. False: no more is wanted.
+pub(super) trait Output {
+    fn series(&mut self, name: &str, tags: &[(&str, &str)], columns: &[&str]) -> bool;
+    fn point(&mut self, time_ms: i64, zone: Option<&TimeZone>, values: Vec<Value>) -> bool;
+}
+
 /// See the module's head.
 pub(super) struct Answer<'a> {
     request: &'a Request,
@@ -63,7 +69,7 @@ impl<'a> Answer<'a> {
     }
 
     /// A time as the request wants it.
-    pub fn time(&self, time_ms: i64, zone: Option<&TimeZone>) -> Value {
+    fn time(&self, time_ms: i64, zone: Option<&TimeZone>) -> Value {
         if let Some(unit_ns) = self.request.epoch_ns {
             return Value::Large(
                 (i128::from(time_ms) * i128::from(MS) / i128::from(unit_ns)).to_string().into(),
@@ -99,5 +105,16 @@ impl<'a> Answer<'a> {
             self.text.push('\n');
             self.text += &"    ".repeat(depth);
         }
+    }
+}
+
+impl Output for Answer<'_> {
+    fn series(&mut self, name: &str, tags: &[(&str, &str)], columns: &[&str]) -> bool {
+        self.begin_series(name, tags, columns);
+        true
+    }
+
+    fn point(&mut self, time_ms: i64, zone: Option<&TimeZone>, values: Vec<Value>) -> bool {
+        self.row(std::iter::once(self.time(time_ms, zone)).chain(values))
     }
 }

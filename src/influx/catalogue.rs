@@ -96,10 +96,12 @@ pub(super) fn narrowed<'s>(series: &[&Series<'s>], query: &Query) -> (Vec<&'s Me
 }
 
 /// The fields of the newest readings before the query's end. Where series differ, a number goes before a text.
+/// No further series is read once they are `enough`.
 pub(super) fn fields(
     scan: &mut Scan<'_>,
     series: &[&Series<'_>],
     query: &Query,
+    enough: &dyn Fn(&BTreeMap<String, FieldType>) -> bool,
 ) -> Result<BTreeMap<String, FieldType>, Error> {
     let (members, query) = narrowed(series, query);
     let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
@@ -113,6 +115,9 @@ pub(super) fn fields(
                 }
             });
         })?;
+        if enough(&fields) {
+            break;
+        }
     }
     Ok(fields)
 }

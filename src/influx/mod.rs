@@ -6,11 +6,14 @@
 mod answer;
 mod catalogue;
 mod filter;
+mod integral;
 mod parser;
 mod plan;
+mod ranking;
 mod scanner;
 mod select;
 mod show;
+mod subquery;
 mod syntax;
 mod transform;
 mod windows;
@@ -67,7 +70,9 @@ pub fn answer(request: &Request, source: &mut dyn Source, out: &mut Out<'_>) -> 
     for (number, statement) in statements.iter().enumerate() {
         answer.begin_result(number);
         let done = match statement {
-            Statement::Select(select) => select::run(request, select, source, &mut answer),
+            Statement::Select(select) => {
+                select::run(request, select, &Query::default(), source, &mut answer).map(drop)
+            }
             Statement::Show(show) => show::run(request, show, source, &mut answer),
             // The first write makes it.
             Statement::CreateDatabase => Ok(()),

@@ -10,6 +10,11 @@ use crate::series::condition::{Arithmetic, Operator};
 /// Brackets, calls and arithmetic within each other.
 const DEPTH_MAX: usize = 48;
 
+/// Subqueries of a statement, dimensions of a `GROUP BY`, and bytes of text that all `$name` stand for.
+const SUBQUERIES_MAX: usize = 4;
+const DIMENSIONS_MAX: usize = 64;
+const PARAMETER_BYTES_MAX: usize = 1 << 20;
+
 const LISTS: [(&str, List); 7] = [
     ("DATABASES", List::Databases),
     ("RETENTION POLICIES", List::RetentionPolicies),
@@ -67,6 +72,8 @@ pub(super) fn parse(request: &Request) -> Result<Vec<Statement>, Error> {
         text: Scanner::new(&request.text),
         parameters: parameters.unwrap_or_default(),
         depth: 0,
+        subqueries: 0,
+        parameter_bytes: 0,
     };
     let mut statements = Vec::new();
     loop {
@@ -86,6 +93,8 @@ struct Parser<'r> {
     text: Scanner<'r>,
     parameters: Map<String, Value>,
     depth: usize,
+    subqueries: usize,
+    parameter_bytes: usize,
 }
 
 impl Parser<'_> {
@@ -93,6 +102,7 @@ impl Parser<'_> {
         if let Some(why) = self.text.one_of(&REFUSED) {
             refuse(why)
         } else if self.text.words("SELECT") {
+            self.subqueries = 0;
             self.select().map(Statement::Select)
         } else if self.text.words("SHOW") {
             self.show().map(Statement::Show)
@@ -140,7 +150,11 @@ impl Parser<'_> {
             return refuse("SELECT INTO is not supported: a query does not write");
         }
         self.text.expect("FROM")?;
-        self.sources(&mut select.scope)?;
+        if self.text.peek() == Some('(') {
+            select.subqueries = self.list(",", |parser| parser.bracketed(Self::subquery))?;
+        } else {
+            self.sources(&mut select.scope)?;
+        }
         select.scope.condition = self.clause("WHERE", Self::expression)?;
         self.clause("GROUP BY", |parser| parser.list(",", |parser| parser.dimension(&mut select)))?;
         select.fill = self.clause("fill", |parser| parser.bracketed(Self::fill))?.unwrap_or_default();
@@ -156,11 +170,17 @@ impl Parser<'_> {
         Ok(select)
     }
 
+    fn subquery(&mut self) -> Result<Select, Error> {
+        self.subqueries += 1;
+        if self.subqueries > SUBQUERIES_MAX {
+            return refuse(format!("a statement has more than {SUBQUERIES_MAX} subqueries"));
+        }
+        self.text.expect("SELECT")?;
+        self.select()
+    }
+
     /// Measurements, each perhaps after a database and a retention policy.
     fn sources(&mut self, scope: &mut Scope) -> Result<(), Error> {
-        if self.text.peek() == Some('(') {
-            return refuse("subqueries are not supported");
-        }
         let part = |parser: &mut Self| {
             if parser.text.peek() == Some('.') { Ok(Names::One(String::new())) } else { parser.names() }
         };
@@ -184,6 +204,9 @@ impl Parser<'_> {
     fn dimension(&mut self, select: &mut Select) -> Result<(), Error> {
         match self.operand()? {
             key if key.is_time() => return refuse("time() is a function and expects at least one argument"),
+            _ if select.tags.len() == DIMENSIONS_MAX => {
+                return refuse(format!("more than {DIMENSIONS_MAX} dimensions; use GROUP BY *"));
+            }
             Expression::Key(names, _) => select.tags.push(names),
             Expression::Call(name, arguments) if name == "time" => {
                 select.windows = Some(match &arguments[..] {
@@ -311,6 +334,10 @@ impl Parser<'_> {
 
     fn parameter(&mut self) -> Result<Expression, Error> {
         let name = self.text.name()?;
+        self.parameter_bytes += self.parameters.get(&name).and_then(Value::as_str).map_or(0, str::len);
+        if self.parameter_bytes > PARAMETER_BYTES_MAX {
+            return refuse(format!("parameters stand for more than {PARAMETER_BYTES_MAX} bytes"));
+        }
         let value = self.parameters.get(&name).and_then(|value| match value {
             Value::String(text) => Some(Expression::Text(text.clone())),
             Value::Bool(truth) => Some(Expression::Truth(*truth)),

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalogue::field_place;
-use super::syntax::{Cast, Expression, Names, Select};
-use super::transform::Transform;
+use super::ranking::Ranking;
+use super::syntax::{Cast, Expression, MS, Names, Select};
+use super::transform::{Transform, unit_ns};
 use super::{Error, refuse};
 use crate::series::condition::Arithmetic;
 use crate::series::{FieldType, Function, Place, Value};
 
-/// Fields and aggregates of one statement.
+/// Columns of one statement, and its fields and aggregates.
 const INPUTS_MAX: usize = 1100;
+const NAME_BYTES_MAX: usize = 4096;
 
 /// What the statement's series have.
 pub(super) struct Schema {
@@ -20,10 +22,21 @@ pub(super) struct Schema {
     pub grouped: BTreeSet<String>,
 }
 
+/// What makes few values of a window's readings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Reducer {
+    /// The store does it.
+    Plain(Function),
+    Integral {
+        unit_ns: i64,
+    },
+    Ranking(Ranking),
+}
+
 /// A field or tag of each reading, or an aggregate of a field.
 pub(super) struct Input {
     pub place: Place,
-    pub function: Option<Function>,
+    pub reducer: Option<Reducer>,
     /// Windows before the span that a transform needs.
     pub lead: usize,
     /// All values of a column have one type. Where the schema has none, the first value decides.
@@ -89,10 +102,7 @@ impl Term {
             }
             Self::Math(function, of) => of.value(time, inputs, is_row).number().map(*function),
             Self::Transform(transform, of) => {
-                let next = of
-                    .value(time, inputs, &mut false)
-                    .number()
-                    .and_then(|number| transform.next(time, number));
+                let next = transform.next(time, &of.value(time, inputs, &mut false));
                 *is_row |= next.is_some();
                 next
             }
@@ -115,6 +125,7 @@ impl<'p> Plan<'p> {
     pub fn new(select: &'p Select, schema: &'p Schema) -> Result<Self, Error> {
         let mut plan =
             Self { select, schema, names: vec!["time".to_owned()], terms: Vec::new(), inputs: Vec::new() };
+        let mut taken = BTreeSet::from(["time".to_owned()]);
         for (expression, alias) in &select.columns {
             let name = alias.clone().unwrap_or_else(|| name_of(expression));
             if expression.is_time() {
@@ -122,31 +133,71 @@ impl<'p> Plan<'p> {
                 continue;
             }
             for (expression, name) in schema.expanded(expression, name) {
-                let term = plan.term(&expression, 0)?;
-                plan.terms.push(term);
-                let mut names =
-                    std::iter::once(name.clone()).chain((1..).map(|number| format!("{name}_{number}")));
-                let free = names.find(|name| !plan.names.contains(name));
-                plan.names.extend(free);
+                plan.add_column(&expression, &name, &mut taken)?;
             }
         }
         plan.check().map(|()| plan)
     }
 
-    pub fn functions(&self) -> Vec<Function> {
-        self.inputs.iter().filter_map(|input| input.function).collect()
+    fn add_column(
+        &mut self,
+        expression: &Expression,
+        name: &str,
+        taken: &mut BTreeSet<String>,
+    ) -> Result<(), Error> {
+        if self.terms.len() == INPUTS_MAX || name.len() > NAME_BYTES_MAX {
+            return refuse(format!(
+                "more than {INPUTS_MAX} columns, or a name of more than {NAME_BYTES_MAX} bytes"
+            ));
+        }
+        let term = self.term(expression, 0)?;
+        self.terms.push(term);
+        let mut names =
+            std::iter::once(name.to_owned()).chain((1..).map(|number| format!("{name}_{number}")));
+        self.names.extend(names.find(|name| taken.insert(name.clone())));
+        // The keys of a ranking are columns too.
+        if let Expression::Call(name, arguments) = expression
+            && let ("top" | "bottom", [_, keys @ .., _]) = (name.as_str(), &arguments[..])
+        {
+            keys.iter().try_for_each(|key| self.add_column(key, &name_of(key), taken))?;
+        }
+        Ok(())
     }
 
-    /// True when the only aggregate picks a reading, whose time and other fields can then be shown.
+    pub fn reducers(&self) -> Vec<Reducer> {
+        self.inputs.iter().filter_map(|input| input.reducer).collect()
+    }
+
+    pub fn places(&self) -> Vec<Place> {
+        self.inputs.iter().map(|input| input.place.clone()).collect()
+    }
+
+    /// A reading's values at [`Plan::places`], each in the type of its input.
+    pub fn typed(&self, values: Vec<Value>) -> Vec<Option<Value>> {
+        self.inputs.iter().zip(values).map(|(input, value)| input.typed(value)).collect()
+    }
+
+    /// The input of `top` or `bottom`, with the arguments.
+    pub fn ranking(&self) -> Option<(usize, Ranking)> {
+        self.inputs.iter().enumerate().find_map(|(at, input)| match input.reducer {
+            Some(Reducer::Ranking(ranking)) => Some((at, ranking)),
+            _ => None,
+        })
+    }
+
+    /// True when the only aggregate picks readings, whose times and other fields can then be shown.
     pub fn is_lone_selector(&self) -> bool {
-        matches!(self.functions()[..], [Function::Min | Function::Max | Function::First | Function::Last])
+        use Function::{First, Last, Max, Min};
+        matches!(self.reducers()[..], [Reducer::Plain(Min | Max | First | Last) | Reducer::Ranking(_)])
     }
 
     fn check(&self) -> Result<(), Error> {
-        let functions = self.functions();
+        let functions = self.reducers();
         if functions.is_empty() && !self.inputs.is_empty() && self.select.windows.is_some() {
             refuse("GROUP BY requires at least one aggregate function")
-        } else if functions.contains(&Function::Distinct) && self.inputs.len() > 1 {
+        } else if self.ranking().is_some() && functions.len() > 1 {
+            refuse("selector functions top() and bottom() cannot be combined with other functions")
+        } else if functions.contains(&Reducer::Plain(Function::Distinct)) && self.inputs.len() > 1 {
             refuse("aggregate function distinct() cannot be combined with other functions or fields")
         } else if (1..self.inputs.len()).contains(&functions.len()) && !self.is_lone_selector() {
             refuse("mixing aggregate and non-aggregate queries is not supported")
@@ -183,7 +234,7 @@ impl<'p> Plan<'p> {
         if let Some(transform) = Transform::of(name, more, self.select.windows.map(|(every_ms, _)| every_ms))?
         {
             let of = self.term(first, lead + transform.lead())?;
-            if self.select.windows.is_none() && !self.functions().is_empty() {
+            if self.select.windows.is_none() && !self.reducers().is_empty() {
                 return refuse(format!("{name} aggregate requires a GROUP BY interval"));
             }
             return Ok(Term::Transform(transform, of.into()));
@@ -191,11 +242,11 @@ impl<'p> Plan<'p> {
         if let (Some(function), []) = (math(name), more) {
             return Ok(Term::Math(function, self.term(first, lead)?.into()));
         }
-        let (function, of) = match (function(name, more)?, first) {
-            (Function::Count, Expression::Call(inner, of)) if inner == "distinct" => {
-                (Function::CountDistinct, of.first())
+        let (reducer, of) = match (reducer(name, more)?, first) {
+            (Reducer::Plain(Function::Count), Expression::Call(inner, of)) if inner == "distinct" => {
+                (Reducer::Plain(Function::CountDistinct), of.first())
             }
-            (function, _) => (function, Some(first)),
+            (reducer, _) => (reducer, Some(first)),
         };
         let Some(Expression::Key(Names::One(field), cast)) = of else {
             return refuse(format!("expected field argument in {name}()"));
@@ -206,22 +257,31 @@ impl<'p> Plan<'p> {
                 found.name()
             ));
         }
-        let keeps_type = matches!(function, Function::First | Function::Last | Function::Distinct);
-        let of_type = self.schema.type_of(field, *cast).filter(|_| keeps_type);
-        self.input(field_place(field), Some(function), of_type, lead).map(Term::Input)
+        let (of_type, keys) = match reducer {
+            Reducer::Plain(Function::First | Function::Last | Function::Distinct | Function::Mode) => {
+                (self.schema.type_of(field, *cast), 0)
+            }
+            Reducer::Ranking(ranking) => (Some(Cast::Float), ranking.keys),
+            _ => (None, 0),
+        };
+        let input = self.input(field_place(field), Some(reducer), of_type, lead)?;
+        for key in &more[..keys] {
+            self.term(key, 0)?;
+        }
+        Ok(Term::Input(input))
     }
 
     fn input(
         &mut self,
         place: Place,
-        function: Option<Function>,
+        reducer: Option<Reducer>,
         of_type: Option<Cast>,
         lead: usize,
     ) -> Result<usize, Error> {
         if self.inputs.len() == INPUTS_MAX {
             return refuse(format!("more than {INPUTS_MAX} fields and aggregates"));
         }
-        self.inputs.push(Input { place, function, lead, of_type: of_type.into() });
+        self.inputs.push(Input { place, reducer, lead, of_type: of_type.into() });
         Ok(self.inputs.len() - 1)
     }
 }
@@ -282,13 +342,63 @@ fn wildcard<'e>(
 /// The expression with `key` in place of its wildcard.
 fn with_key(expression: &Expression, key: Expression) -> Expression {
     let Expression::Call(name, arguments) = expression else { return key };
-    // No function takes more than two, and a third is enough to be refused.
+    // With a wildcard no function takes more than three arguments.
     let more = arguments.iter().skip(1).take(2).cloned();
     Expression::Call(name.clone(), std::iter::once(with_key(&arguments[0], key)).chain(more).collect())
 }
 
 fn takes(function: &str, found: FieldType) -> bool {
-    found <= FieldType::NumberInText || matches!(function, "count" | "first" | "last" | "distinct")
+    found <= FieldType::NumberInText
+        || matches!(function, "count" | "first" | "last" | "distinct" | "mode" | "elapsed")
+}
+
+/// True when a column has a function that reduces readings.
+pub(super) fn is_aggregate(expression: &Expression) -> bool {
+    match expression {
+        Expression::Call(name, arguments) => arguments
+            .split_first()
+            .is_some_and(|(first, more)| reducer(name, more).is_ok() || is_aggregate(first)),
+        Expression::Arithmetic(left, _, right) => is_aggregate(left) || is_aggregate(right),
+        _ => false,
+    }
+}
+
+/// Windows before the span that a column's transforms need.
+pub(super) fn lead(expression: &Expression) -> usize {
+    match expression {
+        Expression::Call(name, arguments) => arguments.split_first().map_or(0, |(first, more)| {
+            lead(first)
+                + Transform::of(name, more, None).ok().flatten().map_or(0, |transform| transform.lead())
+        }),
+        Expression::Arithmetic(left, _, right) => lead(left).max(lead(right)),
+        _ => 0,
+    }
+}
+
+/// True when further series cannot change what the schema says of a column: all its fields are known as numbers.
+pub(super) fn is_settled(expression: &Expression, fields: &BTreeMap<String, FieldType>) -> bool {
+    match expression {
+        Expression::Key(Names::One(name), cast) => {
+            *cast == Some(Cast::Tag) || fields.get(name) == Some(&FieldType::Number)
+        }
+        Expression::Key(..) => false,
+        Expression::Call(_, arguments) => arguments.iter().all(|argument| is_settled(argument, fields)),
+        Expression::Arithmetic(left, _, right) => is_settled(left, fields) && is_settled(right, fields),
+        _ => true,
+    }
+}
+
+fn reducer(name: &str, more: &[Expression]) -> Result<Reducer, Error> {
+    let is_key = |key: &Expression| matches!(key, Expression::Key(Names::One(_), _));
+    match (name, more) {
+        ("integral", _) => Ok(Reducer::Integral { unit_ns: unit_ns(name, more)?.unwrap_or(1000 * MS) }),
+        ("top" | "bottom", [keys @ .., Expression::Integer(count @ 1..)]) if keys.iter().all(is_key) => {
+            let count = usize::try_from(*count).unwrap_or(usize::MAX);
+            Ok(Reducer::Ranking(Ranking { is_top: name == "top", count, keys: keys.len() }))
+        }
+        ("top" | "bottom", _) => refuse(format!("{name} takes a field, perhaps tags, and a count from 1")),
+        _ => function(name, more).map(Reducer::Plain),
+    }
 }
 
 fn function(name: &str, more: &[Expression]) -> Result<Function, Error> {
@@ -300,9 +410,12 @@ fn function(name: &str, more: &[Expression]) -> Result<Function, Error> {
                 None => refuse("percentile takes a field and a number from 0 to 100"),
             }
         }
+        ("mode", _, []) => Ok(Function::Mode),
         ("distinct", _, []) => Ok(Function::Distinct),
         (_, Some(function), []) => Ok(function),
-        ("percentile", ..) | (_, Some(_), _) => refuse(format!("invalid number of arguments for {name}")),
+        ("percentile" | "mode", ..) | (_, Some(_), _) => {
+            refuse(format!("invalid number of arguments for {name}"))
+        }
         _ => refuse(format!("the function {name}() is not supported")),
     }
 }

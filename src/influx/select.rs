@@ -2,37 +2,76 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::answer::Answer;
+use super::answer::Output;
 use super::catalogue::{self, Series};
 use super::filter::Filter;
-use super::plan::{Plan, Schema};
+use super::plan::{self, Plan, Schema};
+use super::subquery::{self, Derived};
 use super::syntax::{Names, Select};
 use super::{Error, Request, windows};
-use crate::series::{Alignment, Member, Place, Query, Scan, Source, Value};
+use crate::series::{Alignment, Member, Query, Scan, Snapshot, Source, Value};
 
 /// Names and values of the tags of `GROUP BY`.
 type TagSet<'t> = Vec<(&'t str, &'t str)>;
 
+/// Answers a statement within the span of `outer`, and hands back its snapshot without the series.
 pub(super) fn run(
     request: &Request,
     select: &Select,
+    outer: &Query,
     source: &mut dyn Source,
-    answer: &mut Answer<'_>,
+    output: &mut dyn Output,
+) -> Result<Snapshot, Error> {
+    let (all, snapshot) = match derive(request, select, outer, source)? {
+        // The subqueries have applied the ACL.
+        Some(snapshot) => (Query::default(), snapshot),
+        None => request.open(select.scope.database.as_deref(), source)?,
+    };
+    let all = Query { since: outer.since, until: outer.until, ..all };
+    write_series(request, select, (&all, &snapshot), source, output)?;
+    Ok(snapshot.with_members(Vec::new()))
+}
+
+/// The rows of the statement's subqueries, if it has any.
+fn derive(
+    request: &Request,
+    select: &Select,
+    outer: &Query,
+    source: &mut dyn Source,
+) -> Result<Option<Snapshot>, Error> {
+    let lead = select.columns.iter().map(|(column, _)| plan::lead(column)).max().unwrap_or(0);
+    let within = Query { since: outer.since, until: outer.until, ..Query::default() };
+    let span = windows::widened(&query(request, select, &within, None)?, lead);
+    let (mut derived, mut snapshot) = (Derived::default(), None);
+    for inner in &select.subqueries {
+        snapshot = Some(run(request, &subquery::inheriting(inner, select)?, &span, source, &mut derived)?);
+    }
+    let members = derived.members()?;
+    Ok(snapshot.map(|snapshot| snapshot.with_members(members)))
+}
+
+fn write_series(
+    request: &Request,
+    select: &Select,
+    (all, snapshot): (&Query, &Snapshot),
+    source: &mut dyn Source,
+    output: &mut dyn Output,
 ) -> Result<(), Error> {
-    let (all, snapshot) = request.open(select.scope.database.as_deref(), source)?;
-    let mut scan = Scan::new(&snapshot, source);
+    let mut scan = Scan::new(snapshot, source);
     // Which names are tags is known only after the series are, and those are looked for within the span.
     let series = catalogue::series(
-        &snapshot,
+        snapshot,
         &mut scan,
-        &query(request, select, &all, None)?,
+        &query(request, select, all, None)?,
         &select.scope.measurements,
     )?;
     let tags = catalogue::tag_keys(&series);
-    let query = query(request, select, &all, Some(&tags))?;
+    let query = query(request, select, all, Some(&tags))?;
     let series: Vec<&Series<'_>> = series.iter().filter(|series| query.takes(&series.origin)).collect();
     let schema = Schema {
-        fields: catalogue::fields(&mut scan, &series, &query)?,
+        fields: catalogue::fields(&mut scan, &series, &query, &|fields| {
+            select.columns.iter().all(|(column, _)| plan::is_settled(column, fields))
+        })?,
         grouped: grouped(select, &tags),
         tags,
     };
@@ -54,9 +93,11 @@ pub(super) fn run(
         sets.reverse();
     }
     for (name, (tags, series)) in sets {
-        answer.begin_series(name, &tags, &columns);
+        if !output.series(name, &tags, &columns) {
+            break;
+        }
         let (members, query) = catalogue::narrowed(&series, &query);
-        write_rows(&plan, &mut scan, &members, &query, answer)?;
+        write_rows(&plan, &mut scan, &members, &query, output)?;
     }
     Ok(())
 }
@@ -91,25 +132,21 @@ fn write_rows(
     scan: &mut Scan<'_>,
     members: &[&Member],
     query: &Query,
-    answer: &mut Answer<'_>,
+    output: &mut dyn Output,
 ) -> Result<(), Error> {
     let (mut terms, page, mut count) = (plan.terms.clone(), plan.select.rows, 0);
     let mut write = |time: i64, inputs: &[Option<Value>]| {
         let mut is_row = false;
-        let mut row = vec![answer.time(time, plan.select.zone.as_ref())];
-        row.extend(terms.iter_mut().map(|term| term.value(time, inputs, &mut is_row)));
+        let row = terms.iter_mut().map(|term| term.value(time, inputs, &mut is_row)).collect();
         count += usize::from(is_row);
-        (!is_row || count <= page.offset || answer.row(row)) && count < page.end()
+        (!is_row || count <= page.offset || output.point(time, plan.select.zone.as_ref(), row))
+            && count < page.end()
     };
-    if !plan.functions().is_empty() {
+    if !plan.reducers().is_empty() {
         windows::rows(plan, scan, members, query)?.iter().all(|(time, inputs)| write(*time, inputs));
         return Ok(());
     }
-    let places: Vec<Place> = plan.inputs.iter().map(|input| input.place.clone()).collect();
-    Ok(scan.fields(members, query, &places, &mut |item, values| {
-        write(
-            item.time,
-            &plan.inputs.iter().zip(values).map(|(input, value)| input.typed(value)).collect::<Vec<_>>(),
-        )
-    })?)
+    let query = windows::to_read(plan, query, 0);
+    Ok(scan
+        .fields(members, &query, &plan.places(), &mut |item, values| write(item.time, &plan.typed(values)))?)
 }

@@ -52,7 +52,7 @@ pub(super) fn run(
         }
         List::FieldKeys => {
             for (name, series) in measurements {
-                let fields = catalogue::fields(&mut scan, &series, &query)?;
+                let fields = catalogue::fields(&mut scan, &series, &query, &|_| false)?;
                 table.put(
                     name,
                     ["fieldKey", "fieldType"],

@@ -14,11 +14,13 @@ pub(super) enum Statement {
     CreateDatabase,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Select {
     /// Each with its alias.
     pub columns: Vec<(Expression, Option<String>)>,
     pub scope: Scope,
+    /// In place of measurements.
+    pub subqueries: Vec<Self>,
     /// Length and offset of `GROUP BY time`, milliseconds.
     pub windows: Option<(i64, i64)>,
     pub tags: Vec<Names>,
@@ -50,7 +52,7 @@ pub(super) enum List {
 }
 
 /// `ON`, `FROM` and `WHERE`.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Scope {
     pub database: Option<String>,
     /// Empty: all.

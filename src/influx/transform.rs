@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::syntax::{Expression, MS};
 use super::{Error, refuse};
+use crate::series::Value;
 
 /// Values of a moving average.
 const AVERAGED_MAX: i64 = 10_000;
@@ -16,6 +17,11 @@ pub(super) enum Transform {
         unit_ms: Option<f64>,
         rising_only: bool,
         last: Option<(i64, f64)>,
+    },
+    /// Whole units of time since the last value.
+    Elapsed {
+        unit_ns: i64,
+        last: Option<i64>,
     },
     Sum(f64),
     Average {
@@ -30,12 +36,12 @@ impl Transform {
         let step =
             |unit_ms| Self::Step { unit_ms, rising_only: name.starts_with("non_negative_"), last: None };
         Ok(Some(match (name, more) {
-            ("derivative" | "non_negative_derivative", _) => match more {
-                [] => step(Some(every_ms.unwrap_or(1000) as f64)),
-                [Expression::Duration(unit @ 1..)] => step(Some(*unit as f64 / MS as f64)),
-                _ => return refuse(format!("second argument to {name} must be a positive duration")),
-            },
+            ("derivative" | "non_negative_derivative", _) => step(Some(
+                unit_ns(name, more)?
+                    .map_or_else(|| every_ms.unwrap_or(1000) as f64, |unit| unit as f64 / MS as f64),
+            )),
             ("difference" | "non_negative_difference", []) => step(None),
+            ("elapsed", _) => Self::Elapsed { unit_ns: unit_ns(name, more)?.unwrap_or(1), last: None },
             ("cumulative_sum", []) => Self::Sum(0.0),
             ("moving_average", [Expression::Integer(count @ 2..=AVERAGED_MAX)]) => Self::Average {
                 count: usize::try_from(*count).expect("it is small"),
@@ -51,13 +57,19 @@ impl Transform {
     /// Windows before the span that it is given, as in InfluxDB 1.6.
     pub const fn lead(&self) -> usize {
         match self {
-            Self::Step { .. } | Self::Average { .. } => 1,
+            Self::Step { .. } | Self::Elapsed { .. } | Self::Average { .. } => 1,
             Self::Sum(_) => 0,
         }
     }
 
-    pub fn next(&mut self, time: i64, value: f64) -> Option<f64> {
+    pub fn next(&mut self, time: i64, value: &Value) -> Option<f64> {
+        let takes_any = matches!(self, Self::Elapsed { .. }) && value.is_scalar();
+        let value = if takes_any { 0.0 } else { value.number()? };
         match self {
+            Self::Elapsed { unit_ns, last } => {
+                let passed_ms = i128::from(time) - i128::from(last.replace(time)?);
+                Some((passed_ms * i128::from(MS) / i128::from(*unit_ns)) as f64)
+            }
             Self::Step { last: Some((then, _)), .. } if *then == time => None,
             Self::Step { unit_ms, rising_only, last } => {
                 let (then, before) = last.replace((time, value))?;
@@ -77,5 +89,14 @@ impl Transform {
                 (values.len() == *count).then(|| values.iter().sum::<f64>() / *count as f64)
             }
         }
+    }
+}
+
+/// The duration that a function may have as its second argument.
+pub(super) fn unit_ns(name: &str, more: &[Expression]) -> Result<Option<i64>, Error> {
+    match more {
+        [] => Ok(None),
+        [Expression::Duration(unit @ 1..)] => Ok(Some(*unit)),
+        _ => refuse(format!("second argument to {name} must be a positive duration")),
     }
 }

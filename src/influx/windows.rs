@@ -2,19 +2,52 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::plan::{Input, Plan};
-use super::syntax::Fill;
-use super::{Error, refuse};
-use crate::series::{Aggregate, Function, Member, Place, Query, Scan, Value};
+use super::integral::Integral;
+use super::plan::{Input, Plan, Reducer};
+use super::syntax::{Fill, MS};
+use super::{Error, ranking, refuse};
+use crate::series::{Aggregate, Function, Member, Query, Scan, Value};
 
 /// Windows of one series, and values in all of them.
 const WINDOWS_MAX: usize = 100_000;
 const VALUES_MAX: usize = 500_000;
+/// Memory of these values, texts included.
+const BYTES_MAX: usize = 32 << 20;
 
 /// A time, and for each input its value. `None` is no point at all; [`Value::Missing`] is one that shows as `null`.
-type Row = (i64, Vec<Option<Value>>);
+pub(super) type Row = (i64, Vec<Option<Value>>);
+
+/// Counts the memory that the values of one series take.
+#[derive(Default)]
+pub(super) struct Room(usize);
+
+impl Room {
+    pub fn take(&mut self, values: &[Option<Value>]) {
+        self.0 += Self::bytes(values);
+    }
+
+    pub fn give_back(&mut self, values: &[Option<Value>]) {
+        self.0 -= Self::bytes(values);
+    }
+
+    pub fn check(&self) -> Result<(), Error> {
+        if self.0 > BYTES_MAX {
+            return refuse(format!("a series has more than {} MiB; ask for fewer rows", BYTES_MAX >> 20));
+        }
+        Ok(())
+    }
+
+    fn bytes(values: &[Option<Value>]) -> usize {
+        size_of::<Row>()
+            + values
+                .iter()
+                .map(|value| value.as_ref().map_or(size_of::<Value>(), Value::bytes))
+                .sum::<usize>()
+    }
+}
 
 struct Table<'t> {
+    room: Room,
     plan: &'t Plan<'t>,
     members: &'t [&'t Member],
     rows: BTreeMap<i64, Vec<Option<Value>>>,
@@ -29,31 +62,38 @@ pub(super) fn rows(
     members: &[&Member],
     query: &Query,
 ) -> Result<Vec<Row>, Error> {
-    if plan.functions() == [Function::Distinct] {
-        return distinct(&plan.inputs[0], scan, members, query);
+    let lead = plan.inputs.iter().map(|input| input.lead).max().unwrap_or(0);
+    let mut rows = if let Some(ranking) = plan.ranking() {
+        ranking::rows(plan, ranking, scan, members, &to_read(plan, &widened(query, lead), lead))?
+    } else if plan.reducers() == [Reducer::Plain(Function::Distinct)] {
+        distinct(plan, scan, members, query)?
+    } else {
+        Table { room: Room::default(), plan, members, rows: BTreeMap::new(), picked: Vec::new() }
+            .rows(scan, query)?
+    };
+    if query.newest_first {
+        rows.reverse();
     }
-    let mut table = Table { plan, members, rows: BTreeMap::new(), picked: Vec::new() };
-    let aggregates = || (0..plan.inputs.len()).filter(|at| plan.inputs[*at].function.is_some());
-    for lead in aggregates().map(|at| plan.inputs[at].lead).collect::<BTreeSet<_>>() {
-        let columns: Vec<usize> = aggregates().filter(|at| plan.inputs[*at].lead == lead).collect();
-        let aggregates = columns.iter().filter_map(|at| aggregate(&plan.inputs[*at])).collect();
-        let query = Query { aggregates, ..widened(query, lead) };
-        table.read(scan, &query, &columns)?;
-        table.fill(&query, &columns)?;
-    }
-    if plan.is_lone_selector() && plan.inputs.len() > 1 {
-        table.add_fields(scan, query)?;
-    }
-    let rows = table.rows.into_iter();
-    Ok(if query.newest_first { rows.rev().collect() } else { rows.collect() })
+    Ok(rows)
 }
 
 fn aggregate(input: &Input) -> Option<Aggregate> {
-    Some(Aggregate { function: input.function?, field: Some(input.place.clone()) })
+    let Reducer::Plain(function) = input.reducer? else { return None };
+    Some(Aggregate { function, field: Some(input.place.clone()) })
+}
+
+/// The query that reads inputs of this `lead`. Subqueries have kept to the span of the longest lead already, and their
+/// first window counts although it may begin before it.
+pub(super) fn to_read(plan: &Plan<'_>, query: &Query, lead: usize) -> Query {
+    let has_longest_lead = query.every_ms.is_none() || plan.inputs.iter().all(|input| input.lead <= lead);
+    Query {
+        since: query.since.filter(|_| plan.select.subqueries.is_empty() || !has_longest_lead),
+        ..query.clone()
+    }
 }
 
 /// The query with `lead` more windows before its first, so that a transform has a result there.
-fn widened(query: &Query, lead: usize) -> Query {
+pub(super) fn widened(query: &Query, lead: usize) -> Query {
     let more_ms = query.every_ms.unwrap_or(0).saturating_mul(i64::try_from(lead).unwrap_or(i64::MAX));
     if query.newest_first {
         Query { until: query.until.map(|until| until.saturating_add(more_ms)), ..query.clone() }
@@ -63,26 +103,25 @@ fn widened(query: &Query, lead: usize) -> Query {
 }
 
 fn distinct(
-    input: &Input,
+    plan: &Plan<'_>,
     scan: &mut Scan<'_>,
     members: &[&Member],
     query: &Query,
 ) -> Result<Vec<Row>, Error> {
-    let mut rows: Vec<Row> = Vec::new();
+    let (input, mut rows, mut room) = (&plan.inputs[0], Vec::new(), Room::default());
     scan.buckets(
         members,
-        &Query { aggregates: Vec::from_iter(aggregate(input)), ..query.clone() },
+        &Query { aggregates: Vec::from_iter(aggregate(input)), ..to_read(plan, query, input.lead) },
         &mut |bucket| {
             if let [Value::List(values)] = bucket.values {
                 let time = bucket.start.or(query.since).unwrap_or(0);
-                rows.extend(values.iter().map(|value| (time, vec![input.typed(value.clone())])));
+                let found = values.iter().map(|value| (time, vec![input.typed(value.clone())]));
+                rows.extend(found.inspect(|(_, row)| room.take(row)));
             }
-            rows.len() <= WINDOWS_MAX
+            rows.len() <= WINDOWS_MAX && room.check().is_ok()
         },
     )?;
-    if query.newest_first {
-        rows.reverse();
-    }
+    room.check()?;
     check_count(rows.len(), WINDOWS_MAX).map(|()| rows)
 }
 
@@ -96,10 +135,63 @@ fn check_count(rows: usize, rows_max: usize) -> Result<(), Error> {
 }
 
 const fn is_count(input: &Input) -> bool {
-    matches!(input.function, Some(Function::Count | Function::CountDistinct))
+    matches!(input.reducer, Some(Reducer::Plain(Function::Count | Function::CountDistinct)))
 }
 
 impl Table<'_> {
+    fn rows(mut self, scan: &mut Scan<'_>, query: &Query) -> Result<Vec<Row>, Error> {
+        let inputs = &self.plan.inputs;
+        let plain = || (0..inputs.len()).filter(|at| matches!(inputs[*at].reducer, Some(Reducer::Plain(_))));
+        for lead in plain().map(|at| inputs[at].lead).collect::<BTreeSet<_>>() {
+            let columns: Vec<usize> = plain().filter(|at| inputs[*at].lead == lead).collect();
+            let query = widened(query, lead);
+            self.read(scan, &query, &columns)?;
+            self.fill(&query, &columns)?;
+        }
+        for (column, input) in inputs.iter().enumerate() {
+            if let Some(Reducer::Integral { unit_ns }) = input.reducer {
+                self.integrate(scan, &widened(query, input.lead), column, unit_ns)?;
+            }
+        }
+        if self.plan.is_lone_selector() && inputs.len() > 1 {
+            self.add_fields(scan, query)?;
+        }
+        Ok(self.rows.into_iter().collect())
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        check_count(self.rows.len(), self.rows_max())?;
+        self.room.check()
+    }
+
+    fn set(&mut self, time: i64, column: usize, value: Option<Value>) {
+        self.room.take(std::slice::from_ref(&value));
+        *self.cell(time, column) = value;
+    }
+
+    /// As in InfluxDB, `fill()` does not apply.
+    fn integrate(
+        &mut self,
+        scan: &mut Scan<'_>,
+        query: &Query,
+        column: usize,
+        unit_ns: i64,
+    ) -> Result<(), Error> {
+        let (input, members) = (&self.plan.inputs[column], self.members);
+        let forward = Query { newest_first: false, ..to_read(self.plan, query, input.lead) };
+        let mut keep = |(start, area): (i64, f64)| {
+            let time = query.every_ms.map(|_| start).or(query.since).unwrap_or(0);
+            self.set(time, column, Some(Value::of(area * MS as f64 / unit_ns as f64)));
+            self.check().is_ok()
+        };
+        let mut integral = Integral::default();
+        scan.fields(members, &forward, std::slice::from_ref(&input.place), &mut |item, values| {
+            values[0].number().and_then(|number| integral.add(query, item.time, number)).is_none_or(&mut keep)
+        })?;
+        integral.end().map(keep);
+        self.check()
+    }
+
     fn rows_max(&self) -> usize {
         WINDOWS_MAX.min(VALUES_MAX / self.plan.inputs.len())
     }
@@ -110,7 +202,9 @@ impl Table<'_> {
 
     fn read(&mut self, scan: &mut Scan<'_>, query: &Query, columns: &[usize]) -> Result<(), Error> {
         let is_lone_selector = self.plan.is_lone_selector();
-        scan.buckets(self.members, query, &mut |bucket| {
+        let aggregates = columns.iter().filter_map(|at| aggregate(&self.plan.inputs[*at])).collect();
+        let asked = Query { aggregates, ..to_read(self.plan, query, self.plan.inputs[columns[0]].lead) };
+        scan.buckets(self.members, &asked, &mut |bucket| {
             let picked_at = bucket.picked_at.filter(|_| is_lone_selector);
             let time = bucket.start.or(picked_at).or(query.since).unwrap_or(0);
             for (column, value) in columns.iter().zip(bucket.values) {
@@ -119,13 +213,13 @@ impl Table<'_> {
                 let point =
                     if *value == Value::Null { Some(Value::Missing) } else { input.typed(value.clone()) };
                 if point.is_some() && !(is_count(input) && *value == Value::Number(0.0)) {
-                    *self.cell(time, *column) = point;
+                    self.set(time, *column, point);
                     self.picked.extend(picked_at.map(|at| (time, at)));
                 }
             }
-            self.rows.len() <= self.rows_max()
+            self.check().is_ok()
         })?;
-        check_count(self.rows.len(), self.rows_max())
+        self.check()
     }
 
     /// A series without any value stays empty.
@@ -147,12 +241,12 @@ impl Table<'_> {
         }
         for column in columns {
             let counts = fill == Fill::Null && is_count(&self.plan.inputs[*column]);
-            self.fill_column(*column, &starts, if counts { Fill::Number(0.0) } else { fill });
+            self.fill_column(*column, &starts, if counts { Fill::Number(0.0) } else { fill })?;
         }
         Ok(())
     }
 
-    fn fill_column(&mut self, column: usize, starts: &[i64], fill: Fill) {
+    fn fill_column(&mut self, column: usize, starts: &[i64], fill: Fill) -> Result<(), Error> {
         let known: Vec<(i64, Value)> =
             starts.iter().filter_map(|start| Some((*start, self.cell(*start, column).clone()?))).collect();
         let (mut before, mut after) = (None, known.iter().peekable());
@@ -169,28 +263,31 @@ impl Table<'_> {
                     before.zip(after.peek()).and_then(|(before, after)| between(before, after, *start))
                 }
             };
-            *self.cell(*start, column) = Some(value.unwrap_or_default());
+            self.set(*start, column, Some(value.unwrap_or_default()));
+            self.room.check()?;
         }
+        Ok(())
     }
 
     /// Adds the other fields and tags of the readings that a lone selector has picked.
     fn add_fields(&mut self, scan: &mut Scan<'_>, query: &Query) -> Result<(), Error> {
         let inputs = &self.plan.inputs;
-        let places: Vec<Place> = inputs.iter().map(|input| input.place.clone()).collect();
-        let selector = inputs.iter().position(|input| input.function.is_some()).expect("there is a selector");
+        let places = self.plan.places();
+        let selector = inputs.iter().position(|input| input.reducer.is_some()).expect("there is a selector");
         for (time, picked_at) in &self.picked {
             let row = self.rows.get_mut(time).expect("a reading was picked for it");
             let instant =
                 Query { since: Some(*picked_at), until: Some(picked_at.saturating_add(1)), ..query.clone() };
             scan.fields(self.members, &instant, &places, &mut |_, values| {
-                let found: Vec<_> =
-                    inputs.iter().zip(values).map(|(input, value)| input.typed(value)).collect();
+                let found = self.plan.typed(values);
                 let is_it = found[selector] == row[selector];
                 if is_it {
                     *row = found;
                 }
                 !is_it
             })?;
+            self.room.take(row);
+            self.room.check()?;
         }
         Ok(())
     }

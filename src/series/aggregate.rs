@@ -41,6 +41,8 @@ pub enum Function {
     /// The different values, in the order of their first readings.
     Distinct,
     CountDistinct,
+    /// The most frequent value; of several, the smallest.
+    Mode,
 }
 
 /// The functions that have a name of their own.
@@ -130,7 +132,7 @@ impl Needs {
                 self.percentiles = true
             }
             Function::Deviation => self.deviation = true,
-            Function::Distinct | Function::CountDistinct => self.distinct = true,
+            Function::Distinct | Function::CountDistinct | Function::Mode => self.distinct = true,
             Function::Increase | Function::Rate => self.steps = true,
             _ => {}
         }
@@ -188,8 +190,8 @@ pub(super) struct Cell {
     /// The times between which `increase` was counted.
     counted: Option<(i64, i64)>,
     percentiles: Percentiles,
-    /// By JSON text.
-    distinct: BTreeMap<String, (Moment, Value)>,
+    /// By JSON text: when each value came first, and how often.
+    distinct: BTreeMap<String, (Moment, u64, Value)>,
     distinct_bytes: usize,
 }
 
@@ -260,10 +262,11 @@ impl Cell {
             self.last = (moment, value.clone());
         }
         if self.needs.distinct {
-            let (earliest, _) = self.distinct.entry(value.json()).or_insert_with(|| {
+            let (earliest, count, _) = self.distinct.entry(value.json()).or_insert_with(|| {
                 self.distinct_bytes += 2 * (size_of::<String>() + value.bytes());
-                (moment, value.clone())
+                (moment, 0, value.clone())
             });
+            *count += 1;
             *earliest = moment.min(*earliest);
         }
     }
@@ -303,6 +306,7 @@ impl Cell {
             Function::Count => self.values as f64,
             Function::CountDistinct => self.distinct.len() as f64,
             Function::Distinct => return self.distinct_values(),
+            Function::Mode => return self.mode(),
             Function::First => return self.first.1.clone(),
             Function::Last => return self.last.1.clone(),
             _ if count == 0 => return Value::Missing,
@@ -338,10 +342,17 @@ impl Cell {
         self.percentiles.at(rank).unwrap_or(f64::NAN).clamp(self.min.number, self.max.number)
     }
 
+    fn mode(&self) -> Value {
+        let most = self.distinct.values().reduce(|most, next| {
+            if (most.1, next.2.number()) < (next.1, most.2.number()) { next } else { most }
+        });
+        most.map(|(.., value)| value.clone()).unwrap_or_default()
+    }
+
     fn distinct_values(&self) -> Value {
         let mut values: Vec<_> = self.distinct.values().collect();
-        values.sort_unstable_by_key(|(moment, _)| *moment);
-        Value::List(values.into_iter().map(|(_, value)| value.clone()).collect())
+        values.sort_unstable_by_key(|(moment, ..)| *moment);
+        Value::List(values.into_iter().map(|(.., value)| value.clone()).collect())
     }
 }
 

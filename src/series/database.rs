@@ -11,7 +11,7 @@ use redb::{Builder, Database, ReadableDatabase, ReadableTable, Table, TableDefin
 
 use super::backend::{Backend, Counters};
 use super::keys;
-use crate::message::record::{Reader, put_bytes, put_integer};
+use crate::message::record::{Reader, put_integer};
 use crate::store::StoreError;
 use crate::store::disk::{Disk, PAGE_BYTES};
 use crate::store::shadow::Shadow;
@@ -132,7 +132,6 @@ impl SeriesFile {
         self.transact(tells, |rows| {
             let mut marker = vec![VERSION];
             put_integer(&mut marker, flush);
-            put_bytes(&mut marker, env!("CARGO_PKG_VERSION").as_bytes());
             put(rows, keys::MARKER, &marker)?;
             change(rows)
         })

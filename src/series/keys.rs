@@ -2,7 +2,7 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `0` | marker: format version (byte), number of the last flush (LEB128), version of gatewayd (bytes); later formats keep these |
+//! | `0` | marker: format version (byte), number of the last flush (LEB128) |
 //! | `1`, collection (UTF-8) | highest row key of the log that is stored here (8 bytes LE) |
 //! | `2`, series (4 bytes BE) | its name: `registry` |
 //! | `3`, series | its extent: `registry` |

@@ -19,11 +19,11 @@ use super::merge::Merge;
 use super::registry::Origin;
 use super::snapshot::{Member, Snapshot};
 use super::store::SeriesStore;
-use super::takes;
 use super::value::Value;
 use super::walk::{Context, Order, Walk};
 use super::window::Alignment;
 use crate::store::StoreError;
+use crate::topic::matches_text;
 
 /// Runs and readings of a series that its fields are learnt from.
 const SAMPLED_RUNS_MAX: usize = 16;
@@ -64,7 +64,7 @@ impl Query {
     /// Whether readings of this origin may be among the results.
     #[must_use]
     pub fn takes(&self, origin: &Origin) -> bool {
-        self.topic.as_deref().is_none_or(|filter| takes(filter, &origin.topic))
+        self.topic.as_deref().is_none_or(|filter| matches_text(filter, &origin.topic))
             && self.origins.as_ref().is_none_or(|origins| origins.contains(origin))
             && self.allowed.as_ref().is_none_or(|allowed| allowed.takes(&origin.topic))
             && self.condition.as_ref().is_none_or(|condition| condition.decide(origin) != Some(false))

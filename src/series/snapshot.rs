@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::chunk::Row;
 use super::database::SeriesFile;
 use super::query::{Query, QueryError};
-use super::registry::{Origin, Series, SeriesId};
+use super::registry::{Extent, Origin, Series, SeriesId};
 use super::store::SeriesStore;
 use super::tail::Pending;
 use crate::store::StoreError;
@@ -40,9 +40,34 @@ impl Snapshot {
     pub fn members(&self) -> &[Member] {
         &self.members
     }
+
+    /// The snapshot with other series in place of its own.
+    #[must_use]
+    pub fn with_members(self, members: Vec<Member>) -> Self {
+        Self { members, ..self }
+    }
 }
 
 impl Member {
+    /// An empty series in memory, for results that are queried again.
+    #[must_use]
+    pub fn derived(origin: Origin) -> Self {
+        let series = Series {
+            collection: Box::default(),
+            origin: Some(origin),
+            extent: Extent::default(),
+            newest: None,
+        };
+        Self { id: SeriesId(0), series, tail: Vec::new() }
+    }
+
+    /// Adds a reading whose offset no other has. Answers the memory that it takes.
+    pub fn push(&mut self, time: i64, offset: u64, payload: &[u8]) -> usize {
+        let row = Row { time, offset, payload: bytes::Bytes::copy_from_slice(payload), ..Row::default() };
+        self.tail.push(Pending { sequence: 0, estimated: None, row });
+        size_of::<Pending>() + payload.len()
+    }
+
     /// `None` for the shared series, whose readings each have their own.
     #[must_use]
     pub const fn origin(&self) -> Option<&Origin> {

@@ -79,6 +79,10 @@ pub(super) async fn answer(
         Operation::InfluxQuery | Operation::InfluxForm => {
             query(core, call, caller, request).await.unwrap_or_else(whole)
         }
+        Operation::InfluxWrite2 => write(core, call, &caller, request)
+            .await
+            .map_err(http::influx::error_of_2)
+            .map_or_else(whole, |()| no_content()),
         _ => write(core, call, &caller, request).await.map_or_else(whole, |()| no_content()),
     };
     answer.headers_mut().insert("x-influxdb-version", HeaderValue::from_static(VERSION));

@@ -26,9 +26,10 @@ use crate::ingest::{Collector, Taken, overview};
 use crate::series::copy::SeriesBite;
 use crate::series::{
     Query, QueryError, Reading, Removal, Rules, SeriesStore, Snapshot, StreamPage, StreamStart, put_json,
-    takes, wants,
+    wants,
 };
 use crate::store::StoreError;
+use crate::topic::matches_text;
 
 /// Pause before something is tried again; it doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -374,6 +375,9 @@ impl Owner {
     }
 
     fn take(&mut self, taken: Taken) {
+        if self.followers.is_empty() {
+            return self.collector.take(taken, &mut self.store);
+        }
         for reading in self.collector.readings(&taken, &self.store) {
             self.tell_followers(&reading);
             self.store.push(reading);
@@ -453,8 +457,9 @@ impl Owner {
 
     fn delete(&mut self, query: &Query) -> Result<u64, String> {
         let topic = query.topic.clone();
-        let wanted =
-            |origin: &crate::series::Origin| topic.as_deref().is_none_or(|topic| takes(topic, &origin.topic));
+        let wanted = |origin: &crate::series::Origin| {
+            topic.as_deref().is_none_or(|topic| matches_text(topic, &origin.topic))
+        };
         let span = query.since.unwrap_or(i64::MIN)..query.until.unwrap_or(i64::MAX);
         self.store.delete(&query.collection, &wanted, span).map_err(|error| {
             self.recover("readings were not deleted", &error);

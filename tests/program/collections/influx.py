@@ -101,15 +101,33 @@ SELECT count(v) FROM /./ GROUP BY nokey
 SELECT v FROM m WHERE time > {T0}000001 AND '2025-11-24T16:00:30Z' >= time
 SELECT count(v) FROM days WHERE time >= '2025-03-28' AND time < '2025-04-02' GROUP BY time(1d) tz('Europe/Berlin')
 SELECT count(v) FROM days WHERE time >= '2025-10-24' AND time < '2025-10-29' GROUP BY time(12h) tz('Europe/Berlin')
+SELECT top("v"::field, 3) FROM "m" WHERE {SPAN} GROUP BY time(1m), "host"::tag fill(null)
+SELECT integral("v") / 3600 FROM "m" WHERE {SPAN} GROUP BY time(1m) fill(null)
+SELECT elapsed(mean("v"), 10s) FROM "m" WHERE {SPAN} GROUP BY time(5s) fill(null)
+SELECT integral(v, 1m), mean(v) FROM m
+SELECT mode(s), mode(b) FROM m
+SELECT top(v, 3) FROM days
+SELECT sum(x) FROM (SELECT derivative(max(v)) AS x FROM m GROUP BY time(1m), host) WHERE {SPAN} GROUP BY time(1m)
+SELECT sum(x) FROM (SELECT mean(v) AS x FROM m GROUP BY host) WHERE {SPAN} AND time > {T0 + 7000}ms GROUP BY time(1m)
+SELECT * FROM (SELECT max(v), min(w) FROM m GROUP BY host)
+SELECT top(mean, host, 2) FROM (SELECT mean(v) FROM m GROUP BY host)
+SELECT count(v) FROM (SELECT v FROM m), (SELECT v FROM days)
+SELECT sum(a) / sum(b) FROM (SELECT v AS a FROM m), (SELECT w AS b FROM m)
+SELECT max(sum) FROM (SELECT sum(x) FROM (SELECT last(v) AS x FROM m GROUP BY time(10s), host) GROUP BY time(1m)) WHERE {SPAN}
 """.splitlines()
-RAW = "*|v|w, s|b, host|v * 2 + w|derivative(v)|difference(w)|cumulative_sum(v)|moving_average(v, 3)|abs(v)"
+RAW = "*|v|w, s|b, host|v * 2 + w|derivative(v)|difference(w)|cumulative_sum(v)|moving_average(v, 3)|abs(v)|elapsed(s, 2s)"
 AGGREGATES = (
     "mean(v)|sum(w)|count(w)|min(v)|max(w)|first(v)|last(v), first(v)|median(v)|spread(v)|stddev(v)|"
-    "percentile(v, 75), mean(v)|mean(v), mean(w)|max(v) - min(v)|last(s)|first(b)"
+    "percentile(v, 75), mean(v)|mean(v), mean(w)|max(v) - min(v)|last(s)|first(b)|mode(v), count(v)"
 )
 TRANSFORMS = (
     "derivative(mean(v))|non_negative_derivative(max(v), 1s)|difference(last(v))|"
-    "non_negative_difference(last(w))|cumulative_sum(sum(v))|moving_average(mean(v), 3)"
+    "non_negative_difference(last(w))|cumulative_sum(sum(v))|moving_average(mean(v), 3)|elapsed(max(v), 1ms)"
+)
+RANKINGS = "top(v, 3)|bottom(w, 2), s, b|top(v, host, 2)|bottom(v, 1) * 2|top(w, 500)"
+INNER = (
+    "v AS x FROM m|v + 1 AS x FROM m WHERE b = true|mean(v) AS x FROM m GROUP BY host|"
+    "max(w) AS x FROM m GROUP BY time(10s), host|cumulative_sum(last(v)) AS x FROM m GROUP BY time(10s), *"
 )
 CONDITIONS = "true|true|host = 'a'|site = ''|host !~ /a/|v > 0|s != 'on'|b = true|(w < 50 OR host = 'b')|s =~ /^o/"
 
@@ -132,6 +150,23 @@ def random_statement(dice):
     return f"SELECT {columns} FROM m WHERE {pick(CONDITIONS)} AND {span} {by} {fill} {rest}"
 
 
+def random_ranking_integral_or_subquery(dice):
+    def pick(options):
+        return dice.choice(options.split("|"))
+
+    since = T0 + dice.randrange(-2, 40) * 10_000
+    span = f"time >= {since}ms AND time < {since + dice.randrange(1, 300) * 1000}ms"
+    windows = "GROUP BY " + pick("time(20s)|time(1m), host|time(30s) fill(none)")
+    by, order = pick(f"|GROUP BY host|{windows}"), pick("||ORDER BY time DESC")
+    return dice.choice([
+        f"SELECT {pick(RANKINGS)} FROM m WHERE {pick(CONDITIONS)} AND {span} {by}",
+        f"SELECT {pick('integral(v)|integral(v, 1h), mean(v)')} FROM m WHERE {span} GROUP BY time({pick('3s|1m')})",
+        f"SELECT {pick('sum(x)|count(x)|max(x), min(x)')} FROM (SELECT {pick(INNER)}) WHERE {pick('|x > 3 AND')} {span} {by}",
+        f"SELECT derivative(sum(x)) FROM (SELECT {pick(INNER)}) WHERE {span} {windows}",
+        f"SELECT x * 2 FROM (SELECT {pick(INNER)}) WHERE {span} GROUP BY host, site {order}",
+    ])
+
+
 def same_answers():
     dice, lines = random.Random(1), []
     for second in dice.sample(range(600), 300):
@@ -140,6 +175,7 @@ def same_answers():
         lines.append(f"m,{tags} {fields}{dice.choice(['', f',w={dice.uniform(0, 99):.4f}'])} {T0 // 1000 + second}")
     lines += [f"days v=1 {day + hour * 3600}" for day in (1743120000, 1761264000) for hour in range(120)]
     statements = STATEMENTS + [random_statement(dice) for _ in range(int(os.environ.get("INFLUX_QUERIES", "200")))]
+    statements += [random_ranking_integral_or_subquery(dice) for _ in range(len(statements) // 2)]
     with influxd():
         for server in (OURS, THEIRS):
             assert call("/write", "\n".join(lines), server=server, db="d", precision="s")[0] == 204
@@ -152,6 +188,7 @@ def same_answers():
         payloads = ['{"v": 1}', '{"v": "on"}', '{"v": true, "v_string": 2}', '{"time": 1}', r'{"": [1], "a\\": "\n\\"}']
         for payload in payloads:
             call("/api/v1/publish", payload, topic="sensors/a b,c\\")
+            time.sleep(0.002)  # InfluxDB would merge readings of one millisecond.
         export = call("/api/v1/collections/readings/query", format="line-protocol")[1]
         assert call("/write", export, server=THEIRS, db="export") == (204, ""), export
         assert len(values("SELECT * FROM readings", server=THEIRS, db="export")) == len(payloads)
@@ -171,13 +208,22 @@ def grafana():
     assert column("SELECT value FROM readings WHERE topic = 'sensors/b'") == ["on"]
     assert column('SELECT "pos.lat" + "p[0]" FROM readings') == [8]
     assert values("SHOW FIELD KEYS", db="", pretty="true") == [[key, "float"] for key in ("p[0]", "pos.lat", "value")]
+    call("/write", f'm s="{"x" * 50_000}" {T0}', db="long", precision="ms")
     for text, reason in [
         ("SELECT mean(value) FROM readings WHERE topic =~ /b$/", "needs numbers"),
         ("SELECT mean(value) FROM readings WHERE time > 0 GROUP BY time(1s)", "100000 windows"),
         ("SELECT holt_winters(mean(value), 1, 1) FROM readings", "not supported"),
+        ("SELECT top(value, 2), mean(value) FROM readings", "cannot be combined"),
+        ("SELECT top(value, 0) FROM readings", "a count from 1"),
+        (f"SELECT {','.join(f'1 AS a{n}' for n in range(1101))} FROM readings", "1100 columns"),
+        (f"SELECT last(s) FROM long..m WHERE {SPAN} GROUP BY time(10ms) fill(previous)", "32 MiB"),
+        (f"SELECT * FROM (SELECT last(s) FROM long..m GROUP BY time(1500ms) fill(previous)) WHERE {SPAN}", "16 MiB"),
         ("SHOW MEASUREMENTS ON other", "database not found"),
     ]:
-        assert reason in ask(text, db="readings")["error"], text
+        assert reason in json.loads(call("/query", urlencode({"q": text}), db="readings")[1])["results"][0]["error"], text
+    for text in ["SELECT v FROM (" * 2000, "SELECT v FROM m GROUP BY a" + ",a" * 64, "SELECT $a" + ",$a" * 200]:
+        status, body = call("/query", urlencode({"q": text, "params": json.dumps({"a": "x" * 9000})}))
+        assert status == 400 and "more than" in body, body
     for text in ["SELECT", "DROP DATABASE d", "SELECT v FROM m tz('Mars')", "SELECT " + "(" * 9000, "SELECT 1" + "+1" * 9000]:
         status, body = call("/query", urlencode({"q": text}))
         assert status == 400 and "error parsing query" in body, body
@@ -220,6 +266,7 @@ def clients():
     assert [row["name"] for row in one.get_list_measurements()] == ["node", "one", "shell", "two"]
     bob = {"u": "bob", "p": "secret"}
     assert values("SHOW SERIES", **bob) == [["shell"]] and values("SELECT * FROM /./", **bob) == [[T0, 3]]
+    assert values("SELECT * FROM (SELECT * FROM /./)", **bob) == [[T0, 3]]
     assert call("/write", "m v=1", db="bobs", **bob)[0] == 403
     assert ["bobs"] not in values("SHOW DATABASES", **bob)
     assert call("/query", q="SHOW DATABASES")[0] == 401
@@ -232,6 +279,8 @@ def writes():
         assert call("/write", f"m v=1 {T0}", db=f"d{number}", precision="ms", rp="", consistency="any")[0] == 204
     status, body = call("/write", "m v=1", db="ninth")
     assert status == 503 and "[collection.ninth]" in body, body
+    status, body = call("/api/v2/write", "m v=1", bucket="ninth")
+    assert status == 503 and "[collection.ninth]" in json.loads(body)["message"], body
     assert call("/write", gzip.compress(bytes(20 << 20)), packed, db="d0")[0] == 413
     assert call("/write", "m v=1", packed, db="d0")[0] == 400
     status, body = call("/write", f"m v=2 {T0}000000\nm v=on", db="d0")

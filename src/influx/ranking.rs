@@ -1,0 +1,107 @@
+//! `top` and `bottom`: the readings with the largest or smallest values of each window, at their own times.
+
+use std::collections::BTreeMap;
+
+use super::Error;
+use super::plan::Plan;
+use super::windows::{Room, Row};
+use crate::series::{Member, Query, Scan, Value};
+
+/// The arguments of one call.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Ranking {
+    pub is_top: bool,
+    pub count: usize,
+    /// So many inputs after the ranked one are keys: of readings that agree in them, only the best takes part.
+    pub keys: usize,
+}
+
+/// A reading that may be among the best of its window.
+struct Candidate {
+    /// Less is better: the value, then the position in time.
+    merit: (f64, u64),
+    row: Row,
+}
+
+struct Contest {
+    ranking: Ranking,
+    /// By the values of the keys; without keys, by position.
+    candidates: BTreeMap<(Vec<String>, u64), Candidate>,
+    /// A value must be better than this to have a chance.
+    bar: f64,
+    winners: Vec<Row>,
+    room: Room,
+}
+
+/// The rows in the order of time. `column` is the ranked input.
+pub(super) fn rows(
+    plan: &Plan<'_>,
+    (column, ranking): (usize, Ranking),
+    scan: &mut Scan<'_>,
+    members: &[&Member],
+    query: &Query,
+) -> Result<Vec<Row>, Error> {
+    let mut contest = Contest {
+        ranking,
+        candidates: BTreeMap::new(),
+        bar: f64::INFINITY,
+        winners: Vec::new(),
+        room: Room::default(),
+    };
+    let (mut window_end, mut position) = (i64::MIN, 0);
+    let forward = Query { newest_first: false, ..query.clone() };
+    scan.fields(members, &forward, &plan.places(), &mut |item, values| {
+        if let Some(every_ms) = query.every_ms.filter(|_| item.time >= window_end) {
+            contest.end_window();
+            window_end = query.alignment.window(every_ms, item.time).end;
+        }
+        position += 1;
+        let merit = values[column].number().map(|number| if ranking.is_top { -number } else { number });
+        if let Some(merit) = merit.filter(|merit| *merit < contest.bar) {
+            let keys = values[column + 1..][..ranking.keys].iter().map(Value::json).collect();
+            contest.enter(keys, Candidate { merit: (merit, position), row: (item.time, plan.typed(values)) });
+        }
+        contest.room.check().is_ok()
+    })?;
+    contest.room.check()?;
+    contest.end_window();
+    Ok(contest.winners)
+}
+
+impl Contest {
+    fn enter(&mut self, keys: Vec<String>, candidate: Candidate) {
+        let key = (keys, if self.ranking.keys == 0 { candidate.merit.1 } else { 0 });
+        if self.candidates.get(&key).is_some_and(|known| known.merit < candidate.merit) {
+            return;
+        }
+        self.room.take(&candidate.row.1);
+        if let Some(beaten) = self.candidates.insert(key, candidate) {
+            self.room.give_back(&beaten.row.1);
+        }
+        if self.candidates.len() / 2 >= self.ranking.count {
+            self.keep_best();
+        }
+    }
+
+    fn keep_best(&mut self) {
+        let mut merits: Vec<_> = self.candidates.values().map(|candidate| candidate.merit).collect();
+        merits.sort_unstable_by(|one, other| one.partial_cmp(other).expect("values are finite"));
+        if let Some(last) = merits.get(self.ranking.count - 1) {
+            self.bar = last.0;
+            self.candidates.retain(|_, candidate| {
+                if candidate.merit > *last {
+                    self.room.give_back(&candidate.row.1);
+                }
+                candidate.merit <= *last
+            });
+        }
+    }
+
+    fn end_window(&mut self) {
+        self.keep_best();
+        let mut best: Vec<_> = std::mem::take(&mut self.candidates).into_values().collect();
+        best.sort_by(|one, other| one.row.0.cmp(&other.row.0).then(one.merit.0.total_cmp(&other.merit.0)));
+        self.winners.extend(best.into_iter().map(|candidate| candidate.row));
+        self.bar = f64::INFINITY;
+    }
+}

@@ -1,0 +1,78 @@
+//! Subqueries: the rows of an inner `SELECT` become series in memory, which the outer one reads like stored ones.
+
+use jiff::tz::TimeZone;
+
+use super::answer::Output;
+use super::plan::is_aggregate;
+use super::syntax::{Fill, Names, Select};
+use super::{Error, refuse};
+use crate::ingest::DATABASE_TOPICS;
+use crate::series::{MEASUREMENT_TAG, Member, Origin, Value};
+
+/// Memory of the rows that one statement takes from its subqueries.
+const BYTES_MAX: usize = 16 << 20;
+
+/// The inner statement with the order, tags, interval and zone that it inherits.
+pub(super) fn inheriting(inner: &Select, outer: &Select) -> Result<Select, Error> {
+    if inner.descending && !outer.descending {
+        return refuse("subqueries must be ordered in the same direction as the query itself");
+    }
+    let mut inner = Select { descending: outer.descending, ..inner.clone() };
+    inner.tags.extend(outer.tags.iter().filter(|names| matches!(names, Names::One(_))).cloned());
+    if inner.columns.iter().any(|(column, _)| is_aggregate(column)) {
+        inner.windows = inner.windows.or(outer.windows);
+    }
+    if inner.fill == Fill::Null {
+        inner.fill = Fill::None;
+    }
+    inner.zone = inner.zone.or_else(|| outer.zone.clone());
+    Ok(inner)
+}
+
+/// The rows so far.
+#[derive(Default)]
+pub(super) struct Derived {
+    members: Vec<Member>,
+    /// As JSON, without that of the time.
+    names: Vec<String>,
+    rows: u64,
+    bytes: usize,
+}
+
+impl Derived {
+    pub fn members(self) -> Result<Vec<Member>, Error> {
+        if self.bytes > BYTES_MAX {
+            return refuse(format!(
+                "a subquery gives more than {} MiB; use a longer interval or a shorter span",
+                BYTES_MAX >> 20
+            ));
+        }
+        Ok(self.members)
+    }
+}
+
+impl Output for Derived {
+    fn series(&mut self, name: &str, tags: &[(&str, &str)], columns: &[&str]) -> bool {
+        let mut tags: Vec<_> = tags
+            .iter()
+            .chain([&(MEASUREMENT_TAG, name)])
+            .map(|(key, value)| (Box::from(*key), Box::from(*value)))
+            .collect();
+        tags.sort();
+        // Under this topic a series has no tags but its own.
+        let origin = Origin { topic: DATABASE_TOPICS.into(), tags };
+        self.bytes += size_of::<Member>() + size_of_val(&*origin.tags) + origin.bytes();
+        self.members.push(Member::derived(origin));
+        self.names = columns[1..].iter().map(|name| serde_json::Value::from(*name).to_string()).collect();
+        self.bytes <= BYTES_MAX
+    }
+
+    fn point(&mut self, time_ms: i64, _: Option<&TimeZone>, values: Vec<Value>) -> bool {
+        let fields = self.names.iter().zip(values).filter(|(_, value)| value.is_scalar());
+        let fields: Vec<String> = fields.map(|(name, value)| format!("{name}:{}", value.json())).collect();
+        self.rows += 1;
+        let member = self.members.last_mut().expect("a series begins before its rows");
+        self.bytes += member.push(time_ms, self.rows, format!("{{{}}}", fields.join(",")).as_bytes());
+        self.bytes <= BYTES_MAX
+    }
+}
