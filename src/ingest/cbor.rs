@@ -1,4 +1,5 @@
 //! CBOR to JSON, as RFC 8949 section 6.1 advises: bytes become Base64, tags are dropped, other keys become texts.
+//! Decimal fractions and big integers of up to 15 bytes become numbers.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -51,7 +52,7 @@ impl Reader<'_> {
             (2, _) => quoted(&BASE64_STANDARD.encode(self.string(major, length)?)),
             (3, _) => quoted(&String::from_utf8(self.string(major, length)?).ok()?),
             (4 | 5, _) => return self.container(major == 5, length, depth + 1),
-            (6, _) => return self.item(depth + 1),
+            (6, _) => return self.tagged(argument, depth + 1),
             (_, 20 | 21) => (information == 21).to_string(),
             (_, 25) => float(half(u16::try_from(argument).ok()?)),
             (_, 26) => float(f32::from_bits(u32::try_from(argument).ok()?)),
@@ -59,6 +60,15 @@ impl Reader<'_> {
             _ => "null".to_owned(),
         };
         self.json += &text;
+        Some(())
+    }
+
+    fn tagged(&mut self, tag: u64, depth: usize) -> Option<()> {
+        let start = self.json.len();
+        self.item(depth)?;
+        if let Some(number) = tagged_number(tag, self.json.get(start..)?) {
+            self.json.replace_range(start.., &number);
+        }
         Some(())
     }
 
@@ -104,6 +114,32 @@ impl Reader<'_> {
 
     fn take_break(&mut self) -> bool {
         self.rest.strip_prefix(&[BREAK]).map(|rest| self.rest = rest).is_some()
+    }
+}
+
+/// The number that a tag makes of its content, which is JSON already. RFC 8949 sections 3.4.3 and 3.4.4.
+fn tagged_number(tag: u64, content: &str) -> Option<String> {
+    match tag {
+        2 | 3 => {
+            let bytes = BASE64_STANDARD
+                .decode(content.strip_prefix('"')?.strip_suffix('"')?)
+                .ok()
+                .filter(|bytes| bytes.len() < 16)?;
+            let value = bytes.iter().fold(0, |sum, byte| sum << 8 | i128::from(*byte));
+            Some(if tag == 2 { value } else { -1 - value }.to_string())
+        }
+        4 => {
+            let (exponent, mantissa) = content.strip_prefix('[')?.strip_suffix(']')?.split_once(',')?;
+            let (exponent, mantissa) = (exponent.parse::<i8>().ok()?, mantissa.parse::<i128>().ok()?);
+            if exponent >= 0 {
+                return Some(format!("{mantissa}e{exponent}"));
+            }
+            let places = usize::from(exponent.unsigned_abs());
+            let mut text = format!("{mantissa:0width$}", width = places + 1 + usize::from(mantissa < 0));
+            text.insert(text.len() - places, '.');
+            Some(text)
+        }
+        _ => None,
     }
 }
 

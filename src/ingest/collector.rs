@@ -10,7 +10,7 @@ use super::decoder::{Decoded, Decoder, Fault};
 use super::route::Route;
 use super::sparkplug::Births;
 use crate::series::document::{Malformed, Payload};
-use crate::series::{EstimatedBy, Origin, Reading, SeriesStore, takes};
+use crate::series::{EstimatedBy, Origin, Reading, SeriesStore};
 
 /// Examples that a lane keeps.
 const EXAMPLES_MAX: usize = 16;
@@ -31,8 +31,10 @@ pub struct Taken {
     pub received_at: i64,
     /// The clock was not trusted.
     pub estimated: Option<EstimatedBy>,
-    /// It arrived before this start.
+    /// It arrived before this start, and the row log has all before it.
     pub replayed: bool,
+    /// A tag that the publisher gave: name and value. One of the route goes first.
+    pub tag: Option<(&'static str, Box<str>)>,
     pub payload: Bytes,
 }
 
@@ -132,7 +134,12 @@ impl Collector {
             });
             on_topic.filter_map(|(id, _)| store?.newest(id)).max().map(|(_, payload)| payload)
         };
-        let (origin, route) = self.origin(&taken.collection, &taken.topic);
+        let (mut origin, route) = self.origin(&taken.collection, &taken.topic);
+        if let Some((name, value)) = &taken.tag
+            && let Err(at) = origin.tags.binary_search_by(|(known, _)| (**known).cmp(name))
+        {
+            origin.tags.insert(at, ((*name).into(), value.clone()));
+        }
         Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, &newest)
     }
 
@@ -181,8 +188,7 @@ impl Collector {
 /// Where a reading comes from: its topic, and the tags that the first route of the collection gives it.
 fn origin_of(routes: &[Route], collection: &str, topic: &str) -> Routed {
     let mut of_collection = routes.iter().enumerate().filter(|(_, route)| route.collection == collection);
-    let (route, tags) =
-        of_collection.find_map(|(at, route)| Some((at, route.tags_of(topic, takes)?))).unzip();
+    let (route, tags) = of_collection.find_map(|(at, route)| Some((at, route.tags_of(topic)?))).unzip();
     (Origin { topic: topic.into(), tags: tags.unwrap_or_default() }, route)
 }
 
@@ -244,6 +250,7 @@ mod tests {
                     received_at: sequence.cast_signed(),
                     estimated: None,
                     replayed: false,
+                    tag: None,
                     payload: Bytes::copy_from_slice(payload),
                 },
                 fault(payload).unwrap(),

@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 
 pub use crate::series::Path;
 pub use crate::series::condition::Pattern;
+use crate::topic;
 
 /// Bytes of a filter, a tag's template or a pattern.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -36,48 +37,28 @@ impl Filter {
     /// # Errors
     /// What is wrong, as the end of a sentence about the filter.
     pub fn parse(text: &str) -> Result<Self, String> {
-        if text.is_empty() {
-            return Err("is empty".to_owned());
-        }
         if text.len() > TEXT_BYTES_MAX {
             return Err(format!("is longer than {TEXT_BYTES_MAX} bytes"));
-        }
-        if text.contains('\0') {
-            return Err("holds a zero byte".to_owned());
         }
         if text.starts_with("$share/") {
             return Err("is a shared subscription, which a route cannot be".to_owned());
         }
-        let levels = text.split('/').count();
-        let mut plain = Vec::new();
+        let mut levels: Vec<&str> = text.split('/').collect();
         let mut captures: Vec<(usize, String)> = Vec::new();
-        for (at, level) in text.split('/').enumerate() {
-            if level == "#" {
-                if at + 1 < levels {
-                    return Err("has `#` before its last level, so it matches nothing".to_owned());
-                }
-                plain.push("#");
-                continue;
+        for (at, level) in levels.iter_mut().enumerate() {
+            let Some(name) = level.strip_prefix('+').filter(|name| !name.is_empty()) else { continue };
+            if !is_name(name) {
+                return Err(format!("names a level `{name}`, which is no name (letters, digits, _)"));
             }
-            if let Some(name) = level.strip_prefix('+') {
-                if !name.is_empty() {
-                    if !is_name(name) {
-                        return Err(format!("names a level `{name}`, which is no name (letters, digits, _)"));
-                    }
-                    if captures.iter().any(|(_, known)| known == name) {
-                        return Err(format!("names two levels `{name}`"));
-                    }
-                    captures.push((at, name.to_owned()));
-                }
-                plain.push("+");
-                continue;
+            if captures.iter().any(|(_, known)| known == name) {
+                return Err(format!("names two levels `{name}`"));
             }
-            if level.contains(['#', '+']) {
-                return Err(format!("has a wildcard inside the level `{level}`"));
-            }
-            plain.push(level);
+            captures.push((at, name.to_owned()));
+            *level = "+";
         }
-        Ok(Self { text: text.to_owned(), plain: plain.join("/"), captures })
+        let plain = levels.join("/");
+        topic::parse_typed(&plain)?;
+        Ok(Self { text: text.to_owned(), plain, captures })
     }
 
     fn captured<'t>(&self, name: &str, topic: &'t str) -> Option<&'t str> {
@@ -148,12 +129,8 @@ impl Route {
 
     /// The tags of a reading on `topic`; `None` when no filter takes it.
     #[must_use]
-    pub fn tags_of(
-        &self,
-        topic: &str,
-        takes: impl Fn(&str, &str) -> bool,
-    ) -> Option<Vec<(Box<str>, Box<str>)>> {
-        let filter = self.filters.iter().find(|filter| takes(&filter.plain, topic))?;
+    pub fn tags_of(&self, topic: &str) -> Option<Vec<(Box<str>, Box<str>)>> {
+        let filter = self.filters.iter().find(|filter| topic::matches_text(&filter.plain, topic))?;
         let matched = self.topic_regex.as_ref().and_then(|regex| regex.captures(topic));
         let value = |name: &str| {
             let by_pattern =
@@ -235,7 +212,6 @@ fn is_name(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::series::takes;
 
     fn route(filters: &[&str], tags: &[(&str, &str)], pattern: Option<&str>) -> Route {
         Route {
@@ -250,7 +226,7 @@ mod tests {
     }
 
     fn tags(route: &Route, topic: &str) -> Option<String> {
-        let tags = route.tags_of(topic, takes)?;
+        let tags = route.tags_of(topic)?;
         Some(tags.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" "))
     }
 

@@ -43,7 +43,6 @@ mod value;
 mod walk;
 mod window;
 
-pub use crate::topic::matches_text as takes;
 pub use aggregate::{Aggregate, Function};
 pub use allowed::Allowed;
 pub use chunk::Field;

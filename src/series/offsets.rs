@@ -39,7 +39,7 @@ pub(super) struct Offsets {
 }
 
 impl Offsets {
-    /// The offset of the next reading. `replayed`: it arrived before this start.
+    /// The offset of the next reading. `replayed`: it arrived before this start, and the row log has all before it.
     pub fn assign(&mut self, arrival_ms: i64, replayed: bool) -> u64 {
         for (from, to) in &self.jumps {
             if (*from..*to).contains(&self.next) {

@@ -30,7 +30,7 @@ pub struct Reading {
     pub estimated: Option<EstimatedBy>,
     /// The time that the payload names. It takes the place of `time`.
     pub measured_at: Option<i64>,
-    /// It arrived before this start and comes out of the row log.
+    /// It arrived before this start and comes out of the row log, which has all before it.
     pub replayed: bool,
     pub origin: Origin,
     pub payload: Bytes,

@@ -11,9 +11,10 @@ use bytes::Bytes;
 use gatewayd::ids::RowKey;
 use gatewayd::series::{
     Aggregate, Bucket, Condition, EstimatedBy, FlushTo, Item, Origin, Place, Query, QueryError, Reading,
-    Rules, SeriesOptions, SeriesStore, Sink, Snapshot, Source, Start, run, takes,
+    Rules, SeriesOptions, SeriesStore, Sink, Snapshot, Source, Start, run,
 };
 use gatewayd::store::StoreError;
+use gatewayd::topic::matches_text;
 
 use crate::disk::{Random, SimDisk};
 
@@ -316,12 +317,12 @@ fn readings_survive_flushes_restarts_and_power_cuts() {
                     // Nothing is too old while the clock is not trusted.
                     store.flush(None, &flush_to(model.sequence - 1)).unwrap();
                     flushed = model.sequence;
-                    let wanted = |origin: &Origin| takes(&topic, &origin.topic);
+                    let wanted = |origin: &Origin| matches_text(&topic, &origin.topic);
                     let deleted = store.delete("readings", &wanted, span.clone()).unwrap();
                     let before = model.readings.len();
-                    model
-                        .readings
-                        .retain(|(_, kept)| !(span.contains(&kept.time) && takes(&topic, &kept.topic)));
+                    model.readings.retain(|(_, kept)| {
+                        !(span.contains(&kept.time) && matches_text(&topic, &kept.topic))
+                    });
                     assert_eq!(deleted, (before - model.readings.len()) as u64);
                 }
                 _ => {}

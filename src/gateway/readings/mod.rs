@@ -268,6 +268,7 @@ impl Gateway {
             received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
             estimated,
             replayed,
+            tag: None,
             payload: message.body.clone(),
         }));
     }

@@ -1,7 +1,8 @@
 //! Payloads as devices send them, the times that they name, and the forms in which readings leave.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use gatewayd::ingest::route::{Filter, Path, PayloadFormat, Route};
-use gatewayd::ingest::{Collector, Taken};
+use gatewayd::ingest::{Collector, Decoded, Taken};
 use gatewayd::random::Random;
 use gatewayd::series::EstimatedBy;
 use serde_json::json;
@@ -29,9 +30,12 @@ fn message(payload: &[u8]) -> Taken {
     Taken { topic: "a".into(), received_at: THEN, payload: payload.to_vec().into(), ..Taken::default() }
 }
 
-/// Each reading as its time after [`THEN`] and its payload, then the fault.
 fn decoded(route: &Route, message: &Taken) -> String {
-    let decoded = Collector::new(vec![route.clone()]).decode(message, None);
+    shown(Collector::new(vec![route.clone()]).decode(message, None))
+}
+
+/// Each reading as its time after [`THEN`] and its payload, then the fault.
+fn shown(decoded: Decoded) -> String {
     let shown = decoded.readings.iter().map(|reading| {
         let time = reading.measured_at.map_or_else(|| "-".to_owned(), |time| (time - THEN).to_string());
         format!("{time} {}", String::from_utf8_lossy(&reading.payload))
@@ -108,6 +112,18 @@ fn each_format_becomes_json_and_survives_any_bytes() {
                     || decoded.readings.iter().all(|of| gatewayd::ingest::fault(&of.payload).is_none())
             );
         }
+    }
+}
+
+/// Each case has four lines: the encoder, the topic, what it wrote in Base64, and the values that it was given.
+#[test]
+fn what_other_encoders_wrote_is_read() {
+    let cbor = Route { filters: vec![Filter::parse("cbor").unwrap()], ..route(PayloadFormat::Cbor) };
+    let mut collector = Collector::new(vec![cbor, route(PayloadFormat::SparkplugB)]);
+    for case in include_str!("encoded.txt").split("\n\n") {
+        let [encoder, topic, bytes, expected] = case.lines().collect::<Vec<_>>().try_into().unwrap();
+        let message = Taken { topic: topic.into(), ..message(&BASE64_STANDARD.decode(bytes).unwrap()) };
+        assert_eq!(shown(collector.decode(&message, None)), expected, "{encoder}");
     }
 }
 

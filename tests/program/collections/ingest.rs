@@ -152,7 +152,7 @@ fn a_bad_route_stops_the_check_and_the_start_with_its_line() {
     let line =
         std::fs::read_to_string(&config).unwrap().lines().position(|line| line.contains("a/#/b")).unwrap();
     let expected = format!(
-        "{}:{}:11: ingest.r.topics: \"a/#/b\" has `#` before its last level, so it matches nothing",
+        "{}:{}:11: ingest.r.topics: \"a/#/b\" has `#` before its last level, so it matches nothing: + stands for one level",
         config.display(),
         line + 1
     );
