@@ -379,7 +379,9 @@ impl Fault {
 impl Node {
     fn allocated(&self) -> u64 {
         let reserved = self.reserved.div_ceil(PAGE);
-        let beyond = self.pages.range(reserved..).count() as u64;
+        // Each write asks, and counting a large file's pages one by one would take most of a test's time.
+        let beyond =
+            if reserved == 0 { self.pages.len() } else { self.pages.range(reserved..).count() } as u64;
         (reserved + beyond) * PAGE
     }
 
