@@ -80,7 +80,10 @@ impl BacklogRoom<'_> {
         }
         self.turn.ledger.moved_out(now.mono, urgency);
         for index in involved.into_keys() {
-            self.queues.act(index, &mut self.turn, Queue::settle_regions);
+            // It may have ended while the chunks were written.
+            if let Some(queue) = self.queues.get_mut(index) {
+                queue.settle_regions(&mut self.turn);
+            }
         }
     }
 
