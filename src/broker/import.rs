@@ -2,7 +2,6 @@
 //! collection or uplink gets an old message as a new one.
 
 use super::ledger::held::Held;
-use super::publish::Elision;
 use super::routing::Match;
 use super::{Broker, QueueIndex, Replay, SessionTerms, SubscribeOptions};
 use crate::ids::ConnectionId;
@@ -46,9 +45,7 @@ impl Broker {
     /// False when a bound refuses it. What it pushes out gets a loss receipt.
     pub fn import(&mut self, now: Now, piece: Imported) -> bool {
         match piece {
-            Imported::Retained(message) => {
-                self.retain(now, &Held::new(message, &self.memory), &mut Elision::NoDurableTaker).is_some()
-            }
+            Imported::Retained(message) => self.retain(now, &Held::new(message, &self.memory)).is_some(),
             Imported::Of(client, part) => self.import_part(now, &client, part).is_some(),
         }
     }

@@ -23,7 +23,7 @@ use crate::time::{Mono, Now};
 
 /// How the takers of one message bear on its batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Elision {
+enum Elision {
     NoDurableTaker,
     /// Every durable taker is a consumer that was handed the message and answers fast.
     Likely,
@@ -31,7 +31,7 @@ pub(super) enum Elision {
 }
 
 impl Elision {
-    pub(super) const fn with(self, likely: bool) -> Self {
+    const fn with(self, likely: bool) -> Self {
         match self {
             Self::Unlikely => Self::Unlikely,
             _ if likely => Self::Likely,
@@ -58,17 +58,13 @@ impl Broker {
         if envelope.exchange == ExchangeIndex::SHARED {
             self.insight.taps.show(&held.message);
         }
-        let (mut elision, mut retained_batch, mut kept) = (Elision::NoDurableTaker, None, None);
+        let (mut retained_batch, mut kept) = (None, None);
         if held.message.retain && !is_reserved(&held.message.address) {
             let refused = self.counters.retained_refused;
-            retained_batch = self.retain(now, &held, &mut elision);
+            retained_batch = self.retain(now, &held);
             kept = Some(self.counters.retained_refused == refused);
         }
-        let Reach { queues, refused, refused_by, unkept, elision: of_queues } =
-            self.route(now, &held, &envelope, &[]);
-        if elision == Elision::NoDurableTaker {
-            elision = of_queues;
-        }
+        let Reach { queues, refused, refused_by, unkept, elision } = self.route(now, &held, &envelope, &[]);
         let gate = self.gate(now, &held, elision, retained_batch, envelope.waiter);
         if queues == 0 {
             self.counters.unrouted += 1;
@@ -239,7 +235,7 @@ impl Broker {
     }
 
     /// Keeps or deletes the last known value. Answers the batch that holds the change.
-    pub(super) fn retain(&mut self, now: Now, held: &Rc<Held>, elision: &mut Elision) -> Option<BatchNumber> {
+    pub(super) fn retain(&mut self, now: Now, held: &Rc<Held>) -> Option<BatchNumber> {
         let address = &held.message.address;
         if held.message.body.is_empty() {
             // [MQTT-3.3.1-10] and [MQTT-3.3.1-11]: deletes, and is never kept itself.
@@ -259,7 +255,6 @@ impl Broker {
             return None;
         }
         self.ledger.add_taker(held, RETAINED, held.message.assurance.code());
-        *elision = elision.with(false);
         if let Some(old) = self.retained.set(held, expiry(now.mono, held.message.time_to_live_ms)) {
             self.unretain(now.mono, &old);
         }

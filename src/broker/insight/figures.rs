@@ -3,8 +3,6 @@
 //!
 //! To clients they look like last known values, so a new subscription gets them at once, with the retain mark. None is kept.
 
-use std::fmt::Debug;
-
 use crate::broker::terms::queue::QueueIndex;
 use crate::ids::QueueId;
 

@@ -6,6 +6,7 @@ mod exchanges;
 pub(crate) mod queues;
 pub(crate) mod records;
 mod spool;
+mod spool_accounts;
 mod sweep;
 
 use std::rc::Rc;

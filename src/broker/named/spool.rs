@@ -14,14 +14,13 @@ use std::time::Duration;
 
 use super::NamedRoom;
 use super::charges::queue_bytes;
+use super::spool_accounts::oldest_received_at;
 use crate::broker::ledger::Urgency;
 use crate::broker::ledger::held::Held;
 use crate::broker::ledger::rows::RecordKey;
 use crate::broker::queue::entry::Entry;
 use crate::broker::queue::named::{Named, QueueOptions, ReadyOverflow};
-use crate::broker::queue::spool::{
-    SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues, oldest_received_at,
-};
+use crate::broker::queue::spool::{SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues};
 use crate::broker::queue::{Offered, Queue};
 use crate::broker::routing::exchange::Target;
 use crate::broker::routing::topic_index::mqtt_levels;

@@ -1,7 +1,6 @@
 //! The table of all queues, found by position, by name and by the identifier that they have on flash.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use super::named::{Named, QueueFacts};
 use super::session::Session;

@@ -1,6 +1,6 @@
 //! Exchanges and bindings: what they are, and which queues a message reaches through them.
 //!
-//! Owns the table, matching and the loop guard. Leaves flash and gates to `topology`, queues to `queue` and `named`.
+//! Owns the table, matching and the loop guard. Leaves flash and gates to `named`, queues to `queue`.
 //! The default exchange is a direct one to which each named queue is bound under its own name.
 
 use std::collections::BTreeMap;

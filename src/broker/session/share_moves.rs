@@ -5,7 +5,6 @@
 //! one that keeps it too has taken it over.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 use std::rc::Rc;
 
 use super::SessionRoom;

@@ -1,20 +1,8 @@
-//! Wills: messages that are published when a connection ends without saying so, or when it dies with the broker; at
-//! once, or after a delay in which the client may come back. MQTT 5 section 3.1.3.2.2.
-//!
-//! What is due when no connection asks for it is told by [`Event::WillDue`]: whether the client may still publish it is not
-//! known here.
+//! The table of wills: those of connected clients, and those that wait for their delay.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
-use std::time::Duration;
 
-use super::SessionRoom;
-use crate::broker::ledger::Urgency;
-use crate::broker::ledger::rows::RecordKey;
-use crate::broker::terms::subscription::WillNumber;
-use crate::broker::turn::event::Event;
-use crate::ids::QueueId;
-use crate::message::{Assurance, Message};
+use crate::message::Message;
 use crate::time::{Mono, Stamp};
 
 /// The will of a client that is connected, or was until a short while ago.
@@ -40,109 +28,4 @@ pub(crate) struct Wills {
     pub due_at: Option<Mono>,
     /// The highest number that was given out.
     pub last: u64,
-}
-
-impl SessionRoom<'_> {
-    pub fn set_will(&mut self, will: Will) -> WillNumber {
-        self.wills.last += 1;
-        let number = self.wills.last;
-        let durable = will.message.retain || will.message.assurance != Assurance::AtMostOnce;
-        self.allowance.charge(will.message.charge());
-        self.wills.by_number.insert(number, will);
-        if durable {
-            self.turn.ledger.touch(self.turn.now.mono, RecordKey::Will(number), Urgency::Now);
-        }
-        WillNumber(number)
-    }
-
-    /// Takes a will out of the table, and off the flash with the open batch.
-    pub fn take_will(&mut self, number: WillNumber) -> Option<Will> {
-        let will = self.wills.by_number.remove(&number.0)?;
-        self.allowance.refund(will.message.charge());
-        self.turn.ledger.touch(self.turn.now.mono, RecordKey::Will(number.0), Urgency::Now);
-        Some(will)
-    }
-
-    /// Delays the will of a connection that has ended, or forgets it if the client is back. False when it is due now.
-    pub fn withhold_will(&mut self, number: WillNumber, session: QueueId) -> bool {
-        let now = self.turn.now;
-        let boot = self.sessions.boot;
-        let Some(will) = self.wills.by_number.get_mut(&number.0).filter(|will| will.delay_s > 0) else {
-            return false;
-        };
-        let Some(index) = self.queues.durable.get(&session) else {
-            return false;
-        };
-        if self.queues.live(*index).is_some_and(|queue| queue.owner().is_some()) {
-            self.take_will(number);
-            return true;
-        }
-        will.waits_since = Some(Stamp::new(now, boot));
-        let (client, delay_s) = (will.client.clone(), will.delay_s);
-        self.turn.ledger.touch_soon(now.mono, RecordKey::Will(number.0));
-        self.delay_will(client, number, Duration::from_secs(u64::from(delay_s)));
-        true
-    }
-
-    /// A will waits, `left` longer at most.
-    pub fn delay_will(&mut self, client: Box<str>, number: WillNumber, left: Duration) {
-        self.wills.delayed.insert(client, number.0);
-        let at = self.turn.now.mono + left;
-        self.wills.due_at = Some(self.wills.due_at.map_or(at, |old| old.min(at)));
-    }
-
-    /// The client is back: its will is not published. [MQTT-3.1.3-9]
-    pub fn will_is_off(&mut self, client: &str) {
-        if let Some(number) = self.wills.delayed.remove(client) {
-            self.take_will(WillNumber(number));
-        }
-    }
-
-    /// The client's session ended: its will waits no longer.
-    pub fn will_is_due(&mut self, client: &str) {
-        if let Some(number) = self.wills.delayed.remove(client) {
-            self.turn.events.push_back(Event::WillDue { will: WillNumber(number) });
-        }
-    }
-
-    /// Names the wills whose delay has passed.
-    pub fn find_due_wills(&mut self) {
-        let now = self.turn.now;
-        self.wills.due_at = None;
-        let mut due = Vec::new();
-        for (client, number) in &self.wills.delayed {
-            let Some(will) = self.wills.by_number.get(number) else { continue };
-            let waited = will
-                .waits_since
-                .map_or(Duration::ZERO, |s| s.elapsed(now, self.sessions.boot, self.sessions.boot_began));
-            match Duration::from_secs(u64::from(will.delay_s)).checked_sub(waited) {
-                Some(left) if !left.is_zero() => {
-                    let at = now.mono + left;
-                    self.wills.due_at = Some(self.wills.due_at.map_or(at, |old| old.min(at)));
-                }
-                Some(_) | None => due.push(client.clone()),
-            }
-        }
-        for client in due {
-            self.will_is_due(&client);
-        }
-    }
-
-    /// A will that was there when the gateway stopped: its client's connection ended then.
-    pub fn recover_will(&mut self, number: u64, mut will: Will) {
-        let now = self.turn.now;
-        self.allowance.charge(will.message.charge());
-        let waits = will.delay_s > 0 && self.queues.sessions.contains_key(&will.client);
-        if waits && will.waits_since.is_none() {
-            will.waits_since = Some(Stamp::new(now, self.sessions.boot));
-            self.turn.ledger.touch_soon(now.mono, RecordKey::Will(number));
-        }
-        let client = will.client.clone();
-        self.wills.by_number.insert(number, will);
-        if waits {
-            self.delay_will(client, WillNumber(number), Duration::ZERO);
-        } else {
-            self.turn.events.push_back(Event::WillDue { will: WillNumber(number) });
-        }
-    }
 }

@@ -4,8 +4,6 @@
 //!
 //! Owns the account and the decision; what a refused client is answered is the protocol's.
 
-use std::fmt::Debug;
-
 use super::policy::Policy;
 
 /// Memory of one node of the topic index, roughly.

@@ -1,6 +1,6 @@
 //! What the broker knows of the backlog: its chunks, who is owed what of each, what is under way with the store.
 //!
-//! Owns the account of chunks. Which rows become one is decided in `eviction`, reading them back in `read_back`.
+//! Owns the account of chunks. Which rows become one is decided in `plan`, reading them back in `read_back`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;

@@ -1,0 +1,174 @@
+//! Opening, resuming, taking over and ending a session.
+//!
+//! A session belongs to the client identifier, not to the connection; the newest connection wins. [MQTT-3.1.4-2]
+
+use super::SessionRoom;
+use super::publisher_window::window_bytes;
+use crate::broker::ledger::Urgency;
+use crate::broker::ledger::gate::Gate;
+use crate::broker::ledger::held::TAKER_SHARED;
+use crate::broker::ledger::rows::RecordKey;
+use crate::broker::queue::cold::ChunkRef;
+use crate::broker::queue::entry::Flight;
+use crate::broker::queue::session::{Attached, Session};
+use crate::broker::queue::{Queue, Role};
+use crate::broker::terms::counters::LossReason;
+use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::subscription::{SessionRefused, SessionTerms, is_system};
+use crate::broker::turn::event::{Event, Opened};
+use crate::ids::{ConnectionId, QueueId};
+use crate::invariant::Sure;
+use crate::time::Stamp;
+
+impl SessionRoom<'_> {
+    pub fn open_session(
+        &mut self,
+        name: &str,
+        terms: SessionTerms,
+        connection: ConnectionId,
+    ) -> Result<Opened, SessionRefused> {
+        let now = self.turn.now;
+        let mut gate = Gate::Open;
+        self.expire_if_due(name);
+        let replaces = self
+            .queues
+            .sessions
+            .get(name)
+            .is_some_and(|index| self.queues.get(*index).is_some_and(|queue| queue.durable));
+        if let Some(index) = self.queues.sessions.get(name).copied() {
+            self.displace(index);
+            // Displacing ends a session that does not outlive its connection.
+            if self.queues.sessions.contains_key(name) {
+                if !terms.clean_start {
+                    return Ok(self.resume(index, connection, terms.expiry_s));
+                }
+                self.discard(index);
+                self.end(index, Urgency::Now);
+            }
+        }
+        if let Some(batch) = self.sessions.ended.get(name) {
+            // The last session's end is not on flash yet: a cut now would bring it back.
+            gate = Gate::Batch(*batch);
+            self.turn.ledger.want(now.mono, Urgency::Now);
+        }
+        if !replaces && !self.has_room_for_session(terms) {
+            return Err(SessionRefused::TooMany);
+        }
+        let id = self.turn.ledger.queue_id();
+        let durable = terms.expiry_s > 0;
+        let mut session = Session::new(terms.expiry_s);
+        session.owner = Some(connection);
+        let queue = self.queues.insert(Queue::new(
+            id,
+            name.into(),
+            durable,
+            self.turn.policy.bounds_of(name),
+            Role::Session(session),
+        ));
+        if durable {
+            gate = queue.write_record(now.mono, self.turn.ledger);
+        }
+        Ok(Opened { queue: queue.index, id, present: false, gate })
+    }
+
+    pub fn attach(&mut self, index: QueueIndex, connection: ConnectionId, credit_max: u32) {
+        let Some(session) = self.queues.get_mut(index).and_then(|queue| queue.role.session_mut()) else {
+            return;
+        };
+        if session.owner != Some(connection) || session.consumer.is_some() {
+            return;
+        }
+        session.consumer = Some(Attached { connection, credit_max, blocked: false });
+        self.queues.act(index, &mut self.turn, |queue, turn| queue.redeliver(turn, connection));
+        self.share_arrives(index);
+        self.queues.act(index, &mut self.turn, Queue::dispatch);
+    }
+
+    pub fn detach(&mut self, index: QueueIndex, connection: ConnectionId) {
+        let now = self.turn.now;
+        let boot = self.sessions.boot;
+        // After a takeover the session is another connection's, or gone.
+        let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.owner() == Some(connection)) else {
+            return;
+        };
+        let Some(session) = queue.role.sure_session() else { return };
+        session.owner = None;
+        session.consumer = None;
+        if !queue.durable || session.expiry_s == 0 {
+            self.discard(index);
+            self.end(index, Urgency::Now);
+            return;
+        }
+        for in_flight in &mut queue.in_flight {
+            if matches!(in_flight.flight, Flight::Sent(_)) {
+                in_flight.flight = Flight::Unsent;
+                in_flight.entry.redelivered = true;
+            }
+        }
+        session.detached = Some(Stamp::new(now, boot));
+        self.turn.ledger.touch_soon(now.mono, RecordKey::Session(queue.id));
+        queue.give_back();
+        if let Some(expiry) = self.expiry_of(index) {
+            self.expire_in(expiry);
+        }
+        self.share_moves_on(index);
+    }
+
+    /// Counts what ends with the session by its client's wish.
+    pub fn discard(&mut self, index: QueueIndex) {
+        let Some(queue) = self.queues.live(index) else { return };
+        let owed = queue.owed_copies();
+        // What other members of a share might have taken is no wish of this client.
+        let parts = queue.cold.iter().flat_map(|cold| cold.chunks());
+        let shared = parts.filter(|part| part.flags & TAKER_SHARED != 0);
+        let runs: Vec<_> = shared.map(ChunkRef::run).collect();
+        self.turn.counters.discarded += owed - runs.iter().map(|run| run.messages).sum::<u64>().min(owed);
+        for run in runs {
+            self.queues.act(index, &mut self.turn, |queue, turn| {
+                queue.count_lost(turn, LossReason::SessionExpired, run)
+            });
+        }
+    }
+
+    /// The session's present connection must go; a clean session ends here.
+    pub fn displace(&mut self, index: QueueIndex) {
+        if let Some(connection) = self.queues.get(index).and_then(|queue| queue.owner()) {
+            self.turn.events.push_back(Event::Displaced { connection });
+            self.detach(index, connection);
+        }
+    }
+
+    fn resume(&mut self, index: QueueIndex, connection: ConnectionId, expiry_s: u32) -> Opened {
+        let Some(queue) = self.queues.live_mut(index) else {
+            return Opened { queue: index, id: QueueId(0), present: false, gate: Gate::Open };
+        };
+        if let Some(session) = queue.role.sure_session() {
+            session.owner = Some(connection);
+            session.detached = None;
+            session.expiry_s = expiry_s;
+        }
+        let (id, name, gate) = (queue.id, queue.name.clone(), Gate::Batch(queue.record_batch));
+        // That the session is connected decides about the duplicate mark after a restart; nothing waits for it.
+        self.turn.ledger.touch_soon(self.turn.now.mono, RecordKey::Session(id));
+        self.will_is_off(&name);
+        Opened { queue: index, id, present: true, gate }
+    }
+
+    /// Ends a session with all it holds.
+    pub fn end(&mut self, index: QueueIndex, urgency: Urgency) {
+        let Some(mut queue) = self.queues.remove(index).sure("the session exists") else { return };
+        self.allowance
+            .refund(queue.session().map_or(0, |session| session.kept.bytes + window_bytes(session)));
+        for filter in queue.subscriptions().keys() {
+            self.unindex_filter(index, filter);
+            self.audience.subscriptions -= usize::from(is_system(filter));
+        }
+        self.share_outlives(index, &mut queue);
+
+        self.turn.agenda.awaiting.retain(|(_, at, _)| *at != index);
+        if let Some(batch) = queue.end(&mut self.turn, urgency) {
+            self.sessions.ended.insert(queue.name.clone(), batch);
+        }
+        self.will_is_due(&queue.name);
+    }
+}
