@@ -119,7 +119,7 @@ fn drop_ins(main: &Path, source: &dyn ConfigSource, found: &mut Findings) -> Vec
         Ok(files) => files,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
         Err(error) => {
-            report_unreadable(&folder, error.to_string(), found);
+            report_unreadable(&folder, &error, found);
             return Vec::new();
         }
     };
@@ -147,13 +147,19 @@ fn read(
         Ok(bytes) => syntax::decode(path, &bytes, found),
         Err(error) if is_optional && error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => {
-            report_unreadable(path, error.to_string(), found);
+            report_unreadable(path, &error, found);
             None
         }
     }
 }
 
-fn report_unreadable(path: &Path, reason: String, found: &mut Findings) {
+fn report_unreadable(path: &Path, error: &io::Error, found: &mut Findings) {
+    let reason = match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            format!("{error}; use sudo, join the file's group, or name your own file with --config")
+        }
+        _ => error.to_string(),
+    };
     let place = Place { file: path.to_owned(), line: 0, column: 0 };
     found.report(place, "", Problem::Unreadable(reason));
 }
