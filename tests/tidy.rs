@@ -405,6 +405,30 @@ fn documents_name_only_what_exists() {
 }
 
 #[test]
+fn links_lead_to_files_and_headings() {
+    let anchor = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase();
+        words.replace(' ', "-").replace(|c| !is_name(c) && c != '-', "")
+    };
+    let others = ["CONTRIBUTING.md", "tests/README.md", "board/README.md", "docs/decisions/README.md"];
+    for document in documents().into_iter().chain(others.map(PathBuf::from)) {
+        let text = fs::read_to_string(&document).unwrap();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { document.clone() } else { document.with_file_name(file) };
+            let page = fs::read_to_string(&target).unwrap_or_default();
+            let has_heading = page.lines().any(|line| line.starts_with('#') && anchor(line) == wanted);
+            assert!(
+                target.exists() && (wanted.is_empty() || has_heading),
+                "{}: {link} leads nowhere",
+                document.display()
+            );
+        }
+    }
+}
+
+#[test]
 fn the_architecture_names_every_module_and_stays_short() {
     let text = fs::read_to_string("ARCHITECTURE.md").unwrap();
     let lines = text.lines().count();
