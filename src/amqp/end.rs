@@ -78,6 +78,8 @@ pub enum Next {
     Congested,
     /// Rows that the next frame asks for must be read before it may be handled.
     AwaitRows,
+    /// The frame has caused a turn's work, and is to be handled again in the next turn.
+    Unfinished,
     /// The connection is over once its output has left.
     End(End),
 }

@@ -1,28 +1,22 @@
 //! One channel: what its methods mean, and what it keeps between them.
 //!
-//! Owns the order of methods and contents and the transaction. The methods themselves are in `publish`, `declaration`,
-//! `binding`, `consumer`, `settlement` and `delivery`.
+//! Owns the order of methods and contents. The methods themselves are in `publish`, `declaration`,
+//! `binding`, `consumer`, `settlement`, `transaction` and `delivery`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use super::codec::method::{basic, channel, confirm, queue, tx};
+use super::codec::method::{basic, channel, confirm, queue};
 use super::codec::{Arguments, Frame, FrameType, Method, MethodId, ReplyCode};
 use super::consumer::Consumer;
 use super::fault::Fault;
 use super::link::Link;
-use super::publish::{Content, Pending};
-use super::settlement::{Settling, Unsettled};
+use super::publish::Content;
+use super::settlement::Unsettled;
+use super::transaction::Transaction;
 use crate::amqp::Context;
-use crate::broker::{CreditPool, Gate, QueueIndex, Settlement};
+use crate::broker::{CreditPool, QueueIndex, Settlement};
 use crate::time::Now;
-
-/// What was published and settled in a transaction.
-#[derive(Debug, Default)]
-pub(super) struct Transaction {
-    pub published: Vec<Pending>,
-    pub settled: Vec<Settling>,
-}
 
 #[derive(Debug)]
 pub(super) struct Channel {
@@ -35,7 +29,7 @@ pub(super) struct Channel {
     pub has_published: bool,
     /// Number of the newest publish that is to be confirmed.
     pub confirm: Option<u64>,
-    pub transaction: Option<Transaction>,
+    pub transaction: Option<Box<Transaction>>,
     pub last_delivery_tag: u64,
     /// In the order of their tags.
     pub unsettled: VecDeque<Unsettled>,
@@ -189,15 +183,15 @@ impl Channel {
             basic::Method::CancelOk(_) => Ok(()),
             basic::Method::Get(get) => self.handle_get(link, context, get),
             basic::Method::Ack(ack) => {
-                self.handle_settled(link, context, (ack.delivery_tag, ack.multiple), Settlement::Accept)
+                self.handle_settled(context, (ack.delivery_tag, ack.multiple), Settlement::Accept)
             }
             basic::Method::Reject(reject) => {
                 let settlement = if reject.requeue { Settlement::Requeue } else { Settlement::Discard };
-                self.handle_settled(link, context, (reject.delivery_tag, false), settlement)
+                self.handle_settled(context, (reject.delivery_tag, false), settlement)
             }
             basic::Method::Nack(nack) => {
                 let settlement = if nack.requeue { Settlement::Requeue } else { Settlement::Discard };
-                self.handle_settled(link, context, (nack.delivery_tag, nack.multiple), settlement)
+                self.handle_settled(context, (nack.delivery_tag, nack.multiple), settlement)
             }
             basic::Method::Recover(recover) => {
                 self.handle_recover(context, recover.requeue)?;
@@ -248,62 +242,5 @@ impl Channel {
             link.send(self.number, &confirm::SelectOk {});
         }
         Ok(())
-    }
-
-    fn handle_tx(
-        &mut self,
-        link: &mut Link,
-        context: &mut Context<'_>,
-        method: tx::Method,
-    ) -> Result<(), Fault> {
-        match method {
-            tx::Method::Select(_) => {
-                if self.confirm.is_some() {
-                    return Err(Fault::precondition("cannot switch from confirm to tx mode"));
-                }
-                self.transaction.get_or_insert_with(Transaction::default);
-                link.send(self.number, &tx::SelectOk {});
-                Ok(())
-            }
-            tx::Method::Commit(_) => {
-                let transaction = self.take_transaction()?;
-                let gate = self.commit(link, context, transaction);
-                link.reply(context.broker, gate, self.number, &tx::CommitOk {});
-                Ok(())
-            }
-            tx::Method::Rollback(_) => {
-                let transaction = self.take_transaction()?;
-                for settling in transaction.settled {
-                    self.unsettled.extend(settling.deliveries);
-                }
-                self.unsettled.make_contiguous().sort_by_key(|unsettled| unsettled.tag);
-                link.send(self.number, &tx::RollbackOk {});
-                Ok(())
-            }
-            tx::Method::SelectOk(_) | tx::Method::CommitOk(_) | tx::Method::RollbackOk(_) => {
-                Err(Fault::new(ReplyCode::CommandInvalid, "a method that only servers send"))
-            }
-        }
-    }
-
-    /// Everything of a transaction happens at once, and is in one batch.
-    fn commit(&mut self, link: &mut Link, context: &mut Context<'_>, transaction: Transaction) -> Gate {
-        let mut waits = false;
-        for pending in transaction.published {
-            let routed = self.route(link, context, pending);
-            waits |= routed.gate.batch().is_some();
-        }
-        for settling in transaction.settled {
-            waits |= settling.deliveries.iter().any(|unsettled| {
-                context.broker.queue_facts(unsettled.queue).is_some_and(|facts| facts.options.durable)
-            });
-            self.settle(context, settling);
-        }
-        if waits { context.broker.commit(context.now) } else { Gate::Open }
-    }
-
-    fn take_transaction(&mut self) -> Result<Transaction, Fault> {
-        let not_transactional = || Fault::precondition("channel is not transactional");
-        self.transaction.as_mut().map(std::mem::take).ok_or_else(not_transactional)
     }
 }

@@ -23,6 +23,7 @@ use crate::amqp::{Context, End, Next};
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Broker, Delivery};
 use crate::endpoint::Peer;
+use crate::invariant::Sure;
 use crate::limits;
 use crate::time::{Mono, Now};
 
@@ -60,6 +61,8 @@ pub struct Connection {
     pub(super) heartbeat_s: u16,
     channels: BTreeMap<u16, Box<Channel>>,
     last_sent: Mono,
+    /// The socket failed during a commit; the connection ends with that.
+    is_peer_gone: bool,
     end: Option<End>,
 }
 
@@ -89,6 +92,7 @@ impl Connection {
             heartbeat_s: 0,
             channels: BTreeMap::new(),
             last_sent: now,
+            is_peer_gone: false,
             end: None,
         }
     }
@@ -113,7 +117,7 @@ impl Connection {
                 self.link.peer.last_received = context.now.mono;
                 match self.handle_frame(context, frame) {
                     // The frame stays in the input.
-                    next @ (Next::Congested | Next::AwaitRows) => (0, consumed, next),
+                    next @ (Next::Congested | Next::AwaitRows | Next::Unfinished) => (0, consumed, next),
                     next => (consumed, 0, next),
                 }
             }
@@ -143,23 +147,20 @@ impl Connection {
 
     /// A delivery leaves for the output, with the properties in this protocol's form. False when its consumer is gone.
     pub fn deliver(&mut self, delivery: &Delivery, properties: &[u8]) -> bool {
-        let Ok(number) = u16::try_from(delivery.consumer >> 48) else { return false };
-        let Some(channel) = self.channels.get_mut(&number) else { return false };
+        let Some(channel) = self.channels.get_mut(&channel_of(delivery.consumer)) else { return false };
         channel.deliver(&mut self.link, delivery, properties)
     }
 
     /// A delivery to this consumer did not leave, and was settled without the client.
     pub fn give_back_credit(&self, now: Now, broker: &mut Broker, consumer: u64) {
-        let Ok(number) = u16::try_from(consumer >> 48) else { return };
-        if let Some(channel) = self.channels.get(&number) {
+        if let Some(channel) = self.channels.get(&channel_of(consumer)) {
             channel.give_back_credit(now, broker);
         }
     }
 
     /// The queue of a consumer is gone.
     pub fn consumer_ended(&mut self, consumer: u64) {
-        let Ok(number) = u16::try_from(consumer >> 48) else { return };
-        if let Some(channel) = self.channels.get_mut(&number) {
+        if let Some(channel) = self.channels.get_mut(&channel_of(consumer)) {
             channel.consumer_ended(&mut self.link, consumer);
         }
     }
@@ -200,8 +201,26 @@ impl Connection {
         }
     }
 
+    /// True between the first and the last slice of a commit.
+    #[must_use]
+    pub const fn is_committing(&self) -> bool {
+        self.link.committing.is_some()
+    }
+
+    /// The peer is gone. True when the connection will end by itself, once its commit is carried out.
+    pub const fn outlives_peer(&mut self) -> bool {
+        self.is_peer_gone = true;
+        self.is_committing()
+    }
+
     /// The connection is over: its consumers leave, what they have not settled goes back, its own queues end.
     pub fn end(&mut self, context: &mut Context<'_>, end: &End) {
+        // A commit that has begun is carried out whole.
+        while let Some(number) = self.link.committing.take()
+            && let Some(channel) = self.channels.get_mut(&number).sure("a commit has its channel")
+        {
+            let _closes_anyway = channel.handle_commit(&mut self.link, context);
+        }
         let forced = match end {
             End::Shutdown => Some("broker forced connection closure with reason 'shutdown'"),
             End::Kicked => Some("closed by the operator"),
@@ -434,6 +453,8 @@ impl Connection {
             return Next::Continue;
         }
         match channel.handle(&mut self.link, context, frame, method) {
+            Ok(()) if self.is_committing() => Next::Unfinished,
+            _ if self.is_peer_gone => Next::End(End::PeerClosed),
             Ok(()) => Next::Continue,
             Err(fault) => {
                 let method = if fault.method == MethodId::NONE { id } else { fault.method };
@@ -506,6 +527,11 @@ impl Connection {
         self.state = State::Ended;
         Next::End(self.end.take().unwrap_or(End::Closed))
     }
+}
+
+/// The channel in a consumer's handle.
+const fn channel_of(consumer: u64) -> u16 {
+    (consumer >> 48) as u16
 }
 
 fn out_of_place(state: State) -> Fault {

@@ -13,6 +13,7 @@ use crate::amqp::rights::{may_dead_letter, may_use};
 use crate::amqp::{Context, GENERATED, REPLY_TO};
 use crate::auth::{Resource, Right};
 use crate::broker::{Broker, ExchangeIndex, QueueIndex, QueueOptions, TopologyRefused};
+use crate::invariant::Sure;
 
 /// Names that begin so are the gateway's.
 const RESERVED: &str = "amq.";
@@ -42,7 +43,9 @@ impl Channel {
         may_use(&link.peer, context, Resource::Queue, Right::Configure, ruled)?;
         if let Some(index) = context.broker.named_queue(&name) {
             let options = self.options(&name, declare)?;
-            let Some(facts) = context.broker.queue_facts(index) else { return Ok(()) };
+            let Some(facts) = context.broker.queue_facts(index).sure("a name leads to its queue") else {
+                return Ok(());
+            };
             let owned = facts.owner.is_some_and(|owner| owner == link.peer.id.into());
             if facts.owner.is_some() != options.exclusive || facts.owner.is_some() && !owned {
                 return Err(locked(&name));

@@ -169,7 +169,7 @@ pub fn dead_letter_headers(properties: &[u8], annotations: &Annotations) -> Opti
         deaths.push(FieldValue::Table(death_table(death)?.table())).ok()?;
     }
     headers.push("x-death", FieldValue::Array(deaths.array())).ok()?;
-    let first = annotations.deaths.iter().min_by_key(|death| death.died_at)?;
+    let first = annotations.deaths.iter().rev().min_by_key(|death| death.died_at)?;
     let last = annotations.deaths.first()?;
     for (names, death) in [(&DEATH_HEADERS[1..4], first), (&DEATH_HEADERS[4..7], last)] {
         let values = [&*death.exchange, &*death.queue, death.reason.name()];

@@ -36,6 +36,8 @@ pub(super) struct Link {
     pub qos_changes_consumers: bool,
     /// Bytes of contents that are not whole yet, and of what waits for a commit.
     pub assembling: Reserve,
+    /// The channel whose commit is carried out in part.
+    pub committing: Option<u16>,
     confirms: VecDeque<Confirm>,
     /// A reply that waits for the flash. Nothing that comes after its request is handled before it has left.
     held_reply: Option<(Gate, Vec<u8>)>,
@@ -53,6 +55,7 @@ impl Link {
             cancel_notify: false,
             qos_changes_consumers: false,
             assembling: Reserve::default(),
+            committing: None,
             confirms: VecDeque::new(),
             held_reply: None,
             next_serial: 0,

@@ -21,6 +21,7 @@ mod publish;
 mod settlement;
 mod stream;
 mod topology;
+mod transaction;
 
 pub use arguments::neutral;
 pub use delivery::dead_letter_headers;

@@ -16,12 +16,15 @@ use crate::amqp::rights::may_publish;
 use crate::amqp::{ALSO_MAX, Context, REPLY_TO, Reserved};
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Envelope, ExchangeIndex, Routed};
+use crate::invariant;
 use crate::message::{Annotations, Assurance, Message, PROPERTIES_AMQP091, swap_separators};
 
 /// A publish whose content is being received.
 #[derive(Debug)]
 pub(super) struct Content {
     exchange: ExchangeIndex,
+    /// As [`Message::exchange`].
+    exchange_name: Option<Rc<str>>,
     address: Box<str>,
     mandatory: bool,
     header: Option<Header>,
@@ -92,6 +95,7 @@ impl Channel {
         may_publish(&link.peer, context, exchange, &address)?;
         self.content = Some(Content {
             exchange,
+            exchange_name: exchange_in_message(context, exchange),
             address,
             mandatory: publish.mandatory,
             header: None,
@@ -125,7 +129,8 @@ impl Channel {
         properties.push(PROPERTIES_AMQP091);
         properties.extend_from_slice(header.encoded_properties);
         let body_bytes = usize::try_from(header.body_bytes).unwrap_or(usize::MAX);
-        content.reserved = Some(link.assembling.take(body_bytes).ok_or_else(too_much)?);
+        let bytes = body_bytes.saturating_add(properties.len());
+        content.reserved = Some(link.assembling.take(bytes).ok_or_else(too_much)?);
         content.header = Some(Header { body_bytes, properties: properties.into() });
         if body_bytes == 0 {
             return self.finish(link, context, Bytes::new());
@@ -164,8 +169,10 @@ impl Channel {
 
     /// The content is whole.
     fn finish(&mut self, link: &mut Link, context: &mut Context<'_>, body: Bytes) -> Result<(), Fault> {
-        let Some(Content { exchange, address, mandatory, header: Some(header), .. }) = self.content.take()
+        let Some(Content { exchange, exchange_name, address, mandatory, header: Some(header), .. }) =
+            self.content.take()
         else {
+            invariant::broken("a whole content has its header");
             return Ok(());
         };
         let mut message = Message {
@@ -174,18 +181,21 @@ impl Channel {
             received_at: context.now.wall,
             received_trusted: context.now.wall_trusted,
             properties: header.properties,
-            exchange: exchange_in_message(context, exchange),
+            exchange: exchange_name,
             ..Message::default()
         };
         let also = self.read_properties(link, context, &mut message)?;
         for address in &also {
+            let name = message.exchange.as_deref().unwrap_or_default();
+            let exchange =
+                current(context, exchange, &message).ok_or_else(|| Fault::not_found("exchange", name))?;
             may_publish(&link.peer, context, exchange, address)?;
         }
         let mut pending = Pending { exchange, message, also, mandatory, reserved: None };
         if let Some(transaction) = &mut self.transaction {
             let bytes = pending.message.charge() + TRANSACTION_OVERHEAD;
             pending.reserved = Some(link.assembling.take(bytes).ok_or_else(too_much)?);
-            transaction.published.push(pending);
+            transaction.published.push_back(pending);
             return Ok(());
         }
         let routed = self.route(link, context, pending);
@@ -206,8 +216,13 @@ impl Channel {
         drop(reserved);
         let returned = mandatory.then(|| message.clone());
         let waiter = self.confirm.is_some().then(|| link.peer.id.into());
-        let envelope = Envelope { exchange, also: &also, waiter, session: None };
-        let routed = context.broker.publish(context.now, message, envelope);
+        let routed = current(context, exchange, &message).map_or(Routed::nowhere(), |exchange| {
+            context.broker.publish(
+                context.now,
+                message,
+                Envelope { exchange, also: &also, waiter, session: None },
+            )
+        });
         if routed.queues == 0
             && let Some(message) = returned
         {
@@ -288,6 +303,20 @@ fn too_much() -> Fault {
 
 fn exchange_in_message(context: &Context<'_>, exchange: ExchangeIndex) -> Option<Rc<str>> {
     if exchange == ExchangeIndex::SHARED { None } else { context.broker.exchange_name(exchange).cloned() }
+}
+
+/// The exchange of a message, which had `index` when the publish began. It may have been deleted since, and the index
+/// given to another.
+#[inline]
+fn current(context: &Context<'_>, index: ExchangeIndex, message: &Message) -> Option<ExchangeIndex> {
+    let Some(name) = &message.exchange else { return Some(ExchangeIndex::SHARED) };
+    let broker = &*context.broker;
+    if broker.exchange_name(index).is_some_and(|known| Rc::ptr_eq(known, name)) {
+        return Some(index);
+    }
+    broker
+        .exchange(name)
+        .filter(|index| broker.exchange_options(*index).is_some_and(|options| !options.internal))
 }
 
 fn encoded_again(properties: &BasicProperties<'_>, old: &Bytes) -> Bytes {

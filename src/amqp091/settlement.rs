@@ -29,7 +29,6 @@ pub(super) struct Settling {
 impl Channel {
     pub(super) fn handle_settled(
         &mut self,
-        _link: &mut Link,
         context: &mut Context<'_>,
         (tag, multiple): (u64, bool),
         settlement: Settlement,
@@ -44,7 +43,9 @@ impl Channel {
         let deliveries = self.take_unsettled(tag, multiple)?;
         let settling = Settling { deliveries, settlement };
         match &mut self.transaction {
-            Some(transaction) => transaction.settled.push(settling),
+            // "All" may be none, any number of times.
+            Some(_) if settling.deliveries.is_empty() => {}
+            Some(transaction) => transaction.settled.push_back(settling),
             None => self.settle(context, settling),
         }
         Ok(())

@@ -251,7 +251,10 @@ impl Gateway {
 
     /// The peer closed its socket, or it failed.
     pub fn peer_closed(&mut self, now: Now, id: ConnectionId) {
-        let Some(endpoint) = self.connections.get(id) else { return };
+        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        if endpoint.protocol.as_amqp_mut().is_some_and(|connection| connection.outlives_peer()) {
+            return;
+        }
         let end = endpoint.protocol.peer_closed();
         self.end(now, id, end);
     }

@@ -80,6 +80,11 @@ impl Gateway {
             && self.line_up(end, id)
     }
 
+    /// The connection gives up the rest of its turn.
+    pub(super) fn yield_turn(&mut self, id: ConnectionId) {
+        self.line_up(self.begin_turn(), id);
+    }
+
     #[cold]
     fn line_up(&mut self, end: TurnEnd, id: ConnectionId) -> bool {
         // It may have ended, or wait for something else.

@@ -8,7 +8,7 @@ mod version10;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use gatewayd::amqp091::codec::method::{basic, connection, tx};
+use gatewayd::amqp091::codec::method::{basic, channel, connection, tx};
 use gatewayd::amqp091::codec::{
     Arguments, BasicProperties, Decoded, FieldTable, Frame, FrameType, LongString, Method, PROTOCOL_HEADER,
     ShortString, decode, encode_content, encode_heartbeat, encode_method, encode_properties,
@@ -508,6 +508,13 @@ impl AmqpClient {
                     model.acknowledged(step, instance);
                 }
             }
+            Method::Channel(channel::Method::Close(close))
+                if self.committing.is_some() && close.reply_text.ends_with("partial tx completion") =>
+            {
+                self.commit_refused(model);
+            }
+            Method::Channel(channel::Method::OpenOk(_)) | Method::Tx(tx::Method::SelectOk(_))
+                if channel == PUBLISHING && self.profile.transactional => {}
             Method::Tx(tx::Method::RollbackOk(_)) if self.rolling_back => self.rolling_back = false,
             method => return self.wrong(&format!("{method:?} on channel {channel}")),
         }

@@ -31,12 +31,11 @@ impl Gateway {
             if endpoint.pause == Pause::None && !connection.is_ready() {
                 endpoint.pause = Pause::Replying;
             }
-            if endpoint.pause != Pause::None || endpoint.blocked {
+            if endpoint.pause != Pause::None || endpoint.blocked && !connection.is_committing() {
                 break;
             }
             let handled = self.with_frames(now, id, |connection, context| connection.handle(context, rest));
             let Some((consumed, needed, next)) = handled else { return bytes.len() };
-            let waits = matches!(next, Next::Congested | Next::AwaitRows);
             self.counters.packets_received += u64::from(consumed > 0);
             taken += consumed;
             if let Some(endpoint) = self.connections.get_mut(id) {
@@ -46,7 +45,7 @@ impl Gateway {
                 return bytes.len();
             }
             self.drain(now);
-            if consumed == 0 || waits {
+            if consumed == 0 {
                 break;
             }
         }
@@ -87,6 +86,7 @@ impl Gateway {
                     endpoint.pause = Pause::Reading;
                 }
             }
+            Next::Unfinished => self.yield_turn(id),
             Next::End(end) => {
                 self.end(now, id, End::Amqp(end));
                 return true;

@@ -59,6 +59,15 @@ impl Amqp {
         }
     }
 
+    pub fn is_committing(&self) -> bool {
+        matches!(self, Self::V091(connection) if connection.is_committing())
+    }
+
+    /// The peer is gone. True when the connection has work to finish, and will end by itself.
+    pub fn outlives_peer(&mut self) -> bool {
+        if let Self::V091(connection) = self { connection.outlives_peer() } else { false }
+    }
+
     pub fn peer(&self) -> &Peer {
         either!(self.peer())
     }

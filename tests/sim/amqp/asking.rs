@@ -70,6 +70,17 @@ impl AmqpClient {
         Ok(())
     }
 
+    /// A common bound dropped a message of the commit at once: nothing is promised, and the channel is opened anew.
+    pub(super) fn commit_refused(&mut self, model: &Model) {
+        self.committing = None;
+        self.ask_on(PUBLISHING, &channel::CloseOk {});
+        self.ask_on(PUBLISHING, &channel::Open {});
+        self.ask_on(PUBLISHING, &tx::Select {});
+        if let Some(Step::Purge(at)) = self.awaiting {
+            self.ask_on(PUBLISHING, &queue::Purge { queue: model.queues[at].name, no_wait: false });
+        }
+    }
+
     /// Asks for a message of the queue.
     pub fn poll(&mut self, now: u64, model: &mut Model, queue: usize) {
         self.script.push_back(Step::Get(queue));
