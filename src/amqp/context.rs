@@ -27,6 +27,8 @@ pub struct Context<'a> {
     pub verified: &'a dyn Fn(&str, &[u8]) -> bool,
     /// A message's properties in the form of 0-9-1, whatever protocol it came by.
     pub properties: PropertiesOf,
+    /// [`Message::properties`] with an encoded map of 1.0 annotations merged in.
+    pub annotated: fn(&Message, &[u8]) -> Vec<u8>,
 }
 
 /// Flags and properties of class basic for a message.

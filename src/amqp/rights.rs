@@ -9,7 +9,7 @@ use super::{Context, REPLY_TO};
 use crate::auth::{Acl, DEFAULT_EXCHANGE, Denied, Resource, Right, Rights};
 use crate::broker::{ExchangeIndex, QueueSettings};
 use crate::endpoint::Peer;
-use crate::message::{Message, is_reserved, swap_separators};
+use crate::message::{Message, SHARED_EXCHANGE, is_reserved, swap_separators};
 
 /// Why a client may not do something, in the words that RabbitMQ uses.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,8 +49,6 @@ fn resource_refused(peer: &Peer, resource: Resource, right: Right, name: &str) -
     let (right, what, user) = (right.name(), resource.name(), peer.user.as_deref().unwrap_or(""));
     Refused(format!("{right} access to {what} '{name}' in vhost '/' refused for user '{user}'"))
 }
-
-const SHARED_EXCHANGE: &str = "amq.topic";
 
 fn is_shared(resource: Resource, name: &str) -> bool {
     resource == Resource::Exchange && name == SHARED_EXCHANGE

@@ -1,5 +1,8 @@
 //! Deliveries, returns and the answers to basic.get on their way out, and the headers that tell of a message's deaths.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
 use super::channel::Channel;
 use super::codec::method::basic;
 use super::codec::{
@@ -11,7 +14,7 @@ use super::link::Link;
 use super::settlement::Unsettled;
 use crate::amqp::PropertiesOf;
 use crate::broker::{Delivery, Got};
-use crate::message::{Annotations, Death, Message, swap_separators};
+use crate::message::{Annotations, Death, Message, SHARED_EXCHANGE, swap_separators};
 use crate::output::SHARED_BYTES_MIN;
 
 impl Channel {
@@ -34,12 +37,13 @@ impl Channel {
             exchange: short(exchange_of(message)),
             routing_key: short(&routing_key),
         };
-        if delivery.returns > 0 {
-            let counted = with_delivery_count(properties, delivery.returns);
-            send_content(link, self.number, &deliver, counted.as_deref().unwrap_or(properties), message);
-        } else {
-            send_content(link, self.number, &deliver, properties, message);
-        }
+        send_content(
+            link,
+            self.number,
+            &deliver,
+            &with_delivery_count(properties, delivery.returns),
+            message,
+        );
         true
     }
 }
@@ -54,9 +58,7 @@ pub(super) fn send_got(link: &mut Link, channel: u16, tag: u64, got: &Got, prope
         routing_key: short(&routing_key),
         message_count: u32::try_from(got.ready).unwrap_or(u32::MAX),
     };
-    let encoded = properties(message);
-    let counted = if got.returns > 0 { with_delivery_count(&encoded, got.returns) } else { None };
-    send_content(link, channel, &get_ok, counted.as_deref().unwrap_or(&encoded), message);
+    send_content(link, channel, &get_ok, &with_delivery_count(&properties(message), got.returns), message);
 }
 
 pub(super) fn send_return(link: &mut Link, channel: u16, message: &Message, properties: &[u8]) {
@@ -71,7 +73,7 @@ pub(super) fn send_return(link: &mut Link, channel: u16, message: &Message, prop
 }
 
 fn exchange_of(message: &Message) -> &str {
-    message.exchange.as_deref().unwrap_or("amq.topic")
+    message.exchange.as_deref().unwrap_or(SHARED_EXCHANGE)
 }
 
 /// The short string of a text that came as one.
@@ -141,15 +143,38 @@ fn without_headers(properties: &[u8]) -> Vec<u8> {
 /// Flags that say that there are none.
 const NO_PROPERTIES: &[u8] = &[0, 0];
 
-/// Adds how often the message came back.
-fn with_delivery_count(properties: &[u8], returns: u16) -> Option<Vec<u8>> {
+/// Adds how often the message came back, if it did.
+#[inline]
+fn with_delivery_count(properties: &[u8], returns: u16) -> Cow<'_, [u8]> {
+    if returns == 0 { properties.into() } else { with_number(properties, "x-delivery-count", returns.into()) }
+}
+
+/// Sets one header to a number.
+#[must_use]
+pub fn with_number<'a>(properties: &'a [u8], name: &'static str, number: i64) -> Cow<'a, [u8]> {
     let mut headers = FieldTableBuilder::new();
-    let decoded = BasicProperties::decode(properties).ok()?;
-    copy_headers(&mut headers, decoded.headers, &["x-delivery-count"]);
-    headers.push("x-delivery-count", FieldValue::LongLongInt(i64::from(returns))).ok()?;
-    let mut out = Vec::new();
-    encode_properties(&mut out, &BasicProperties { headers: Some(headers.table()), ..decoded }).ok()?;
-    Some(out)
+    let _fits = headers.push(name, FieldValue::LongLongInt(number));
+    with_headers(properties, headers)
+}
+
+/// Sets headers, in place of those with the same names.
+#[must_use]
+pub fn with_headers(properties: &[u8], added: FieldTableBuilder) -> Cow<'_, [u8]> {
+    let Ok(decoded) = BasicProperties::decode(properties) else { return properties.into() };
+    let names: BTreeSet<_> = added.table().iter().map(|(name, _)| name.as_bytes()).collect();
+    let kept = decoded
+        .headers
+        .into_iter()
+        .flat_map(FieldTable::iter)
+        .filter(|(name, _)| !names.contains(name.as_bytes()));
+    let (mut headers, mut out) = (FieldTableBuilder::new(), Vec::new());
+    for (name, value) in
+        kept.chain(added.table().iter()).filter_map(|(name, value)| Some((name.as_str()?, value)))
+    {
+        let _fits = headers.push(name, value);
+    }
+    let encoded = encode_properties(&mut out, &BasicProperties { headers: Some(headers.table()), ..decoded });
+    encoded.map_or_else(|_| properties.into(), |()| out.into())
 }
 
 /// The properties of a message that died, as its next consumer sees them: with the headers that tell where and why,

@@ -24,6 +24,6 @@ mod topology;
 mod transaction;
 
 pub use arguments::neutral;
-pub use delivery::dead_letter_headers;
+pub use delivery::{dead_letter_headers, with_headers, with_number};
 pub use fault::Fault;
 pub use topology::Topology;

@@ -162,6 +162,7 @@ impl Attachment<'_, '_> {
             priority: self.attach.properties.get("rabbitmq:priority").as_integer().unwrap_or(0),
             is_settled: self.attach.snd_settle_mode == Some(settle_mode::SETTLED),
             default_settlement: settlement(default_outcome).unwrap_or(Settlement::Return),
+            message_bytes_max: self.attach.max_message_size.filter(|max| *max > 0).unwrap_or(u64::MAX),
         };
         let id = self.transport.consumer_id(self.channel, self.attach.handle);
         self.link.kind =

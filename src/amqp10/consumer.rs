@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::codec::{DeliveryState, Encoded, Flow, Header, Value, condition, window_left};
 use super::container::Container;
 use super::fault::Fault;
-use super::outbox::{Outbox, Outgoing};
+use super::outbox::{Outbox, Outgoing, Unsettled};
 use super::transport::Transport;
 use super::window::Window;
 use crate::amqp::Context;
@@ -15,6 +15,9 @@ use crate::broker::{self, Broker, CreditPool, Delivery, QueueIndex, Settlement, 
 use crate::endpoint::Peer;
 use crate::ids::ConnectionId;
 use crate::time::Now;
+
+/// What the annotations of `modified` may add to one message, all times together.
+const ANNOTATIONS_BYTES_MAX: usize = 16 * 1024;
 
 /// The flow state of any link on which the gateway sends.
 #[derive(Debug, Default)]
@@ -69,6 +72,7 @@ pub(super) struct Terms {
     pub is_settled: bool,
     /// What a disposition means that settles without an outcome.
     pub default_settlement: Settlement,
+    pub message_bytes_max: u64,
 }
 
 #[derive(Debug)]
@@ -80,6 +84,8 @@ pub(super) struct Consumer {
     credit: Credit,
     pool: Rc<CreditPool>,
     turn: Turn,
+    /// Why the session is to detach it. It takes nothing until then.
+    pub fault: Option<Box<Fault>>,
 }
 
 /// What the client knows about its turn at a queue with a single active consumer.
@@ -122,6 +128,7 @@ impl Consumer {
             terms,
             credit: Credit::default(),
             pool,
+            fault: None,
             turn: if takes_turns { Turn::Untold } else { Turn::Always },
         })
     }
@@ -148,14 +155,41 @@ impl Consumer {
 
     /// A delivery that the broker spent credit on was not sent.
     pub fn refund(&self, broker: &mut Broker, now: Now) {
-        let granted = self.granted(broker);
-        self.grant(broker, now, granted.saturating_add(1));
+        let credit = if self.fault.is_some() { 0 } else { self.granted(broker).saturating_add(1) };
+        self.grant(broker, now, credit);
     }
 
-    pub fn deliver(&mut self, handle: u32, delivery: &Delivery, container: &Container<'_>) -> Outgoing {
+    /// Merges the annotations of `modified` into deliveries that are about to be settled. Section 3.4.5.
+    pub fn annotate(&mut self, context: &Context<'_>, deliveries: &[Unsettled], annotations: Value<'_>) {
+        if self.fault.is_some() || annotations.entries().next().is_none() {
+            return;
+        }
+        let encoded = Encoded::of(&annotations);
+        let merge = |one: &Unsettled| {
+            context.broker.amend(one.claim, ANNOTATIONS_BYTES_MAX, |message| {
+                (context.annotated)(message, encoded.as_bytes())
+            })
+        };
+        let mut keys = annotations.entries().map(|(key, _)| key.as_str().unwrap_or_default());
+        if let Some(key) = keys.find(|key| !key.starts_with("x-")) {
+            let text = format!("annotation key '{key}' must begin with 'x-'");
+            self.fault = Some(Fault::new(condition::INVALID_FIELD, text).into());
+        } else if encoded.as_bytes().len() > ANNOTATIONS_BYTES_MAX || !deliveries.iter().all(merge) {
+            let text =
+                format!("annotations may add {ANNOTATIONS_BYTES_MAX} bytes to a message, within memory_max");
+            self.fault = Some(Fault::new(condition::RESOURCE_LIMIT_EXCEEDED, text).into());
+        }
+    }
+
+    /// `None` after a fault.
+    pub fn deliver(
+        &mut self,
+        handle: u32,
+        delivery: &Delivery,
+        container: &Container<'_>,
+    ) -> Option<Outgoing> {
         /// The header and the gateway's annotations, in all but rare cases.
         const OVERHEAD_BYTES: usize = 256;
-        self.credit.spend(1);
         let message = &delivery.held.message;
         let has_died = message.annotations.as_ref().is_some_and(|notes| !notes.deaths.is_empty());
         let header = Header {
@@ -165,14 +199,23 @@ impl Consumer {
         };
         let mut head = Vec::with_capacity(OVERHEAD_BYTES + container.head.len());
         container.put_delivery_head(&mut head, &header, message);
-        Outgoing {
+        let bytes = (head.len() + message.body.len() + container.tail.len()) as u64;
+        if bytes > self.terms.message_bytes_max {
+            let text = format!("the next message has {bytes} bytes: attach with a larger max-message-size");
+            self.fault = Some(Fault::new(condition::MESSAGE_SIZE_EXCEEDED, text).into());
+        }
+        if self.fault.is_some() {
+            return None;
+        }
+        self.credit.spend(1);
+        Some(Outgoing {
             handle,
             is_settled: self.terms.is_settled,
             head,
             source: Some((Rc::clone(&delivery.held), (delivery.queue, delivery.tag))),
             tail: container.tail.to_vec(),
             sent_bytes: 0,
-        }
+        })
     }
 
     /// Sends the flow that is due. True while something still waits.

@@ -196,3 +196,25 @@ fn within<'a>(frame: &Range<usize>, offset: usize, part: &'a [u8]) -> &'a [u8] {
     let place = |at: usize| at.saturating_sub(offset).min(part.len());
     &part[place(frame.start)..place(frame.end)]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_of_deliveries_may_span_the_wrap_of_their_identifiers() {
+        let numbers = (1 << 32) - 3..(1 << 32) + 3;
+        let mut outbox = Outbox { next_number: numbers.end, ..Outbox::default() };
+        outbox.unsettled.extend(numbers.map(|number| Unsettled {
+            number,
+            handle: 0,
+            claim: (QueueIndex(0), number),
+        }));
+        let mut take = |first, last| {
+            Vec::from_iter(outbox.take_range(first, last).iter().map(|one| delivery_id(one.number)))
+        };
+        assert!(take(1, u32::MAX).is_empty());
+        assert_eq!(take(u32::MAX, 1), [u32::MAX, 0, 1]);
+        assert_eq!(take(u32::MAX - 999, 1 << 30), [u32::MAX - 2, u32::MAX - 1, 2]);
+    }
+}

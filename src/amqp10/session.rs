@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::attach::{Attachment, Link, LinkKind};
-use super::codec::{Attach, Begin, Detach, Disposition, End, Flow, Performative, Role, Transfer, condition};
+use super::codec::{
+    Attach, Begin, DeliveryState, Detach, Disposition, End, Flow, Performative, Role, Transfer, condition,
+};
 use super::consumer::{Consumer, settlement};
 use super::container::Container;
 use super::fault::Fault;
@@ -17,6 +19,7 @@ use super::window::Window;
 use crate::amqp::Context;
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Delivery, Gate};
+use crate::invariant::Sure;
 
 #[derive(Debug)]
 pub(super) struct Session {
@@ -177,7 +180,13 @@ impl Session {
         }
         let taken = self.outbox.take_range(disposition.first, disposition.last.unwrap_or(disposition.first));
         for run in taken.chunk_by(|a, b| a.handle == b.handle) {
-            let consumer = self.consumer_at(run[0].handle).expect("a link's deliveries end with it");
+            let Some(consumer) = self.consumer_at(run[0].handle).sure("a link's deliveries end with it")
+            else {
+                continue;
+            };
+            if let Some(DeliveryState::Modified(modified)) = disposition.state {
+                consumer.annotate(context, run, modified.message_annotations);
+            }
             let settlement = outcome.unwrap_or(consumer.terms.default_settlement);
             context.broker.settle_deliveries(context.now, run.iter().map(|one| one.claim), settlement);
             if is_made(Mutation::CreditBySettling) {
@@ -267,6 +276,7 @@ impl Session {
             self.consumers().for_each(|consumer| context.broker.hand_over(context.now, consumer.terms.queue));
         }
         let (window, outbox) = (&mut self.window, &mut self.outbox);
+        let mut faults = Vec::new();
         if std::mem::take(&mut self.is_busy) {
             for (handle, link) in &mut self.links {
                 self.is_busy |= match &mut link.kind {
@@ -274,6 +284,7 @@ impl Session {
                         publisher.advance(transport, window, context.broker, *handle)
                     }
                     LinkKind::Consumer(consumer) => {
+                        faults.extend(consumer.fault.take().map(|fault| (*handle, fault)));
                         consumer.advance(transport, window, outbox, context, *handle)
                     }
                     LinkKind::Responder(responder) => {
@@ -284,9 +295,12 @@ impl Session {
             }
         }
         window.advance(transport);
+        for (handle, fault) in faults {
+            self.detach(transport, context, handle, &fault);
+        }
     }
 
-    /// False when the consumer is gone.
+    /// False when the consumer is gone, or about to be detached.
     pub fn deliver(
         &mut self,
         transport: &mut Transport,
@@ -294,7 +308,10 @@ impl Session {
         container: &Container<'_>,
     ) -> bool {
         let Some(consumer) = self.consumer(delivery.consumer) else { return false };
-        let outgoing = consumer.deliver(place_of(delivery.consumer).1, delivery, container);
+        let Some(outgoing) = consumer.deliver(place_of(delivery.consumer).1, delivery, container) else {
+            self.is_busy = true;
+            return false;
+        };
         self.outbox.push(transport, &mut self.window, outgoing);
         true
     }

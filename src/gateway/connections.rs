@@ -1,6 +1,8 @@
 //! The table of connections: an id finds its endpoint in constant time, and is never given to a second connection.
 
+use super::Tally;
 use super::endpoint::ProtocolEndpoint;
+use super::protocols::versions::Amqp;
 use crate::endpoint::Peer;
 use crate::ids::ConnectionId;
 use crate::invariant::Sure;
@@ -75,9 +77,13 @@ pub(super) struct Endpoint {
 pub(super) const UNLISTED: Mono = Mono(u64::MAX);
 
 impl Endpoint {
+    /// The broker's count of publishes went from `before` to `after` by its input. True when it has published.
     #[expect(clippy::cast_possible_truncation, reason = "the counter wraps around")]
-    pub const fn count_published(&mut self, messages: u64) {
-        self.messages_in = self.messages_in.wrapping_add(messages as u32);
+    #[inline]
+    pub fn count_published(&mut self, tally: &mut Tally, protocol: usize, before: u64, after: u64) -> bool {
+        tally.count_received(protocol, before, after);
+        self.messages_in = self.messages_in.wrapping_add((after - before) as u32);
+        after != before
     }
 
     pub const fn count_delivered(&mut self) {
@@ -177,6 +183,11 @@ impl Connections {
     #[track_caller]
     pub fn live(&mut self, id: ConnectionId) -> Option<&mut Endpoint> {
         self.get_mut(id).sure("only the driver removes a connection")
+    }
+
+    /// The endpoint of a connection that speaks AMQP.
+    pub fn amqp_mut(&mut self, id: ConnectionId) -> Option<&mut Amqp> {
+        self.get_mut(id)?.protocol.as_amqp_mut()
     }
 
     pub const fn len(&self) -> usize {

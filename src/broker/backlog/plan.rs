@@ -169,6 +169,7 @@ pub(super) fn may_move(queue: &Queue, entry: &Entry, beyond: u64) -> bool {
         && !entry.twin
         && !entry.retained
         && entry.returns == 0
+        && entry.held.amended(queue.index).is_none()
         && (queue.named().is_none() || entry.order > beyond)
 }
 

@@ -6,6 +6,7 @@ use crate::broker::queue::Queue;
 use crate::broker::terms::client::{Client, ConsumeRefused, Credit, Settlement, Subscriber};
 use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::broker::turn::event::{Event, Got};
+use crate::message::Message;
 use crate::time::{Mono, Now};
 
 impl Broker {
@@ -128,6 +129,26 @@ impl Broker {
             }
         }
         self.bury_dead(now);
+    }
+
+    /// Changes the properties with which its queue redelivers or dead-letters a delivery. False when they would be
+    /// more than `growth_bytes_max` longer than the publisher's, or pass `memory_max`.
+    pub fn amend(
+        &self,
+        (index, tag): (QueueIndex, u64),
+        growth_bytes_max: usize,
+        change: impl FnOnce(&Message) -> Vec<u8>,
+    ) -> bool {
+        // The queue may be gone.
+        let in_flight = self.queue(index).and_then(|queue| queue.in_flight.get(queue.find_unsettled(tag)?));
+        let Some(held) = in_flight.map(|in_flight| &in_flight.entry.held) else { return true };
+        let properties = change(&held.shown_by(index).message).into_boxed_slice();
+        let fits = properties.len() <= held.message.properties.len() + growth_bytes_max
+            && held.memory.get() + properties.len() as u64 <= self.policy.memory_max;
+        if fits {
+            held.amend(index, properties.into());
+        }
+        fits
     }
 
     /// The credit that a consumer has left.

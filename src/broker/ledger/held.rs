@@ -6,8 +6,11 @@ use std::borrow::Cow;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
+use bytes::Bytes;
+
 use super::summary::Chunk;
 use crate::broker::terms::client::Client;
+use crate::broker::terms::queue::QueueIndex;
 use crate::ids::{ChunkNumber, QueueId, RowKey};
 use crate::message::Message;
 use crate::store::batch::Place;
@@ -60,8 +63,14 @@ pub(crate) struct TakerSet {
     pub messages: Cell<u32>,
 }
 
-/// The properties of a message in the form of each protocol that asked for them.
-type Converted = [OnceCell<Vec<u8>>; 3];
+/// Other forms of a message's properties.
+#[derive(Debug, Default)]
+struct Converted {
+    /// For each protocol that asked for them.
+    forms: [OnceCell<Vec<u8>>; 3],
+    /// For each queue whose consumer has changed them.
+    amended: RefCell<Vec<(QueueIndex, Bytes)>>,
+}
 
 /// A message shared by all its takers.
 #[derive(Debug)]
@@ -101,17 +110,41 @@ impl Held {
         convert: impl FnOnce(&'a Message) -> Cow<'a, [u8]>,
     ) -> Cow<'a, [u8]> {
         let slot = usize::from(form) - 1;
-        if let Some(known) = self.converted.get().and_then(|forms| forms[slot].get()) {
+        if let Some(known) = self.converted.get().and_then(|converted| converted.forms[slot].get()) {
             return Cow::Borrowed(known);
         }
         match convert(&self.message) {
             // A lone taker has two references: its entry and the delivery.
             Cow::Owned(properties) if Rc::strong_count(self) > 2 => {
-                self.memory.set(self.memory.get() + converted_bytes(&properties));
-                Cow::Borrowed(self.converted.get_or_init(Box::default)[slot].get_or_init(|| properties))
+                self.memory.set(self.memory.get() + converted_bytes(properties.capacity()));
+                Cow::Borrowed(self.converted.get_or_init(Box::default).forms[slot].get_or_init(|| properties))
             }
             properties => properties,
         }
+    }
+
+    /// Gives the message other properties for one queue. They are in memory only.
+    pub(crate) fn amend(&self, queue: QueueIndex, properties: Bytes) {
+        let mut amended = self.converted.get_or_init(Box::default).amended.borrow_mut();
+        let replaced: u64 =
+            amended.extract_if(.., |(of, _)| *of == queue).map(|(_, old)| converted_bytes(old.len())).sum();
+        self.memory.set(self.memory.get() + converted_bytes(properties.len()) - replaced);
+        amended.push((queue, properties));
+    }
+
+    /// What [`Held::amend`] was given for this queue.
+    #[inline]
+    pub(crate) fn amended(&self, queue: QueueIndex) -> Option<Bytes> {
+        let amended = self.converted.get()?.amended.borrow();
+        amended.iter().find(|(of, _)| *of == queue).map(|(_, properties)| properties.clone())
+    }
+
+    /// The message as this queue hands it on. An amended one is a copy for reading, without an account.
+    pub(crate) fn shown_by(self: &Rc<Self>, queue: QueueIndex) -> Rc<Self> {
+        let Some(properties) = self.amended(queue) else { return Rc::clone(self) };
+        let shown = Self::new(Message { properties, ..self.message.clone() }, &self.memory);
+        shown.place.set(self.place.get());
+        shown
     }
 
     /// `memory` counts the bytes that all messages alive take.
@@ -187,16 +220,19 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        let forms = self
-            .converted
-            .get()
-            .map_or(0, |forms| forms.iter().filter_map(OnceCell::get).map(converted_bytes).sum());
+        let forms = self.converted.get().map_or(0, |converted| {
+            let forms = converted.forms.iter().filter_map(OnceCell::get).map(Vec::capacity);
+            forms
+                .chain(converted.amended.borrow().iter().map(|(_, properties)| properties.len()))
+                .map(converted_bytes)
+                .sum()
+        });
         self.memory.set(self.memory.get().saturating_sub(memory_bytes(&self.message) + forms));
     }
 }
 
-const fn converted_bytes(properties: &Vec<u8>) -> u64 {
-    (properties.capacity() + size_of::<Converted>()) as u64
+const fn converted_bytes(properties_bytes: usize) -> u64 {
+    (properties_bytes + size_of::<Converted>()) as u64
 }
 
 fn memory_bytes(message: &Message) -> u64 {

@@ -139,6 +139,9 @@ impl Queue {
         consumer.spend_credit(entry.charge().cast_signed() + DELIVERY_OVERHEAD);
         let (serial, settled) = (consumer.serial, consumer.subscriber.settled);
         let mut delivery = entry.delivery(consumer.subscriber.client, self.index, 0);
+        if entry.redelivered {
+            delivery.held = entry.held.shown_by(self.index);
+        }
         delivery.consumer = consumer.subscriber.handle;
         delivery.returns = returns;
         delivery.failures = entry.returns;
@@ -176,7 +179,7 @@ impl Queue {
         named.used_at = turn.now.mono;
         let entry = named.pop(&mut self.ready)?;
         let (held, redelivered, returns) =
-            (Rc::clone(&entry.held), entry.redelivered, named.told_returns(&entry));
+            (entry.held.shown_by(self.index), entry.redelivered, named.told_returns(&entry));
         let failures = entry.returns;
         let number = self.send_off(turn, entry, 0, settled);
         turn.counters.delivered += 1;

@@ -89,7 +89,9 @@ impl Queue {
         let beyond = self.handed_out_order();
         let is_named = self.named().is_some();
         for level in self.levels() {
-            let returns = |entry: &Entry| entry.is_cold() && entry.returns == 0;
+            let index = self.index;
+            let returns =
+                |entry: &Entry| entry.is_cold() && entry.returns == 0 && entry.held.amended(index).is_none();
             let Some(list) = self.level_mut(level).sure("the queue has this level") else { continue };
             let first = if is_named { list.partition_point(|entry| entry.order <= beyond) } else { 0 };
             if !list.range(first..).any(returns) {

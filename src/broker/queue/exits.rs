@@ -115,7 +115,7 @@ impl Queue {
     /// Puts a copy on its way to the dead-letter exchange. False when the queue has no dead-letter exchange.
     pub fn dead_letter(&self, turn: &mut Turn<'_>, entry: &Entry, reason: DeathReason) -> bool {
         let Some(target) = self.dead_letter_target(turn.policy, &entry.held.message) else { return false };
-        let mut message = entry.held.message.clone();
+        let mut message = entry.held.shown_by(self.index).message.clone();
         let mut annotations = message.annotations.take().unwrap_or_default();
         if annotations.is_full() && reason != DeathReason::Rejected {
             // A way that long is a circle through more queues than are remembered.

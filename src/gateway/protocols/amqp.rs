@@ -1,7 +1,7 @@
 //! AMQP connections of both versions in the gateway: their frames, their deliveries, their replies.
 
-use super::interop;
 use super::versions::Amqp;
+use super::{containers, interop};
 use crate::amqp::rights::may_receive;
 use crate::amqp::{Context, Next};
 use crate::auth::Denied;
@@ -107,8 +107,7 @@ impl Gateway {
 
     /// Sends what is due; a connection whose reply has left goes on with its input.
     pub(crate) fn release_frames(&mut self, now: Now, id: ConnectionId) {
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
-        let Some(connection) = endpoint.protocol.as_amqp_mut() else { return };
+        let Some(connection) = self.connections.amqp_mut(id) else { return };
         let owed_too_much = connection.owes_too_much();
         match connection {
             Amqp::V091(connection) => connection.release_replies(&self.broker),
@@ -141,41 +140,33 @@ impl Gateway {
         let message = &delivery.held.message;
         if let Some(endpoint) = self.connections.get_mut(id)
             && let Some(connection) = endpoint.protocol.as_amqp_mut()
-            && !may_receive(connection.peer(), self.acl.as_ref(), message)
         {
-            let identity = endpoint.protocol.identity();
-            self.tally.denials.note(now.wall, Denied::Deliver, identity, &message.address);
-            let withheld = std::iter::once((delivery.queue, delivery.tag)).filter(|(_, tag)| *tag != 0);
-            self.broker.settle_deliveries(now, withheld, Settlement::Withhold);
-            self.give_back_credit(now, id, delivery);
-            return;
+            if !may_receive(connection.peer(), self.acl.as_ref(), message) {
+                self.tally.denials.note(
+                    now.wall,
+                    Denied::Deliver,
+                    connection.peer().identity(),
+                    &message.address,
+                );
+                return self.settle_unsent(now, id, delivery, Settlement::Withhold);
+            }
+            if !endpoint.ended && connection.deliver(delivery) {
+                endpoint.count_delivered();
+                self.tally.sent_amqp += 1;
+                self.trace_delivered(now, delivery);
+                return self.mark_dirty(now, id);
+            }
         }
-        let delivered = match self.connections.get_mut(id) {
-            Some(endpoint) if !endpoint.ended => match endpoint.protocol.as_amqp_mut() {
-                Some(connection) => {
-                    connection.deliver(delivery).then(|| endpoint.count_delivered()).is_some()
-                }
-                None => false,
-            },
-            _ => false,
-        };
-        if delivered {
-            self.tally.sent_amqp += 1;
-            self.trace_delivered(now, delivery);
-            self.mark_dirty(now, id);
-        } else if delivery.tag != 0 {
-            let back = std::iter::once((delivery.queue, delivery.tag));
-            self.broker.settle_deliveries(now, back, Settlement::Release);
-            self.give_back_credit(now, id, delivery);
-        }
+        self.settle_unsent(now, id, delivery, Settlement::Release);
     }
 
-    /// A delivery did not leave, so its client will not settle it: its channel may have another.
-    fn give_back_credit(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
-        if delivery.tag != 0
-            && let Some(endpoint) = self.connections.get_mut(id)
-            && let Some(connection) = endpoint.protocol.as_amqp_mut()
-        {
+    /// A delivery did not leave, so its client will not settle it: its consumer may have another.
+    fn settle_unsent(&mut self, now: Now, id: ConnectionId, delivery: &Delivery, settlement: Settlement) {
+        if delivery.tag == 0 {
+            return;
+        }
+        self.broker.settle_deliveries(now, std::iter::once((delivery.queue, delivery.tag)), settlement);
+        if let Some(connection) = self.connections.amqp_mut(id) {
             connection.give_back_credit(now, &mut self.broker, delivery.consumer);
             self.release_frames(now, id);
         }
@@ -188,7 +179,7 @@ impl Gateway {
 
     /// Some of the output has left: what waited for room may go on.
     pub(crate) fn sent_frames(&mut self, now: Now, id: ConnectionId) {
-        match self.connections.get_mut(id).and_then(|endpoint| endpoint.protocol.as_amqp_mut()) {
+        match self.connections.amqp_mut(id) {
             Some(Amqp::V091(connection)) => connection.sent(now, &mut self.broker),
             Some(Amqp::V10(connection)) => {
                 connection.sent(now);
@@ -244,14 +235,12 @@ impl Gateway {
             random: self.random.next(),
             verified: &verified,
             properties: interop::amqp091_properties,
+            annotated: containers::annotated,
             denials: &self.tally.denials,
         };
         let published = context.broker.published();
         let done = act(connection, &mut context);
-        let after = context.broker.published();
-        self.tally.count_received(Tally::AMQP, published, after);
-        if after != published {
-            endpoint.count_published(after - published);
+        if endpoint.count_published(&mut self.tally, Tally::AMQP, published, self.broker.published()) {
             self.trace_publisher(now, id);
         }
         Some(done)

@@ -14,9 +14,12 @@ use crate::amqp10::codec::{
 };
 use crate::amqp10::container::Container;
 use crate::amqp091::codec::{BasicProperties, FieldTable, FieldValue, ShortString, encode_properties};
-use crate::message::{self, Assurance, Message, PROPERTIES_AMQP10, SHARED_EXCHANGE, swap_separators};
+use crate::amqp091::with_headers;
+use crate::message::{
+    self, Assurance, Message, PROPERTIES_AMQP10, PROPERTIES_AMQP091, SHARED_EXCHANGE, swap_separators,
+};
 use crate::mqtt::codec::{self as mqtt, PropertyId, PropertyList};
-use crate::mqtt::topic::TopicName;
+use crate::topic::TopicName;
 
 /// Marks a payload of encoded 1.0 sections: `type` in 0-9-1, Content Type in MQTT.
 const ENCODED_TYPE: &str = "amqp-1.0";
@@ -33,6 +36,26 @@ pub(crate) fn amqp10_container(message: &Message) -> Cow<'_, [u8]> {
     let draft = amqp091_of(message)
         .map_or_else(|| from_mqtt5(mqtt5_of(message).unwrap_or_default()), |basic| from_amqp091(&basic));
     Cow::Owned(draft.into_stored(&message.body))
+}
+
+/// A message's properties with the annotations of `modified` in place of those of the same names. A message of 0-9-1
+/// gets them as headers; one of MQTT becomes a container, since its user properties have no types.
+pub(super) fn annotated(message: &Message, annotations: &[u8]) -> Vec<u8> {
+    let added = Reader::new(annotations).value().unwrap_or_default();
+    if let [PROPERTIES_AMQP091, basic @ ..] = &*message.properties {
+        return [&[PROPERTIES_AMQP091], &*with_headers(basic, table_of(added.entries()))].concat();
+    }
+    let stored = amqp10_container(message);
+    let container = Container::read(&stored).unwrap_or_default();
+    let mut merged = BTreeMap::new();
+    merged.extend(
+        container
+            .annotations
+            .entries()
+            .chain(added.entries())
+            .filter_map(|(key, value)| Some((key.as_str()?, value))),
+    );
+    Container { annotations: Encoded::fields(merged).value(), ..container }.to_stored().into()
 }
 
 /// A 1.0 message in the making.

@@ -23,7 +23,7 @@ use crate::amqp091::{dead_letter_headers, neutral};
 use crate::broker::MessageReader;
 use crate::message::{Assurance, Message, PROPERTIES_AMQP091, PROPERTIES_MQTT5, Value, swap_separators};
 use crate::mqtt::codec::{Properties, PropertyId, PropertyList};
-use crate::mqtt::topic::TopicName;
+use crate::topic::TopicName;
 
 /// How the broker reads messages of all protocols.
 pub(crate) const READER: MessageReader = MessageReader { header, property };

@@ -94,10 +94,7 @@ impl Gateway {
         };
         let published = context.broker.published();
         let done = act(connection, &mut context);
-        let after = context.broker.published();
-        self.tally.count_received(Tally::MQTT, published, after);
-        if after != published {
-            endpoint.count_published(after - published);
+        if endpoint.count_published(&mut self.tally, Tally::MQTT, published, self.broker.published()) {
             self.trace_publisher(now, id);
         }
         Some(done)

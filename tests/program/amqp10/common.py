@@ -1,7 +1,9 @@
 """What the AMQP 1.0 scripts share. Arguments of each: host, port, step, then what the step wants."""
 
+import queue
 import sys
 
+import paho.mqtt.client as mqtt
 import pika
 from proton import ProtonException
 from proton.reactor import LinkOption
@@ -20,6 +22,18 @@ def channel(**more):
     opened = pika.BlockingConnection(pika.ConnectionParameters(HOST, PORT, **more)).channel()
     opened.confirm_delivery()
     return opened
+
+
+def device(port, topic="nothing"):
+    """An MQTT 5 client that is subscribed; its messages are in `arrived`."""
+    client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=mqtt.MQTTv5)
+    client.arrived = queue.Queue()
+    client.on_message = client.on_subscribe = lambda _client, _data, what, *_: client.arrived.put(what)
+    client.connect(HOST, int(port))
+    client.subscribe(topic, 1)
+    client.loop_start()
+    client.arrived.get(timeout=30)
+    return client
 
 
 class Change(LinkOption):

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::daemon::Daemon;
+use crate::security::authority::Secured;
 use crate::tool::Tool;
 
 const HERE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program/amqp10");
@@ -97,6 +98,16 @@ fn messages_cross_between_all_three_protocols() {
     python(&daemon, "qpid.py", &["conversions", &daemon.mqtt().port().to_string()]);
     python(&daemon, "qpid.py", &["routing"]);
     python(&daemon, "qpid.py", &["requests"]);
+    python(&daemon, "qpid.py", &["annotations", &daemon.mqtt().port().to_string()]);
+    python(&daemon, "qpid.py", &["listed", &daemon.http().port().to_string()]);
+}
+
+#[test]
+fn a_client_logs_in_over_tls_with_its_certificate() {
+    let secured = Secured::started("amqp10-tls", "client_cert = 'required'", "");
+    secured.authority.issue("ann", "/CN=ann", "DNS:ann", "30");
+    let [ca, cert, key] = ["ca.pem", "ann.pem", "ann.key"].map(|file| secured.authority.text(file));
+    python(&secured.daemon, "qpid.py", &["over_tls", &secured.amqps.port().to_string(), &ca, &cert, &key]);
 }
 
 #[test]

@@ -1,15 +1,15 @@
 """Qpid Proton against the gateway, with pika and paho for the other protocols."""
 
-import queue
+import urllib.request
 import uuid
 
-import paho.mqtt.client as mqtt
 import pika
-from common import BODIES, HOST, PORT, Change, channel, connect, drain, refused, run
+from common import BODIES, HOST, PORT, Change, channel, connect, device, drain, refused, run
 from converse import Client
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
-from proton import Delivery, Message, symbol, ulong
+from proton import Delivery, Message, SSLDomain, symbol, ulong
+from proton.utils import BlockingConnection
 from wire import encode, make
 
 # Wide encodings, a decimal and a footer: nothing that an encoder would write again by itself.
@@ -70,20 +70,15 @@ def drain_backlog():
 
 
 def conversions(mqtt_port):
-    side, connection, arrived = channel(), connect(), queue.Queue()
+    side, connection = channel(), connect()
     side.queue_declare("seen")
     side.queue_bind("seen", "amq.topic", "a.#")
-    device = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=mqtt.MQTTv5)
-    device.on_message = device.on_subscribe = lambda _client, _data, what, *_: arrived.put(what)
-    device.connect(HOST, int(mqtt_port))
-    device.subscribe("a/b", 1)
-    device.loop_start()
-    arrived.get(timeout=30)
+    sensor = device(mqtt_port, "a/b")
     sender, receiver = connection.create_sender("/exchanges/amq.topic/a.b"), connection.create_receiver("/queues/seen", credit=0)
 
     def cross(body, **fields):
         sender.send(Message(body, **fields))
-        return *side.basic_get("seen", auto_ack=True)[1:], arrived.get(timeout=30)
+        return *side.basic_get("seen", auto_ack=True)[1:], sensor.arrived.get(timeout=30)
 
     mark = uuid.UUID(int=7)
     basic, body, publish = cross(
@@ -105,13 +100,13 @@ def conversions(mqtt_port):
     assert (basic.type, basic.headers) == ("amqp-1.0", {"x-correlation-id": b"\xff"})
     assert publish.properties.ContentType == "message/vnd.rabbitmq.amqp"
     side.basic_publish("", "seen", body, basic)
-    device.publish("a/c", publish.payload, 1, properties=publish.properties).wait_for_publish(30)
+    sensor.publish("a/c", publish.payload, 1, properties=publish.properties).wait_for_publish(30)
     assert [message.body for message in drain(connection, receiver, 5)] == [{"k": [1]}] * 2
 
     given = Properties(PacketTypes.PUBLISH)
     given.ContentType, given.ResponseTopic, given.CorrelationData = "a/b", "r/s", mark.urn.encode()
     given.MessageExpiryInterval, given.UserProperty = 60, [("k", "first"), ("k", "last"), ("x-exchange", "forged"), ("x-k", "v")]
-    device.publish("a/c.d", b"m", 1, properties=given).wait_for_publish(30)
+    sensor.publish("a/c.d", b"m", 1, properties=given).wait_for_publish(30)
     got = receiver.receive()
     assert (bytes(got.body), got.durable, got.ttl, got.content_type, got.correlation_id) == (b"m", True, 60, "a/b", mark)
     assert (got.reply_to, got.properties) == ("/exchanges/amq.topic/r.s", {"k": "first"})
@@ -131,6 +126,62 @@ def routing():
         sender.send(Message("m", address="/exchanges/hash", id=key))
         side.basic_publish("hash", "", "m", pika.BasicProperties(message_id=key))
         assert {side.queue_purge(name).method.message_count for name in "ab"} == {0, 2}
+
+
+def annotations(mqtt_port):
+    """A message of each protocol is modified three times, the last time to its death; another queue sees nothing of it."""
+    declare()
+    side, connection = channel(), connect()
+    side.queue_declare("other")
+    for name in ("work", "other"):
+        side.queue_bind(name, "amq.topic", "job")
+    receiver, grave = (connection.create_receiver(f"/queues/{name}", credit=0) for name in ("work", "dead"))
+    given = Properties(PacketTypes.PUBLISH)
+    given.UserProperty = [("x-own", "kept"), ("x-try", "none")]
+    own = {symbol(name): value for name, value in given.UserProperty}
+    connection.create_sender("/exchanges/amq.topic/job").send(Message(b"m", annotations=own))
+    side.basic_publish("amq.topic", "job", "m", pika.BasicProperties(headers=own))
+    device(mqtt_port).publish("job", "m", 1, properties=given).wait_for_publish(30)
+    for _ in range(3):
+        for count, expected in enumerate(["none", 1, 2]):
+            message = receiver.receive()
+            assert (message.delivery_count, message.annotations["x-try"]) == (count, expected)
+            state = receiver.fetcher.unsettled[0].local
+            state.failed, state.undeliverable = True, count == 2
+            state.annotations = {symbol("x-try"): count + 1, symbol(f"x-at-{count}"): True}
+            receiver.settle(Delivery.MODIFIED)
+            # Proton would send the next credit ahead of the outcome.
+            connection.create_sender(None).close()
+        assert side.basic_get("other", auto_ack=True)[1].headers == own
+    merged = {"x-own": "kept", "x-try": 3, "x-at-0": True, "x-at-1": True, "x-at-2": True, "x-last-death-reason": "rejected"}
+    for seen in [side.basic_get("dead", auto_ack=True)[1].headers, grave.receive().annotations, grave.receive().annotations]:
+        assert {name: seen[name] for name in merged} == merged
+
+
+def over_tls(port, ca, cert, key):
+    """By SASL EXTERNAL and without SASL the client is the user of its certificate."""
+    declare()
+    domain = SSLDomain(SSLDomain.MODE_CLIENT)
+    domain.set_trusted_ca_db(ca)
+    domain.set_peer_authentication(SSLDomain.VERIFY_PEER)
+    refused("", BlockingConnection, f"amqps://{HOST}:{port}", ssl_domain=domain, timeout=30)
+    domain.set_credentials(cert, key, None)
+    for login in ({"allowed_mechs": "EXTERNAL"}, {"sasl_enabled": False}):
+        connection = BlockingConnection(f"amqps://{HOST}:{port}", ssl_domain=domain, timeout=30, **login)
+        sender = connection.create_sender("/queues/work")
+        for user, outcome in [(b"bob", Delivery.REJECTED), (b"ann", Delivery.ACCEPTED)]:
+            assert sender.send(Message("x" * 300_000, user_id=user), error_states=[]).remote_state == outcome
+        assert [len(message.body) for message in drain(connection, connection.create_receiver("/queues/work", credit=0), 5)] == [300_000]
+        connection.close()
+
+
+def listed(http_port):
+    clients = channel(), connect()
+    with urllib.request.urlopen(f"http://{HOST}:{http_port}/api/v1/clients") as response:
+        text = response.read().decode()
+    assert "AMQP 1.0" in text and "AMQP 0-9-1" in text, text
+    for client in clients:
+        client.close()
 
 
 def capable(capability):

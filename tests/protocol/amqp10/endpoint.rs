@@ -300,3 +300,74 @@ fn damaged_conversations_get_well_formed_answers_and_leave_nothing_in_flight() {
         assert!(bench.gateway.broker().queue_status().all(|queue| queue.in_flight == 0));
     }
 }
+
+fn settle(first: u32, last: u32, state: DeliveryState<'_>) -> Vec<u8> {
+    frame(&Disposition { role: Role::Receiver, first, last: Some(last), settled: true, state: Some(state) })
+}
+
+#[test]
+fn annotations_of_modified_are_checked_bounded_and_end_with_their_message() {
+    let modify = |id, key, bytes| {
+        let fields = Encoded::fields([(key, Value::Binary(&vec![0; bytes]))]);
+        settle(
+            id,
+            id,
+            DeliveryState::Modified(Modified { message_annotations: fields.value(), ..Modified::default() }),
+        )
+    };
+    for (key, refusal) in [("x-b", "detach amqp:resource-limit-exceeded"), ("b", "detach amqp:invalid-field")]
+    {
+        let mut bench = Bench::sending();
+        bench.publish(0, 1, b"m");
+        bench.say(&[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 9)].concat());
+        for id in 1..4 {
+            assert_eq!(bench.say(&modify(id, "x-a", 9000)), ["transfer"]);
+            assert!((9000..11_000).contains(&bench.gateway.broker().status().memory_bytes));
+        }
+        assert_eq!(bench.say(&modify(4, key, 9000)), [refusal]);
+        assert_eq!(
+            bench.say(&[attach("r", 2, Role::Receiver, "/queues/q"), credit(2, 1)].concat()),
+            ["attach", "transfer"]
+        );
+        bench.say(&settle(5, 5, DeliveryState::Accepted));
+        bench.persist();
+        assert_eq!(bench.gateway.broker().status().memory_bytes, 0);
+    }
+}
+
+#[test]
+fn a_message_above_the_receivers_size_detaches_it_and_stays_in_the_queue() {
+    let mut bench = Bench::sending();
+    for bytes in [10, 1000, 10] {
+        bench.publish(0, 1, &vec![0; bytes]);
+    }
+    let source = Encoded::of(&Source { address: Some("/queues/q"), ..Source::default() });
+    bench.say(&frame(&Attach {
+        handle: 1,
+        role: Role::Receiver,
+        source: source.value(),
+        max_message_size: Some(500),
+        ..Attach::default()
+    }));
+    assert_eq!(bench.say(&credit(1, u32::MAX)), ["transfer", "detach amqp:link:message-size-exceeded"]);
+    assert!(bench.gateway.broker().queue_status().map(|queue| queue.ready).eq([3]));
+}
+
+#[test]
+fn frames_that_cross_the_end_of_their_link_or_session_change_nothing() {
+    let detach = frame(&Detach { handle: 1, closed: true, error: None });
+    let stolen = attach("r", 2, Role::Receiver, "/queues/q");
+    let reused = [detach.clone(), attach("t", 1, Role::Sender, "/queues/q")].concat();
+    for (ending, first_answer, late) in [
+        (stolen, "detach amqp:link:stolen", [credit(1, 5), detach.clone()].concat()),
+        (reused, "detach", Vec::new()),
+        (credit(77, 1), "end amqp:session:unattached-handle", [detach, frame(&End::default())].concat()),
+    ] {
+        let mut bench = Bench::sending();
+        bench.publish(0, 2, b"m");
+        bench.say(&[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 2)].concat());
+        assert_eq!(bench.say(&ending)[0], first_answer);
+        assert_eq!(bench.say(&[settle(0, 9, DeliveryState::Accepted), late].concat()), NOTHING);
+        assert!(bench.gateway.broker().queue_status().map(|queue| queue.ready).eq([2]));
+    }
+}
