@@ -11,6 +11,7 @@ use super::sender::Sender;
 use super::sources::Sources;
 use super::status::{State, Watch};
 use crate::config::uplink::{Drain, Uplink};
+use crate::invariant::Sure;
 use crate::time::Mono;
 use crate::units::show_duration;
 
@@ -134,7 +135,7 @@ impl Machine {
             (self.reported_drops, self.report_not_before) = (drops, now + REPORT_INTERVAL);
             self.memo.report_losses(turn);
         }
-        let connection = self.line.ready().expect("the caller looked");
+        let Some(connection) = self.line.ready().sure("the caller looked") else { return };
         self.sender.send(turn, connection);
         // A link answers at once for a message that it cannot encode.
         let has_answers = !connection.wire.events.is_empty();

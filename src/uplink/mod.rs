@@ -34,6 +34,7 @@ use crate::broker::{self, Broker, Delivery, QueueBounds, Settlement, SpoolIndex,
 use crate::config::uplink::{Uplink, Url};
 use crate::config::{Config, Overflow};
 use crate::documents::UplinkStatus;
+use crate::invariant::Sure;
 use crate::message::{Message, Value};
 use crate::output::OutputBuffer;
 use crate::random::Random;
@@ -197,7 +198,9 @@ impl Uplinks {
         let dial = if is_mistaken { Dial(self.shared.last_number) } else { dial };
         let Some(entry) = self.entries.values_mut().find(|entry| entry.has(dial)) else { return };
         let (machine, turn) = &mut entry.lend(context, &mut self.shared);
-        let connection = machine.line.connection.as_mut().expect("it was found by its connection");
+        let Some(connection) = machine.line.connection.as_mut().sure("it was found by its connection") else {
+            return;
+        };
         match event {
             DialEvent::Reached(step) => {
                 connection.reach(turn.now.mono, step);

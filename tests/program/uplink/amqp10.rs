@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 
 use super::far_ends::{RabbitMq, Sibling};
 use super::schedules::{FarEnd, run_schedules};
-use super::{QUICK, cloud, drain, sense, verb, wait_until};
+use super::{QUICK, bodies, cloud, drain, sense, verb, wait_until};
 use crate::daemon::{Daemon, free_address};
+use crate::security::authority::Secured;
 use crate::tool::{Tool, messages, publish, subscribe};
 
 const AMQP10: &str = "protocol = 'amqp10'\n";
@@ -132,4 +133,18 @@ fn a_device_signs_with_its_decoded_key_and_a_wrong_key_is_named() {
     azure.model.wait_for("/devices/pump/messages/events 7");
     let wrong = Daemon::started("uplink-device", &table.replace("c2VjcmV0", "d3Jvbmch"));
     assert!(verb(&wrong, "uplink test cloud").unwrap_err().contains("the token was refused with 401"));
+}
+
+#[test]
+fn a_certificate_logs_in_over_tls_and_a_bare_address_is_a_queue() {
+    let far = Secured::started("uplink-amqp10-tls", "client_cert = 'required'", "");
+    far.authority.issue("edge", "/CN=edge", "DNS:edge", "30");
+    cloud(&far.daemon, far.daemon.amqp(), &["bind", "inbox", "unused", "{}"]);
+    let [ca, cert, key] = ["ca.pem", "edge.pem", "edge.key"].map(|file| far.authority.text(file));
+    let tls = format!("[tls.own]\nca = '{ca}'\ncert = '{cert}'\nkey = '{key}'");
+    let uplink = format!("[uplink.cloud]\nurl = 'amqps://{}'\ntls = 'own'\naddress = 'inbox'", far.amqps);
+    let edge = Daemon::started("uplink-amqp10-edge", &format!("{tls}\n{uplink}\n{AMQP10}{QUICK}"));
+    sense(&edge, "sensors/a", 0..3);
+    wait_until(&edge, |uplink| uplink["confirmed"] == 3);
+    assert_eq!(bodies(&drain(&edge, far.daemon.amqp(), "inbox")), ["0", "1", "2"]);
 }

@@ -1,5 +1,6 @@
 //! Uplinks and bridges of the built program against real far ends. Their rules are shown in `tests/sim/uplink`.
 
+mod activemq;
 mod amqp10;
 mod far_ends;
 mod operator;

@@ -119,6 +119,7 @@ fn only_accepted_confirms() {
         (modified(true), "parked"),
         (rejected("com.microsoft:server-busy"), "again Some(4s)"),
         (rejected(condition::RESOURCE_LIMIT_EXCEEDED), "again None"),
+        (rejected("failed"), "again None"),
         (rejected(condition::DECODE_ERROR), "parked"),
         (rejected(condition::NOT_FOUND), "Err(Denied)"),
     ] {
@@ -148,4 +149,19 @@ fn a_redirect_keeps_tls() {
     let error = error("amqp:connection:redirect").map(|error| Error { info: info.value(), ..error });
     let url = Url::parse("amqps://rule:key@other.example:99/q").unwrap();
     assert_eq!(Line::ready().say(&[frame(&Close { error })]), Err(FailureKind::Redirect(url.into())));
+}
+
+#[test]
+fn each_connection_has_a_container_id_of_its_own() {
+    let uplink = Uplink { has_certificate: true, ..Uplink::default() };
+    // This far end has no SASL layer, so `open` is sent at once.
+    let url = Url::parse("amqps://example.azure-devices.net").unwrap();
+    let setup =
+        LinkSetup { uplink: &uplink, url: &url, gateway_id: "g", message_bytes_max: 9, is_probe: false };
+    let [first, second] = [START, after(1)].map(|now| {
+        let mut wire = Wire::default();
+        Amqp10Link::new(setup, |message| message.properties[..].into()).open(now, &mut wire);
+        waiting(&wire.output)
+    });
+    assert!(summary(&first) == ["open"] && first != second);
 }

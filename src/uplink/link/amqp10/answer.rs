@@ -15,13 +15,15 @@ const DENIALS: [&str; 4] = [
 ];
 
 /// The same message may be accepted later.
-const DELAYS: [&str; 7] = [
+const DELAYS: [&str; 8] = [
     condition::RESOURCE_LIMIT_EXCEEDED,
     condition::INTERNAL_ERROR,
     SERVER_BUSY,
     "com.microsoft:timeout",
     "com.microsoft:operation-cancelled",
     "com.microsoft:device-container-throttled",
+    // ActiveMQ, for an exception in the broker such as a failing store.
+    "failed",
     // RabbitMQ 4.0 rejects without an error when a queue is full.
     "",
 ];

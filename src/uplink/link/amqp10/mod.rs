@@ -145,6 +145,7 @@ impl Amqp10Link {
                 let idle_ms = open.idle_time_out_ms.filter(|ms| *ms > 0);
                 self.heartbeat =
                     idle_ms.map(|ms| Duration::from_millis(u64::from(ms / 2)).max(HEARTBEAT_MIN));
+                self.session.names_queues = self.plan.far_end == FarEnd::Broker;
                 Session::begin(wire);
             }
             (State::Opening, Performative::Begin(begin)) => {
@@ -207,8 +208,10 @@ impl Amqp10Link {
             ("version", Value::string(env!("CARGO_PKG_VERSION"))),
         ]);
         let (hostname, desired) = (self.plan.hostname(), Encoded::symbols(&["ANONYMOUS-RELAY"]));
+        // ActiveMQ admits one connection for a name, and a probe or a half-open predecessor may be there too.
+        let container_id = format!("{}.{:x}", self.plan.container_id, self.opened_at.0);
         let open = Open {
-            container_id: Some(&self.plan.container_id),
+            container_id: Some(&container_id),
             hostname: Some(&hostname),
             max_frame_size: Some(FRAME_BYTES_MAX),
             idle_time_out_ms: self.idle_time_out.and_then(|time| u32::try_from(time.as_millis()).ok()),

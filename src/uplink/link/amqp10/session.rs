@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use crate::amqp10::codec::{
-    Attach, Begin, Detach, Encoded, FRAME_BYTES_MIN, Field, Flow, Role, Source, Target, Transfer, put_frame,
-    put_transfer_head, settle_mode, window_left,
+    Attach, Begin, Detach, Encoded, FRAME_BYTES_MIN, Field, Flow, Role, Source, Target, Transfer, Value,
+    put_frame, put_transfer_head, settle_mode, window_left,
 };
 use crate::uplink::link::{Failure, Wire};
 
@@ -68,6 +68,8 @@ struct Unsent {
 pub(super) struct Session {
     /// The largest frame that the far end accepts.
     pub frame_bytes_max: usize,
+    /// A bare address is said to be a queue. Artemis would make a topic of it, which accepts and keeps nothing.
+    pub names_queues: bool,
     next_incoming_id: u32,
     next_outgoing_id: u32,
     remote_incoming: u32,
@@ -106,8 +108,12 @@ impl Session {
         link.name = format!("{own}-{}", self.attaches);
         let sends = purpose.role() == Role::Sender;
         let (source, target) = if sends { (Some(own), remote) } else { (remote, Some(own)) };
-        let source = Encoded::of(&Source { address: source, ..Source::default() });
-        let target = Encoded::of(&Target { address: target, ..Target::default() });
+        let is_queue = self.names_queues
+            && remote.is_some_and(|address| !address.starts_with('/') && !address.contains(':'));
+        let kind = |is_remote: bool| if is_queue && is_remote { Value::symbol("queue") } else { Value::Null };
+        let source =
+            Encoded::of(&Source { address: source, capabilities: kind(!sends), ..Source::default() });
+        let target = Encoded::of(&Target { address: target, capabilities: kind(sends), ..Target::default() });
         let attach = Attach {
             name: &link.name,
             handle: purpose as u32,
