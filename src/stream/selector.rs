@@ -69,7 +69,9 @@ impl Selector {
         }
     }
 
-    pub(super) fn into_condition(self) -> Option<Condition> {
+    /// `None` when every reading is wanted.
+    #[must_use]
+    pub fn into_condition(self) -> Option<Condition> {
         (!self.parts.is_empty()).then(|| Condition::of(Node::All(self.parts), self.places.0))
     }
 }

@@ -194,6 +194,10 @@ impl Parser<'_> {
     }
 
     fn membership(&mut self, left: &Operand) -> Result<Test, String> {
+        // It is copied for each choice.
+        if matches!(left, Operand::Arithmetic(..) | Operand::Text(_)) {
+            return Err("expected the name of a field before IN".into());
+        }
         self.require("(")?;
         let mut test = Test::equal(left, &self.value()?);
         while self.takes(",") {
@@ -345,7 +349,7 @@ mod tests {
     #[test]
     fn mistakes_are_refused() {
         let (deep, long) = (format!("{}on", "NOT ".repeat(40)), ["on"; 101].join(" OR "));
-        for text in "; n =; (n; 'a; n n; n NOT; n IS 1; s LIKE n; s LIKE '!' ESCAPE '!'; (n = 1) + 1; 1x; §"
+        for text in "; n =; (n; 'a; n n; n NOT; n IS 1; s LIKE n; s LIKE '!' ESCAPE '!'; (n = 1) + 1; 1x; §; n + 1 IN (8)"
             .split(';')
             .chain([&*deep, &*long])
         {

@@ -33,6 +33,7 @@ mod plan;
 mod queues;
 mod retained;
 mod series;
+mod streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod trace;

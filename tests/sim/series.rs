@@ -8,7 +8,8 @@ use gatewayd::config::Config;
 use gatewayd::gateway::{Gateway, LogState, SeriesRequest, reconcile_series, series_options};
 use gatewayd::ingest::Collector;
 use gatewayd::ingest::route::{Durability, Filter, Route};
-use gatewayd::series::{Bucket, FlushTo, Item, Query, SeriesStore, Sink, Start, run};
+use gatewayd::series::{Bucket, FlushTo, Item, Query, SeriesStore, Sink, Start, StreamPage, run};
+use gatewayd::stream::PageRequest;
 use gatewayd::time::Now;
 
 use crate::disk::SimDisk;
@@ -24,7 +25,7 @@ pub const COLLECTION: &str = "readings";
 /// The open store, and where a flush is.
 #[derive(Debug)]
 pub struct Series {
-    store: SeriesStore,
+    pub store: SeriesStore,
     collector: Collector,
     flush: Option<(Option<i64>, Vec<FlushTo>)>,
     correct: Option<i64>,
@@ -35,7 +36,7 @@ pub struct Series {
 }
 
 /// Settings with the one route.
-fn config() -> Config {
+pub fn config() -> Config {
     let mut config = Config::default();
     config.storage.reserve_free = 0;
     config.routes = vec![Route {
@@ -123,6 +124,13 @@ impl Series {
         }
         self.failing = !self.store.is_open();
         true
+    }
+
+    /// A page for a stream's reader; `None` when the disk fails.
+    pub fn read_stream(&mut self, request: &PageRequest) -> Option<StreamPage> {
+        let page = self.store.read_stream(&request.query, request.start).ok();
+        self.failing |= !self.store.is_open();
+        page
     }
 
     /// Readings wait to be flushed.
