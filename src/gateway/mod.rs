@@ -158,7 +158,7 @@ impl Gateway {
         now: Now,
     ) -> Self {
         broker.read_messages_with(protocols::interop::READER);
-        let readings = Readings::recovered(&broker);
+        let readings = Readings::recovered(&broker, &policy);
         broker.consume_readings(now, Service::Collections);
         let mut gateway = Self {
             uplinks: Uplinks::new(policy.id.clone(), uplinks::PROTOCOLS, !seed),

@@ -194,7 +194,7 @@ impl Machine {
         }
         let series = if plan.ingest {
             let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes: quota };
-            let series = Series::open(disk, &mut broker, log, (now, found.boot, seed), plan.mistake);
+            let series = Series::open(disk, &mut broker, log, (now, found.boot, seed), plan);
             Some(series.map_err(
                 |(damaged, why)| {
                     if damaged { StartError::Damaged(why) } else { StartError::Disk(why) }
@@ -214,7 +214,7 @@ impl Machine {
             },
             memory_max: 128 << 20,
             id: "sim".into(),
-            keep_intervals: BTreeMap::new(),
+            keep_intervals: GatewayPolicy::new(&crate::series::config(plan), String::new()).keep_intervals,
         };
         Ok((store, series, Gateway::new(policy, None, None, broker, summary, seed, now), summary))
     }

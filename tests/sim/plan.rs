@@ -87,6 +87,8 @@ pub struct Plan {
     pub inflight_max: u16,
     /// Some topics are those of readings.
     pub ingest: bool,
+    /// Only readings of two levels are waited for; the others have a route with an interval.
+    pub has_interval: bool,
     pub retained: bool,
     pub wills: bool,
     pub wipes: bool,
@@ -176,6 +178,7 @@ impl Plan {
             },
             inflight_max,
             ingest: random.below(2) == 0,
+            has_interval: false,
             retained: random.below(2) == 0,
             wills: random.below(2) == 0,
             wipes: random.below(2) == 0,

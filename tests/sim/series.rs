@@ -16,6 +16,7 @@ use crate::disk::SimDisk;
 use crate::mistakes::Mistake;
 use crate::model::{Check, MessageNumber, Model, is_match};
 use crate::payload;
+use crate::plan::Plan;
 use crate::queues::Exchange;
 
 /// What becomes a reading.
@@ -35,8 +36,8 @@ pub struct Series {
     mistake: Option<Mistake>,
 }
 
-/// Settings with the one route.
-pub fn config() -> Config {
+/// Settings with the plan's routes.
+pub fn config(plan: &Plan) -> Config {
     let mut config = Config::default();
     config.storage.reserve_free = 0;
     config.routes = vec![Route {
@@ -47,6 +48,11 @@ pub fn config() -> Config {
         durability: Durability::Ack,
         ..Route::default()
     }];
+    if plan.has_interval {
+        let filters = vec![Filter::parse("a/+").expect("the filter is valid")];
+        config.routes.push(Route { filters, ..config.routes[0].clone() });
+        config.routes[0].durability = Durability::Every(std::time::Duration::from_secs(1));
+    }
     config
 }
 
@@ -57,9 +63,9 @@ impl Series {
         broker: &mut Broker,
         log: LogState,
         (now, boot, seed): (Now, u32, u64),
-        mistake: Option<Mistake>,
+        plan: &Plan,
     ) -> Result<Self, (bool, String)> {
-        let config = config();
+        let (config, mistake) = (config(plan), plan.mistake);
         let start = Start {
             number: boot,
             system_boot: boot,

@@ -218,12 +218,24 @@ impl Broker {
     /// After a start: what `series.redb` holds of a collection, all rows up to `key`, is not stored again.
     pub fn settle_stored(&mut self, now: Now, name: &str, key: RowKey) {
         let Some(index) = self.queues.collections.get(name).copied() else { return };
-        let Some(queue) = self.queues.live(index) else { return };
+        let Some(queue) = self.queues.live_mut(index) else { return };
+        if let Some(collection) = queue.role.collection_mut() {
+            collection.stored_key = key;
+        }
         let stored = queue.ready.iter().take_while(|entry| entry.held.place.get().key <= key).count();
         if let Some(last) = (stored as u64).checked_sub(1) {
             let through = queue.oldest_sequence() + last;
             self.settle_readings(now, index, through);
         }
+    }
+
+    /// After a start: true when a bound may have dropped readings between the stored ones and those in the row log.
+    #[must_use]
+    pub fn dropped_since_flush(&self, index: QueueIndex) -> bool {
+        let Some(queue) = self.queue(index) else { return false };
+        let stored_key = queue.collection().map_or(RowKey(0), |collection| collection.stored_key);
+        self.loss_receipts()
+            .any(|receipt| [&*queue.name, "*"].contains(&&*receipt.queue) && receipt.last_key > stored_key)
     }
 
     fn create_collection(&mut self, now: Now, plan: &CollectionPlan) -> QueueIndex {

@@ -17,7 +17,7 @@ use crate::broker::turn::Turn;
 use crate::broker::turn::agenda::{Agenda, Dead, Origin};
 use crate::broker::turn::event::Event;
 use crate::broker::turn::receipt::Run;
-use crate::ids::BatchNumber;
+use crate::ids::{BatchNumber, RowKey};
 use crate::message::{Death, DeathReason, Message, SHARED_EXCHANGE};
 use crate::time::Mono;
 
@@ -62,10 +62,15 @@ impl Queue {
     /// Counts a message that left the queue undelivered, and keeps the receipt.
     pub fn lose(&mut self, turn: &mut Turn<'_>, entry: &Entry, reason: LossReason) {
         turn.trace(TraceStep::Dropped, &self.name, &entry.held, reason.name());
+        let mut key = entry.held.key();
         if self.kind() == QueueKind::Collection {
             self.record_batch = turn.ledger.open_batch();
+            if entry.held.stage.get() == Stage::Pending {
+                // A start compares it with the last flush.
+                key = RowKey::new(self.record_batch, 0);
+            }
         }
-        self.count_lost(turn, reason, Run::of(&entry.held.message, entry.held.key()));
+        self.count_lost(turn, reason, Run::of(&entry.held.message, key));
         self.abandon(turn, entry);
     }
 

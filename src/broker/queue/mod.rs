@@ -53,6 +53,8 @@ pub(crate) struct Collection {
     pub popped: u64,
     /// Sequence of the first reading that was not handed over yet.
     pub handed: u64,
+    /// The newest row that `series.redb` held at the start.
+    pub stored_key: RowKey,
 }
 
 // These borrow the role alone, so the caller may use the queue's other fields meanwhile.

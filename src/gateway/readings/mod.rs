@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Gateway;
+use super::{Gateway, GatewayPolicy};
 use crate::broker::{Broker, Delivery, LossReason, QueueIndex};
 use crate::ingest::Taken;
 use crate::series::{Cause, EstimatedBy, FlushTo, Removal};
@@ -93,6 +93,9 @@ pub(super) struct Readings {
     estimates: bool,
     /// For each collection the sequences below which readings were in the row log at the start.
     recovered: BTreeMap<QueueIndex, u64>,
+    /// Collections whose row log may lack readings in between. A replay would shift their stream offsets to ones that
+    /// readers have seen, so it gives new ones.
+    renumbered: BTreeSet<QueueIndex>,
     /// Why the series store does not store, if it does not.
     pub failing: Option<String>,
 }
@@ -110,10 +113,13 @@ impl Readings {
     }
 
     /// At the start: what the broker's collections hold now was in the row log.
-    pub fn recovered(broker: &Broker) -> Self {
+    pub fn recovered(broker: &Broker, policy: &GatewayPolicy) -> Self {
         let end = |index| broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
         let recovered = broker.collections().map(|(index, _)| (index, end(index))).collect();
-        Self { recovered, ..Self::default() }
+        let with_holes = broker.collections().filter(|(index, name)| {
+            policy.keep_intervals.contains_key(*name) || broker.dropped_since_flush(*index)
+        });
+        Self { recovered, renumbered: with_holes.map(|(index, _)| index).collect(), ..Self::default() }
     }
 
     /// The row log was written anew. A flush under way notes keys that its rows do not have any more, so it settles
@@ -264,11 +270,11 @@ impl Gateway {
         self.readings.delivered.push(SeriesRequest::Take(Taken {
             collection,
             sequence: delivery.tag,
+            tag: None,
             topic: message.address.clone(),
             received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
             estimated,
-            replayed,
-            tag: None,
+            replayed: replayed && !self.readings.renumbered.contains(&index),
             payload: message.body.clone(),
         }));
     }

@@ -6,10 +6,8 @@ mod reader;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::catch_unwind;
-use std::time::Duration;
 
 use gatewayd::gateway::{DirectPublish, Output, Ticket};
-use gatewayd::ingest::route::{Durability, Filter, Route};
 use gatewayd::message::Assurance;
 use gatewayd::random::Random;
 use gatewayd::series::{Query, Rules, SeriesStore, StreamPage, StreamStart};
@@ -20,11 +18,11 @@ use reader::{Reader, Seen};
 use crate::disk::{Fault, SimDisk};
 use crate::machine::Machine;
 use crate::plan::Plan;
-use crate::series::{self, COLLECTION};
+use crate::series::COLLECTION;
 use crate::trace::{Trace, show};
 use crate::{number, payload};
 
-const TOPICS: [&str; 3] = ["a/x", "a/y", "a/z"];
+const TOPICS: [&str; 3] = ["a/x", "a/y", "a/z/late"];
 const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_791_700_000_000), wall_trusted: true };
 
 /// A gateway with its sensors and readers.
@@ -40,8 +38,6 @@ struct Site {
     requests: VecDeque<(ReaderId, PageRequest)>,
     /// A page that was read, of which the gateway does not know yet.
     answer: Option<(ReaderId, Option<StreamPage>)>,
-    /// No acknowledgement waits for the readings of the last topic.
-    has_interval: bool,
     published: u32,
     tickets: BTreeMap<Ticket, u32>,
     acknowledged: BTreeSet<u32>,
@@ -50,7 +46,7 @@ struct Site {
 impl Site {
     fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
-        let plan = Plan { ingest: true, ..Plan::of(&mut random, false) };
+        let plan = Plan { ingest: true, has_interval: seed % 4 == 3, ..Plan::of(&mut random, false) };
         let readers = (0..4).map(|at| Reader {
             is_version10: at % 2 == 0,
             credit: 1 << random.below(7),
@@ -67,7 +63,6 @@ impl Site {
             behind_ms: 0,
             requests: VecDeque::new(),
             answer: None,
-            has_interval: seed % 4 == 3,
             published: 0,
             tickets: BTreeMap::new(),
             acknowledged: BTreeSet::new(),
@@ -89,7 +84,7 @@ impl Site {
         };
         let ticket = self.machine.gateway.publish(self.now, publish).ok();
         let is_promised =
-            assurance != Assurance::AtMostOnce && !(self.has_interval && topic_of(number) == TOPICS[2]);
+            assurance != Assurance::AtMostOnce && !(self.plan.has_interval && topic_of(number) == TOPICS[2]);
         self.tickets.extend(ticket.filter(|_| is_promised).zip(Some(number)));
     }
 
@@ -173,14 +168,6 @@ impl Site {
             Machine::start(disk, &self.plan, &self.plan.policy, self.random.next(), self.now).unwrap();
         (self.requests, self.answer, self.tickets) = Default::default();
         self.readers.iter_mut().for_each(|reader| reader.link = None);
-        if self.has_interval {
-            let mut config = series::config();
-            let route =
-                |topic| Route { filters: vec![Filter::parse(topic).unwrap()], ..config.routes[0].clone() };
-            config.routes = TOPICS.map(route).into();
-            config.routes[2].durability = Durability::Every(Duration::from_secs(1));
-            self.machine.gateway.reconfigure(self.now, &config, (None, None), &[true]);
-        }
     }
 
     /// Stores and pages go on for a second, while no reader reads.
@@ -215,7 +202,7 @@ impl Site {
         self.catch_up();
         let lost: u64 = self.machine.gateway.broker().loss_receipts().map(|receipt| receipt.messages).sum();
         // Where the row log can have holes, unflushed readings get new offsets after a cut.
-        let may_repeat = lost > 0 || self.has_interval;
+        let may_repeat = lost > 0 || self.plan.has_interval;
         let (mut numbers, mut offsets) = (BTreeMap::new(), BTreeMap::new());
         for Seen { offset, number, follows_gap } in self.readers.iter().flat_map(|reader| &reader.seen) {
             assert_eq!(*numbers.entry(offset).or_insert(number), number, "offset {offset} was used again");
