@@ -67,6 +67,11 @@ impl Channel {
             None => Ok(()),
         };
         filtered.map_err(|why| invalid("x-stream-filter", &why))?;
+        selector.matches_unfiltered = match consume.arguments.find("x-stream-match-unfiltered") {
+            None => false,
+            Some(FieldValue::Boolean(matches)) => matches,
+            Some(_) => return Err(invalid("x-stream-match-unfiltered", "expected a boolean")),
+        };
         if let Some(sql) = consume.arguments.find("x-stream-sql") {
             selector
                 .sql(sql.as_text().unwrap_or_default(), context.now)

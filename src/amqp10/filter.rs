@@ -34,8 +34,10 @@ impl Filters {
                 start(value, now).map(|start| self.start = start).ok_or_else(|| START_FORMS.into())
             }
             (Some("rabbitmq:stream-filter"), _) => self.selector.any_of(value.multiple().map(Value::as_str)),
-            // Every reading has a topic, so none is without a filter value.
-            (Some("rabbitmq:stream-match-unfiltered"), _) => Ok(()),
+            (Some("rabbitmq:stream-match-unfiltered"), _) => value
+                .as_bool()
+                .map(|matches| self.selector.matches_unfiltered = matches)
+                .ok_or_else(|| "expected a boolean".into()),
             (_, Some(descriptor::SQL_FILTER)) => self.selector.sql(value.as_str().unwrap_or_default(), now),
             (_, Some(descriptor::PROPERTIES_FILTER)) => self.all_equal("properties", value),
             (_, Some(descriptor::APPLICATION_PROPERTIES_FILTER)) => {

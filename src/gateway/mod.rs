@@ -582,7 +582,7 @@ impl Gateway {
             self.withdraw(now, delivery);
             return;
         }
-        let properties = protocols::interop::mqtt5_properties;
+        let properties = protocols::interop::for_mqtt5(self.policy.timestamp_header);
         match connection.deliver(delivery, Delivering { now, broker: &self.broker, properties }) {
             Delivered::Sent => {}
             Delivered::NoTopic => return self.withdraw(now, delivery),

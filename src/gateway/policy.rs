@@ -18,6 +18,8 @@ pub struct GatewayPolicy {
     pub memory_max: u64,
     /// The gateway's own name, for `$SYS` and `status`.
     pub id: String,
+    /// Deliveries over AMQP 0-9-1 and MQTT 5 say when their message was received.
+    pub timestamp_header: bool,
     /// Within which a collection's readings are in the row log, where no acknowledgement waits for that.
     pub keep_intervals: BTreeMap<Box<str>, Duration>,
 }
@@ -39,6 +41,7 @@ impl GatewayPolicy {
             },
             memory_max: config.limits.memory_max,
             id,
+            timestamp_header: config.gateway.timestamp_header,
             keep_intervals: super::readings::collections::keep_intervals(config),
         }
     }

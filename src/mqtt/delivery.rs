@@ -68,12 +68,9 @@ impl Connection {
     fn deliver5(&mut self, delivery: &Delivery, publish: Publish<'_>, with: Delivering<'_>) -> Delivered {
         let message = &delivery.held.message;
         let Some(version5) = &mut self.version5 else { return Delivered::NoTopic };
-        let mut list = PropertyList::new();
-        if !message.properties.is_empty() {
-            list = PropertyList::from_encoded(
-                delivery.held.converted(PROPERTIES_MQTT5, with.properties).into_owned(),
-            );
-        }
+        let mut list = PropertyList::from_encoded(
+            delivery.held.converted(PROPERTIES_MQTT5, with.properties).into_owned(),
+        );
         if message.time_to_live_ms.is_some() {
             list.number(PropertyId::MessageExpiryInterval, seconds_left(with.now.mono, delivery.expires_at));
         }

@@ -10,7 +10,7 @@ mod sql;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use selector::Selector;
+pub use selector::{FILTER_VALUE, Selector};
 
 use crate::broker::{Broker, QueueIndex, QueueOptions, QueueSettings, ReadyOverflow};
 use crate::ids::ConnectionId;

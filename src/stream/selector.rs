@@ -5,6 +5,9 @@ use crate::message::swap_separators;
 use crate::series::condition::{Condition, Node, Operand, Operator, Pattern, Place};
 use crate::time::Now;
 
+/// The header in which a publisher gives a value for stream filters, and the tag that a reading keeps it as.
+pub const FILTER_VALUE: &str = "x-stream-filter-value";
+
 /// Filters and fields of property filters, of one reader.
 const PARTS_MAX: usize = 16;
 const VALUES_MAX: usize = 256;
@@ -12,27 +15,38 @@ const VALUES_MAX: usize = 256;
 /// Filters that must all hold. Each method answers what is wrong with its filter.
 #[derive(Debug, Default)]
 pub struct Selector {
+    /// The stream filter also takes readings that have no filter value.
+    pub matches_unfiltered: bool,
+    /// What the stream filter takes, and how many values it was given.
+    choices: Option<Vec<Node>>,
+    values: usize,
     parts: Vec<Node>,
     places: Places,
 }
 
 impl Selector {
-    /// A stream filter: one of the values is the reading's topic, its routing key, or one of its tags as `name=value`.
-    /// The store decides this for whole series, without reading their chunks.
+    /// A stream filter: one of the values is the reading's filter value, its topic, its routing key, or one of its tags as
+    /// `name=value`. The store decides this for whole series, without reading their chunks.
     pub fn any_of<'a>(&mut self, values: impl Iterator<Item = Option<&'a str>>) -> Result<(), String> {
-        let mut choices = Vec::new();
-        for (at, value) in values.enumerate() {
+        let choices = self.choices.get_or_insert_default();
+        for value in values {
+            self.values += 1;
             let value = value
-                .filter(|_| at < VALUES_MAX)
+                .filter(|_| self.values <= VALUES_MAX)
                 .ok_or_else(|| format!("expected a string, or up to {VALUES_MAX} strings"))?;
             let tag = value.split_once('=').map(|(name, text)| (Place::Tag(name.into()), text.into()));
-            for (place, text) in
-                [(Place::Topic, value.into()), (Place::Topic, swap_separators(value))].into_iter().chain(tag)
+            for (place, text) in [
+                (Place::Tag(FILTER_VALUE.into()), value.into()),
+                (Place::Topic, value.into()),
+                (Place::Topic, swap_separators(value)),
+            ]
+            .into_iter()
+            .chain(tag)
             {
                 choices.push(Node::Compare(self.places.at(place), Operator::Equal, Operand::Text(text)));
             }
         }
-        self.require(Node::Any(choices))
+        Ok(())
     }
 
     /// One field of a property filter, named as in SQL. A text may begin with `&p:` for a prefix or `&s:` for a suffix;
@@ -71,7 +85,15 @@ impl Selector {
 
     /// `None` when every reading is wanted.
     #[must_use]
-    pub fn into_condition(self) -> Option<Condition> {
+    pub fn into_condition(mut self) -> Option<Condition> {
+        if let Some(mut choices) = self.choices {
+            if self.matches_unfiltered {
+                // A tag that is missing is empty.
+                let value = self.places.at(Place::Tag(FILTER_VALUE.into()));
+                choices.push(Node::Compare(value, Operator::Equal, Operand::Text(String::new())));
+            }
+            self.parts.push(Node::Any(choices));
+        }
         (!self.parts.is_empty()).then(|| Condition::of(Node::All(self.parts), self.places.0))
     }
 }

@@ -150,7 +150,7 @@ impl Gateway {
                 );
                 return self.settle_unsent(now, id, delivery, Settlement::Withhold);
             }
-            if !endpoint.ended && connection.deliver(delivery) {
+            if !endpoint.ended && connection.deliver(delivery, self.policy.timestamp_header) {
                 endpoint.count_delivered();
                 self.tally.sent_amqp += 1;
                 self.trace_delivered(now, delivery);
@@ -234,7 +234,7 @@ impl Gateway {
             message_bytes_max: self.policy.message_bytes_max,
             random: self.random.next(),
             verified: &verified,
-            properties: interop::amqp091_properties,
+            properties: interop::for_amqp091(self.policy.timestamp_header),
             annotated: containers::annotated,
             denials: &self.tally.denials,
         };

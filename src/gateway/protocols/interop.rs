@@ -17,9 +17,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::containers;
+use crate::amqp::PropertiesOf;
 use crate::amqp10::container::Container;
 use crate::amqp091::codec::{BasicProperties, FieldTableBuilder, FieldValue, ShortString, encode_properties};
-use crate::amqp091::{dead_letter_headers, neutral};
+use crate::amqp091::{dead_letter_headers, neutral, with_number};
 use crate::broker::MessageReader;
 use crate::message::{Assurance, Message, PROPERTIES_AMQP091, PROPERTIES_MQTT5, Value, swap_separators};
 use crate::mqtt::codec::{Properties, PropertyId, PropertyList};
@@ -32,6 +33,8 @@ pub(crate) const READER: MessageReader = MessageReader { header, property };
 const CORRELATION_HEADER: &str = "x-correlation-id";
 /// Where the answer to a request of MQTT is published.
 const RESPONSE_HEADER: &str = "x-reply-to-topic";
+/// When the gateway received the message, by RabbitMQ's name for it.
+pub(super) const TIMESTAMP_HEADER: &str = "timestamp_in_ms";
 /// Names of AMQP's header fields have no more.
 pub(super) const HEADER_NAME_BYTES_MAX: usize = 128;
 
@@ -58,9 +61,37 @@ pub(crate) fn mqtt5_properties(message: &Message) -> Cow<'_, [u8]> {
     match message.properties.split_first() {
         Some((&PROPERTIES_MQTT5, properties)) => Cow::Borrowed(properties),
         Some((&PROPERTIES_AMQP091, properties)) => Cow::Owned(to_mqtt5(properties)),
-        _ => Container::read(&message.properties)
+        None => Cow::Borrowed(&[]),
+        Some(_) => Container::read(&message.properties)
             .map(|container| containers::to_mqtt5(&container, message).into())
             .unwrap_or_default(),
+    }
+}
+
+/// What makes the properties for consumers of 0-9-1, by `gateway.timestamp_header`. A publisher's own header stays.
+pub(crate) fn for_amqp091(timestamp_header: bool) -> PropertiesOf {
+    if !timestamp_header {
+        return amqp091_properties;
+    }
+    |message| match (amqp091_properties(message), header(message, TIMESTAMP_HEADER)) {
+        (properties, Some(_)) => properties,
+        (properties, None) => with_number(&properties, TIMESTAMP_HEADER, message.received_at.0.cast_signed())
+            .into_owned()
+            .into(),
+    }
+}
+
+/// The same for subscribers of MQTT 5.
+pub(crate) fn for_mqtt5(timestamp_header: bool) -> PropertiesOf {
+    if !timestamp_header {
+        return mqtt5_properties;
+    }
+    |message| {
+        let mut list = PropertyList::from_encoded(mqtt5_properties(message).into_owned());
+        if header(message, TIMESTAMP_HEADER).is_none() {
+            list.user_property(TIMESTAMP_HEADER, &message.received_at.0.to_string());
+        }
+        list.into_bytes().into()
     }
 }
 

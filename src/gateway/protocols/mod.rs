@@ -5,6 +5,6 @@ pub(super) mod containers;
 pub(super) mod interop;
 mod management;
 pub(super) mod mqtt;
-mod streams;
+pub(super) mod streams;
 mod values;
 pub(super) mod versions;

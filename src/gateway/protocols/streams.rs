@@ -1,11 +1,13 @@
 //! Stream readers in the gateway: pages on their way from the driver, and a reading as a message.
 
 use super::containers::Draft;
+use super::interop::{READER, TIMESTAMP_HEADER};
 use crate::amqp10::codec::{Encoded, Value};
 use crate::gateway::Gateway;
-use crate::message::{Assurance, Message};
+use crate::limits::SHARED_ADDRESS_BYTES_MAX;
+use crate::message::{self, Assurance, Message};
 use crate::series::{StreamPage, StreamReading};
-use crate::stream::{PageRequest, ReaderId};
+use crate::stream::{FILTER_VALUE, PageRequest, ReaderId};
 use crate::time::{Now, Wall};
 
 impl Gateway {
@@ -22,13 +24,25 @@ impl Gateway {
     }
 }
 
+/// The tag for a publisher's filter value, which is a short text.
+pub(crate) fn filter_tag(message: &Message) -> Option<(&'static str, Box<str>)> {
+    if message.properties.len() < FILTER_VALUE.len() {
+        return None;
+    }
+    let message::Value::Bytes(bytes) = (READER.header)(message, FILTER_VALUE)? else { return None };
+    let text = String::from_utf8(bytes.into())
+        .ok()
+        .filter(|text| (1..=SHARED_ADDRESS_BYTES_MAX).contains(&text.len()))?;
+    Some((FILTER_VALUE, text.into()))
+}
+
 /// It counts as published to amq.topic, so the rules about topics decide who may have it.
 fn message_of(reading: StreamReading, follows_gap: bool) -> Message {
     let mut draft = Draft::default();
     draft.properties.subject = Value::string(&reading.origin.topic);
     draft.properties.creation_time = Value::Timestamp(reading.time);
     draft.add("x-stream-offset", Encoded::of(&Value::Long(reading.offset.cast_signed())));
-    draft.add("timestamp_in_ms", Encoded::of(&Value::Long(reading.time)));
+    draft.add(TIMESTAMP_HEADER, Encoded::of(&Value::Long(reading.time)));
     if follows_gap {
         draft.add("x-opt-stream-gap", Encoded::of(&true));
     }

@@ -40,12 +40,13 @@ impl Amqp {
     }
 
     /// Sends a delivery with its properties in this version's form. False when its consumer is gone.
-    pub fn deliver(&mut self, delivery: &Delivery) -> bool {
+    pub fn deliver(&mut self, delivery: &Delivery, timestamp_header: bool) -> bool {
         let held = &delivery.held;
         match self {
-            Self::V091(connection) => {
-                connection.deliver(delivery, &held.converted(PROPERTIES_AMQP091, interop::amqp091_properties))
-            }
+            Self::V091(connection) => connection.deliver(
+                delivery,
+                &held.converted(PROPERTIES_AMQP091, interop::for_amqp091(timestamp_header)),
+            ),
             Self::V10(connection) => {
                 connection.deliver(delivery, &held.converted(PROPERTIES_AMQP10, containers::amqp10_container))
             }

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::protocols::streams::filter_tag;
 use super::{Gateway, GatewayPolicy};
 use crate::broker::{Broker, Delivery, LossReason, QueueIndex};
 use crate::ingest::Taken;
@@ -270,7 +271,7 @@ impl Gateway {
         self.readings.delivered.push(SeriesRequest::Take(Taken {
             collection,
             sequence: delivery.tag,
-            tag: None,
+            tag: filter_tag(message),
             topic: message.address.clone(),
             received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
             estimated,

@@ -140,3 +140,15 @@ fn a_collection_is_a_stream_in_both_versions() {
         python(&daemon, "streams.py", &[step]);
     }
 }
+
+#[test]
+fn filter_values_and_times_of_arrival_reach_every_protocol() {
+    let config = "[gateway]\ntimestamp_header = true\n[ingest.plant]\ntopics = ['plant/+line']";
+    let mut daemon = Daemon::started("amqp10-labels", config);
+    python(&daemon, "streams.py", &["label", &daemon.mqtt().port().to_string()]);
+    daemon.kill_and_restart();
+    python(&daemon, "streams.py", &["labelled"]);
+    daemon.terminate();
+    daemon.start_listening();
+    python(&daemon, "streams.py", &["labelled"]);
+}

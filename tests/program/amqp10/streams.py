@@ -5,11 +5,15 @@ import itertools
 import json
 import time
 
-from common import channel, connect, drain, refused, run
+import pika
+from common import channel, connect, device, drain, refused, run
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import Properties
 from proton import Described, Message, symbol, timestamp, ulong
 from proton.reactor import Filter
 
 COUNT = 1500
+LABEL = "x-stream-filter-value"
 
 
 def write(numbers):
@@ -20,8 +24,10 @@ def write(numbers):
     connection.wait(lambda: last.settled)
 
 
-def reader(start, kind=None, value=None):
+def reader(start, kind=None, value=None, unfiltered=False):
     filters = {symbol("start"): Described(symbol("rabbitmq:stream-offset-spec"), start)}
+    if unfiltered:
+        filters[symbol("rest")] = Described(symbol("rabbitmq:stream-match-unfiltered"), True)
     if kind:
         filters[symbol("filter")] = Described(symbol(kind), value)
     connection = connect()
@@ -89,6 +95,38 @@ def seam():
         receiver.link.flow(2 * COUNT)
         expected = list(range(first, COUNT + 300))
         assert numbers(receiver.receive() for _ in expected) == expected
+
+
+def label(mqtt_port):
+    """Each protocol gives a filter value, and sees the same time of arrival from a queue as from the stream."""
+    side, connection, sensor = channel(), connect(), device(mqtt_port, "plant/a")
+    for name in ("old", "new"):
+        side.queue_declare(name)
+        side.queue_bind(name, "amq.topic", "plant.a")
+    given = Properties(PacketTypes.PUBLISH)
+    given.UserProperty = (LABEL, "red")
+    connection.create_sender("/exchanges/amq.topic/plant.a").send(Message('{"n": 0}', annotations={symbol(LABEL): "red"}))
+    side.basic_publish("amq.topic", "plant.a", '{"n": 1}', pika.BasicProperties(delivery_mode=2, headers={LABEL: "blue"}))
+    for n, properties in [(2, given), (3, None)]:
+        sensor.publish("plant/a", json.dumps({"n": n}), 1, properties=properties).wait_for_publish(30)
+    queued, pushed = connection.create_receiver("/queues/new"), side.consume("old")
+    for n, reading in zip(range(4), drain(*reader("first"), 9), strict=True):
+        times = {
+            reading.properties["timestamp_in_ms"],
+            *(message.annotations["x-opt-rabbitmq-received-time"] for message in (reading, queued.receive())),
+            (next(pushed) if n else side.basic_get("old"))[1].headers["timestamp_in_ms"],
+            int(dict(sensor.arrived.get(timeout=30).properties.UserProperty)["timestamp_in_ms"]),
+        }
+        assert len(times) == 1, times
+
+
+def labelled():
+    messages = drain(*reader("first"), 9)
+    assert [message.annotations.get(LABEL) for message in messages] == ["red", "blue", "red", None]
+    for values, unfiltered, expected in [("red", False, [0, 2]), (["blue", "green"], False, [1]), ("blue", True, [1, 3])]:
+        assert numbers(drain(*reader("first", "rabbitmq:stream-filter", values, unfiltered), 9)) == expected
+        found = by_pika(len(expected), offset="first", filter=values, **{"match-unfiltered": unfiltered})
+        assert found == [messages[n].annotations["x-stream-offset"] for n in expected]
 
 
 run(globals())
