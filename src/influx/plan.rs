@@ -13,6 +13,8 @@ use crate::series::{FieldType, Function, Place, Value};
 /// Columns of one statement, and its fields and aggregates.
 const INPUTS_MAX: usize = 1100;
 const NAME_BYTES_MAX: usize = 4096;
+/// Readings that `top` or `bottom` picks of one window.
+const RANKED_MAX: i64 = 100_000;
 
 /// What the statement's series have.
 pub(super) struct Schema {
@@ -392,11 +394,15 @@ fn reducer(name: &str, more: &[Expression]) -> Result<Reducer, Error> {
     let is_key = |key: &Expression| matches!(key, Expression::Key(Names::One(_), _));
     match (name, more) {
         ("integral", _) => Ok(Reducer::Integral { unit_ns: unit_ns(name, more)?.unwrap_or(1000 * MS) }),
-        ("top" | "bottom", [keys @ .., Expression::Integer(count @ 1..)]) if keys.iter().all(is_key) => {
-            let count = usize::try_from(*count).unwrap_or(usize::MAX);
+        ("top" | "bottom", [keys @ .., Expression::Integer(count @ 1..=RANKED_MAX)])
+            if keys.iter().all(is_key) =>
+        {
+            let count = usize::try_from(*count).expect("it is small");
             Ok(Reducer::Ranking(Ranking { is_top: name == "top", count, keys: keys.len() }))
         }
-        ("top" | "bottom", _) => refuse(format!("{name} takes a field, perhaps tags, and a count from 1")),
+        ("top" | "bottom", _) => {
+            refuse(format!("{name} takes a field, perhaps tags, and a count from 1 to {RANKED_MAX}"))
+        }
         _ => function(name, more).map(Reducer::Plain),
     }
 }

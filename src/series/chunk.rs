@@ -31,6 +31,10 @@ const SKELETONS_MAX: usize = 64;
 const PAYLOAD_BYTES_MAX: usize = 256 << 10;
 
 const VERSION: u8 = 2;
+const _: () = assert!(
+    matches!((crate::store::FOLDER_FORMAT, VERSION), (2, 2)),
+    "raise the journal's format with this one"
+);
 const VERSION_OLD: u8 = 1;
 const HEAD: usize = 5;
 const ESTIMATED: u8 = 1;

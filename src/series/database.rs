@@ -23,6 +23,10 @@ const TABLE: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("seri
 
 /// Newest format that is read, and the one that is written.
 const VERSION: u8 = 2;
+const _: () = assert!(
+    matches!((crate::store::FOLDER_FORMAT, VERSION), (2, 2)),
+    "raise the journal's format with this one"
+);
 
 /// Memory that redb may use for its cache, bytes.
 const CACHE_BYTES: usize = 4 << 20;

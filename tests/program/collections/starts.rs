@@ -44,9 +44,8 @@ fn a_plausible_date_is_an_estimate_until_the_kernel_is_synchronised() {
     }));
 }
 
-#[test]
-fn a_newer_series_file_ends_the_start_with_78_and_stays_as_it_is() {
-    let daemon = Daemon::new("newer-series", "");
+/// Gives `series.redb` format 3, and answers what the refused start says.
+fn refusal_of_a_newer_series_file(daemon: &Daemon) -> String {
     let state = daemon.folder().join("state");
     let disk: Arc<dyn Disk> = Arc::new(FileDisk::new(&state).unwrap());
     let mut file = Restoring::new(&disk, 64 << 20, 0).unwrap();
@@ -56,6 +55,25 @@ fn a_newer_series_file_ends_the_start_with_78_and_stays_as_it_is() {
     let before = fs::read(state.join("series.redb")).unwrap();
     let output = daemon.command(&["run"]);
     assert_eq!(output.status.code(), Some(78));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("series.redb has format 3"));
-    assert!(fs::read(state.join("series.redb")).unwrap() == before && !state.join("gateway.redb").exists());
+    assert!(fs::read(state.join("series.redb")).unwrap() == before);
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn a_newer_series_file_ends_the_start_with_78_and_stays_as_it_is() {
+    let daemon = Daemon::new("newer-series", "");
+    assert!(refusal_of_a_newer_series_file(&daemon).contains("series.redb has format 3"));
+    assert!(!daemon.folder().join("state/gateway.redb").exists());
+}
+
+#[test]
+fn the_refusal_of_a_newer_series_file_names_the_version_that_reads_it() {
+    let mut daemon = Daemon::started("series-writer", "");
+    daemon.terminate();
+    fs::remove_file(daemon.folder().join("state/series.redb")).unwrap();
+    let said = refusal_of_a_newer_series_file(&daemon);
+    assert!(
+        said.contains(concat!("gatewayd ", env!("CARGO_PKG_VERSION"), " opened this folder last")),
+        "{said}"
+    );
 }
