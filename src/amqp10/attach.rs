@@ -62,7 +62,7 @@ pub(super) struct Attachment<'a, 'c> {
 }
 
 impl Attachment<'_, '_> {
-    /// Fills in the link and answers. A refusal is answered too, without the terminus; the caller then detaches.
+    /// Fills in the link and answers. A refusal is answered too, without termini; the caller then detaches.
     pub fn answer(mut self) -> Result<(), Fault> {
         let attach = self.attach;
         let opened = self.open();
@@ -70,13 +70,16 @@ impl Attachment<'_, '_> {
         let paired = attach.properties.get("paired");
         let properties =
             if paired.is_null() { Encoded::default() } else { Encoded::fields([("paired", paired)]) };
+        // go-amqp knows a refusal only by the lack of both termini.
+        let (source, target) =
+            if opened.is_ok() { (attach.source, attach.target) } else { Default::default() };
         let common = Attach {
             name: attach.name,
             handle: attach.handle,
             snd_settle_mode: Some(attach.snd_settle_mode.unwrap_or(settle_mode::MIXED)),
             rcv_settle_mode: Some(attach.rcv_settle_mode.unwrap_or(settle_mode::FIRST)),
-            source: attach.source,
-            target: attach.target,
+            source,
+            target,
             properties: properties.value(),
             ..Attach::default()
         };

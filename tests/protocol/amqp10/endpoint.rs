@@ -371,3 +371,18 @@ fn frames_that_cross_the_end_of_their_link_or_session_change_nothing() {
         assert!(bench.gateway.broker().queue_status().map(|queue| queue.ready).eq([2]));
     }
 }
+
+#[test]
+fn a_refused_attach_has_neither_terminus() {
+    for role in [Role::Sender, Role::Receiver] {
+        let mut bench = Bench::sending();
+        bench.gateway.receive(START, bench.id, &attach("n", 1, role, "/queues/none"));
+        let answers = waiting(bench.gateway.output(bench.id).unwrap());
+        let (first, _) = Performative::decode(&answers[HEARTBEAT.len()..]).unwrap();
+        assert!(matches!(
+            first,
+            Performative::Attach(Attach { source: Value::Null, target: Value::Null, .. })
+        ));
+        assert_eq!(summary(&answers), ["attach", "detach amqp:not-found"]);
+    }
+}
