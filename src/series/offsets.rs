@@ -3,7 +3,8 @@
 //! An offset is the millisecond of arrival times 1024, or the last offset plus one if that is more. Readings that come
 //! out of the row log after a power cut therefore get the offsets that they had. Readings that the cut took may have
 //! been shown to a reader, so a *ceiling* is synced before an offset above the last one is shown, and a start gives new
-//! readings offsets above it, whatever the clock says.
+//! readings offsets above it, whatever the clock says. That jump reaches flash with the next ceiling or flush; if the
+//! previous start wrote neither, nobody knows where in the row log it jumped, and the whole replay goes above the ceiling.
 
 use crate::message::record::{Reader, put_integer};
 
@@ -23,6 +24,8 @@ pub(super) struct Marks {
     pub stored: u64,
     /// All offsets that a reader has seen are below this or below `stored`.
     pub ceiling: u64,
+    /// Number of the start that wrote the ceiling.
+    pub ceiling_start: u64,
     /// All offsets that retention has removed are below this.
     pub removed: u64,
 }
@@ -34,6 +37,8 @@ pub(super) struct Offsets {
     next: u64,
     /// The ceiling of the previous start.
     floor: u64,
+    /// The previous start may have jumped without a record.
+    lacks_jump: bool,
     /// Where starts jumped to their floors. A replay of the row log repeats these jumps.
     jumps: Vec<(u64, u64)>,
 }
@@ -46,7 +51,7 @@ impl Offsets {
                 self.next = *to;
             }
         }
-        if !replayed && self.next < self.floor {
+        if (!replayed || self.lacks_jump) && self.next < self.floor {
             self.jumps.push((self.next, self.floor));
             self.next = self.floor;
         }
@@ -66,22 +71,28 @@ impl Offsets {
         (self.next > self.marks.ceiling.max(self.marks.stored)).then_some(self.next + LEASE)
     }
 
-    /// The stored form: the three marks, then each jump that a replay may need (LEB128 each).
+    /// The stored form: the three marks, then each jump that a replay may need, then the ceiling's start (LEB128 each).
     pub fn record(&self, marks: Marks) -> Vec<u8> {
         let jumps =
             self.jumps.iter().filter(|(_, to)| *to > marks.stored).flat_map(|(from, to)| [*from, *to]);
         let mut out = Vec::new();
-        for number in [marks.stored, marks.ceiling, marks.removed].into_iter().chain(jumps) {
+        for number in
+            [marks.stored, marks.ceiling, marks.removed].into_iter().chain(jumps).chain([marks.ceiling_start])
+        {
             put_integer(&mut out, number);
         }
         out
     }
 
-    pub fn read(record: &[u8]) -> Option<Self> {
+    pub fn read(record: &[u8], start: u32) -> Option<Self> {
         let mut reader = Reader::new(record);
         let mut next = || reader.integer().filter(|offset| *offset < 1 << 60);
-        let marks = Marks { stored: next()?, ceiling: next()?, removed: next()? };
-        let jumps = std::iter::from_fn(|| next().zip(next())).collect();
-        Some(Self { marks, next: marks.stored, floor: marks.ceiling, jumps })
+        let (stored, ceiling, removed) = (next()?, next()?, next()?);
+        let rest: Vec<u64> = std::iter::from_fn(next).collect();
+        let (jumps, last) = rest.as_chunks();
+        let marks = Marks { stored, ceiling, removed, ceiling_start: last.first().copied().unwrap_or(0) };
+        let lacks_jump = marks.ceiling_start + 1 < u64::from(start);
+        let jumps = jumps.iter().map(|[from, to]| (*from, *to)).collect();
+        Some(Self { marks, next: stored, floor: ceiling, lacks_jump, jumps })
     }
 }

@@ -77,7 +77,7 @@ impl SeriesStore {
 
     fn read_offsets(&mut self, page: &Page) -> Result<(), StoreError> {
         each_of(page, keys::OFFSETS, |name, value| {
-            let Some(found) = Offsets::read(value) else { return };
+            let Some(found) = Offsets::read(value, self.options.start.number) else { return };
             // After a failure memory knows better which offsets are given out.
             let known = self.offsets.entry(String::from_utf8_lossy(name).into());
             known.and_modify(|known| known.marks = found.marks).or_insert(found);

@@ -61,8 +61,10 @@ impl SeriesStore {
     pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
         self.migrate()?;
         if let Some(ceiling) = self.offsets.get(&query.collection).and_then(Offsets::ceiling_due) {
+            let this_start = self.options.start.number.into();
             self.transact(|change, _| {
-                change.marks_mut(&query.collection).ceiling = ceiling;
+                let marks = change.marks_mut(&query.collection);
+                (marks.ceiling, marks.ceiling_start) = (ceiling, this_start);
                 Ok(())
             })?;
         }

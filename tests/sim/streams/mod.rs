@@ -257,7 +257,7 @@ fn run(seed: u64) -> usize {
 fn readers_see_no_gap_no_repeat_and_no_offset_twice() {
     let first = number("SIM_FIRST").unwrap_or(10);
     let (mut readings, mut failed) = (0, Vec::new());
-    for seed in first..first + number("SIM_SEEDS").unwrap_or(20) {
+    for seed in first..first + number("SIM_SEEDS").unwrap_or(21) {
         catch_unwind(|| run(seed)).map_or_else(|_| failed.push(seed), |stored| readings += stored);
     }
     show(format_args!("{readings} readings were followed"));
