@@ -8,9 +8,13 @@
 # source that it downloads, so the method is git and not local.
 GATEWAYD_SITE = $(realpath $(BR2_EXTERNAL_GATEWAYD_PATH)/../..)
 GATEWAYD_SITE_METHOD = git
-GATEWAYD_VERSION = $(shell git -C $(BR2_EXTERNAL_GATEWAYD_PATH) rev-parse HEAD)
-GATEWAYD_LICENSE = Apache-2.0
+# Expanded once, or each use runs git.
+GATEWAYD_VERSION := $(shell git -C $(BR2_EXTERNAL_GATEWAYD_PATH) rev-parse HEAD)
+GATEWAYD_LICENSE = Apache-2.0, BSD-3-Clause (crates), ISC (crates), MIT (crates), Zlib (crates)
 GATEWAYD_LICENSE_FILES = LICENSE
+
+# Buildroot overrides the release profile, whose checks gatewayd relies on.
+GATEWAYD_CARGO_ENV = CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
 
 define GATEWAYD_USERS
 	gatewayd 970 gatewayd 970 * - - - Edge IoT gateway
@@ -20,6 +24,7 @@ define GATEWAYD_PERMISSIONS
 	/etc/gateway.toml f 640 0 970 - - - - -
 	/etc/gateway d 750 0 970 - - - - -
 	/etc/gateway.d d 750 0 970 - - - - -
+	/var/lib/gatewayd d 750 970 970 - - - - -
 endef
 
 define GATEWAYD_INSTALL_CONFIGURATION

@@ -1,16 +1,28 @@
 SUMMARY = "Edge IoT gateway: durable MQTT and AMQP broker with time series and an uplink"
-LICENSE = "Apache-2.0"
+DESCRIPTION = "Takes messages from devices, keeps them on flash through power cuts, and forwards them."
+SECTION = "net"
+# All but the first are those of crates in the program.
+LICENSE = "Apache-2.0 & BSD-3-Clause & ISC & MIT & Zlib"
 LIC_FILES_CHKSUM = "file://LICENSE;md5=3b83ef96387f14655fc854ddc3c6bd57"
 
-SRC_URI = "git://${GATEWAYD_CHECKOUT};protocol=file;branch=main"
-GATEWAYD_COMMIT ?= "${AUTOREV}"
-SRCREV = "${GATEWAYD_COMMIT}"
 PV = "0.1.0+git"
+SRC_URI = "git://${GATEWAYD_CHECKOUT};protocol=file;nobranch=1;usehead=1"
+SRCREV = "${AUTOREV}"
 
-inherit cargo cargo-update-recipe-crates systemd useradd
+inherit cargo systemd useradd
 
-# `bitbake -c update_crates gatewayd` writes it from Cargo.lock.
-include gatewayd-crates.inc
+# The crates of Cargo.lock. The task update_crates would add those of the tests' clients.
+python () {
+    import re
+
+    lock = d.expand("${GATEWAYD_CHECKOUT}/Cargo.lock")
+    bb.parse.mark_dependency(d, lock)
+    with open(lock) as file:
+        crates = re.findall(r'name = "(.+)"\nversion = "(.+)"\nsource = .+\nchecksum = "(.+)"', file.read())
+    for name, version, checksum in crates:
+        d.appendVar("SRC_URI", f" crate://crates.io/{name}/{version}")
+        d.setVarFlag("SRC_URI", f"{name}-{version}.sha256sum", checksum)
+}
 
 # The build system strips programs itself, and keeps their symbols in a package.
 export CARGO_PROFILE_RELEASE_STRIP = "false"
