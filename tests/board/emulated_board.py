@@ -1,4 +1,4 @@
-"""The life of a board under qemu: first boot, pulled plugs, a good update, a broken one, one that cannot boot.
+"""The life of a board under qemu: first boot, pulled plugs, a time server, good and broken updates, a restore.
 
 usage: emulated_board.py FOLDER BROKEN_UPDATE      BOARD_CUTS and BOARD_SEED choose the cuts
 """
@@ -15,10 +15,12 @@ import time
 from pathlib import Path
 
 import paho.mqtt.client as mqtt
+from paho.mqtt.publish import single
 
 OUT, BROKEN = map(Path, sys.argv[1:])
 CARD, KEY, CONSOLE = OUT / "card.img", OUT / "ssh-key", OUT / "console.log"
 FAT = f"{CARD}@@4M"
+TESTS = Path(__file__).parents[1]
 PASSWORD = "correct horse battery"
 PATIENCE_S = 900
 
@@ -53,11 +55,14 @@ class Board:
             self.process.kill()
             self.process.wait()
 
-    def ssh(self, command, **options):
+    def ssh_line(self, command):
         """The host key of the first boot must stay over all cuts and updates."""
         settings = ["BatchMode=yes", "StrictHostKeyChecking=accept-new", f"UserKnownHostsFile={KEY}.hosts"]
         settings += ["ConnectTimeout=60", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={KEY}"]
-        return run("ssh", "-qF", "none", *(f"-o{s}" for s in settings), "root@127.0.0.1", command, **options).strip()
+        return ["ssh", "-qF", "none", *(f"-o{setting}" for setting in settings), "root@127.0.0.1", command]
+
+    def ssh(self, command, **options):
+        return run(*self.ssh_line(command), **options).strip()
 
     def holds(self, command):
         try:
@@ -66,10 +71,13 @@ class Board:
             return False
         return True
 
-    def await_whole(self, slot):
+    def await_slot(self, slot):
         wait(lambda: self.holds(f"grep -q slot={slot} /proc/cmdline"), f"slot {slot} does not come up")
         state = self.ssh("systemctl is-system-running --wait || journalctl -b -p warning")
         assert state == "running", state
+
+    def await_whole(self, slot):
+        self.await_slot(slot)
         rows = self.ssh("gatewayd query readings --format jsonl --limit 1000000").splitlines()
         missing = self.acknowledged - {json.loads(row)["value"] for row in rows}
         assert not missing, f"acknowledged and gone: {sorted(missing)}"
@@ -115,6 +123,7 @@ def first_boot(board):
     os.truncate(CARD, 4 << 30)
     run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", KEY)
     example = run("mtype", "-i", FAT, "::gateway-setup.example.toml").replace('#sensor = ""', f'sensor = "{PASSWORD}"')
+    example = example.replace('#time_servers = ["ntp.example.org"]', 'time_servers = ["127.0.0.1"]')
     write_setup(
         f'ssh_keys = "{KEY.with_suffix(".pub").read_text().strip()}"\n' + example.replace('"gateway"', '"hall-2"')
     )
@@ -145,18 +154,65 @@ def plugs_are_pulled(board):
     print(f"   BOARD_SEED={seed}")
     moments = random.Random(seed)
     for _ in range(int(os.environ.get("BOARD_CUTS", 3))):
+        with (OUT / "screen").open("w") as screen:
+            plug_test = subprocess.Popen(board.ssh_line("gateway-check --plug-test"), stdout=screen)
+        wait(lambda: "\n1\n" in (OUT / "screen").read_text(), "the plug test does not count")
         board.publish_until_cut(moments.uniform(0.2, 4))
+        plug_test.wait(PATIENCE_S)
         board.plug_in()
         board.await_whole("A")
+        last = (OUT / "screen").read_text().split("\n")[-2]
+        assert "survived the cut" in board.ssh(f"gateway-check --plug-verify {last}")
+    forgetful = board.ssh("truncate -s 16M /data/plug-test; ! gateway-check --plug-verify 9")
+    assert "10 flushed blocks are gone" in forgetful, forgetful
     print(board.ssh("systemd-analyze time; free -m; grep VmRSS /proc/$(pidof gatewayd)/status"))
 
 
-def a_good_update_stays(board):
-    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=14\n' >/etc/default/gateway-trial; sync")
+def the_clock_is_trusted_once_it_is_synchronised(board):
+    def is_trusted():
+        return json.loads(board.ssh("gatewayd status --json"))["clock"]["trusted"]
+
+    def recent():
+        return board.ssh("gatewayd query readings --since 1h --format jsonl --limit 1000000")
+
+    assert not is_trusted()
+    login = {"username": "sensor", "password": PASSWORD}
+    single("sensors/yard", '{"value": "early"}', 1, hostname="127.0.0.1", port=board.mqtt_port, auth=login)
+    board.ssh("cat >/run/time_server.py", input=(TESTS / "board/time_server.py").read_text())
+    board.ssh("systemd-run -q python3 /run/time_server.py 86400; sleep 5; systemctl restart systemd-timesyncd")
+    wait(is_trusted, "timesyncd is not believed")
+    wait(lambda: "early" in recent(), "the estimated time is not corrected")
+    assert len(recent().splitlines()) == 1, "the clock did not step by a day"
+    # As with chrony, only the kernel knows now, and the unit's sandbox must let the question through.
+    board.ssh("systemctl stop systemd-timesyncd; rm -rf /run/systemd/timesync; systemctl restart gatewayd")
+    wait(is_trusted, "the kernel is not believed")
+
+
+def a_good_update_stays_and_only_then_migrates(board):
+    """State of format 1 stands for that of the slot before."""
+    checksums = "cd /data/gatewayd && cksum gateway.journal *.redb"
+    board.ssh("gatewayd backup /data/kept.backup && systemctl stop gatewayd && rm /data/gatewayd/*")
+    with (TESTS / "program/released/187825a/killed.tar.xz").open("rb") as file:
+        board.ssh("cd /data && cat >old.txz && python3 -m tarfile -e old.txz && mv state/* gatewayd", stdin=file)
+    board.ssh("chown -R gatewayd: /data/gatewayd; echo CHECKS_IN_A_ROW=999 >/etc/default/gateway-trial; sync")
+    before = board.ssh(checksums)
     board.install(OUT / "gateway.raucb")
     board.plug_in()
-    board.await_whole("B")
+    board.await_slot("B")
+    assert "rehearsing a migration" in board.ssh("! gatewayd queue ls 2>&1")
+    # Longer than the unit's watchdog waits.
+    assert board.ssh("sleep 35; systemctl show gatewayd -P NRestarts") == "0"
+    assert board.ssh(checksums) == before, "slot A could not read this"
+    board.ssh(r"printf 'CHECKS_IN_A_ROW=2\nCHECKS_MAX=14\n' >/etc/default/gateway-trial; sync")
+    board.ssh("systemctl restart gateway-trial")
     wait(lambda: board.holds("grep -q 'healthy and stays' /data/log/warnings"), "the update is not kept")
+    wait(lambda: board.holds("gatewayd queue ls 2>&1 | grep 'bulk.* 800 '"), "the state is not migrated")
+
+
+def a_backup_is_restored_into_the_mount_point(board):
+    board.ssh("systemctl stop gatewayd && gatewayd restore --force /data/kept.backup && systemctl start gatewayd")
+    assert board.holds("test -s /data/gatewayd/before-restore-1/backlog.redb")
+    board.await_whole("B")
 
 
 def an_unhealthy_update_goes_back(board):
@@ -191,7 +247,9 @@ try:
         first_boot,
         watchdogs_are_fed,
         plugs_are_pulled,
-        a_good_update_stays,
+        the_clock_is_trusted_once_it_is_synchronised,
+        a_good_update_stays_and_only_then_migrates,
+        a_backup_is_restored_into_the_mount_point,
         an_unhealthy_update_goes_back,
         an_update_that_cannot_boot_goes_back,
         a_mistake_in_the_setup_file_was_told,
