@@ -118,7 +118,8 @@ impl Broker {
         let crowded_out = dropped > 0
             && (held.message.assurance != Assurance::ExactlyOnce
                 || dropped >= queues && !held.message.retain);
-        let unkept = crowded_out && held.is_settled();
+        // Deleting a retained value has taken effect, and it makes room.
+        let unkept = crowded_out && held.is_settled() && !held.message.retain;
         Reach { queues, refused: refused || crowded_out, refused_by, unkept, elision }
     }
 
