@@ -118,8 +118,7 @@ impl BacklogRoom<'_> {
     /// When the first of the rows expires in a queue.
     fn first_expiry(&self, index: QueueIndex, moving: &Moving) -> Mono {
         let Some(queue) = self.queues.live(index) else { return NEVER };
-        let known = moving.chunk.known_since;
-        let expiries = moving.rows.iter().map(|held| expiry_at(known, queue, held));
+        let expiries = moving.rows.iter().map(|held| expiry_at(&moving.chunk, queue, held));
         expiries.min().unwrap_or(NEVER)
     }
 }

@@ -10,8 +10,9 @@ use crate::broker::ledger::held::{Held, Stage, Taker};
 use crate::broker::ledger::rows;
 use crate::broker::ledger::summary::Chunk;
 use crate::broker::queue::Queue;
+use crate::broker::queue::cold_returns::wall_expiry_us;
 use crate::broker::queue::entry::Entry;
-use crate::broker::terms::queue::QueueIndex;
+use crate::broker::terms::queue::{NEVER, QueueIndex};
 use crate::broker::turn::chunks::Moving;
 use crate::ids::{BatchNumber, ChunkNumber, RowKey};
 use crate::store::chunk::CHUNK_BYTES;
@@ -35,6 +36,7 @@ const SLACK_BYTES: usize = 16;
 struct Candidate {
     held: Rc<Held>,
     takers: Vec<(Taker, QueueIndex)>,
+    arrival_offset_us: Option<i128>,
 }
 
 /// Who is owed a row, at which priority, and about how long it lasts.
@@ -120,6 +122,7 @@ fn moving_of(
         trusted: first.held.message.received_trusted,
         time_to_live_ms: rows.iter().filter_map(|row| row.held.message.time_to_live_ms).min(),
         known_since: now,
+        arrival_offset_us: rows.iter().filter_map(|row| row.arrival_offset_us).max(),
         takers: RefCell::new(takers.to_vec()),
     };
     Some(Moving { chunk, rows: rows.into_iter().map(|row| row.held).collect(), queues })
@@ -151,10 +154,16 @@ fn gather(
             bytes += row_bytes(&entry.held);
             copies += (entry.held.owed.get() as usize).min(ROUND_COPIES / ROUND_ROWS_MIN);
             let taker = Taker { queue: queue.id, flags: entry.taker_flags() };
-            let candidate = found
-                .entry(key)
-                .or_insert_with(|| Candidate { held: Rc::clone(&entry.held), takers: Vec::new() });
+            let candidate = found.entry(key).or_insert_with(|| Candidate {
+                held: Rc::clone(&entry.held),
+                takers: Vec::new(),
+                arrival_offset_us: None,
+            });
             candidate.takers.push((taker, index));
+            if entry.expires_at != NEVER {
+                let offset_us = i128::from(entry.expires_at.0) - wall_expiry_us(queue, &entry.held);
+                candidate.arrival_offset_us = candidate.arrival_offset_us.max(Some(offset_us));
+            }
         }
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Chunk {
     pub time_to_live_ms: Option<u64>,
     /// When it moved, or the start that found it.
     pub known_since: Now,
+    /// Added to a row's wall time, the latest monotonic time at which it came. Known only to the run that moved it.
+    pub arrival_offset_us: Option<i128>,
     /// Who is still owed something of it.
     pub takers: RefCell<Vec<Taker>>,
 }
@@ -67,6 +69,7 @@ impl Chunk {
             last_received_at: Wall(reader.integer()?),
             time_to_live_ms: read_optional(&mut reader)?,
             known_since: now,
+            arrival_offset_us: None,
             takers: RefCell::new(read_taker_set(reader.remaining())?),
         })
     }

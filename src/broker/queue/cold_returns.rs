@@ -6,13 +6,14 @@ use super::Queue;
 use super::cold::{ChunkRef, Standing};
 use super::entry::{Entry, remaining};
 use crate::broker::ledger::held::{Held, TAKER_AS_PUBLISHED, TAKER_CONNECTED};
-use crate::broker::terms::queue::QueueKind;
+use crate::broker::ledger::summary::Chunk;
+use crate::broker::terms::queue::{NEVER, QueueKind};
 use crate::broker::terms::subscription::SEVERAL_IDENTIFIERS;
 use crate::broker::turn::Turn;
 use crate::ids::RowKey;
 use crate::invariant::Sure;
 use crate::message::Assurance;
-use crate::time::{Mono, Now};
+use crate::time::Mono;
 
 impl Queue {
     /// Rows of a level were read: drops what has expired or is too much, and hands over the rest.
@@ -151,7 +152,7 @@ fn give_back_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl
 /// The entry of a row that was read back, but for the identifier of its subscription.
 pub(crate) fn entry_of(queue: &Queue, part: &ChunkRef, held: Rc<Held>) -> Entry {
     let assurance = Assurance::from_code(part.flags & 0x03).unwrap_or(Assurance::AtLeastOnce);
-    let expires_at = expiry_at(part.chunk.known_since, queue, &held);
+    let expires_at = expiry_at(&part.chunk, queue, &held);
     let as_published = part.flags & TAKER_AS_PUBLISHED != 0;
     Entry { redelivered: part.redelivered, expires_at, as_published, ..Entry::new(held, assurance) }
 }
@@ -162,10 +163,20 @@ pub(crate) fn identifier_of(queue: &Queue) -> u32 {
     if identified { SEVERAL_IDENTIFIERS } else { 0 }
 }
 
-/// When a message expires, by what is known of its age since `known`: when it moved, or the start that found it.
-pub(crate) fn expiry_at(known: Now, queue: &Queue, held: &Held) -> Mono {
-    let expires_at = queue.expiry_of(known.mono, &held.message);
-    remaining(known, expires_at, held)
+/// When a message of a chunk expires, by what is surely known of its age.
+pub(crate) fn expiry_at(chunk: &Chunk, queue: &Queue, held: &Held) -> Mono {
+    let known = chunk.known_since;
+    let latest = remaining(known, queue.expiry_of(known.mono, &held.message), held);
+    // The time that it waited before it moved counts also under a clock that is not trusted.
+    let offset_us = chunk.arrival_offset_us.filter(|_| latest != NEVER);
+    let by_arrival =
+        offset_us.and_then(|offset_us| u64::try_from(wall_expiry_us(queue, held) + offset_us).ok());
+    by_arrival.map_or(latest, |at| latest.min(Mono(at)))
+}
+
+/// When a message expires by the wall clock that stamped it, right or wrong.
+pub(crate) fn wall_expiry_us(queue: &Queue, held: &Held) -> i128 {
+    i128::from(held.message.received_at.0) * 1000 + i128::from(queue.expiry_of(Mono(0), &held.message).0)
 }
 
 /// The flag that a part's messages may have been sent.

@@ -390,6 +390,7 @@ mod tests {
             trusted: true,
             time_to_live_ms: None,
             known_since: now,
+            arrival_offset_us: None,
             takers: RefCell::new(vec![Taker { queue: QueueId(7), flags: 1 }]),
         };
         let mut recovered = Recovered::new();
