@@ -8,8 +8,8 @@ use super::{Gateway, Output};
 use crate::auth::{Denied, Identity};
 use crate::broker::{Envelope, Gate, Service, WillNumber};
 use crate::message::{Annotations, Assurance, Message, is_reserved};
-use crate::mqtt::topic::TopicName;
 use crate::time::Now;
+use crate::topic::TopicName;
 
 /// Answers that may wait at once; more publishes are told to come back.
 const WAITING_MAX: usize = 4096;

@@ -7,12 +7,12 @@ use super::codec::{
 };
 use super::connection::{Connection, Context, End, Next, State, assurance};
 use super::owed::Reply;
-use super::topic::TopicFilter;
 use super::version5::{Version5, relayed};
 use crate::broker::{SessionRefused, SessionTerms, Will};
 use crate::limits;
 use crate::message::{Message, PROPERTIES_MQTT5, is_reserved};
 use crate::output::OutputBuffer;
+use crate::topic::TopicFilter;
 
 /// A CONNECT whose password is being checked.
 #[derive(Debug)]

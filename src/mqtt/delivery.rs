@@ -9,11 +9,11 @@ use super::codec::{
 };
 use super::connection::{Connection, State, quality_of_service};
 use super::owed::Reply;
-use super::topic::TopicName;
 use crate::broker::{Broker, Delivery, SEVERAL_IDENTIFIERS};
 use crate::message::{Message, PROPERTIES_MQTT5};
 use crate::output::SHARED_BYTES_MIN;
 use crate::time::{Mono, Now};
+use crate::topic::TopicName;
 
 /// What a delivery needs beside itself.
 #[derive(Clone, Copy, Debug)]

@@ -12,5 +12,3 @@ mod owed;
 mod publish;
 mod subscription;
 mod version5;
-
-pub use crate::topic;

@@ -12,12 +12,6 @@ pub fn show(ms: i64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", rest % 1000)
 }
 
-/// [`moment::parse`](super::moment::parse) in UTC, without the reason of a refusal.
-#[must_use]
-pub fn parse(text: &str, now_ms: i64) -> Option<i64> {
-    Some(super::moment::parse(text, now_ms, &jiff::tz::TimeZone::UTC).ok()?.ms)
-}
-
 /// The date of a day since 1970-01-01.
 const fn date(days: i64) -> (i64, i64, i64) {
     let shifted = days + 719_468;
@@ -35,6 +29,10 @@ const fn date(days: i64) -> (i64, i64, i64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn parse(text: &str, now_ms: i64) -> Option<i64> {
+        Some(crate::time::moment::parse(text, now_ms, &jiff::tz::TimeZone::UTC).ok()?.ms)
+    }
 
     #[test]
     fn moments_read_back() {

@@ -19,7 +19,7 @@ use gatewayd::mqtt::codec::{
     Decoded, PacketIdentifier, Properties, PropertyId, PropertyList, ProtocolVersion, QualityOfService,
     ReasonCode,
 };
-use gatewayd::mqtt::topic::TopicName;
+use gatewayd::topic::TopicName;
 
 use crate::model::{Check, Instance, MessageNumber, Model, Seen};
 use crate::payload;

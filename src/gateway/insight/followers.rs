@@ -4,7 +4,7 @@ use crate::broker::Seen;
 use crate::documents::{Document, FollowedMessage};
 use crate::gateway::Gateway;
 use crate::message::Message;
-use crate::mqtt::topic::TopicFilter;
+use crate::topic::TopicFilter;
 
 impl Gateway {
     /// Follows the messages of topics from now on. Answers what [`Gateway::poll_followed`] names the follower by.

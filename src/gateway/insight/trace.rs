@@ -14,9 +14,9 @@ use crate::gateway::{Gateway, PROTOCOLS, Tally};
 use crate::ids::ConnectionId;
 use crate::ingest;
 use crate::message::Message;
-use crate::mqtt::topic::TopicName;
 use crate::series::document::Payload;
 use crate::time::Now;
+use crate::topic::TopicName;
 
 /// What a client that may not, or cannot, take a message is told of as.
 const NOT_TAKEN: &str = "not allowed, or not taken";

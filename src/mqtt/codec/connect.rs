@@ -20,7 +20,7 @@ use super::error::{EncodeError, Fault, ProtocolError};
 use super::properties::{Place, Properties, PropertyId};
 use super::value::{PacketType, ProtocolVersion, QualityOfService};
 use super::wire::{Reader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
-use crate::mqtt::topic::TopicName;
+use crate::topic::TopicName;
 
 /// A client's request for a session. Whether its client identifier is acceptable is for the endpoint to say.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::reason::ReasonCode;
-use crate::mqtt::topic::TopicError;
+use crate::topic::TopicError;
 
 /// A packet that a peer may not send. The connection it came on is closed. [MQTT-4.8.0-1]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -11,7 +11,7 @@
 use super::error::{Fault, ProtocolError};
 use super::value::PacketType;
 use super::wire::Reader;
-use crate::mqtt::topic::TopicName;
+use crate::topic::TopicName;
 
 /// Names a property. Table 2-4.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

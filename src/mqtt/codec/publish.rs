@@ -15,7 +15,7 @@ use super::fixed_header::FixedHeader;
 use super::properties::{Place, Properties, PropertyId};
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion, QualityOfService};
 use super::wire::{Reader, field_bytes, properties_bytes, put_fixed_header, put_properties, variable_bytes};
-use crate::mqtt::topic::TopicName;
+use crate::topic::TopicName;
 
 /// An application message on its way, in either direction.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::properties::{Place, Properties};
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion, QualityOfService};
 use super::wire::{Reader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
-use crate::mqtt::topic::TopicFilter;
+use crate::topic::TopicFilter;
 
 /// A request for subscriptions, all of its filters checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,7 +5,7 @@ use super::client::{
     ConnAck, ServerPacket, decode_server_packet, encode_connect, encode_subscribe, encode_unsubscribe,
 };
 use super::*;
-use crate::mqtt::topic::TopicName;
+use crate::topic::TopicName;
 
 const V31: ProtocolVersion = ProtocolVersion::V31;
 const V311: ProtocolVersion = ProtocolVersion::V311;

@@ -2,13 +2,16 @@
 
 use std::rc::Rc;
 
+use jiff::tz::TimeZone;
+
 use super::{probe, replay};
 use crate::http::Response;
 use crate::http::routes::Call;
 use crate::http::uplinks::UplinkOperation;
 use crate::net::core::Core;
 use crate::series::QueryError;
-use crate::time::calendar;
+use crate::text::excerpt;
+use crate::time::moment;
 use crate::topic::TopicFilter;
 use crate::uplink::{Order, Replay};
 
@@ -69,10 +72,9 @@ async fn start_replay(core: &Rc<Core>, uplink: &str, call: &Call) -> Result<Resp
 
 fn replay_of(call: &Call, now_ms: i64) -> Result<Replay, String> {
     let moment = |name: &str, default| {
-        let parsed = call.parameter(name).map_or(Some(default), |text| calendar::parse(text, now_ms));
-        parsed.ok_or_else(|| {
-            format!("{name}: expected 1h (ago), 2026-11-29T10:00:00Z, or milliseconds since 1970")
-        })
+        let Some(text) = call.parameter(name) else { return Ok(default) };
+        let parsed = moment::parse(text, now_ms, &TimeZone::UTC);
+        parsed.map(|moment| moment.ms).map_err(|why| format!("{name}: `{}` {why}", excerpt(text)))
     };
     let (from_ms, to_ms) = (moment("from", 0)?, moment("to", now_ms + 1)?);
     if from_ms >= to_ms {

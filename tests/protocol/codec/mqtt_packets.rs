@@ -11,7 +11,7 @@ use gatewayd::mqtt::codec::{
     encode_acknowledgement, encode_connack, encode_connack5, encode_pingresp, encode_publish, encode_suback,
     encode_unsuback, encode_unsuback5,
 };
-use gatewayd::mqtt::topic::{TopicFilter, TopicName};
+use gatewayd::topic::{TopicFilter, TopicName};
 
 use crate::codec::random::Random;
 

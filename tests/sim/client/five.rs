@@ -2,7 +2,7 @@
 
 use gatewayd::mqtt::codec::client::Publish;
 use gatewayd::mqtt::codec::{Properties, PropertyId, PropertyList, ProtocolVersion};
-use gatewayd::mqtt::topic::TopicName;
+use gatewayd::topic::TopicName;
 
 use super::{Client, Content};
 use crate::model::Model;

@@ -1,7 +1,7 @@
 //! SUBSCRIBE and UNSUBSCRIBE, one at a time.
 
 use gatewayd::mqtt::codec::client::{SubscriptionRequest, encode_subscribe, encode_unsubscribe};
-use gatewayd::mqtt::topic::TopicFilter;
+use gatewayd::topic::TopicFilter;
 
 use super::{Client, Owed, Request, Stage, qos_of};
 use crate::model::Model;
