@@ -29,7 +29,7 @@ const _: () = assert!(
 );
 
 /// Memory that redb may use for its cache, bytes.
-const CACHE_BYTES: usize = 4 << 20;
+const CACHE_BYTES: usize = 3 << 20;
 
 /// The table within a transaction.
 pub(super) struct Rows<'t> {
