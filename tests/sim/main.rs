@@ -109,7 +109,8 @@ fn fresh_seeds_hold() {
         show(format_args!("SIM_SEED={seed}: {outcome:?}"));
         return;
     }
-    // Fresh ones: the standard library's own hash seed is the only randomness here. A failure names its seed.
-    let first = number("SIM_FIRST").unwrap_or_else(|| RandomState::new().hash_one("seeds") >> 16);
+    // The usual run repeats itself, so that a commit passes or fails for good. A longer one explores, and names its failures.
+    let explored = number("SIM_SEEDS").map(|_| RandomState::new().hash_one("seeds") >> 16);
+    let first = number("SIM_FIRST").or(explored).unwrap_or(1_000_000);
     hold(first..first + number("SIM_SEEDS").unwrap_or(FRESH_SEEDS));
 }
