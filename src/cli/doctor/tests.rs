@@ -83,7 +83,7 @@ fn what_is_wrong_is_told_with_what_to_do() {
     assert_eq!(exit, Exit::Failed);
     let shown = acl.display();
     for expected in [
-        "PROBLEM  clock: not set or not synchronised: times are estimates; see timedatectl".to_owned(),
+        "PROBLEM  clock: not set or not synchronised: times are estimates; see timedatectl, or in a container set GATEWAYD_CLOCK=trusted".to_owned(),
         format!("PROBLEM  auth.acl_file: mode 644, everybody may use it: chmod o= {shown}"),
         format!("PROBLEM  rights: {shown}:3: `topic in/#` is for ada, but there is no auth.password_file"),
         format!("note     rights: {shown}:1: `topic read #` matched nothing since the rules were read"),
