@@ -18,9 +18,9 @@ python () {
     lock = d.expand("${GATEWAYD_CHECKOUT}/Cargo.lock")
     bb.parse.mark_dependency(d, lock)
     with open(lock) as file:
-        crates = re.findall(r'name = "(.+)"\nversion = "(.+)"\nsource = .+\nchecksum = "(.+)"', file.read())
-    for name, version, checksum in crates:
-        d.appendVar("SRC_URI", f" crate://crates.io/{name}/{version}")
+        crates = re.findall(r'name = "(.+)"\nversion = "(.+)"\nsource = ".+/(.+)-index"\nchecksum = "(.+)"', file.read())
+    for name, version, registry, checksum in crates:
+        d.appendVar("SRC_URI", f" crate://{registry}/{name}/{version}")
         d.setVarFlag("SRC_URI", f"{name}-{version}.sha256sum", checksum)
 }
 
