@@ -10,6 +10,7 @@ mod collection;
 pub(crate) mod entry;
 pub(crate) mod exits;
 pub(crate) mod named;
+pub(crate) mod seldom;
 pub(crate) mod session;
 pub(crate) mod settlements;
 pub(crate) mod spool;

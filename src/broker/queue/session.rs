@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::entry::{Entry, InFlight};
+use super::seldom::Seldom;
 use crate::broker::ledger::held::Held;
 use crate::broker::terms::access::SessionUser;
 use crate::broker::terms::subscription::SubscribeOptions;
@@ -54,11 +55,11 @@ pub(crate) struct Session {
     pub user: SessionUser,
     /// Last known values that a new subscription asked for, delivered before `ready`. They share the retained
     /// values' memory and are bounded by their number, so they are charged only once they are in flight.
-    pub replay: VecDeque<Entry>,
+    pub replay: Seldom<VecDeque<Entry>>,
     /// Tags whose receipt is acknowledged and whose release is owed, in order.
-    pub releasing: VecDeque<Releasing>,
+    pub releasing: Seldom<VecDeque<Releasing>>,
     /// Identifiers of exactly-once publishes that were routed and are not released yet.
-    pub publisher_window: BTreeSet<u16>,
+    pub publisher_window: Seldom<BTreeSet<u16>>,
     /// The batch that keeps the newest change of the publisher window.
     pub window_batch: BatchNumber,
     pub subscriptions: BTreeMap<Box<str>, SubscribeOptions>,
@@ -81,7 +82,7 @@ pub(crate) struct Session {
     /// only knows who was connected when it was routed.
     pub sent_up_to: RowKey,
     /// Shared subscriptions of which more waits for members that are away.
-    pub share_waits: BTreeSet<u32>,
+    pub share_waits: Seldom<BTreeSet<u32>>,
     /// Settlements until it may take some of that over.
     pub share_after: u32,
 }

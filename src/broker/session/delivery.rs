@@ -130,7 +130,8 @@ impl Queue {
                 consumer.blocked = true;
                 return turn.events.push_back(Event::Paused { connection, queue: self.index });
             }
-            if let Some(entry) = session.replay.pop_front_if(|entry| entry.assurance == Assurance::AtMostOnce)
+            if let Some(replay) = session.replay.if_used()
+                && let Some(entry) = replay.pop_front_if(|entry| entry.assurance == Assurance::AtMostOnce)
             {
                 replayed += entry.charge();
                 if entry.expires_at >= turn.now.mono {
@@ -227,7 +228,7 @@ impl Queue {
     pub fn redeliver(&mut self, turn: &mut Turn<'_>, connection: ConnectionId) {
         self.resend(turn);
         let session = self.session().filter(|_| !is_made(Mutation::ForgetOwedRelease));
-        for &Releasing { tag, kept_by } in session.into_iter().flat_map(|session| &session.releasing) {
+        for &Releasing { tag, kept_by } in session.into_iter().flat_map(|session| &*session.releasing) {
             if kept_by <= turn.ledger.persisted() || is_made(Mutation::ReleaseBeforeKept) {
                 turn.events.push_back(Event::Release { connection, tag });
             } else {
@@ -321,7 +322,7 @@ impl Queue {
 
     /// PUBCOMP. `None` when no release has this tag.
     pub fn complete(&mut self, turn: &mut Turn<'_>, tag: u32) -> Option<()> {
-        let releasing = &mut self.role.sure_session()?.releasing;
+        let releasing = self.role.sure_session()?.releasing.if_used()?;
         releasing.remove(releasing.iter().position(|r| r.tag == tag)?);
         self.free_tag(turn, tag);
         Some(())

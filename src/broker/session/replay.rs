@@ -125,8 +125,10 @@ impl Queue {
         // Values that were replaced while they waited count too: a client that subscribes again and again gets the
         // newest only.
         let excess = session.replay.len().saturating_sub(turn.policy.retained_max);
-        let oldest = session.replay.drain(..excess).collect();
-        self.discard_replays(turn, oldest);
+        if excess > 0 {
+            let oldest = session.replay.drain(..excess).collect();
+            self.discard_replays(turn, oldest);
+        }
     }
 
     fn drop_replays(&mut self, turn: &mut Turn<'_>, unwanted: impl Fn(&Entry) -> bool) {
@@ -134,7 +136,7 @@ impl Queue {
             && let Some(session) = self.role.sure_session()
         {
             let dropped;
-            (dropped, session.replay) = std::mem::take(&mut session.replay).into_iter().partition(unwanted);
+            (dropped, *session.replay) = std::mem::take(&mut *session.replay).into_iter().partition(unwanted);
             self.discard_replays(turn, dropped);
         }
     }

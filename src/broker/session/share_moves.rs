@@ -12,6 +12,7 @@ use crate::broker::ledger::held::Held;
 use crate::broker::queue::Queue;
 use crate::broker::queue::cold::Behind;
 use crate::broker::queue::entry::{Entry, Flight};
+use crate::broker::queue::seldom::Seldom;
 use crate::broker::terms::queue::{Overflow, QueueIndex};
 use crate::ids::RowKey;
 use crate::invariant::Sure;
@@ -45,7 +46,7 @@ impl SessionRoom<'_> {
     /// The member's connection is gone: what waits for it moves on to members that are there.
     pub fn share_moves_on(&mut self, index: QueueIndex) {
         let Some(session) = self.queues.live_session(index) else { return };
-        session.share_waits.clear();
+        session.share_waits = Seldom::default();
         let Some(queue) = self.queues.live(index) else { return };
         for number in self.sessions.shares.of(queue) {
             let there = self.members(number).filter(|member| self.takes_over(*member)).count();
@@ -110,7 +111,7 @@ impl SessionRoom<'_> {
     fn take_over(&mut self, index: QueueIndex) {
         loop {
             let Some(session) = self.queues.live_session(index) else { return };
-            let mut waits = std::mem::take(&mut session.share_waits).into_iter();
+            let mut waits = session.share_waits.if_used().map(std::mem::take).unwrap_or_default().into_iter();
             session.share_after = 0;
             let mut moved = 0;
             for number in waits.by_ref() {

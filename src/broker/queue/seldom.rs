@@ -1,0 +1,49 @@
+//! A collection that most sessions never use: one pointer, until it is first changed.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::{Deref, DerefMut};
+
+#[derive(Debug, Default)]
+pub(crate) struct Seldom<T>(Option<Box<T>>);
+
+pub(crate) trait Empty: Default + 'static {
+    const EMPTY: &'static Self;
+}
+
+impl<T: 'static> Empty for VecDeque<T> {
+    const EMPTY: &'static Self = &Self::new();
+}
+
+impl<T: 'static> Empty for BTreeSet<T> {
+    const EMPTY: &'static Self = &Self::new();
+}
+
+impl<T> Seldom<T> {
+    /// For taking something out, which needs no allocation.
+    pub fn if_used(&mut self) -> Option<&mut T> {
+        self.0.as_deref_mut()
+    }
+}
+
+impl<T: Empty> Deref for Seldom<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.0.as_deref().unwrap_or(T::EMPTY)
+    }
+}
+
+impl<T: Empty> DerefMut for Seldom<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        self.0.get_or_insert_default()
+    }
+}
+
+/// Adding nothing allocates nothing.
+impl<I, T: Empty + Extend<I>> Extend<I> for Seldom<T> {
+    fn extend<Items: IntoIterator<Item = I>>(&mut self, items: Items) {
+        for item in items {
+            T::extend(self, [item]);
+        }
+    }
+}
