@@ -62,19 +62,8 @@ impl<'a> TopicName<'a> {
         self.0
     }
 
-    /// Its levels, which may be empty: `/a` has two.
-    pub fn levels(self) -> impl Iterator<Item = &'a str> + Clone {
-        self.0.split('/')
-    }
-
     /// Stands where a topic alias says the name. No topic is empty.
     pub const ALIASED: TopicName<'static> = TopicName("");
-
-    /// Begins with `$`: no filter that begins with a wildcard matches it. [MQTT-4.7.2-1]
-    #[must_use]
-    pub fn is_reserved(self) -> bool {
-        self.0.starts_with('$')
-    }
 }
 
 impl<'a> TopicFilter<'a> {

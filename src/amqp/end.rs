@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use crate::auth::Challenge;
-
 /// Why a connection ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
@@ -71,7 +69,6 @@ pub enum Next {
     Joined,
     /// Have this password checked; nothing is handled until the answer.
     Verify {
-        challenge: Challenge,
         password: Box<[u8]>,
     },
     /// The store must catch up before the next frame may be handled.

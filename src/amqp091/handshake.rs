@@ -124,10 +124,12 @@ impl Connection {
         if known {
             return Ok(self.send_tune());
         }
+        if users.is_empty() {
+            return Ok(self.refuse_login());
+        }
         // An unknown name costs the same as a known one, so that names cannot be told apart by time.
-        let Some(challenge) = users.challenge(&credentials.name) else { return Ok(self.refuse_login()) };
         self.state = State::Verifying;
-        Ok(Next::Verify { challenge, password: credentials.password })
+        Ok(Next::Verify { password: credentials.password })
     }
 
     /// The password that [`Next::Verify`] asked about was checked.
@@ -158,10 +160,11 @@ impl Connection {
         if (context.verified)(name, secret) {
             return Ok(self.secret_renewed());
         }
-        let refused = || Fault::new(ReplyCode::NotAllowed, "the new secret was refused");
-        let challenge = users.challenge(name).ok_or_else(refused)?;
+        if users.is_empty() {
+            return Err(Fault::new(ReplyCode::NotAllowed, "the new secret was refused"));
+        }
         self.state = State::Renewing;
-        Ok(Next::Verify { challenge, password: secret.into() })
+        Ok(Next::Verify { password: secret.into() })
     }
 
     fn secret_renewed(&mut self) -> Next {

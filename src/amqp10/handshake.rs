@@ -93,12 +93,9 @@ impl Connection {
     pub(super) fn verify(&mut self, context: &mut Context<'_>, state: State, password: Box<[u8]>) -> Next {
         self.state = state;
         let account = context.users.zip(self.transport.peer.user.as_deref());
-        match account
-            .filter(|(_, name)| !(context.verified)(name, &password))
-            .map(|(users, name)| users.challenge(name))
-        {
-            Some(Some(challenge)) => Next::Verify { challenge, password },
-            Some(None) => self.verified(context, false),
+        match account.filter(|(_, name)| !(context.verified)(name, &password)) {
+            Some((users, _)) if users.is_empty() => self.verified(context, false),
+            Some(_) => Next::Verify { password },
             // Verified a short while ago, or renewed by a client that has no account.
             None => self.verified(context, true),
         }

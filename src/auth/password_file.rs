@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(file.text(), format!("# hall\nada:{c}\n\n# ada:old\nbob:{b}\ncleo:{a}\n"));
         assert!(file.remove("bob") && !file.remove("bob") && !file.contains("bob"));
         assert_eq!(file.text(), format!("# hall\nada:{c}\n\n# ada:old\ncleo:{a}\n"));
-        assert_eq!(Users::parse(file.text().as_bytes()).unwrap().len(), 2);
+        assert_eq!(Users::parse(file.text().as_bytes()).unwrap().differing(None).count(), 2);
     }
 
     #[test]

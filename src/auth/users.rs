@@ -71,12 +71,6 @@ impl Users {
         self.hashes.keys().map(String::as_str).filter(differs)
     }
 
-    /// How many there are.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.hashes.len()
-    }
-
     /// Whether nobody can log in.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -127,7 +121,7 @@ mod tests {
     fn a_file_is_read_with_comments_blanks_and_line_ends_of_two_kinds() {
         let text = format!("# all\n\nada:{}\r\n  bob x : {} \n", hash("a"), hash("b"));
         let users = Users::parse(text.as_bytes()).unwrap();
-        assert_eq!(users.len(), 2);
+        assert_eq!(users.hashes.len(), 2);
         assert!(users.entry("ada").unwrap().verify(b"a"));
         assert!(users.entry("bob x").unwrap().verify(b"b"));
         assert!(users.entry("bob").is_none());

@@ -107,16 +107,6 @@ impl Endpoint {
     }
 }
 
-/// What `status` shows of a connection.
-#[derive(Clone, Debug)]
-pub struct ConnectionStatus {
-    pub connection: ConnectionId,
-    pub client_identifier: Box<str>,
-    pub user_name: Option<Box<str>>,
-    pub peer: Box<str>,
-    pub output_bytes: usize,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Connections {
     slots: Vec<(u32, Option<Box<Endpoint>>)>,

@@ -99,19 +99,13 @@ impl Logins {
 
 impl Gateway {
     /// A connection's password is to be checked.
-    pub(super) fn check_password(
-        &mut self,
-        now: Now,
-        id: ConnectionId,
-        challenge: Challenge,
-        password: Box<[u8]>,
-    ) {
+    pub(super) fn check_password(&mut self, now: Now, id: ConnectionId, password: Box<[u8]>) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         endpoint.pause = Pause::Verifying;
         if self.logins.barred(now.mono, Entrance::of(endpoint).login()).is_some() {
             self.logins.refused.push(now.mono + self.logins.failed_delay, id);
         } else {
-            self.outputs.push_back(Output::VerifyPassword { connection: id, challenge, password });
+            self.outputs.push_back(Output::VerifyPassword { connection: id, password });
         }
     }
 

@@ -28,7 +28,7 @@ mod workers;
 use std::collections::{BTreeSet, VecDeque};
 
 pub use admission::Entrance;
-pub use connections::{Accept, ConnectionStatus, Protocol};
+pub use connections::{Accept, Protocol};
 use connections::{Connections, Endpoint, Pause, UNLISTED};
 use deadlines::Deadlines;
 use direct_publish::DirectAnswers;
@@ -58,7 +58,7 @@ pub use services::ServiceEvent;
 use workers::Workers;
 pub use workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource};
 
-use crate::auth::{Acl, Challenge, Denied, Identity, Users};
+use crate::auth::{Acl, Denied, Identity, Users};
 use crate::broker::{Broker, Client, Event, RecoverySummary, Service};
 use crate::ids::{BatchNumber, ConnectionId};
 use crate::limits;
@@ -75,8 +75,8 @@ use crate::uplink::Uplinks;
 /// What the gateway asks of its driver, in order.
 #[derive(Debug)]
 pub enum Output {
-    /// Check a password; answer with [`Gateway::verified`]. May take long.
-    VerifyPassword { connection: ConnectionId, challenge: Challenge, password: Box<[u8]> },
+    /// Check a password against [`Gateway::password_challenge`]; answer with [`Gateway::verified`]. May take long.
+    VerifyPassword { connection: ConnectionId, password: Box<[u8]> },
     /// Send what the connection's output holds, then close it.
     Close { connection: ConnectionId, end: End },
     /// A user name is refused at the connection's address for a while, whatever its password: for the log.
@@ -200,13 +200,8 @@ impl Gateway {
 
     // Inputs.
 
-    /// A listener for MQTT accepted a connection. `None` when there are too many: the socket is to be closed.
-    pub fn accept(&mut self, now: Now, accept: Accept) -> Option<ConnectionId> {
-        self.accept_protocol(now, Protocol::Mqtt, accept)
-    }
-
     /// A listener accepted a connection. `None` when there are too many: the socket is to be closed.
-    pub fn accept_protocol(&mut self, now: Now, protocol: Protocol, accept: Accept) -> Option<ConnectionId> {
+    pub fn accept(&mut self, now: Now, protocol: Protocol, accept: Accept) -> Option<ConnectionId> {
         if self.connections.len() >= self.policy.connections_max {
             self.counters.refused += 1;
             return None;
@@ -421,20 +416,6 @@ impl Gateway {
     #[must_use]
     pub fn essentials(&self) -> Vec<Vec<u8>> {
         self.broker.essentials()
-    }
-
-    /// A connection, to look at.
-    #[must_use]
-    pub fn client(&self, id: ConnectionId) -> Option<ConnectionStatus> {
-        let endpoint = self.connections.get(id)?;
-        let identity = endpoint.protocol.identity();
-        Some(ConnectionStatus {
-            connection: id,
-            client_identifier: identity.client_identifier.into(),
-            user_name: identity.username.map(Into::into),
-            peer: endpoint.peer.clone(),
-            output_bytes: endpoint.protocol.output_bytes(),
-        })
     }
 
     /// True when no batch is under way.

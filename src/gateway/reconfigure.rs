@@ -1,7 +1,6 @@
 //! New settings for a gateway that runs: limits, bounds, routes, users and rules. Owns who may stay; listeners and
 //! certificates are the driver's.
 
-use super::logins::LoginPolicy;
 use super::readings::collections::collection_plans;
 use super::{Gateway, GatewayPolicy, broker_policy};
 use crate::auth::{Acl, Users};
@@ -58,11 +57,6 @@ impl Gateway {
         self.configure_access(now, config);
         self.drain(now);
         revoked
-    }
-
-    /// What guessing passwords costs. Without it, nothing.
-    pub const fn set_login_policy(&mut self, policy: LoginPolicy) {
-        self.logins.set_policy(policy);
     }
 
     /// Ends a connection whose right to be there is gone.

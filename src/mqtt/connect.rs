@@ -143,12 +143,12 @@ impl Connection {
         if (context.verified)(name, password) {
             return self.join(context, terms, will);
         }
-        // An unknown name costs the same as a known one, so that names cannot be told apart by time.
-        let Some(challenge) = users.challenge(name) else {
+        if users.is_empty() {
             return self.refuse(&NAME_OR_PASSWORD);
-        };
+        }
+        // An unknown name costs the same as a known one, so that names cannot be told apart by time.
         self.state = State::Verifying(Box::new(PendingConnect { terms, will }));
-        Next::Verify { challenge, password: password.into() }
+        Next::Verify { password: password.into() }
     }
 
     /// The password that [`Next::Verify`] asked about was checked.

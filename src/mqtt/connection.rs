@@ -21,7 +21,7 @@ use super::codec::{
 use super::connect::PendingConnect;
 use super::owed::{OwedReplies, Reply};
 use super::version5::Version5;
-use crate::auth::{Acl, Challenge, Denials, Identity, Users};
+use crate::auth::{Acl, Denials, Identity, Users};
 use crate::broker::{Broker, Gate, QueueIndex, WillNumber};
 use crate::endpoint::Peer;
 use crate::ids::QueueId;
@@ -163,7 +163,7 @@ pub enum Next {
     /// Go on with the next packet.
     Continue,
     /// Have this password checked; no packet is handled until [`Connection::verified`].
-    Verify { challenge: Challenge, password: Box<[u8]> },
+    Verify { password: Box<[u8]> },
     /// The connection is over once its output has left.
     End(End),
 }

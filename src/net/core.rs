@@ -333,7 +333,7 @@ impl Core {
 
     fn act(self: &Rc<Self>, output: Output) {
         match output {
-            Output::VerifyPassword { connection, password, .. } => guard::verify(self, connection, password),
+            Output::VerifyPassword { connection, password } => guard::verify(self, connection, password),
             Output::LockedOut { connection } => guard::locked_out(self, connection),
             Output::Read { connection } => {
                 if let Some(socket) = self.socket(connection) {

@@ -201,12 +201,6 @@ impl SeriesStore {
         });
     }
 
-    /// Readings in memory.
-    #[must_use]
-    pub fn pending(&self) -> usize {
-        self.tails.values().map(Vec::len).sum()
-    }
-
     /// Readings of one collection in memory.
     #[must_use]
     pub fn pending_of(&self, collection: &str) -> usize {

@@ -69,12 +69,6 @@ impl BatchBuilder {
         Self { batch, rows: Vec::new(), ends: Vec::new() }
     }
 
-    /// The number of the batch.
-    #[must_use]
-    pub const fn number(&self) -> BatchNumber {
-        self.batch.number
-    }
-
     /// Adds a row and says where it will lie. `None` when the keys of this batch (65 536 pieces) do not suffice, or
     /// the body is longer than 32 767 pieces of [`ROW_BYTES_MAX`]; nothing is added then.
     pub fn push(&mut self, kind: u8, body: &[u8]) -> Option<Place> {
@@ -99,17 +93,6 @@ impl BatchBuilder {
     /// Removes a row of an earlier batch, or of this one.
     pub fn delete(&mut self, place: Place) {
         self.batch.deletes.push(place);
-    }
-
-    /// States that no row below `key` is needed after this batch.
-    pub const fn set_min_live_key(&mut self, key: RowKey) {
-        self.batch.min_live_key = Some(key);
-    }
-
-    /// Bytes that the batch takes in the journal, roughly.
-    #[must_use]
-    pub const fn bytes(&self) -> usize {
-        self.rows.len() + 4 * self.batch.deletes.len()
     }
 
     /// True when the batch would change nothing.
@@ -148,7 +131,7 @@ mod tests {
         while builder.push(2, b"").is_some() {}
         assert_eq!(builder.ends.len(), BATCH_ROWS_MAX);
         assert_eq!(builder.push(2, b""), None);
-        assert!(builder.bytes() > long.len());
+        assert!(builder.rows.len() > long.len());
         let keys: Vec<_> = builder.finish().pieces.iter().map(|p| p.0).collect();
         assert!(keys.is_sorted() && keys.iter().all(|k| k.batch() == BatchNumber(3)));
     }

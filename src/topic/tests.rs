@@ -128,14 +128,14 @@ fn matching_overlap_and_cover_agree_with_enumeration() {
             let levels: Vec<_> = wanted.levels().collect();
             let set = (0..topics.len()).filter(|at| matches(*wanted, topics[*at]));
             set.inspect(|at| {
-                let topic: Vec<_> = topics[*at].levels().collect();
+                let topic: Vec<_> = topics[*at].as_str().split('/').collect();
                 assert!(matches_by_definition(&levels, &topic, true), "{wanted} against {}", topics[*at]);
             })
             .collect()
         })
         .collect();
     for (at, topic) in topics.iter().enumerate() {
-        let levels: Vec<_> = topic.levels().collect();
+        let levels: Vec<_> = topic.as_str().split('/').collect();
         for (wanted, set) in filters.iter().zip(&sets) {
             let wanted_levels: Vec<_> = wanted.levels().collect();
             let expected = matches_by_definition(&wanted_levels, &levels, true);

@@ -159,7 +159,7 @@ fn a_flush_that_failed_is_tried_again_whatever_comes() {
         assert!(seconds <= 11, "it is not tried again");
         sent = one(&mut world);
     }
-    assert!(world.series.as_ref().unwrap().store.pending() < 10);
+    assert!(world.series.as_ref().unwrap().store.pending_of("readings") < 10);
     world.cut_power();
     assert_eq!(found(&world), (0..sent).map(|number| (number, 1)).collect());
 }
@@ -188,7 +188,7 @@ fn losses_while_flushes_fail_are_forgotten_and_true() {
             }
         }
         world.pass(SECOND);
-        let pending = world.series.as_ref().unwrap().store.pending();
+        let pending = world.series.as_ref().unwrap().store.pending_of("readings");
         let waiting: u32 = world
             .gateway
             .broker()

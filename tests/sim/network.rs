@@ -84,7 +84,7 @@ impl World {
             peer: format!("sim:{}", self.next_link).into(),
             ..Accept::default()
         };
-        let Some(connection) = self.machine.gateway.accept_protocol(self.now, protocol, accept) else {
+        let Some(connection) = self.machine.gateway.accept(self.now, protocol, accept) else {
             return false;
         };
         self.kicked = true;

@@ -141,7 +141,7 @@ impl Series {
 
     /// Readings wait to be flushed.
     pub fn is_pending(&self) -> bool {
-        self.store.pending() > 0 || self.flushed
+        self.store.pending_of(COLLECTION) > 0 || self.flushed
     }
 
     pub fn close(self) -> bool {

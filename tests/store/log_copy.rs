@@ -61,12 +61,11 @@ impl World {
             let key = *self.rows.keys().nth(at).unwrap();
             builder.delete(self.rows.remove(&key).unwrap().0);
         }
-        if random.one_in(8)
-            && let Some(lowest) = self.rows.keys().next()
-        {
-            builder.set_min_live_key(*lowest);
+        let mut batch = builder.finish();
+        if random.one_in(8) {
+            batch.min_live_key = self.rows.keys().next().copied();
         }
-        store.append(builder.finish()).unwrap();
+        store.append(batch).unwrap();
     }
 
     fn move_rows(&mut self, store: &mut Store, random: &mut Random) {

@@ -91,7 +91,8 @@ fn churn(total: u64, goes: Goes, mut size: impl FnMut(&mut Random) -> usize) {
     let (mut charged, mut measured, mut through) = (0, 0, 0);
     while through < 3 * total {
         let mut builder = BatchBuilder::new(store.last_batch().next());
-        while builder.bytes() < 16 << 10 {
+        let batch_end = through + (16 << 10);
+        while through < batch_end {
             let len = size(&mut random);
             let charge = stored_bytes(len);
             // The caller keeps to the quota by its own sum, and by what the store measured when that is more.

@@ -106,7 +106,7 @@ fn more_than_the_file_holds_at_once_ends_the_oldest_of_it() {
         push(&mut store, &mut random, sequence, (1900, 1));
     }
     flush(&mut store, readings - 1).unwrap();
-    assert_eq!(store.pending(), 0);
+    assert_eq!(store.pending_of("readings"), 0);
     let kept = found(&store);
     assert!(kept.len() > 1000, "{}", kept.len());
     assert_eq!(kept.last(), Some(&(readings - 1)));
@@ -147,5 +147,5 @@ fn what_is_stored_can_be_read_while_the_file_may_not_grow() {
     assert_eq!(store.counters().expired, 0);
     disk.set_capacity(u64::MAX);
     flush(&mut store, 3999).unwrap();
-    assert_eq!((store.pending(), found(&store).len()), (0, 4000));
+    assert_eq!((store.pending_of("readings"), found(&store).len()), (0, 4000));
 }

@@ -11,8 +11,10 @@ use std::time::Duration;
 use gatewayd::auth::{Acl, Users};
 use gatewayd::broker::{BacklogRequest, Recovered, RecoverySummary};
 use gatewayd::config::{Config, GatewayId};
-use gatewayd::gateway::End;
-use gatewayd::gateway::{Accept, Gateway, GatewayPolicy, LogState, Output, StoreCondition, broker_policy};
+use gatewayd::gateway::{
+    Accept, End, Gateway, GatewayPolicy, LogState, LoginCheck, Output, Protocol, StoreCondition,
+    broker_policy,
+};
 use gatewayd::ids::{ConnectionId, RowKey};
 use gatewayd::limits::READ_BYTES_MAX;
 use gatewayd::series::Start;
@@ -241,7 +243,7 @@ impl World {
     pub fn accept(&mut self, name: &str) -> bool {
         let accept =
             Accept { allow_anonymous: self.setup.allow_anonymous, peer: name.into(), ..Accept::default() };
-        let Some(id) = self.gateway.accept(self.now, accept) else { return false };
+        let Some(id) = self.gateway.accept(self.now, Protocol::Mqtt, accept) else { return false };
         let wire = Wire {
             id,
             unread: VecDeque::new(),
@@ -584,8 +586,13 @@ impl World {
 
     fn act(&mut self, output: Output) {
         match output {
-            Output::VerifyPassword { connection, challenge, password } => {
-                let genuine = challenge.verify(&password);
+            Output::VerifyPassword { connection, password } => {
+                let Some(entrance) = self.gateway.entrance(connection) else { return };
+                let genuine = match self.gateway.password_challenge(self.now, entrance.login(), &password) {
+                    LoginCheck::Known => true,
+                    LoginCheck::Refused(_) => false,
+                    LoginCheck::Verify(challenge) => challenge.verify(&password),
+                };
                 if self.hold_passwords {
                     self.passwords.push((connection, genuine, password));
                 } else {

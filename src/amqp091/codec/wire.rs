@@ -34,11 +34,6 @@ impl<'a> ShortString<'a> {
     pub fn as_str(self) -> Option<&'a str> {
         std::str::from_utf8(self.0).ok()
     }
-
-    #[must_use]
-    pub const fn is_empty(self) -> bool {
-        self.0.is_empty()
-    }
 }
 
 impl<'a> TryFrom<&'a str> for ShortString<'a> {

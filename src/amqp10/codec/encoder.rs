@@ -188,15 +188,6 @@ impl Encoded {
         Self::with(|out| field.write(out))
     }
 
-    #[must_use]
-    pub fn described(descriptor: Value<'_>, value: Value<'_>) -> Self {
-        Self::with(|out| {
-            out.push(0);
-            descriptor.put(out);
-            value.put(out);
-        })
-    }
-
     pub fn list<'a>(items: impl IntoIterator<Item = Value<'a>>) -> Self {
         Self::with(|out| {
             let mut list = Compound::list(out);

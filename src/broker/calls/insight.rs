@@ -136,7 +136,6 @@ impl Broker {
                 .map(Queue::owed_copies)
                 .sum(),
             memory_bytes: self.memory.get(),
-            persisted: self.ledger.persisted(),
             commits: self.ledger.commits,
             elided: self.ledger.elided,
             flash_bytes_written: self.ledger.budget().written,

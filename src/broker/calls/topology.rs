@@ -10,7 +10,7 @@ use crate::broker::Broker;
 use crate::broker::ledger::gate::Gate;
 use crate::broker::queue::named::{QueueFacts, QueueOptions};
 use crate::broker::routing::exchange::{
-    BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, Exchanges, MessageReader, Target,
+    BindingArguments, ExchangeIndex, ExchangeOptions, Exchanges, MessageReader, Target,
 };
 use crate::broker::terms::client::Client;
 use crate::broker::terms::queue::{QueueIndex, TopologyRefused};
@@ -45,12 +45,6 @@ impl Broker {
     #[must_use]
     pub const fn is_predeclared(index: ExchangeIndex) -> bool {
         Exchanges::is_predeclared(index)
-    }
-
-    /// True when the exchange routes by patterns, so that rules about topics apply to its keys.
-    #[must_use]
-    pub fn is_topic_exchange(&self, index: ExchangeIndex) -> bool {
-        self.exchange_options(index).is_some_and(|options| options.kind == ExchangeKind::Topic)
     }
 
     /// The named queue of this name.

@@ -3,7 +3,6 @@
 use crate::broker::ledger::budget::FlashBudget;
 use crate::broker::terms::counters::{Counters, LossReason};
 use crate::broker::terms::queue::{Overflow, QueueKind};
-use crate::ids::BatchNumber;
 use crate::time::Wall;
 
 /// Figures of the whole broker.
@@ -22,7 +21,6 @@ pub struct BrokerStatus {
     /// The same without readings on their way into a collection: what waits for a client.
     pub waiting: u64,
     pub memory_bytes: u64,
-    pub persisted: BatchNumber,
     pub commits: u64,
     /// Messages that every durable taker acknowledged before they reached flash.
     pub elided: u64,

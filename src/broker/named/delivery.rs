@@ -180,14 +180,13 @@ impl Queue {
         let entry = named.pop(&mut self.ready)?;
         let (held, redelivered, returns) =
             (entry.held.shown_by(self.index), entry.redelivered, named.told_returns(&entry));
-        let failures = entry.returns;
         let number = self.send_off(turn, entry, 0, settled);
         turn.counters.delivered += 1;
         turn.counters.fetched += 1;
         turn.trace(TraceStep::Delivered, &self.name, &held, "asked for");
         self.need_rows(turn.backlog, turn.is_memory_short());
         self.arm_front(turn);
-        Some(Got { number, held, redelivered, returns, failures, ready: self.ready_len() })
+        Some(Got { number, held, redelivered, returns, ready: self.ready_len() })
     }
 
     /// Position of a named queue's delivery in flight.

@@ -101,10 +101,8 @@ pub struct Got {
     pub number: u64,
     pub held: Rc<Held>,
     pub redelivered: bool,
-    /// `failures` in a queue with a delivery limit, else 0.
+    /// Times that it was handed out and requeued, in a queue with a delivery limit; else 0.
     pub returns: u16,
-    /// Times that it was handed out and requeued.
-    pub failures: u16,
     /// Messages left.
     pub ready: usize,
 }

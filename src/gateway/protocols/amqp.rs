@@ -68,9 +68,7 @@ impl Gateway {
                 self.outputs.push_back(Output::Joined { connection: id });
                 self.renew_deadline(id);
             }
-            Next::Verify { challenge, password } => {
-                self.check_password(now, id, challenge, password);
-            }
+            Next::Verify { password } => self.check_password(now, id, password),
             Next::Congested => {
                 self.congested.push(id);
                 if let Some(endpoint) = self.connections.get_mut(id) {

@@ -64,9 +64,7 @@ impl Gateway {
     pub(crate) fn go_on(&mut self, now: Now, id: ConnectionId, next: Option<Next>) {
         match next {
             None | Some(Next::Continue) => {}
-            Some(Next::Verify { challenge, password }) => {
-                self.check_password(now, id, challenge, password);
-            }
+            Some(Next::Verify { password }) => self.check_password(now, id, password),
             Some(Next::End(end)) => self.end(now, id, End::Mqtt(end)),
         }
         self.release_replies(now, id);

@@ -1,11 +1,12 @@
 //! The client's side of the wire: what a server sends, decoded. A client's own packets are encoded beside their
-//! decoders (`encode_connect`, `encode_publish`, `encode_subscribe` ...) and are named here again.
+//! decoders (`encode_connect`, `encode_publish`, `encode_subscribe` ...) and are named here again. The uplink and
+//! the tests' clients use it; only the latter send UNSUBSCRIBE and AUTH.
 
+use super::Decoded;
 use super::ack;
 use super::error::ProtocolError;
 use super::fixed_header::{Cut, Sender, cut};
 use super::value::{PacketType, ProtocolVersion};
-use super::{Decoded, Properties};
 
 pub use super::ack::{
     Acknowledgement, encode_acknowledgement, encode_pingreq, encode_puback, encode_pubcomp, encode_pubrec,
@@ -71,6 +72,3 @@ pub fn decode_server_packet(
     };
     Ok(Decoded::Packet { packet, consumed })
 }
-
-/// The properties of a version 5 packet without any.
-pub const NO_PROPERTIES: Option<Properties<'_>> = Some(Properties::NONE);

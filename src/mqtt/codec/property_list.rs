@@ -79,12 +79,6 @@ impl PropertyList {
         }
     }
 
-    /// Appends properties that are encoded already.
-    pub fn extend(&mut self, properties: Properties<'_>) -> &mut Self {
-        self.bytes.extend_from_slice(properties.as_bytes());
-        self
-    }
-
     #[must_use]
     pub fn as_properties(&self) -> Properties<'_> {
         Properties::from_checked(&self.bytes)

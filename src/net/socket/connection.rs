@@ -26,7 +26,7 @@ pub(crate) fn serve(
     accept: Accept,
 ) {
     let now = core.clock.get().now();
-    let Some(id) = core.gateway.borrow_mut().accept_protocol(now, protocol, accept) else { return };
+    let Some(id) = core.gateway.borrow_mut().accept(now, protocol, accept) else { return };
     let socket = core.add_socket(id, stream, layers);
     let reader = spawn_local(read_all(Rc::clone(core), Rc::clone(&socket), id));
     socket.set_reader(reader.abort_handle());

@@ -117,8 +117,7 @@ mod tests {
         for key in [70_000, 70_001, 5, 1 << 40] {
             builder.delete(Place { key: RowKey(key), pieces: 1 });
         }
-        builder.set_min_live_key(RowKey(5));
-        let batch = builder.finish();
+        let batch = Batch { min_live_key: Some(RowKey(5)), ..builder.finish() };
         let payload = payload(&batch);
         assert!(payload.len() <= payload_bytes_max(&batch));
         let content = Content::read(&payload).unwrap();

@@ -33,7 +33,7 @@ impl Machine {
 
     fn accept(&mut self, protocol: Protocol) -> ConnectionId {
         let accept = Accept { allow_anonymous: true, peer: "peer".into(), ..Accept::default() };
-        self.gateway.accept_protocol(self.now, protocol, accept).expect("there is room")
+        self.gateway.accept(self.now, protocol, accept).expect("there is room")
     }
 
     /// A new MQTT connection that has sent these packets.

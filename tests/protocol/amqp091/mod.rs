@@ -46,7 +46,7 @@ impl Bench {
 
     fn accept(&mut self) -> ConnectionId {
         let accept = Accept { allow_anonymous: true, peer: "bench".into(), ..Accept::default() };
-        self.gateway.accept_protocol(self.now, Protocol::Amqp, accept).unwrap()
+        self.gateway.accept(self.now, Protocol::Amqp, accept).unwrap()
     }
 
     /// An open connection with channel 1 open.

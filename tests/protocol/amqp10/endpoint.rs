@@ -59,12 +59,7 @@ impl Bench {
             START,
         );
         let accept = Accept { allow_anonymous, user: user.map(Into::into), ..Accept::default() };
-        Self {
-            id: gateway.accept_protocol(START, Protocol::Amqp, accept).unwrap(),
-            gateway,
-            now: START,
-            next_id: 0,
-        }
+        Self { id: gateway.accept(START, Protocol::Amqp, accept).unwrap(), gateway, now: START, next_id: 0 }
     }
 
     /// Handle 0 sends to the queue q.

@@ -31,7 +31,10 @@ fn transfer(transfer: &Transfer<'_>, payload: &[u8]) -> Vec<u8> {
 }
 
 fn section(code: u64, value: Value<'_>) -> Vec<u8> {
-    Encoded::described(Value::Ulong(code), value).as_bytes().into()
+    let mut described = vec![0];
+    Value::Ulong(code).put(&mut described);
+    value.put(&mut described);
+    described
 }
 
 fn attach(name: &str, handle: u32, role: Role, address: &str) -> Vec<u8> {

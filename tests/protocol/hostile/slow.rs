@@ -77,7 +77,7 @@ fn a_subscriber_that_never_reads() {
         let acknowledged = world.lines_of("bob").len();
         assert_eq!(acknowledged, 3000 * qos);
         let id = world.connection("deaf");
-        let waiting = world.gateway.client(id).expect("it is connected").output_bytes;
+        let waiting = world.gateway.output(id).expect("it is connected").len();
         assert!(waiting < 400 * 1024, "QoS {qos}: {waiting} bytes wait");
         exchange(&mut world);
         // It can be rid of it, and catches up.
@@ -102,7 +102,7 @@ fn a_client_that_never_reads_its_answers() {
         let flood = packet::encode(text).repeat(200_000);
         world.send_bytes("deaf", &flood);
         let id = world.connection("deaf");
-        let waiting = world.gateway.client(id).expect("it is connected").output_bytes;
+        let waiting = world.gateway.output(id).expect("it is connected").len();
         assert!(waiting <= 300 * 1024, "{text}: {waiting} bytes wait");
         assert!(world.unread("deaf") > 0, "{text}: the rest waits in its socket");
         assert!(world.gateway.input_bytes() <= 64 * 1024, "{text}");
@@ -124,7 +124,7 @@ fn retained_values_wait_for_a_subscriber_that_does_not_read() {
         world.stall("deaf");
         world.send("deaf", &format!("SUBSCRIBE id=1 filter=kept/# qos={qos}"));
         let id = world.connection("deaf");
-        let waiting = world.gateway.client(id).expect("it is connected").output_bytes;
+        let waiting = world.gateway.output(id).expect("it is connected").len();
         assert!(waiting < 400 * 1024, "{waiting} bytes wait");
         exchange(&mut world);
         world.reads("deaf");

@@ -85,7 +85,7 @@ fn a_subscriber_that_never_reads_holds_nobody_up() {
     let lines = world.lines();
     assert_eq!(lines.iter().filter(|line| line.starts_with("< p PUBACK")).count(), 200);
     assert_eq!(lines.iter().filter(|line| line.starts_with("< other PUBLISH")).count(), 200);
-    let waiting = world.gateway.client(world.connection("s")).expect("it is connected").output_bytes;
+    let waiting = world.gateway.output(world.connection("s")).expect("it is connected").len();
     assert!(waiting <= 512 * 1024, "{waiting} bytes wait for it");
     world.reads("s");
     world.pass(Duration::from_secs(1));
