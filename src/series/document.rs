@@ -78,18 +78,28 @@ pub(super) struct Slot<'a> {
     pub text: &'a [u8],
 }
 
+impl<'a> Slot<'a> {
+    /// A string's quotes are implied.
+    fn of(kind: u8, value: &'a [u8]) -> Self {
+        Self { kind, text: if kind == STRING { &value[1..value.len() - 1] } else { value } }
+    }
+}
+
 /// Takes a payload apart. One that is no JSON, or has too many values, is one piece.
+///
+/// `skeleton` is empty or what the last call left. It is tried first: comparing is cheaper than parsing.
 pub(super) fn split<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut Vec<Slot<'a>>) {
+    if split_along(payload, skeleton, slots) {
+        return;
+    }
     skeleton.clear();
     slots.clear();
     if let Ok(text) = std::str::from_utf8(payload) {
         let mut copied = 0;
         let mut take = |kind: u8, start: usize, end: usize| {
-            // A string's quotes are implied.
-            let (from, to) = if kind == STRING { (start + 1, end - 1) } else { (start, end) };
             skeleton.extend_from_slice(payload.get(copied..start).unwrap_or_default());
             skeleton.push(kind);
-            slots.push(Slot { kind, text: payload.get(from..to).unwrap_or_default() });
+            slots.push(Slot::of(kind, &payload[start..end]));
             copied = end;
             slots.len() <= SLOTS_MAX
         };
@@ -102,6 +112,30 @@ pub(super) fn split<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut V
     slots.clear();
     skeleton.push(WHOLE);
     slots.push(Slot { kind: WHOLE, text: payload });
+}
+
+/// Takes the values out of a payload, if it is JSON of this skeleton.
+fn split_along<'a>(payload: &'a [u8], skeleton: &[u8], slots: &mut Vec<Slot<'a>>) -> bool {
+    if matches!(skeleton, [] | [WHOLE]) || payload.len() > DOCUMENT_BYTES_MAX {
+        return false;
+    }
+    slots.clear();
+    let mut at = 0;
+    for &expected in skeleton {
+        if matches!(expected, NUMBER | STRING | WORD) {
+            let Ok((kind, end)) = scalar(payload, at) else { return false };
+            if kind != expected {
+                return false;
+            }
+            slots.push(Slot::of(kind, &payload[at..end]));
+            at = end;
+        } else if payload.get(at) == Some(&expected) {
+            at += 1;
+        } else {
+            return false;
+        }
+    }
+    at == payload.len() && (payload.is_ascii() || std::str::from_utf8(payload).is_ok())
 }
 
 /// Whether `text` is one JSON value.
@@ -336,6 +370,29 @@ mod tests {
             assert_eq!(join(&skeleton, &slots), text.as_bytes());
         }
         assert!(valid > 1000, "{valid}");
+    }
+
+    #[test]
+    fn the_payload_before_does_not_change_a_split() {
+        fn after<'a>(before: &[u8], payload: &'a [u8]) -> (Vec<u8>, Vec<Slot<'a>>) {
+            let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
+            split(before, &mut skeleton, &mut Vec::new());
+            split(payload, &mut skeleton, &mut slots);
+            (skeleton, slots)
+        }
+        for before in [r#"{"ä": -10.5e1, "u":"\"°C", "ok": [true,{}]} "#, "123", r#""a""#, "null", "x"] {
+            let before = before.as_bytes();
+            for (at, byte) in (0..=before.len()).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+                let (head, rest) = before.split_at(at);
+                let behind = rest.get(1..).unwrap_or_default();
+                for payload in [[head, &[byte], rest].concat(), [head, &[byte], behind].concat(), head.into()]
+                {
+                    assert_eq!(after(before, &payload), after(b"", &payload), "{}", payload.escape_ascii());
+                }
+            }
+        }
+        assert_eq!(after(b"1", br#""1""#).0, [STRING]);
+        assert_eq!(after(b"1", &vec![b'1'; DOCUMENT_BYTES_MAX + 1]).0, [WHOLE]);
     }
 
     #[test]

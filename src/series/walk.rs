@@ -14,7 +14,7 @@ use super::snapshot::Member;
 use crate::store::StoreError;
 
 /// Bytes of chunks that one read transaction copies at most, beyond those that hold the next reading.
-const FETCH_BYTES_MAX: usize = 128 << 10;
+const FETCH_BYTES_MAX: usize = 32 << 10;
 /// Readings and bytes of a tail that are taken apart at once.
 const TAIL_ROWS_MAX: usize = 256;
 const TAIL_BYTES_MAX: usize = 64 << 10;
