@@ -451,7 +451,7 @@ fn timers_that_earlier_ones_replaced_do_not_pile_up() {
     // The one that counts is still there.
     broker.handle_timeout(now(1_000_005_000));
     broker.handle_timeout(now(1_000_010_000));
-    assert_eq!(broker.status().queued, 0);
+    assert_eq!(broker.status().waiting, 0);
 }
 
 #[test]

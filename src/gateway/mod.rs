@@ -442,12 +442,6 @@ impl Gateway {
         &self.broker
     }
 
-    /// Bytes of input that all connections keep: parts of packets, and packets that may not be handled yet.
-    #[must_use]
-    pub const fn input_bytes(&self) -> usize {
-        self.input_bytes
-    }
-
     /// Forgets a connection that has ended and whose socket is closed. Its number is not used again.
     pub fn remove(&mut self, id: ConnectionId) {
         self.connections.remove(id);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::support::accounts;
 use crate::support::driver::{Setup, World};
 
 /// Client `s` is subscribed to `t` and was sent one message with this QoS.
@@ -26,7 +27,7 @@ fn an_acknowledgement_of_the_wrong_kind_ends_the_connection_and_keeps_the_messag
             world.send("s", &format!("{wrong} id=1"));
             let expected: Vec<_> = told.into_iter().chain(["< s closed protocol_error"]).collect();
             assert_eq!(world.lines(), expected, "{wrong} for QoS {qos}");
-            assert_eq!(world.gateway.broker().status().queued, 1);
+            assert_eq!(accounts::queued(world.gateway.broker()), 1);
         }
     }
 }
@@ -37,7 +38,10 @@ fn a_refusing_acknowledgement_counts_as_a_refusal() {
         let mut world = delivered(Setup::default(), "version=5 session_expiry=99", qos);
         world.send("s", refusal);
         let status = world.gateway.broker().status();
-        assert_eq!((status.counters.rejected, status.counters.settled, status.queued), (1, 0, 0));
+        assert_eq!(
+            (status.counters.rejected, status.counters.settled, accounts::queued(world.gateway.broker())),
+            (1, 0, 0)
+        );
         assert_eq!(world.lines(), [""; 0]);
     }
 }

@@ -18,6 +18,7 @@ use crate::mistakes::{self, Mistake};
 use crate::model::Check;
 use crate::plan::Plan;
 use crate::series::Series;
+use crate::support::accounts;
 use crate::trace::Trace;
 
 /// Where the batch under way is.
@@ -519,15 +520,18 @@ impl Machine {
         if self.balance() == self.baseline {
             return Ok(());
         }
-        let status = self.gateway.broker().status();
-        Err(format!("copies came or went uncounted: {:?}, {} queued", status.counters, status.queued))
+        let broker = self.gateway.broker();
+        Err(format!(
+            "copies came or went uncounted: {:?}, {} queued",
+            broker.counters(),
+            accounts::queued(broker)
+        ))
     }
 
     fn balance(&self) -> u64 {
-        let status = self.gateway.broker().status();
-        let counters = status.counters;
+        let counters = self.gateway.broker().counters();
         let gone = counters.settled + counters.lost + counters.discarded + counters.dead_lettered;
-        (gone + status.queued).wrapping_sub(counters.queued)
+        (gone + accounts::queued(self.gateway.broker())).wrapping_sub(counters.queued)
     }
 }
 

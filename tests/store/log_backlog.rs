@@ -244,7 +244,7 @@ fn the_store_opens_whatever_is_in_the_place_of_the_backlog() {
         while rows.rows.is_empty() {
             rows.add_rows(&mut store, &mut random).unwrap();
         }
-        let number = ChunkNumber(store.highest_chunk().0.max(100) + 1);
+        let number = ChunkNumber(world.chunks.keys().last().unwrap().0 + 1);
         let rows = rows.rows.values().map(|row| row.0).collect();
         let plan = ChunkPlan { number, summary: Vec::new(), rows };
         let change = BacklogChange { add: vec![plan], ..BacklogChange::default() };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::disk::{Random, SimDisk};
 use gatewayd::ids::{ChunkNumber, RowKey};
 use gatewayd::store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
-use gatewayd::store::copy::CopiedEntry;
+use gatewayd::store::copy::{CopiedEntry, Table};
 use gatewayd::store::restore::Restoring;
 use gatewayd::store::{BatchBuilder, Place, Store, StoreError, StoreOptions};
 
@@ -98,6 +98,13 @@ impl World {
     }
 }
 
+/// Holds the count of chunks, and the highest chunk number and row key ever.
+fn backlog_marker(store: &mut Store) -> CopiedEntry {
+    store.begin_copy();
+    let (entries, _) = store.copy_last().unwrap();
+    entries.into_iter().find(|entry| (entry.table, entry.key) == (Table::Summaries, 0)).unwrap()
+}
+
 #[test]
 fn what_is_made_of_a_copy_is_the_store_at_its_end() {
     for seed in 0..3 {
@@ -135,7 +142,7 @@ fn what_is_made_of_a_copy_is_the_store_at_its_end() {
         let (mut restored, found) = Store::open(made.disk(), options()).unwrap();
         assert_eq!((&found.damage, &found.backlog_damage), (&vec![], &vec![]), "seed {seed}");
         assert_eq!((found.clean, found.created, found.last_batch), (clean, false, store.last_batch()));
-        assert_eq!(restored.highest_chunk(), store.highest_chunk());
+        assert_eq!(backlog_marker(&mut restored), backlog_marker(&mut store));
         world.assert_is_in(&mut restored);
         // And it goes on from there.
         for _ in 0..30 {
@@ -185,7 +192,7 @@ fn what_does_not_verify_or_fit_is_refused() {
         (0..40).for_each(|_| assert!(builder.push(1, &[7; 3_000]).is_some()));
         let pieces = builder.finish().pieces;
         full.extend(pieces.into_iter().map(|(key, piece)| CopiedEntry {
-            table: gatewayd::store::copy::Table::Rows,
+            table: Table::Rows,
             key: key.0,
             value: Some(piece.to_vec()),
         }));

@@ -488,6 +488,11 @@ impl World {
             .unwrap_or_else(|| panic!("no figure {path}"))
     }
 
+    /// Bytes of input that all connections keep.
+    pub fn input_bytes(&self) -> usize {
+        self.gateway.figures(self.now).input_bytes
+    }
+
     /// Rounds until nothing moves.
     pub fn settle(&mut self) {
         for _ in 0..ROUNDS_MAX {

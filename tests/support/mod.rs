@@ -12,6 +12,7 @@
     reason = "a panic is what a wrong test should do"
 )]
 
+pub mod accounts;
 pub mod disk;
 pub mod driver;
 pub mod packet;

@@ -3,15 +3,11 @@
 
 use std::fmt;
 
-/// Why something was refused.
+/// Why the gateway refuses something.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ReplyCode {
-    Success = 200,
-    ContentTooLarge = 311,
     NoRoute = 312,
-    NoConsumers = 313,
     ConnectionForced = 320,
-    InvalidPath = 402,
     AccessRefused = 403,
     NotFound = 404,
     ResourceLocked = 405,
@@ -24,7 +20,6 @@ pub enum ReplyCode {
     ResourceError = 506,
     NotAllowed = 530,
     NotImplemented = 540,
-    InternalError = 541,
 }
 
 impl ReplyCode {
@@ -38,12 +33,8 @@ impl ReplyCode {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Success => "SUCCESS",
-            Self::ContentTooLarge => "CONTENT_TOO_LARGE",
             Self::NoRoute => "NO_ROUTE",
-            Self::NoConsumers => "NO_CONSUMERS",
             Self::ConnectionForced => "CONNECTION_FORCED",
-            Self::InvalidPath => "INVALID_PATH",
             Self::AccessRefused => "ACCESS_REFUSED",
             Self::NotFound => "NOT_FOUND",
             Self::ResourceLocked => "RESOURCE_LOCKED",
@@ -56,7 +47,6 @@ impl ReplyCode {
             Self::ResourceError => "RESOURCE_ERROR",
             Self::NotAllowed => "NOT_ALLOWED",
             Self::NotImplemented => "NOT_IMPLEMENTED",
-            Self::InternalError => "INTERNAL_ERROR",
         }
     }
 
@@ -65,7 +55,6 @@ impl ReplyCode {
     pub const fn is_hard(self) -> bool {
         match self {
             Self::ConnectionForced
-            | Self::InvalidPath
             | Self::FrameError
             | Self::SyntaxError
             | Self::CommandInvalid
@@ -73,12 +62,8 @@ impl ReplyCode {
             | Self::UnexpectedFrame
             | Self::ResourceError
             | Self::NotAllowed
-            | Self::NotImplemented
-            | Self::InternalError => true,
-            Self::Success
-            | Self::ContentTooLarge
-            | Self::NoRoute
-            | Self::NoConsumers
+            | Self::NotImplemented => true,
+            Self::NoRoute
             | Self::AccessRefused
             | Self::NotFound
             | Self::ResourceLocked
@@ -126,6 +111,6 @@ mod tests {
     fn soft_codes_close_the_channel() {
         assert!(!ReplyCode::NotFound.is_hard() && !ReplyCode::PreconditionFailed.is_hard());
         assert!(ReplyCode::FrameError.is_hard() && ReplyCode::NotAllowed.is_hard());
-        assert_eq!(ReplyCode::InternalError.number(), 541);
+        assert_eq!(ReplyCode::NotImplemented.number(), 540);
     }
 }

@@ -130,7 +130,6 @@ impl Broker {
             subscriptions: queues().map(|queue| queue.subscriptions().len()).sum(),
             retained: self.retained.len(),
             retained_bytes: self.retained.bytes(),
-            queued: queues().map(Queue::owed_copies).sum(),
             waiting: queues()
                 .filter(|queue| queue.kind() != QueueKind::Collection)
                 .map(Queue::owed_copies)

@@ -16,9 +16,8 @@ pub struct BrokerStatus {
     pub subscriptions: usize,
     pub retained: usize,
     pub retained_bytes: u64,
-    /// Copies waiting or in flight in all queues, at-most-once ones excluded: nobody settles those.
-    pub queued: u64,
-    /// The same without readings on their way into a collection: what waits for a client.
+    /// Copies that wait for a client or are in flight to one. Readings on their way into a collection do not count, nor do
+    /// retained values to be replayed at most once.
     pub waiting: u64,
     pub memory_bytes: u64,
     pub commits: u64,

@@ -167,21 +167,10 @@ impl Rule {
 }
 
 impl PropertyId {
-    /// Every property, in ascending order.
-    pub fn all() -> impl Iterator<Item = Self> {
-        TABLE.iter().map(|rule| rule.id)
-    }
-
     /// How its value is encoded.
     #[must_use]
     pub fn kind(self) -> PropertyType {
         Rule::find(self as u32).map_or(PropertyType::Flag, |rule| rule.kind)
-    }
-
-    /// Whether it may stand there.
-    #[must_use]
-    pub fn fits(self, place: Place) -> bool {
-        Rule::find(self as u32).is_some_and(|rule| rule.places.contains(&place))
     }
 }
 

@@ -105,11 +105,6 @@ const TABLE: [(ReasonCode, &[PacketType]); 43] = {
 };
 
 impl ReasonCode {
-    /// Every code, in ascending order.
-    pub fn all() -> impl Iterator<Item = Self> {
-        TABLE.iter().map(|(code, _)| *code)
-    }
-
     /// Its number on the wire.
     #[must_use]
     pub const fn number(self) -> u8 {
@@ -129,7 +124,7 @@ impl ReasonCode {
     }
 
     /// The code with this number in a packet of this type.
-    pub(super) fn decode(number: u8, packet_type: PacketType) -> Result<Self, ProtocolError> {
+    pub fn decode(number: u8, packet_type: PacketType) -> Result<Self, ProtocolError> {
         TABLE
             .iter()
             .find(|(code, packets)| *code as u8 == number && packets.contains(&packet_type))
@@ -167,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_table_ascends_and_each_code_fits_some_packet() {
-        let codes: Vec<_> = ReasonCode::all().map(ReasonCode::number).collect();
+        let codes = TABLE.map(|(code, _)| code.number());
         assert!(codes.is_sorted_by(|a, b| a < b));
         for (code, packets) in TABLE {
             assert!(!packets.is_empty());

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::chunk::{BacklogChange, BacklogChanged, ChunkPlan, ChunkRead, ChunkRows};
 use super::{Backlog, NewChunk, StoredChunk};
-use crate::ids::{BatchNumber, ChunkNumber, RowKey};
+use crate::ids::{BatchNumber, RowKey};
 use crate::store::engine::{Files, Store};
 use crate::store::error::{OpenError, StoreError};
 use crate::store::log::overlay::keys_of;
@@ -15,12 +15,6 @@ impl Store {
     /// The chunks that the start found, once.
     pub fn take_chunks(&mut self) -> Vec<StoredChunk> {
         std::mem::take(&mut self.chunks)
-    }
-
-    /// The highest number of a chunk that was ever there.
-    #[must_use]
-    pub const fn highest_chunk(&self) -> ChunkNumber {
-        self.backlog.highest().0
     }
 
     /// Changes the backlog in one synced step: copies rows of the window into new chunks, writes summaries anew, removes
@@ -81,7 +75,7 @@ pub(crate) fn number_on(
     recovery: &mut Recovery,
     backlog: &Backlog,
 ) -> Result<(), OpenError> {
-    let highest = backlog.highest().1.batch();
+    let highest = backlog.highest_key().batch();
     if highest <= files.last {
         return Ok(());
     }

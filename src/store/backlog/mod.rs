@@ -192,9 +192,9 @@ impl Backlog {
         self.disk.sync_folder().inspect_err(|_| self.abandon())
     }
 
-    /// The highest number of a chunk and the highest row key that the file ever held.
-    pub(super) const fn highest(&self) -> (ChunkNumber, RowKey) {
-        (self.marker.highest, self.marker.highest_key)
+    /// The highest row key that the file ever held.
+    pub(super) const fn highest_key(&self) -> RowKey {
+        self.marker.highest_key
     }
 
     /// What chunks may take of the file.

@@ -7,6 +7,7 @@ use gatewayd::config::Config;
 use gatewayd::message::Message;
 
 use super::{Machine, bind, declare, delete, method, publish};
+use crate::support::accounts;
 
 /// What is left of the allowance for filters, wills and declarations: the largest will that would be taken.
 pub(super) fn allowance_bytes(machine: &Machine) -> usize {
@@ -85,9 +86,16 @@ fn play(machine: &mut Machine, rounds: std::ops::Range<usize>) -> (String, usize
     machine.pass(3_600_000);
     let status = machine.gateway.broker().status();
     assert_eq!([status.sessions, status.named_queues, status.subscriptions, status.retained], [0; 4]);
-    assert_eq!([status.queued, status.memory_bytes, status.retained_bytes], [0; 3]);
+    assert_eq!(
+        [accounts::queued(machine.gateway.broker()), status.memory_bytes, status.retained_bytes],
+        [0; 3]
+    );
     assert!(status.flash_bytes_live < 8192, "only settlements since the last checkpoint: {status:?}");
-    let accounts = format!("allowance {}, input {}", allowance_bytes(machine), machine.gateway.input_bytes());
+    let accounts = format!(
+        "allowance {}, input {}",
+        allowance_bytes(machine),
+        machine.gateway.figures(machine.now).input_bytes
+    );
     (accounts, format!("{:?}", machine.gateway).matches(',').count())
 }
 

@@ -3,6 +3,7 @@
 use gatewayd::config::Config;
 
 use super::{Machine, bind, declare, delete, publish};
+use crate::support::accounts;
 use crate::support::packet;
 
 fn fanout(config: &Config, queues: usize) -> (Machine, gatewayd::ids::ConnectionId) {
@@ -42,7 +43,7 @@ fn memory_max_holds_however_wide_the_fanout() {
     machine.send(publisher, &publish("amq.topic", "t").repeat(100));
     machine.pass(0);
     let status = machine.gateway.broker().status();
-    assert_eq!(status.queued + status.counters.lost, 50_000);
+    assert_eq!(accounts::queued(machine.gateway.broker()) + status.counters.lost, 50_000);
     assert!(status.memory_bytes <= 1 << 20, "{status:?}");
 }
 

@@ -101,7 +101,7 @@ fn publishers_are_held_back_at_eight_mebibytes() {
     }
     assert_eq!(world.lines(), [""; 0]);
     assert!(world.unread("pub") > 20 << 20, "the rest waits in the publisher's socket");
-    let memory = world.figure("memory_bytes") + world.gateway.input_bytes() as u64;
+    let memory = world.figure("memory_bytes") + world.input_bytes() as u64;
     assert!(memory < 9 << 20, "{memory} bytes");
     // Another publisher of the kind meets the same; it sent its PINGREQs, but the gateway does not read them.
     world.send("alive", "PUBLISH topic=kept qos=1 id=2 payload=second");

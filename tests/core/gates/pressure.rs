@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use crate::support::accounts;
 use crate::support::driver::{Setup, World};
 
 /// A publisher, and a persistent session that wants `kept/#` and is away.
@@ -83,7 +84,7 @@ fn a_full_window_drops_no_more_than_it_must() {
     let mut most = 0;
     for number in 1..=200 {
         publish(&mut world, number..=number, 10_000);
-        let queued = world.gateway.broker().status().queued;
+        let queued = accounts::queued(world.gateway.broker());
         most = queued.max(most);
         assert!(queued >= most * 3 / 4, "{queued} are left of {most}");
     }

@@ -5,6 +5,7 @@ use gatewayd::broker::{LossReason, LossReceipt, ReadyOverflow, Replay, Subscribe
 
 use super::delayed::{delayed, delaying};
 use super::*;
+use crate::support::accounts;
 
 fn rejecting(ready_max: u64) -> QueueSettings {
     let overflow = Some(ReadyOverflow::Reject);
@@ -79,7 +80,7 @@ fn a_lower_bound_costs_nothing_that_was_taken_before_a_start() {
     assert_eq!(send(&mut broker, "q", 60..61), 1);
     assert!(publish(&mut broker));
     assert_eq!(broker.counters().lost, refused + 1, "the newcomer alone");
-    assert_eq!(broker.status().queued, 100);
+    assert_eq!(accounts::queued(&broker), 100);
     keep(&mut store, &mut broker, 3);
     drop(store);
     // ... and at a start.

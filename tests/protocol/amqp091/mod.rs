@@ -580,7 +580,7 @@ fn tables_that_are_too_deep_or_of_unknown_types_close_the_connection_alone() {
     let id = bench.open();
     bench.gateway.receive(NOW, id, &declare_with(&nested(1000))[..4000]);
     assert_eq!(close_code(&bench.take(id)), Some(501));
-    assert_eq!(bench.gateway.input_bytes(), 0);
+    assert_eq!(bench.gateway.figures(bench.now).input_bytes, 0);
 }
 
 #[test]
@@ -613,5 +613,6 @@ fn input_that_never_becomes_a_frame_takes_no_more_memory_than_a_frame() {
             bench.gateway.receive(NOW, *id, &[0; 40]);
         }
     }
-    assert!(bench.gateway.input_bytes() <= ids.len() * 4200, "{}", bench.gateway.input_bytes());
+    let kept = bench.gateway.figures(bench.now).input_bytes;
+    assert!(kept <= ids.len() * 4200, "{kept}");
 }

@@ -6,6 +6,7 @@ use gatewayd::ids::ConnectionId;
 use gatewayd::store::Persisted;
 
 use super::{Bench, declare};
+use crate::support::accounts;
 
 /// Opens channel 2 for transactions and takes the message of `q` there.
 fn take_in_transaction(bench: &mut Bench, persistent: bool) -> ConnectionId {
@@ -116,7 +117,7 @@ fn a_commit_that_has_begun_outlasts_its_client_and_a_stop() {
     assert_eq!((bench.ready(other, "q"), &bench.closed[..]), (Some(LARGE), &[id][..]));
     begin_large_commit(&mut bench);
     bench.gateway.shut_down(bench.now);
-    assert_eq!(bench.gateway.broker().status().queued, u64::from(2 * LARGE));
+    assert_eq!(accounts::queued(bench.gateway.broker()), u64::from(2 * LARGE));
 }
 
 #[test]

@@ -183,7 +183,7 @@ impl From<ServerPacket<'_>> for Model {
                 Self::SubAck(suback.packet_identifier, kept, suback.return_codes.collect())
             }
             ServerPacket::UnsubAck(unsuback) => {
-                let code = |number: &u8| ReasonCode::all().find(|code| code.number() == *number).unwrap();
+                let code = |number: &u8| ReasonCode::decode(*number, PacketType::UnsubAck).unwrap();
                 let codes = unsuback.reason_codes.iter().map(code).collect();
                 Self::UnsubAck(unsuback.packet_identifier, unsuback.properties.map(keep_properties), codes)
             }
@@ -332,11 +332,37 @@ fn payload(random: &mut Random) -> &'static [u8] {
     leak_bytes(&random.bytes(length))
 }
 
+/// What the standard's section on each packet allows, but for Authentication Data, which needs a method beside it.
+fn properties_of(place: Place) -> Vec<PropertyId> {
+    use PropertyId::*;
+    let message =
+        [PayloadFormatIndicator, MessageExpiryInterval, ContentType, ResponseTopic, CorrelationData];
+    let limits = [SessionExpiryInterval, ReceiveMaximum, MaximumPacketSize, TopicAliasMaximum];
+    let groups: &[&[PropertyId]] = match place {
+        Place::Will => &[&message, &[WillDelayInterval]],
+        Place::Packet(PacketType::Publish) => &[&message, &[TopicAlias, SubscriptionIdentifier]],
+        Place::Packet(PacketType::Connect) => {
+            &[&limits, &[RequestResponseInformation, RequestProblemInformation, AuthenticationMethod]]
+        }
+        Place::Packet(PacketType::ConnAck) => &[
+            &limits,
+            &[MaximumQos, RetainAvailable, AssignedClientIdentifier, ReasonString, ServerKeepAlive],
+            &[WildcardSubscriptionAvailable, SubscriptionIdentifierAvailable, SharedSubscriptionAvailable],
+            &[ResponseInformation, ServerReference, AuthenticationMethod],
+        ],
+        Place::Packet(PacketType::Subscribe) => &[&[SubscriptionIdentifier]],
+        Place::Packet(PacketType::Unsubscribe) => &[],
+        Place::Packet(PacketType::Disconnect) => &[&[SessionExpiryInterval, ReasonString, ServerReference]],
+        Place::Packet(PacketType::Auth) => &[&[AuthenticationMethod, ReasonString]],
+        Place::Packet(_acknowledgement) => &[&[ReasonString]],
+    };
+    [groups.concat(), vec![UserProperty]].concat()
+}
+
 /// Properties that may stand there, in any order.
 fn any_properties(random: &mut Random, place: Place) -> Properties<'static> {
     let mut list = PropertyList::new();
-    let mut ids: Vec<_> =
-        PropertyId::all().filter(|id| id.fits(place) && *id != PropertyId::AuthenticationData).collect();
+    let mut ids = properties_of(place);
     let count = if random.coin() { 0 } else { random.below(ids.len() + 1) };
     for _ in 0..count {
         let id = *random.pick(&ids);
@@ -370,7 +396,7 @@ fn properties(random: &mut Random, packet_type: PacketType, version: ProtocolVer
 }
 
 fn outcome(random: &mut Random, packet_type: PacketType) -> (ReasonCode, Properties<'static>) {
-    let codes: Vec<_> = ReasonCode::all().filter(|code| code.fits(packet_type)).collect();
+    let codes: Vec<_> = (0..=u8::MAX).flat_map(|number| ReasonCode::decode(number, packet_type)).collect();
     let reason = if random.coin() { ReasonCode::Success } else { *random.pick(&codes) };
     (reason, any_properties(random, Place::Packet(packet_type)))
 }

@@ -51,5 +51,5 @@ pub fn assert_answer(connect: Option<&str>, bytes: &[u8], expected: &[&str]) {
     world.send_bytes("mallory", bytes);
     assert_eq!(world.lines_of("mallory"), expected, "{bytes:02x?}");
     exchange(&mut world);
-    assert_eq!(world.gateway.input_bytes(), 0, "an ended connection keeps nothing");
+    assert_eq!(world.input_bytes(), 0, "an ended connection keeps nothing");
 }

@@ -5,7 +5,7 @@ use crate::support::driver::{Setup, World};
 use crate::support::packet;
 
 fn memory(world: &World) -> u64 {
-    world.figure("memory_bytes") + world.gateway.input_bytes() as u64
+    world.figure("memory_bytes") + world.input_bytes() as u64
 }
 
 /// Answers that wait for the flash are bounded: a client that asks for more is not read until some have left.

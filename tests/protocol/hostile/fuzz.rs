@@ -105,7 +105,7 @@ fn damaged_conversations() {
             if world.is_connected("mallory") && random.one_in(2) {
                 world.reset("mallory");
             }
-            assert!(world.gateway.input_bytes() < 30_000, "seed {seed}");
+            assert!(world.input_bytes() < 30_000, "seed {seed}");
             world.lines();
             tidy(&mut world);
             exchange(&mut world);

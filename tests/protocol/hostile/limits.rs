@@ -14,7 +14,7 @@ fn a_huge_remaining_length_before_connect() {
     for n in 0..1000 {
         world.send_bytes(&format!("m{n}"), &[0x10, 0xf0, 0xff, 0x0f, 0, 4, b'M']);
     }
-    assert_eq!(world.gateway.input_bytes(), 7000);
+    assert_eq!(world.input_bytes(), 7000);
     exchange(&mut world);
 }
 
@@ -27,7 +27,7 @@ fn unfinished_packets_are_bounded_together() {
         let name = format!("m{n}");
         world.send(&name, &format!("CONNECT client={name}"));
         world.send_bytes(&name, &piece[..900_000]);
-        assert!(world.gateway.input_bytes() <= 4 << 20, "{}", world.gateway.input_bytes());
+        assert!(world.input_bytes() <= 4 << 20, "{}", world.input_bytes());
     }
     let closed = world.lines().iter().filter(|line| line.ends_with("closed out_of_memory")).count();
     assert!(closed > 0);

@@ -67,11 +67,11 @@ fn conversations_cut_at_each_byte() {
     let answers = |length: usize| {
         let mut world = world(Setup::default());
         world.send_bytes("mallory", &bytes[..length]);
-        assert!(world.gateway.input_bytes() <= length);
+        assert!(world.input_bytes() <= length);
         let lines = world.lines_of("mallory");
         world.reset("mallory");
         assert_eq!(world.lines_of("mallory"), ["closed peer_closed"]);
-        assert_eq!(world.gateway.input_bytes(), 0);
+        assert_eq!(world.input_bytes(), 0);
         exchange(&mut world);
         lines
     };

@@ -105,7 +105,7 @@ fn a_client_that_never_reads_its_answers() {
         let waiting = world.gateway.output(id).expect("it is connected").len();
         assert!(waiting <= 300 * 1024, "{text}: {waiting} bytes wait");
         assert!(world.unread("deaf") > 0, "{text}: the rest waits in its socket");
-        assert!(world.gateway.input_bytes() <= 64 * 1024, "{text}");
+        assert!(world.input_bytes() <= 64 * 1024, "{text}");
         exchange(&mut world);
         world.reset("deaf");
         exchange(&mut world);
