@@ -158,6 +158,7 @@ impl Gateway {
         if !self.worker_rights(now, user).send_to_queue(name) {
             return Err(WorkRefused::NotAllowed(format!("the ACL gives no write access to queue {name}")));
         }
+        self.refuse_spool(name)?;
         if self.broker.named_queue(name).is_none() {
             self.may_declare(now, user, name)?;
             self.ensure_queue(now, name, QueueSettings::default())?;

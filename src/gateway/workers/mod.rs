@@ -269,6 +269,7 @@ impl Gateway {
         name: &str,
     ) -> Result<QueueIndex, WorkRefused> {
         self.require(now, user, right, name)?;
+        self.refuse_spool(name)?;
         let missing =
             || WorkRefused::Missing(format!("no queue {name}; PUT /api/v1/queues/NAME declares one"));
         let queue = self.broker.named_queue(name).ok_or_else(missing)?;
@@ -279,6 +280,16 @@ impl Gateway {
             )));
         }
         Ok(queue)
+    }
+
+    fn refuse_spool(&self, name: &str) -> Result<(), WorkRefused> {
+        let owner = self.broker.named_queue(name).and_then(|queue| self.broker.queue_facts(queue)?.owner);
+        if owner == Some(Service::Uplink.into()) {
+            return Err(WorkRefused::Conflict(format!(
+                "queue {name} is an uplink's spool, closed to clients; `gatewayd queue purge` empties it"
+            )));
+        }
+        Ok(())
     }
 
     fn require(&self, now: Now, user: Option<&str>, right: Right, queue: &str) -> Result<(), WorkRefused> {

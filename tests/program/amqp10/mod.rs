@@ -19,7 +19,7 @@ fn run(daemon: &Daemon, client: &[&str], arguments: &[&str]) -> String {
     output.rsplit_once("ok\n").unwrap_or_else(|| panic!("{output}")).0.into()
 }
 
-fn python(daemon: &Daemon, script: &str, arguments: &[&str]) -> String {
+pub fn python(daemon: &Daemon, script: &str, arguments: &[&str]) -> String {
     run(daemon, &[PYTHON, "-B", &format!("{HERE}/{script}")], arguments)
 }
 

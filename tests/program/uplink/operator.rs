@@ -3,6 +3,7 @@
 use std::fs;
 
 use super::{QUICK, bodies, cloud, drain, get, sense, verb, wait_until};
+use crate::amqp10::python;
 use crate::daemon::{Daemon, free_address};
 use crate::security::authority::Secured;
 use crate::tool::{publish, subscribe};
@@ -110,6 +111,24 @@ fn a_source_queue_keeps_what_the_spool_has_no_room_for() {
     let arrived = drain(&edge, far.amqp(), "all");
     assert_eq!(bodies(&arrived), (0..300).map(|number| number.to_string()).collect::<Vec<_>>());
     assert_eq!(arrived[0]["headers"]["x-message-id"], "0");
+}
+
+#[test]
+fn a_spool_is_closed_to_clients_also_while_its_uplink_is_removed() {
+    let far = Daemon::started("uplink-far", "");
+    cloud(&far, far.amqp(), &["bind", "all", "#", "{}"]);
+    let uplink = format!("[uplink.cloud]\nurl = 'amqp://{}'\n{QUICK}", far.amqp());
+    let mut edge = Daemon::started("uplink-edge", &uplink);
+    verb(&edge, "uplink pause cloud").unwrap();
+    sense(&edge, "sensors/a", 0..3);
+    for next in ["", &uplink] {
+        python(&edge, "spool.py", &["closed", &edge.http().to_string()]);
+        edge.configure(next);
+        edge.kill_and_restart();
+    }
+    verb(&edge, "uplink resume cloud").unwrap();
+    wait_until(&edge, |uplink| uplink["waiting_messages"] == 0);
+    assert_eq!(bodies(&drain(&edge, far.amqp(), "all")), ["0", "1", "2"]);
 }
 
 #[test]
