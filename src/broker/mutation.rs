@@ -1,6 +1,6 @@
 //! Known mistakes, one of which can be made on purpose: the simulator (tests/sim) must find each.
 //!
-//! A hook is an `if is_made(..)` where the mistake would be made. Only that test enables the feature `mutations`; without it
+//! A hook is an `if is_made(..)` where the mistake would be made. Only tests enable the feature `mutations`; without it
 //! the condition is constantly false and the compiler removes the hook.
 
 use std::cell::Cell;
