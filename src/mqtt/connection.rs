@@ -257,6 +257,8 @@ impl Connection {
             if matches!(reply, Reply::ConnAck { .. }) {
                 self.state = State::Joined;
                 joined = true;
+                // CONNACK is the only reply that most subscribers ever wait for.
+                self.owed.shrink();
             }
             self.send(&reply);
         }

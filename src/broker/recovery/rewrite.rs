@@ -69,8 +69,12 @@ impl Broker {
             queue.record_batch = batch;
             if let Some(session) = queue.role.session_mut() {
                 session.window_batch = batch;
-                session.replay.iter_mut().for_each(|entry| entry.joined = false);
-                session.releasing.iter_mut().for_each(|releasing| releasing.kept_by = batch);
+                for entry in session.replay.if_used().into_iter().flatten() {
+                    entry.joined = false;
+                }
+                for releasing in session.releasing.if_used().into_iter().flatten() {
+                    releasing.kept_by = batch;
+                }
             }
             let cold = queue.cold.iter_mut().flat_map(|cold| cold.entries_mut());
             for entry in queue.ready.iter_mut().chain(cold) {

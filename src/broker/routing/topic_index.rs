@@ -104,6 +104,10 @@ impl<S: Copy> TopicIndex<S> {
                 false
             }
             None => {
+                // A device's own topic has one subscriber, and a first push would make room for four.
+                if subscribers.is_empty() {
+                    subscribers.reserve_exact(1);
+                }
                 subscribers.push((queue, carried));
                 true
             }
