@@ -1,4 +1,5 @@
-//! What the endpoints of all protocols have in common: who the peer is, how it may log in, and its output.
+//! What the endpoints of all protocols have in common: who the peer is, how it may log in, its output, and the ends
+//! that come from outside the protocol.
 
 use crate::auth::Identity;
 use crate::ids::ConnectionId;
@@ -51,5 +52,42 @@ impl Peer {
     #[must_use]
     pub fn account(&self) -> Identity<'_> {
         Identity { username: self.user.as_deref(), client_identifier: "" }
+    }
+}
+
+/// Why a connection of any protocol ends, when the protocol has no part in it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cause {
+    /// The peer closed the socket, or it failed.
+    PeerClosed,
+    /// It sent the beginning of a large packet while memory was short.
+    OutOfMemory,
+    /// The operator ended it.
+    Kicked,
+    /// The gateway stops.
+    Shutdown,
+}
+
+impl Cause {
+    /// The reason's name in counters.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::PeerClosed => "peer_closed",
+            Self::OutOfMemory => "out_of_memory",
+            Self::Kicked => "kicked",
+            Self::Shutdown => "shutdown",
+        }
+    }
+
+    /// The reason in words, for the log and for the peer.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::PeerClosed => "peer closed the connection",
+            Self::OutOfMemory => "memory_max is reached",
+            Self::Kicked => "ended by the operator",
+            Self::Shutdown => "the gateway stops",
+        }
     }
 }

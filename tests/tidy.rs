@@ -158,7 +158,18 @@ struct Reserved {
     instead: &'static str,
 }
 
-const RESERVED: [Reserved; 6] = [
+const RESERVED: [Reserved; 7] = [
+    Reserved {
+        words: &[
+            "ProtocolEndpoint::Mqtt",
+            "ProtocolEndpoint::Amqp",
+            "ProtocolEndpoint::Undecided",
+            "End::Mqtt",
+            "End::Amqp",
+        ],
+        places: &["src/gateway/protocols/"],
+        instead: "the machine does not ask for a protocol: add a method to ProtocolEndpoint, or a call to switch.rs",
+    },
     Reserved {
         words: &["rustls", "x509_cert"],
         places: &["src/net/", "src/tls/"],
@@ -260,7 +271,7 @@ fn the_table_has_no_cycle_and_no_edge_between_protocols() {
             let used = used.split("::").next().unwrap();
             let below = row(used).unwrap_or_else(|| panic!("{module} uses {used}, which has no row"));
             assert!(below < at, "{module} stands above {used}, which it uses: that way lies a cycle");
-            let protocols = ["mqtt", "amqp091"];
+            let protocols = ["mqtt", "amqp091", "amqp10"];
             assert!(
                 !(protocols.contains(module) && protocols.contains(&used)),
                 "{module} uses {used}: what two protocols share belongs to broker, message or gateway"

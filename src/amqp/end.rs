@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use crate::endpoint::Cause;
+
 /// Why a connection ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
     /// The client took leave.
     Closed,
-    PeerClosed,
     /// The gateway closed it with this text.
     Fault(String),
     LoginRefused,
@@ -16,11 +17,7 @@ pub enum End {
     /// Nothing came for two heartbeat intervals.
     HeartbeatTimeout,
     HandshakeTimeout,
-    /// It sent the beginning of a large frame while memory was short.
-    OutOfMemory,
-    /// The operator ended it.
-    Kicked,
-    Shutdown,
+    Common(Cause),
 }
 
 impl End {
@@ -29,15 +26,12 @@ impl End {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Closed => "closed",
-            Self::PeerClosed => "peer_closed",
             Self::Fault(..) => "fault",
             Self::LoginRefused => "login_refused",
             Self::Foreign => "foreign",
             Self::HeartbeatTimeout => "heartbeat_timeout",
             Self::HandshakeTimeout => "handshake_timeout",
-            Self::OutOfMemory => "out_of_memory",
-            Self::Kicked => "kicked",
-            Self::Shutdown => "shutdown",
+            Self::Common(cause) => cause.name(),
         }
     }
 }
@@ -46,15 +40,12 @@ impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Closed => f.write_str("client closed the connection"),
-            Self::PeerClosed => f.write_str("peer closed the connection"),
             Self::Fault(text) => write!(f, "closed: {text}"),
             Self::LoginRefused => f.write_str("login refused"),
             Self::Foreign => f.write_str("protocol header is not that of AMQP 0-9-1 or 1.0"),
             Self::HeartbeatTimeout => f.write_str("missed heartbeats"),
             Self::HandshakeTimeout => f.write_str("did not open the connection in time"),
-            Self::OutOfMemory => f.write_str("memory_max is reached"),
-            Self::Kicked => f.write_str("ended by the operator"),
-            Self::Shutdown => f.write_str("the gateway stops"),
+            Self::Common(cause) => f.write_str(cause.text()),
         }
     }
 }

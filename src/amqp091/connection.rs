@@ -22,7 +22,7 @@ use super::link::Link;
 use crate::amqp::{Context, End, Next};
 use crate::broker::mutation::{Mutation, is_made};
 use crate::broker::{Broker, Delivery};
-use crate::endpoint::Peer;
+use crate::endpoint::{Cause, Peer};
 use crate::invariant::Sure;
 use crate::limits;
 use crate::time::{Mono, Now};
@@ -222,8 +222,8 @@ impl Connection {
             let _closes_anyway = channel.handle_commit(&mut self.link, context);
         }
         let forced = match end {
-            End::Shutdown => Some("broker forced connection closure with reason 'shutdown'"),
-            End::Kicked => Some("closed by the operator"),
+            End::Common(Cause::Shutdown) => Some("broker forced connection closure with reason 'shutdown'"),
+            End::Common(Cause::Kicked) => Some("closed by the operator"),
             _ => None,
         };
         if let Some(text) = forced
@@ -454,7 +454,7 @@ impl Connection {
         }
         match channel.handle(&mut self.link, context, frame, method) {
             Ok(()) if self.is_committing() => Next::Unfinished,
-            _ if self.is_peer_gone => Next::End(End::PeerClosed),
+            _ if self.is_peer_gone => Next::End(End::Common(Cause::PeerClosed)),
             Ok(()) => Next::Continue,
             Err(fault) => {
                 let method = if fault.method == MethodId::NONE { id } else { fault.method };

@@ -19,7 +19,7 @@ use super::session::Session;
 use super::transport::{CHANNEL_MAX, FRAME_BYTES_MAX, HANDLE_MAX, Intake, Transport, place_of};
 use crate::amqp::{Context, End, Next};
 use crate::broker::{Broker, Delivery};
-use crate::endpoint::Peer;
+use crate::endpoint::{Cause, Peer};
 use crate::time::{Mono, Now};
 
 /// What the gateway announces; it waits twice as long. Section 2.4.5.
@@ -320,7 +320,7 @@ impl Connection {
     /// The connection is over: the client is told why, unsettled deliveries go back, its own queues end.
     pub fn end(&mut self, context: &mut Context<'_>, end: &End) {
         let condition = match end {
-            End::HeartbeatTimeout | End::HandshakeTimeout | End::OutOfMemory => {
+            End::HeartbeatTimeout | End::HandshakeTimeout | End::Common(Cause::OutOfMemory) => {
                 condition::RESOURCE_LIMIT_EXCEEDED
             }
             _ => condition::FORCED,

@@ -1,6 +1,6 @@
 //! The users and rules of the configuration, as the broker asks about them.
 
-use super::{Gateway, LoginPolicy, Ticket, may_read};
+use super::{Gateway, LoginPolicy, Ticket};
 use crate::auth::{Acl, Identity};
 use crate::broker::AccessRules;
 use crate::config::{ClientCert, Config, Listener, ListenerKind, UsernameFromCert};
@@ -60,4 +60,11 @@ impl Gateway {
         let gate = self.broker.release_session(now, client)?;
         Some(self.answer_behind(now, gate))
     }
+}
+
+/// Whether the rules about topics let a client have a message: under its address, and under those under which it passed
+/// the shared exchange before it died in a queue and came back.
+pub(super) fn may_read(acl: &Acl, client: Identity<'_>, message: &Message) -> bool {
+    let may_read = |address: &str| acl.may_read(client, address);
+    may_read(&message.address) && message.shared_addresses().all(may_read)
 }

@@ -65,10 +65,9 @@ impl Gateway {
         endpoint.pause = Pause::None;
         endpoint.protocol.excuse(now.mono);
         if pause == Pause::Congested
-            && let Some(connection) = endpoint.protocol.as_amqp_mut()
             && self.store.condition == StoreCondition::Working
+            && endpoint.protocol.tell_blocked(false)
         {
-            connection.set_blocked(false);
             self.mark_dirty(now, id);
         }
         self.handle_kept(now, id);

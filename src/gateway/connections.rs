@@ -1,8 +1,7 @@
 //! The table of connections: an id finds its endpoint in constant time, and is never given to a second connection.
 
 use super::Tally;
-use super::endpoint::ProtocolEndpoint;
-use super::protocols::versions::Amqp;
+use super::protocols::endpoint::{Protocol, ProtocolEndpoint, ProtocolFamily};
 use crate::endpoint::Peer;
 use crate::ids::ConnectionId;
 use crate::invariant::Sure;
@@ -19,16 +18,6 @@ pub struct Accept {
     pub listener: u16,
     /// The user name that its certificate proves: no password is asked for.
     pub user: Option<Box<str>>,
-}
-
-/// What a listener's clients speak.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Protocol {
-    Mqtt,
-    /// 0-9-1 or 1.0, as each client's first bytes say.
-    Amqp,
-    /// The same, and 1.0 gives RabbitMQ's name and version.
-    AmqpAsRabbitMq,
 }
 
 /// Why a connection's input waits.
@@ -80,8 +69,14 @@ impl Endpoint {
     /// The broker's count of publishes went from `before` to `after` by its input. True when it has published.
     #[expect(clippy::cast_possible_truncation, reason = "the counter wraps around")]
     #[inline]
-    pub fn count_published(&mut self, tally: &mut Tally, protocol: usize, before: u64, after: u64) -> bool {
-        tally.count_received(protocol, before, after);
+    pub fn count_published(
+        &mut self,
+        tally: &mut Tally,
+        family: ProtocolFamily,
+        before: u64,
+        after: u64,
+    ) -> bool {
+        tally.count_received(family, before, after);
         self.messages_in = self.messages_in.wrapping_add((after - before) as u32);
         after != before
     }
@@ -173,11 +168,6 @@ impl Connections {
     #[track_caller]
     pub fn live(&mut self, id: ConnectionId) -> Option<&mut Endpoint> {
         self.get_mut(id).sure("only the driver removes a connection")
-    }
-
-    /// The endpoint of a connection that speaks AMQP.
-    pub fn amqp_mut(&mut self, id: ConnectionId) -> Option<&mut Amqp> {
-        self.get_mut(id)?.protocol.as_amqp_mut()
     }
 
     pub const fn len(&self) -> usize {

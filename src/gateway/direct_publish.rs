@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::insight::tally::Tally;
+use super::protocols::endpoint::ProtocolFamily;
 use super::{Gateway, Output};
 use crate::auth::{Denied, Identity};
 use crate::broker::{Envelope, Gate, Service, WillNumber};
@@ -105,7 +105,7 @@ impl Gateway {
         };
         message.note_publisher(publish.user_name, "");
         let routed = self.broker.publish(now, message, envelope);
-        self.tally.count_received(Tally::HTTP, 0, 1);
+        self.tally.count_received(ProtocolFamily::Http, 0, 1);
         self.broker.name_publisher(now, "http", publish.user_name, "");
         if routed.refused {
             self.drain(now);
@@ -125,7 +125,7 @@ impl Gateway {
             return;
         }
         self.broker.publish_will(now, number);
-        self.tally.count_received(Tally::MQTT, 0, 1);
+        self.tally.count_received(ProtocolFamily::Mqtt, 0, 1);
     }
 
     /// Has [`Output::Kept`] told when `gate` opens.

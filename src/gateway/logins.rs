@@ -100,7 +100,7 @@ impl Logins {
 impl Gateway {
     /// A connection's password is to be checked.
     pub(super) fn check_password(&mut self, now: Now, id: ConnectionId, password: Box<[u8]>) {
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(endpoint) = self.connections.live(id) else { return };
         endpoint.pause = Pause::Verifying;
         if self.logins.barred(now.mono, Entrance::of(endpoint).login()).is_some() {
             self.logins.refused.push(now.mono + self.logins.failed_delay, id);
@@ -138,15 +138,7 @@ impl Gateway {
             return;
         }
         endpoint.pause = Pause::None;
-        if endpoint.protocol.as_mqtt().is_none() {
-            self.verified_frames(now, id, genuine);
-            self.handle_kept(now, id);
-            self.resume_reading(id);
-            return;
-        }
-        let next = self.with_context(now, id, |connection, context| connection.verified(context, genuine));
-        self.go_on(now, id, next);
-        self.drain(now);
+        self.answer_login(now, id, genuine);
         self.handle_kept(now, id);
         self.resume_reading(id);
     }

@@ -10,7 +10,6 @@ mod backlog;
 mod connections;
 mod deadlines;
 mod direct_publish;
-mod endpoint;
 mod insight;
 mod load;
 mod logins;
@@ -28,13 +27,11 @@ mod workers;
 use std::collections::{BTreeSet, VecDeque};
 
 pub use admission::Entrance;
-pub use connections::{Accept, Protocol};
+pub use connections::Accept;
 use connections::{Connections, Endpoint, Pause, UNLISTED};
 use deadlines::Deadlines;
 use direct_publish::DirectAnswers;
 pub use direct_publish::{DirectPublish, PublishRefused, Ticket};
-pub use endpoint::End;
-use endpoint::ProtocolEndpoint;
 use insight::activity::Activity;
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
@@ -44,12 +41,13 @@ pub use insight::followers::followed_json;
 pub use insight::losses::LossReport;
 use insight::losses::LossWatch;
 use insight::system_topics::SystemTopics;
-pub use insight::tally::{PROTOCOLS, Tally};
+pub use insight::tally::Tally;
 pub use insight::trace::add_series;
 use load::Load;
 use logins::Logins;
 pub use logins::{LoginCheck, LoginPolicy};
 pub use policy::{GatewayPolicy, broker_policy};
+pub use protocols::endpoint::{End, Protocol, ProtocolFamily};
 use readings::Readings;
 pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
@@ -58,13 +56,11 @@ pub use services::ServiceEvent;
 use workers::Workers;
 pub use workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource};
 
-use crate::auth::{Acl, Denied, Identity, Users};
+use crate::auth::{Acl, Denied, Users};
 use crate::broker::{Broker, Client, Event, RecoverySummary, Service};
+use crate::endpoint::Cause;
 use crate::ids::{BatchNumber, ConnectionId};
 use crate::limits;
-use crate::message::Message;
-use crate::mqtt::connection::End as MqttEnd;
-use crate::mqtt::delivery::{Delivered, Delivering};
 use crate::output::OutputBuffer;
 use crate::store::Salvaged;
 use crate::store::batch::{Batch, Persisted};
@@ -219,7 +215,7 @@ impl Gateway {
         self.counters.bytes_received += bytes.len() as u64;
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         if endpoint.pause == Pause::None && endpoint.input.is_empty() {
-            let taken = self.handle_packets(now, id, bytes);
+            let taken = self.handle_input(now, id, bytes);
             self.keep_input(now, id, bytes.get(taken..).unwrap_or_default());
             return;
         }
@@ -239,19 +235,16 @@ impl Gateway {
         endpoint.keep(bytes);
         self.input_bytes += bytes.len();
         if self.input_bytes as u64 > self.policy.memory_max {
-            let end = endpoint.protocol.out_of_memory();
-            self.end(now, id, end);
+            self.end_for(now, id, Cause::OutOfMemory);
         }
     }
 
     /// The peer closed its socket, or it failed.
     pub fn peer_closed(&mut self, now: Now, id: ConnectionId) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
-        if endpoint.protocol.as_amqp_mut().is_some_and(|connection| connection.outlives_peer()) {
-            return;
+        if !endpoint.protocol.outlives_peer() {
+            self.end_for(now, id, Cause::PeerClosed);
         }
-        let end = endpoint.protocol.peer_closed();
-        self.end(now, id, end);
     }
 
     /// The driver has sent `count` bytes of the connection's output.
@@ -259,18 +252,11 @@ impl Gateway {
         self.counters.bytes_sent += count as u64;
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         endpoint.protocol.output().advance(count);
-        match &mut endpoint.protocol {
-            ProtocolEndpoint::Mqtt(connection) if endpoint.blocked && count > 0 => {
-                // It is not read meanwhile, and it takes what it is sent: it lives.
-                connection.peer.last_received = now.mono;
-            }
-            ProtocolEndpoint::Mqtt(_) | ProtocolEndpoint::Undecided(..) => {}
-            ProtocolEndpoint::Amqp(_) => self.sent_frames(now, id),
-        }
+        self.output_left(now, id, count);
         let Some(endpoint) = self.connections.live(id) else { return };
         if endpoint.blocked && endpoint.protocol.output_bytes() <= limits::OUTPUT_BYTES_LOW {
             endpoint.blocked = false;
-            if let Some(queue) = endpoint.protocol.as_mqtt().and_then(|connection| connection.queue()) {
+            if let Some(queue) = endpoint.protocol.session() {
                 self.broker.set_blocked(now, queue, false);
             }
             self.drain(now);
@@ -297,11 +283,11 @@ impl Gateway {
         self.store.condition = condition;
         for id in self.connections.ids() {
             let Some(endpoint) = self.connections.live(id) else { continue };
-            if let Some(connection) = endpoint.protocol.as_amqp_mut() {
-                connection.set_blocked(blocked);
-                if !connection.peer().output.is_empty() && !std::mem::replace(&mut endpoint.dirty, true) {
-                    self.dirty.push(id);
-                }
+            if endpoint.protocol.tell_blocked(blocked)
+                && endpoint.protocol.output_bytes() > 0
+                && !std::mem::replace(&mut endpoint.dirty, true)
+            {
+                self.dirty.push(id);
             }
         }
     }
@@ -342,10 +328,7 @@ impl Gateway {
     pub fn shut_down(&mut self, now: Now) {
         self.with_uplinks(now, Uplinks::shut_down);
         for id in self.connections.ids() {
-            if let Some(endpoint) = self.connections.get(id) {
-                let end = endpoint.protocol.shutdown();
-                self.end(now, id, end);
-            }
+            self.end_for(now, id, Cause::Shutdown);
         }
     }
 
@@ -455,7 +438,7 @@ impl Gateway {
         }
         let mut input = std::mem::take(&mut endpoint.input);
         self.input_bytes -= input.len();
-        let taken = self.handle_packets(now, id, &input);
+        let taken = self.handle_input(now, id, &input);
         let Some(endpoint) = self.connections.live(id) else { return };
         if taken >= input.len() || endpoint.ended {
             return;
@@ -468,37 +451,6 @@ impl Gateway {
         endpoint.input = input;
     }
 
-    /// Lets due replies of a connection leave; a connection that has just joined gets its deliveries.
-    fn release_replies(&mut self, now: Now, id: ConnectionId) {
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
-        let ProtocolEndpoint::Mqtt(connection) = &mut endpoint.protocol else {
-            self.release_frames(now, id);
-            return;
-        };
-        if connection.has_nothing_to_send() {
-            // Most packets of a publisher with QoS 0, and of a subscriber that acknowledges.
-            return;
-        }
-        let owed_too_much = connection.owes_too_much();
-        let joined = connection.release_replies(&self.broker);
-        let reads_again = owed_too_much && !connection.owes_too_much();
-        if joined {
-            self.counters.joined += 1;
-            self.outputs.push_back(Output::Joined { connection: id });
-            if let Some(queue) = connection.queue() {
-                let credit_max = connection.credit_max(self.policy.mqtt.inflight_max);
-                self.broker.attach(now, queue, id, credit_max);
-            }
-            self.renew_deadline(id);
-        }
-        self.mark_dirty(now, id);
-        if reads_again && let Some(endpoint) = self.connections.get_mut(id) {
-            endpoint.protocol.excuse(now.mono);
-            self.handle_kept(now, id);
-            self.resume_reading(id);
-        }
-    }
-
     /// Passes on what the broker has to tell.
     fn drain(&mut self, now: Now) {
         while let Some(event) = self.broker.next_event() {
@@ -507,13 +459,7 @@ impl Gateway {
                     Client::Connection(id) => self.deliver(now, id, &delivery),
                     Client::Service(service) => self.serve(now, service, ServiceEvent::Deliver(delivery)),
                 },
-                Event::Release { connection, tag } => {
-                    let endpoint = self.connections.get_mut(connection);
-                    if let Some(mqtt) = endpoint.and_then(|endpoint| endpoint.protocol.as_mqtt_mut()) {
-                        mqtt.release(tag);
-                        self.mark_dirty(now, connection);
-                    }
-                }
+                Event::Release { connection, tag } => self.release_publish(now, connection, tag),
                 Event::ConsumerEnded { client: Client::Service(service), consumer } => {
                     self.serve(now, service, ServiceEvent::ConsumerEnded { consumer });
                 }
@@ -521,17 +467,13 @@ impl Gateway {
                     self.consumer_ended(now, connection, consumer);
                 }
                 Event::Paused { connection, queue } => {
-                    let takes_more = |endpoint: &Endpoint| {
-                        let session = endpoint.protocol.as_mqtt().and_then(|connection| connection.queue());
-                        session == Some(queue) && !endpoint.blocked
-                    };
+                    let takes_more =
+                        |endpoint: &Endpoint| endpoint.protocol.session() == Some(queue) && !endpoint.blocked;
                     if self.connections.get(connection).is_some_and(takes_more) {
                         self.broker.set_blocked(now, queue, false);
                     }
                 }
-                Event::Displaced { connection } => {
-                    self.end(now, connection, End::Mqtt(MqttEnd::TakenOver));
-                }
+                Event::Displaced { connection } => self.displace(now, connection),
                 Event::WillDue { will } => self.send_will(now, will),
                 Event::GatesMayBeDue { client } => match client {
                     Client::Connection(id) => self.release_replies(now, id),
@@ -539,34 +481,6 @@ impl Gateway {
                 },
             }
         }
-    }
-
-    fn deliver(&mut self, now: Now, id: ConnectionId, delivery: &crate::broker::Delivery) {
-        if delivery.consumer != 0 {
-            self.deliver_frames(now, id, delivery);
-            return;
-        }
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
-        let ProtocolEndpoint::Mqtt(connection) = &mut endpoint.protocol else { return };
-        if let Some(acl) = &self.acl
-            && !may_read(acl, connection.identity(), &delivery.held.message)
-        {
-            // The right may have been narrower than the subscription: the copy is not for this client.
-            let address = &delivery.held.message.address;
-            self.tally.denials.note(now.wall, Denied::Deliver, connection.identity(), address);
-            self.withdraw(now, delivery);
-            return;
-        }
-        let properties = protocols::interop::for_mqtt5(self.policy.timestamp_header);
-        match connection.deliver(delivery, Delivering { now, broker: &self.broker, properties }) {
-            Delivered::Sent => {}
-            Delivered::NoTopic => return self.withdraw(now, delivery),
-            Delivered::TooLarge => return self.broker.lose_too_large(now, delivery),
-        }
-        endpoint.count_delivered();
-        self.tally.sent_mqtt += 1;
-        self.trace_delivered(now, delivery);
-        self.mark_dirty(now, id);
     }
 
     fn mark_dirty(&mut self, now: Now, id: ConnectionId) {
@@ -581,7 +495,7 @@ impl Gateway {
         }
         if waiting > limits::OUTPUT_BYTES_HIGH && !endpoint.blocked {
             endpoint.blocked = true;
-            if let Some(queue) = endpoint.protocol.as_mqtt().and_then(|connection| connection.queue()) {
+            if let Some(queue) = endpoint.protocol.session() {
                 self.broker.set_blocked(now, queue, true);
             }
         }
@@ -590,6 +504,13 @@ impl Gateway {
     fn resume_reading(&mut self, id: ConnectionId) {
         if self.wants_read(id) {
             self.outputs.push_back(Output::Read { connection: id });
+        }
+    }
+
+    /// Ends a connection, if it is still there.
+    fn end_for(&mut self, now: Now, id: ConnectionId, cause: Cause) {
+        if let Some(endpoint) = self.connections.get(id) {
+            self.end(now, id, endpoint.protocol.end_for(cause));
         }
     }
 
@@ -605,14 +526,7 @@ impl Gateway {
             let client = endpoint.protocol.identity();
             self.tally.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
         }
-        match &end {
-            End::Mqtt(end) => {
-                self.with_context(now, id, |connection, context| connection.end(context, end));
-            }
-            End::Amqp(end) => {
-                self.with_frames(now, id, |connection, context| connection.end(context, end));
-            }
-        }
+        self.end_endpoint(now, id, &end);
         self.outputs.push_back(Output::Close { connection: id, end });
         self.drain(now);
     }
@@ -629,11 +543,4 @@ impl Gateway {
             endpoint.check_at = self.deadlines.push(at, id);
         }
     }
-}
-
-/// Whether the rules about topics let a client have a message: under its address, and under those under which it passed
-/// the shared exchange before it died in a queue and came back.
-fn may_read(acl: &Acl, client: Identity<'_>, message: &Message) -> bool {
-    let may_read = |address: &str| acl.may_read(client, address);
-    may_read(&message.address) && message.shared_addresses().all(may_read)
 }

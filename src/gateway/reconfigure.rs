@@ -5,6 +5,7 @@ use super::readings::collections::collection_plans;
 use super::{Gateway, GatewayPolicy, broker_policy};
 use crate::auth::{Acl, Users};
 use crate::config::Config;
+use crate::endpoint::Cause;
 use crate::ids::ConnectionId;
 use crate::time::Now;
 
@@ -61,8 +62,6 @@ impl Gateway {
 
     /// Ends a connection whose right to be there is gone.
     pub fn revoke(&mut self, now: Now, id: ConnectionId) {
-        let Some(endpoint) = self.connections.get(id) else { return };
-        let end = endpoint.protocol.kicked();
-        self.end(now, id, end);
+        self.end_for(now, id, Cause::Kicked);
     }
 }

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use crate::auth::Denied;
 use crate::broker::QueueKind;
 use crate::documents::Collection;
-use crate::gateway::{ClassFigures, Figures, Gateway, PROTOCOLS, StoreCondition, age_ms, fill};
+use crate::gateway::{ClassFigures, Figures, Gateway, ProtocolFamily, StoreCondition, age_ms, fill};
 use crate::series::SeriesCounters;
 use crate::time::Now;
 
@@ -227,7 +227,8 @@ fn certificate_metrics(page: &mut Page, gateway: &Gateway) {
 fn message_metrics(page: &mut Page, figures: &Figures<'_>) {
     let counters = figures.broker.counters;
     let mut received = page.family(named!("gatewayd_messages_received_total"));
-    for (protocol, count) in PROTOCOLS.iter().zip(figures.tally.received) {
+    for (protocol, count) in ProtocolFamily::ALL.map(ProtocolFamily::name).iter().zip(figures.tally.received)
+    {
         received.with(&[protocol], count);
     }
     page.family(named!("gatewayd_messages_sent_total"))

@@ -23,7 +23,7 @@ use super::owed::{OwedReplies, Reply};
 use super::version5::Version5;
 use crate::auth::{Acl, Denials, Identity, Users};
 use crate::broker::{Broker, Gate, QueueIndex, WillNumber};
-use crate::endpoint::Peer;
+use crate::endpoint::{Cause, Peer};
 use crate::ids::QueueId;
 use crate::message::Assurance;
 use crate::time::{Mono, Now};
@@ -65,8 +65,6 @@ pub enum End {
     Disconnect,
     /// The client took leave and wants its will published, or tells of a failure.
     DisconnectWithWill(ReasonCode),
-    /// The peer closed the socket, or it failed.
-    PeerClosed,
     /// The peer sent what the protocol does not allow.
     Protocol(ProtocolError),
     /// Nothing came for one and a half times the keep-alive. [MQTT-3.1.2-24]
@@ -79,29 +77,25 @@ pub enum End {
     Refused(ConnectReturnCode),
     /// CONNECT of version 5 was refused for this reason.
     RefusedFor(ReasonCode),
-    /// It sent the beginning of a large packet while memory was short, or with MQTT 3 a message for which there is no room.
-    OutOfMemory,
-    /// The operator ended it.
-    Kicked,
-    /// The gateway stops.
-    Shutdown,
+    /// [`Cause::OutOfMemory`] also ends a client of MQTT 3 for whose message there is no room.
+    Common(Cause),
 }
 
 impl End {
     /// True when the will is published. [MQTT-3.1.2-8]
     #[must_use]
     pub const fn publishes_will(&self) -> bool {
-        !matches!(self, Self::Disconnect | Self::Shutdown)
+        !matches!(self, Self::Disconnect | Self::Common(Cause::Shutdown))
     }
 
     /// What the client is told in version 5, and in what words; nothing when it took leave itself.
     #[must_use]
     pub const fn reason(&self) -> Option<(ReasonCode, &'static str)> {
         Some(match self {
-            Self::Disconnect | Self::DisconnectWithWill(_) | Self::PeerClosed | Self::ConnectTimeout => {
+            Self::Disconnect | Self::DisconnectWithWill(_) | Self::ConnectTimeout => {
                 return None;
             }
-            Self::Refused(_) | Self::RefusedFor(_) => return None,
+            Self::Refused(_) | Self::RefusedFor(_) | Self::Common(Cause::PeerClosed) => return None,
             Self::Protocol(error) => (error.fault.reason_code(), error.detail),
             Self::KeepAliveTimeout => {
                 (ReasonCode::KeepAliveTimeout, "nothing came for one and a half times the keep-alive")
@@ -109,9 +103,9 @@ impl End {
             Self::TakenOver => {
                 (ReasonCode::SessionTakenOver, "another connection uses this client identifier")
             }
-            Self::OutOfMemory => (ReasonCode::QuotaExceeded, "memory is short"),
-            Self::Kicked => (ReasonCode::AdministrativeAction, "ended by the operator"),
-            Self::Shutdown => (ReasonCode::ServerShuttingDown, "the gateway stops"),
+            Self::Common(Cause::OutOfMemory) => (ReasonCode::QuotaExceeded, "memory is short"),
+            Self::Common(cause @ Cause::Kicked) => (ReasonCode::AdministrativeAction, cause.text()),
+            Self::Common(cause @ Cause::Shutdown) => (ReasonCode::ServerShuttingDown, cause.text()),
         })
     }
 
@@ -121,15 +115,12 @@ impl End {
         match self {
             Self::Disconnect => "disconnect",
             Self::DisconnectWithWill(_) => "disconnect_with_will",
-            Self::PeerClosed => "peer_closed",
             Self::Protocol(_) => "protocol_error",
             Self::KeepAliveTimeout => "keep_alive_timeout",
             Self::ConnectTimeout => "connect_timeout",
             Self::TakenOver => "taken_over",
             Self::Refused(_) | Self::RefusedFor(_) => "refused",
-            Self::OutOfMemory => "out_of_memory",
-            Self::Kicked => "kicked",
-            Self::Shutdown => "shutdown",
+            Self::Common(cause) => cause.name(),
         }
     }
 }
@@ -141,18 +132,16 @@ impl fmt::Display for End {
             Self::DisconnectWithWill(reason) => {
                 write!(f, "client disconnected with reason code {:#04x}", reason.number())
             }
-            Self::PeerClosed => f.write_str("peer closed the connection"),
             Self::Protocol(error) => write!(f, "protocol error: {error}"),
             Self::KeepAliveTimeout => f.write_str("exceeded its keep-alive"),
             Self::ConnectTimeout => f.write_str("sent no CONNECT in time"),
             Self::TakenOver => f.write_str("session taken over by a newer connection"),
             Self::Refused(code) => write!(f, "refused: {code}"),
             Self::RefusedFor(reason) => write!(f, "refused: reason code {:#04x}", reason.number()),
-            Self::OutOfMemory => {
+            Self::Common(Cause::OutOfMemory) => {
                 f.write_str("memory_max is reached, or the flash has no room for its message")
             }
-            Self::Kicked => f.write_str("ended by the operator"),
-            Self::Shutdown => f.write_str("the gateway stops"),
+            Self::Common(cause) => f.write_str(cause.text()),
         }
     }
 }
@@ -280,7 +269,7 @@ impl Connection {
             let session = self.version5.as_ref().map_or(QueueId(0), |version5| version5.session);
             match end {
                 // Kept: it is published at the next start, unless nothing of it is on flash.
-                End::Shutdown => {}
+                End::Common(Cause::Shutdown) => {}
                 end if end.publishes_will() && self.may_send_will(context, will) => {
                     context.broker.execute_will(context.now, will, session);
                 }

@@ -8,6 +8,7 @@ use super::owed::Reply;
 use super::version5::{Version5, relayed};
 use crate::auth::Denied;
 use crate::broker::{Envelope, QueueIndex, Routed};
+use crate::endpoint::Cause;
 use crate::invariant::Sure;
 use crate::message::{Assurance, Message, PROPERTIES_MQTT5, is_reserved};
 
@@ -96,7 +97,7 @@ impl Connection {
             }
         };
         if closes(&routed) {
-            return Next::End(End::OutOfMemory);
+            return Next::End(End::Common(Cause::OutOfMemory));
         }
         self.owe(context.broker, routed.gate, reply);
         Next::Continue

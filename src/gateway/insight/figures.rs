@@ -166,14 +166,8 @@ impl Gateway {
         let mut connections = [0; 3];
         let mut held_back = 0;
         for (_, endpoint) in self.connections.iter() {
-            let place = match (endpoint.protocol.is_joined(), endpoint.protocol.as_mqtt()) {
-                (false, _) => 2,
-                (true, Some(_)) => 0,
-                (true, None) => 1,
-            };
-            if let Some(count) = connections.get_mut(place) {
-                *count += 1;
-            }
+            let place = if endpoint.protocol.is_joined() { endpoint.protocol.family() as usize } else { 2 };
+            connections[place] += 1;
             held_back += usize::from(endpoint.is_held_back() || endpoint.blocked);
         }
         let Readings { failing, .. } = &self.readings;

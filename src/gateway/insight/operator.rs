@@ -83,9 +83,7 @@ impl Gateway {
             .map(|(id, _)| id)
             .collect();
         for id in &ids {
-            let Some(endpoint) = self.connections.get(*id) else { continue };
-            let end = endpoint.protocol.kicked();
-            self.end(now, *id, end);
+            self.revoke(now, *id);
         }
         ids.len()
     }

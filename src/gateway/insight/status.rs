@@ -10,10 +10,7 @@ use super::losses::unacknowledged;
 use crate::auth::Denied;
 use crate::broker::{LossReceipt, Overflow, QueueKind, QueueStatus};
 use crate::documents::{self, Page, Selection};
-use crate::gateway::endpoint::ProtocolEndpoint;
-use crate::gateway::protocols::versions::Amqp;
 use crate::gateway::{Gateway, StoreCondition};
-use crate::mqtt::codec::ProtocolVersion;
 use crate::time::Now;
 
 /// Queues that `status` names: the fullest.
@@ -132,7 +129,7 @@ impl Gateway {
                 identity.client_identifier,
                 user,
                 &endpoint.peer,
-                protocol_name(&endpoint.protocol),
+                endpoint.protocol.version_name(),
             ])
         });
         match order {
@@ -145,16 +142,16 @@ impl Gateway {
         }
         selection.page(&clients, |(id, endpoint, identity)| {
             let Rates { in_per_s, out_per_s } = self.activity.of_client(*id);
-            let pairs = endpoint.protocol.as_mqtt().into_iter().flat_map(|mqtt| mqtt.user_properties());
+            let pairs = endpoint.protocol.user_properties().iter();
             documents::Client {
                 connection: id.0,
                 client_identifier: identity.client_identifier.to_owned(),
                 user_name: identity.username.map(str::to_owned),
                 peer: endpoint.peer.to_string(),
                 output_bytes: endpoint.protocol.output_bytes(),
-                protocol: if endpoint.protocol.as_mqtt().is_some() { "mqtt" } else { "amqp" }.to_owned(),
+                protocol: endpoint.protocol.family().name().to_owned(),
                 user_properties: pairs.map(|(name, value)| format!("{name}={value}")).collect(),
-                protocol_version: protocol_name(&endpoint.protocol).to_owned(),
+                protocol_version: endpoint.protocol.version_name().to_owned(),
                 connected_at_ms: now
                     .wall
                     .0
@@ -169,19 +166,6 @@ impl Gateway {
     #[must_use]
     pub fn losses(&self) -> Vec<documents::Loss> {
         self.broker.loss_receipts().map(loss_document).collect()
-    }
-}
-
-const fn protocol_name(endpoint: &ProtocolEndpoint) -> &'static str {
-    match endpoint {
-        ProtocolEndpoint::Mqtt(connection) => match connection.version {
-            ProtocolVersion::V31 => "MQTT 3.1",
-            ProtocolVersion::V311 => "MQTT 3.1.1",
-            ProtocolVersion::V5 => "MQTT 5",
-        },
-        ProtocolEndpoint::Amqp(Amqp::V091(_)) => "AMQP 0-9-1",
-        ProtocolEndpoint::Amqp(Amqp::V10(_)) => "AMQP 1.0",
-        ProtocolEndpoint::Undecided(..) => "AMQP",
     }
 }
 

@@ -9,8 +9,7 @@ use crate::broker::{
     Watch,
 };
 use crate::documents::{self, Collection, Example, RetainedValue, Step, Trace, TracedPayload, TracedSeries};
-use crate::gateway::endpoint::ProtocolEndpoint;
-use crate::gateway::{Gateway, PROTOCOLS, Tally};
+use crate::gateway::Gateway;
 use crate::ids::ConnectionId;
 use crate::ingest;
 use crate::message::Message;
@@ -153,13 +152,8 @@ impl Gateway {
         if !self.broker.is_tracing() {
             return;
         }
-        let Some(endpoint) = self.connections.get(id) else { return };
-        let protocol = match &endpoint.protocol {
-            ProtocolEndpoint::Mqtt(_) => Tally::MQTT,
-            ProtocolEndpoint::Undecided(..) | ProtocolEndpoint::Amqp(_) => Tally::AMQP,
-        };
-        let identity = endpoint.protocol.identity();
-        let protocol = PROTOCOLS.get(protocol).copied().unwrap_or_default();
+        let Some(endpoint) = self.connections.live(id) else { return };
+        let (protocol, identity) = (endpoint.protocol.family().name(), endpoint.protocol.identity());
         self.broker.name_publisher(now, protocol, identity.username, identity.client_identifier);
     }
 

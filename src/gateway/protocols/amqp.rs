@@ -1,23 +1,31 @@
 //! AMQP connections of both versions in the gateway: their frames, their deliveries, their replies.
 
+use super::endpoint::{End, ProtocolFamily};
 use super::versions::Amqp;
 use super::{containers, interop};
 use crate::amqp::rights::may_receive;
 use crate::amqp::{Context, Next};
 use crate::auth::Denied;
 use crate::broker::{Delivery, Settlement};
-use crate::gateway::connections::Pause;
-use crate::gateway::endpoint::End;
-use crate::gateway::{Gateway, Output, Tally};
+use crate::gateway::connections::{Connections, Pause};
+use crate::gateway::{Gateway, Output};
 use crate::ids::ConnectionId;
+use crate::invariant::Sure;
 use crate::time::Now;
+
+impl Connections {
+    /// `None` for a connection that is gone, or whose first bytes are still to come.
+    fn amqp_mut(&mut self, id: ConnectionId) -> Option<&mut Amqp> {
+        self.get_mut(id)?.protocol.as_amqp_mut()
+    }
+}
 
 impl Gateway {
     /// Handles the whole frames at the front of `bytes`; answers how many bytes they took. Replies of the whole run
     /// leave at its end, so that the answers to many publishes are one.
-    pub(crate) fn handle_frames(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
+    pub(super) fn handle_frames(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
         let is_flash_failing = !self.is_healthy();
-        if let Some(endpoint) = self.connections.get_mut(id) {
+        if let Some(endpoint) = self.connections.live(id) {
             endpoint.protocol.decide(bytes, is_flash_failing);
         }
         let mut taken = 0;
@@ -26,7 +34,7 @@ impl Gateway {
             if self.turn_ends(turn, id) {
                 break;
             }
-            let Some(endpoint) = self.connections.get_mut(id) else { return bytes.len() };
+            let Some(endpoint) = self.connections.live(id) else { return bytes.len() };
             let Some(connection) = endpoint.protocol.as_amqp_mut() else { return 0 };
             if endpoint.pause == Pause::None && !connection.is_ready() {
                 endpoint.pause = Pause::Replying;
@@ -38,7 +46,7 @@ impl Gateway {
             let Some((consumed, needed, next)) = handled else { return bytes.len() };
             self.counters.packets_received += u64::from(consumed > 0);
             taken += consumed;
-            if let Some(endpoint) = self.connections.get_mut(id) {
+            if let Some(endpoint) = self.connections.live(id) {
                 endpoint.needed = needed;
             }
             if self.go_on_frames(now, id, next) {
@@ -71,7 +79,7 @@ impl Gateway {
             Next::Verify { password } => self.check_password(now, id, password),
             Next::Congested => {
                 self.congested.push(id);
-                if let Some(endpoint) = self.connections.get_mut(id) {
+                if let Some(endpoint) = self.connections.live(id) {
                     endpoint.pause = Pause::Congested;
                     if let Some(Amqp::V091(connection)) = endpoint.protocol.as_amqp_mut() {
                         connection.tell_blocked();
@@ -80,7 +88,7 @@ impl Gateway {
             }
             Next::AwaitRows => {
                 self.awaiting_rows.push(id);
-                if let Some(endpoint) = self.connections.get_mut(id) {
+                if let Some(endpoint) = self.connections.live(id) {
                     endpoint.pause = Pause::Reading;
                 }
             }
@@ -94,7 +102,7 @@ impl Gateway {
     }
 
     /// A password was checked.
-    pub(crate) fn verified_frames(&mut self, now: Now, id: ConnectionId, genuine: bool) {
+    pub(super) fn verified_frames(&mut self, now: Now, id: ConnectionId, genuine: bool) {
         let next = self.with_frames(now, id, |connection, context| connection.verified(context, genuine));
         if let Some(next) = next {
             self.go_on_frames(now, id, next);
@@ -104,15 +112,17 @@ impl Gateway {
     }
 
     /// Sends what is due; a connection whose reply has left goes on with its input.
-    pub(crate) fn release_frames(&mut self, now: Now, id: ConnectionId) {
+    pub(super) fn release_frames(&mut self, now: Now, id: ConnectionId) {
         let Some(connection) = self.connections.amqp_mut(id) else { return };
         let owed_too_much = connection.owes_too_much();
         match connection {
             Amqp::V091(connection) => connection.release_replies(&self.broker),
             Amqp::V10(_) => self.advance_links(now, id),
         }
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
-        let Some(connection) = endpoint.protocol.as_amqp_mut() else { return };
+        let Some(endpoint) = self.connections.live(id) else { return };
+        let Some(connection) = endpoint.protocol.as_amqp_mut().sure("a connection keeps its protocol") else {
+            return;
+        };
         let waited = endpoint.pause == Pause::Replying;
         if connection.is_ready() && (waited || owed_too_much) {
             if waited {
@@ -134,7 +144,7 @@ impl Gateway {
 
     /// Passes a delivery on. One whose consumer is gone goes back to its place; one that the rules keep from it is
     /// gone.
-    pub(crate) fn deliver_frames(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
+    pub(super) fn deliver_frames(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         let message = &delivery.held.message;
         if let Some(endpoint) = self.connections.get_mut(id)
             && let Some(connection) = endpoint.protocol.as_amqp_mut()
@@ -176,7 +186,7 @@ impl Gateway {
     }
 
     /// Some of the output has left: what waited for room may go on.
-    pub(crate) fn sent_frames(&mut self, now: Now, id: ConnectionId) {
+    pub(super) fn sent_frames(&mut self, now: Now, id: ConnectionId) {
         match self.connections.amqp_mut(id) {
             Some(Amqp::V091(connection)) => connection.sent(now, &mut self.broker),
             Some(Amqp::V10(connection)) => {
@@ -213,7 +223,7 @@ impl Gateway {
         }
     }
 
-    pub(crate) fn with_frames<T>(
+    pub(super) fn with_frames<T>(
         &mut self,
         now: Now,
         id: ConnectionId,
@@ -238,7 +248,8 @@ impl Gateway {
         };
         let published = context.broker.published();
         let done = act(connection, &mut context);
-        if endpoint.count_published(&mut self.tally, Tally::AMQP, published, self.broker.published()) {
+        if endpoint.count_published(&mut self.tally, ProtocolFamily::Amqp, published, self.broker.published())
+        {
             self.trace_publisher(now, id);
         }
         Some(done)

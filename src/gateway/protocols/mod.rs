@@ -1,10 +1,14 @@
 //! Each protocol joined to the machine, and messages of one protocol shown to another.
+//!
+//! The rest of the machine sees a connection through `endpoint` and `switch`, and never asks which protocol it speaks.
 
-pub(super) mod amqp;
+mod amqp;
 pub(super) mod containers;
+pub(super) mod endpoint;
 pub(super) mod interop;
 mod management;
-pub(super) mod mqtt;
+mod mqtt;
 pub(super) mod streams;
+mod switch;
 mod values;
-pub(super) mod versions;
+mod versions;

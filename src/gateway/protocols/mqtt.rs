@@ -1,28 +1,43 @@
-//! MQTT connections in the gateway: their packets, and what a packet asks for next.
+//! MQTT connections in the gateway: their packets, their deliveries, their replies.
 
-use crate::gateway::connections::Pause;
-use crate::gateway::endpoint::{End, ProtocolEndpoint};
-use crate::gateway::{Gateway, Tally};
+use super::endpoint::{End, ProtocolFamily};
+use super::interop;
+use crate::auth::Denied;
+use crate::broker::Delivery;
+use crate::gateway::access_rules::may_read;
+use crate::gateway::connections::{Endpoint, Pause};
+use crate::gateway::{Gateway, Output};
 use crate::ids::ConnectionId;
+use crate::invariant::Sure;
 use crate::limits;
 use crate::mqtt::codec::{self, ControlPacket, Decoded};
-use crate::mqtt::connection::{Connection, Context, Next};
+use crate::mqtt::connection::{self, Connection, Context, Next};
+use crate::mqtt::delivery::{Delivered, Delivering};
 use crate::time::Now;
+
+const SPEAKS_MQTT: &str = "the connection speaks MQTT";
+
+impl Endpoint {
+    #[inline]
+    #[track_caller]
+    fn mqtt(&mut self) -> Option<&mut Connection> {
+        self.protocol.as_mqtt_mut().sure(SPEAKS_MQTT)
+    }
+}
 
 impl Gateway {
     /// Handles the whole packets at the front of `bytes`; answers how many bytes they took.
-    pub(crate) fn handle_packets(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
-        if self.connections.get(id).is_some_and(|endpoint| endpoint.protocol.as_mqtt().is_none()) {
-            return self.handle_frames(now, id, bytes);
-        }
+    pub(super) fn handle_packets(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut taken = 0;
         let turn = self.begin_turn();
         while let Some(rest) = bytes.get(taken..).filter(|rest| !rest.is_empty()) {
             if self.turn_ends(turn, id) {
                 break;
             }
-            let Some(endpoint) = self.connections.get_mut(id) else { return bytes.len() };
-            let ProtocolEndpoint::Mqtt(connection) = &mut endpoint.protocol else { return bytes.len() };
+            let Some(endpoint) = self.connections.live(id) else { return bytes.len() };
+            let Some(connection) = endpoint.protocol.as_mqtt_mut().sure(SPEAKS_MQTT) else {
+                return bytes.len();
+            };
             if endpoint.pause != Pause::None || endpoint.blocked || !connection.is_ready() {
                 return taken;
             }
@@ -61,24 +76,96 @@ impl Gateway {
         taken
     }
 
-    pub(crate) fn go_on(&mut self, now: Now, id: ConnectionId, next: Option<Next>) {
+    fn go_on(&mut self, now: Now, id: ConnectionId, next: Option<Next>) {
         match next {
             None | Some(Next::Continue) => {}
             Some(Next::Verify { password }) => self.check_password(now, id, password),
             Some(Next::End(end)) => self.end(now, id, End::Mqtt(end)),
         }
-        self.release_replies(now, id);
+        self.release_packets(now, id);
     }
 
-    pub(crate) fn with_context<T>(
+    /// A password was checked.
+    pub(super) fn verified_packets(&mut self, now: Now, id: ConnectionId, genuine: bool) {
+        let next = self.with_context(now, id, |connection, context| connection.verified(context, genuine));
+        self.go_on(now, id, next);
+        self.drain(now);
+    }
+
+    /// Lets due replies of a connection leave; a connection that has just joined gets its deliveries.
+    pub(super) fn release_packets(&mut self, now: Now, id: ConnectionId) {
+        let Some(connection) = self.connections.live(id).and_then(Endpoint::mqtt) else { return };
+        if connection.has_nothing_to_send() {
+            // Most packets of a publisher with QoS 0, and of a subscriber that acknowledges.
+            return;
+        }
+        let owed_too_much = connection.owes_too_much();
+        let joined = connection.release_replies(&self.broker);
+        let reads_again = owed_too_much && !connection.owes_too_much();
+        if joined {
+            self.counters.joined += 1;
+            self.outputs.push_back(Output::Joined { connection: id });
+            if let Some(queue) = connection.queue() {
+                let credit_max = connection.credit_max(self.policy.mqtt.inflight_max);
+                self.broker.attach(now, queue, id, credit_max);
+            }
+            self.renew_deadline(id);
+        }
+        self.mark_dirty(now, id);
+        if reads_again && let Some(endpoint) = self.connections.live(id) {
+            endpoint.protocol.excuse(now.mono);
+            self.handle_kept(now, id);
+            self.resume_reading(id);
+        }
+    }
+
+    /// Passes a delivery on. The session keeps one whose connection is gone.
+    pub(super) fn deliver_packet(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
+        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(connection) = endpoint.protocol.as_mqtt_mut().sure(SPEAKS_MQTT) else { return };
+        if let Some(acl) = &self.acl
+            && !may_read(acl, connection.identity(), &delivery.held.message)
+        {
+            // The right may have been narrower than the subscription: the copy is not for this client.
+            let address = &delivery.held.message.address;
+            self.tally.denials.note(now.wall, Denied::Deliver, connection.identity(), address);
+            self.withdraw(now, delivery);
+            return;
+        }
+        let properties = interop::for_mqtt5(self.policy.timestamp_header);
+        match connection.deliver(delivery, Delivering { now, broker: &self.broker, properties }) {
+            Delivered::Sent => {}
+            Delivered::NoTopic => return self.withdraw(now, delivery),
+            Delivered::TooLarge => return self.broker.lose_too_large(now, delivery),
+        }
+        endpoint.count_delivered();
+        self.tally.sent_mqtt += 1;
+        self.trace_delivered(now, delivery);
+        self.mark_dirty(now, id);
+    }
+
+    /// PUBREL may leave for an exactly-once delivery.
+    pub(in crate::gateway) fn release_publish(&mut self, now: Now, id: ConnectionId, tag: u32) {
+        if let Some(connection) = self.connections.get_mut(id).and_then(Endpoint::mqtt) {
+            connection.release(tag);
+            self.mark_dirty(now, id);
+        }
+    }
+
+    /// Another connection has taken the session over.
+    pub(in crate::gateway) fn displace(&mut self, now: Now, id: ConnectionId) {
+        self.end(now, id, End::Mqtt(connection::End::TakenOver));
+    }
+
+    pub(super) fn with_context<T>(
         &mut self,
         now: Now,
         id: ConnectionId,
         act: impl FnOnce(&mut Connection, &mut Context<'_>) -> T,
     ) -> Option<T> {
-        let endpoint = self.connections.get_mut(id)?;
+        let endpoint = self.connections.live(id)?;
         let peer = &*endpoint.peer;
-        let connection = endpoint.protocol.as_mqtt_mut()?;
+        let connection = endpoint.protocol.as_mqtt_mut().sure(SPEAKS_MQTT)?;
         let verified = |name: &str, password: &[u8]| self.logins.believes(now.mono, (name, peer), password);
         let mut context = Context {
             now,
@@ -92,7 +179,8 @@ impl Gateway {
         };
         let published = context.broker.published();
         let done = act(connection, &mut context);
-        if endpoint.count_published(&mut self.tally, Tally::MQTT, published, self.broker.published()) {
+        if endpoint.count_published(&mut self.tally, ProtocolFamily::Mqtt, published, self.broker.published())
+        {
             self.trace_publisher(now, id);
         }
         Some(done)

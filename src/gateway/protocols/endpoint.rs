@@ -3,16 +3,48 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::connections::Protocol;
-use super::protocols::versions::Amqp;
+use super::versions::Amqp;
 use crate::amqp10::Product;
 use crate::amqp091::codec::ProtocolHeader;
 use crate::auth::Identity;
-use crate::endpoint::Peer;
-use crate::mqtt::codec::{ConnectReturnCode, ReasonCode};
+use crate::broker::QueueIndex;
+use crate::endpoint::{Cause, Peer};
+use crate::mqtt::codec::{ConnectReturnCode, ProtocolVersion, ReasonCode};
 use crate::output::OutputBuffer;
 use crate::time::Mono;
 use crate::{amqp, mqtt};
+
+/// What a listener's clients speak.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Protocol {
+    Mqtt,
+    /// 0-9-1 or 1.0, as each client's first bytes say.
+    Amqp,
+    /// The same, and 1.0 gives RabbitMQ's name and version.
+    AmqpAsRabbitMq,
+}
+
+/// A protocol with all its versions, as counters and lists name it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProtocolFamily {
+    Mqtt,
+    Amqp,
+    Http,
+}
+
+impl ProtocolFamily {
+    /// In the order of their numbers.
+    pub const ALL: [Self; 3] = [Self::Mqtt, Self::Amqp, Self::Http];
+
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Mqtt => "mqtt",
+            Self::Amqp => "amqp",
+            Self::Http => "http",
+        }
+    }
+}
 
 /// Why a connection ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,6 +60,14 @@ impl End {
         match self {
             Self::Mqtt(end) => end.name(),
             Self::Amqp(end) => end.name(),
+        }
+    }
+
+    #[must_use]
+    pub const fn family(&self) -> ProtocolFamily {
+        match self {
+            Self::Mqtt(_) => ProtocolFamily::Mqtt,
+            Self::Amqp(_) => ProtocolFamily::Amqp,
         }
     }
 
@@ -49,23 +89,22 @@ impl End {
     /// Nothing can be sent to it any more.
     #[must_use]
     pub const fn is_peer_closed(&self) -> bool {
-        matches!(self, Self::Mqtt(mqtt::connection::End::PeerClosed) | Self::Amqp(amqp::End::PeerClosed))
+        matches!(
+            self,
+            Self::Mqtt(mqtt::connection::End::Common(Cause::PeerClosed))
+                | Self::Amqp(amqp::End::Common(Cause::PeerClosed))
+        )
     }
 
     /// The client took leave, or is gone: it is told nothing that it could miss.
     #[must_use]
     pub const fn is_by_peer(&self) -> bool {
-        match self {
-            Self::Mqtt(end) => matches!(
-                end,
-                mqtt::connection::End::Disconnect
-                    | mqtt::connection::End::DisconnectWithWill(_)
-                    | mqtt::connection::End::PeerClosed
-            ),
-            Self::Amqp(end) => {
-                matches!(end, amqp::End::Closed | amqp::End::PeerClosed)
-            }
-        }
+        self.is_peer_closed()
+            || matches!(
+                self,
+                Self::Mqtt(mqtt::connection::End::Disconnect | mqtt::connection::End::DisconnectWithWill(_))
+                    | Self::Amqp(amqp::End::Closed)
+            )
     }
 }
 
@@ -83,7 +122,7 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection's state in its protocol.
 #[derive(Debug)]
-pub(super) enum ProtocolEndpoint {
+pub(in crate::gateway) enum ProtocolEndpoint {
     Mqtt(mqtt::connection::Connection),
     /// On a listener for AMQP, before the first bytes have told the version.
     Undecided(Box<Peer>, Product),
@@ -100,7 +139,7 @@ impl ProtocolEndpoint {
     }
 
     /// Becomes the endpoint that the first bytes ask for, once there are enough of them.
-    pub fn decide(&mut self, first_bytes: &[u8], is_flash_failing: bool) {
+    pub(super) fn decide(&mut self, first_bytes: &[u8], is_flash_failing: bool) {
         if let Self::Undecided(peer, product) = self
             && let Some(header) = ProtocolHeader::decode(first_bytes)
         {
@@ -144,21 +183,21 @@ impl ProtocolEndpoint {
         }
     }
 
-    pub const fn as_mqtt(&self) -> Option<&mqtt::connection::Connection> {
+    const fn as_mqtt(&self) -> Option<&mqtt::connection::Connection> {
         match self {
             Self::Mqtt(connection) => Some(connection),
             Self::Undecided(..) | Self::Amqp(_) => None,
         }
     }
 
-    pub const fn as_mqtt_mut(&mut self) -> Option<&mut mqtt::connection::Connection> {
+    pub(super) const fn as_mqtt_mut(&mut self) -> Option<&mut mqtt::connection::Connection> {
         match self {
             Self::Mqtt(connection) => Some(connection),
             Self::Undecided(..) | Self::Amqp(_) => None,
         }
     }
 
-    pub fn as_amqp_mut(&mut self) -> Option<&mut Amqp> {
+    pub(super) const fn as_amqp_mut(&mut self) -> Option<&mut Amqp> {
         match self {
             Self::Mqtt(_) | Self::Undecided(..) => None,
             Self::Amqp(connection) => Some(connection),
@@ -208,22 +247,6 @@ impl ProtocolEndpoint {
         self.peer_mut().last_received = now;
     }
 
-    /// The end of a connection whose peer is gone.
-    pub const fn peer_closed(&self) -> End {
-        match self {
-            Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::PeerClosed),
-            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::PeerClosed),
-        }
-    }
-
-    /// The end of a connection whose input is too much for memory.
-    pub const fn out_of_memory(&self) -> End {
-        match self {
-            Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::OutOfMemory),
-            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::OutOfMemory),
-        }
-    }
-
     /// Whether a client without a name may enter, from now on.
     pub fn set_allow_anonymous(&mut self, allow_anonymous: bool) {
         self.peer_mut().allow_anonymous = allow_anonymous;
@@ -234,19 +257,52 @@ impl ProtocolEndpoint {
         self.peer().is_vouched_for
     }
 
-    /// The end of a connection that the operator ends.
-    pub const fn kicked(&self) -> End {
+    /// The end that `cause` is in its protocol.
+    pub const fn end_for(&self, cause: Cause) -> End {
         match self {
-            Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Kicked),
-            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::Kicked),
+            Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Common(cause)),
+            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::Common(cause)),
         }
     }
 
-    /// The end of a connection when the gateway stops.
-    pub const fn shutdown(&self) -> End {
+    /// The peer is gone. True when the connection has work to finish, and will end by itself.
+    pub fn outlives_peer(&mut self) -> bool {
+        self.as_amqp_mut().is_some_and(Amqp::outlives_peer)
+    }
+
+    /// Tells the client that publishes wait for the flash, or no more. False when its protocol has no word for that.
+    pub fn tell_blocked(&mut self, blocked: bool) -> bool {
+        self.as_amqp_mut().map(|connection| connection.set_blocked(blocked)).is_some()
+    }
+
+    /// The session that it has joined, in a protocol whose connections have one.
+    pub fn session(&self) -> Option<QueueIndex> {
+        self.as_mqtt()?.queue()
+    }
+
+    /// What the client said of itself when it connected.
+    pub fn user_properties(&self) -> &[(Box<str>, Box<str>)] {
+        self.as_mqtt().map_or(&[], |connection| connection.user_properties())
+    }
+
+    pub const fn family(&self) -> ProtocolFamily {
         match self {
-            Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Shutdown),
-            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::Shutdown),
+            Self::Mqtt(_) => ProtocolFamily::Mqtt,
+            Self::Undecided(..) | Self::Amqp(_) => ProtocolFamily::Amqp,
+        }
+    }
+
+    /// Protocol and version, for people.
+    pub const fn version_name(&self) -> &'static str {
+        match self {
+            Self::Mqtt(connection) => match connection.version {
+                ProtocolVersion::V31 => "MQTT 3.1",
+                ProtocolVersion::V311 => "MQTT 3.1.1",
+                ProtocolVersion::V5 => "MQTT 5",
+            },
+            Self::Amqp(Amqp::V091(_)) => "AMQP 0-9-1",
+            Self::Amqp(Amqp::V10(_)) => "AMQP 1.0",
+            Self::Undecided(..) => "AMQP",
         }
     }
 }
