@@ -29,6 +29,7 @@ pub mod mqtt;
 #[cfg(feature = "net")]
 pub mod net;
 pub mod output;
+pub mod percent;
 pub mod random;
 pub mod series;
 #[cfg(feature = "net")]

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Modules that everybody may use and that use only each other.
-const LEAVES: [&str; 12] = [
+const LEAVES: [&str; 13] = [
     "collections",
     "documents",
     "glob",
@@ -19,6 +19,7 @@ const LEAVES: [&str; 12] = [
     "invariant",
     "limits",
     "output",
+    "percent",
     "random",
     "text",
     "time",
@@ -93,7 +94,6 @@ const EDGES: [(&str, &[&str]); 24] = [
             "backup",
             "config",
             "http::openapi",
-            "http::query_string",
             "http::routes",
             "http::uplinks",
             "ingest",

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::limits::SHARED_ADDRESS_BYTES_MAX;
+use crate::percent::{decoded, encoded};
 
 /// A queue, or an exchange with a routing key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,39 +34,17 @@ impl Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Queue(name) => write!(f, "/queues/{}", Part(name)),
-            Self::Exchange { name, key } if key.is_empty() => write!(f, "/exchanges/{}", Part(name)),
-            Self::Exchange { name, key } => write!(f, "/exchanges/{}/{}", Part(name), Part(key)),
+            Self::Queue(name) => write!(f, "/queues/{}", encoded(name)),
+            Self::Exchange { name, key } if key.is_empty() => write!(f, "/exchanges/{}", encoded(name)),
+            Self::Exchange { name, key } => write!(f, "/exchanges/{}/{}", encoded(name), encoded(key)),
         }
-    }
-}
-
-/// Shows a name or key percent-encoded.
-#[derive(Clone, Copy, Debug)]
-pub struct Part<'a>(pub &'a str);
-
-impl fmt::Display for Part<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.bytes().try_for_each(|byte| {
-            if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-                write!(f, "{}", char::from(byte))
-            } else {
-                write!(f, "%{byte:02X}")
-            }
-        })
     }
 }
 
 /// The name or key that a part stands for: UTF-8 of at most 255 bytes.
 #[must_use]
 pub fn decode_part(part: &str) -> Option<String> {
-    let mut bytes = part.bytes();
-    let mut decoded = Vec::with_capacity(part.len());
-    while let Some(byte) = bytes.next() {
-        let mut digit = || char::from(bytes.next()?).to_digit(16);
-        decoded.push(if byte == b'%' { u8::try_from(digit()? * 16 + digit()?).ok()? } else { byte });
-    }
-    String::from_utf8(decoded).ok().filter(|text| text.len() <= SHARED_ADDRESS_BYTES_MAX)
+    String::from_utf8(decoded(part)?).ok().filter(|text| text.len() <= SHARED_ADDRESS_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use super::cell::{about_bytes, printable};
 use super::{Exit, Io};
 use crate::config::{Config, ConfigSource, show_bytes};
 use crate::documents::{Finding, Status};
-use crate::http::query_string::encoded;
+use crate::percent::encoded;
 use crate::time::Now;
 use crate::topic::matches_text;
 use crate::units::DAY;

@@ -2,11 +2,11 @@
 //! OpenAPI description is made from it, and verbs name their rows of it.
 
 use super::console::{self, LIMIT, OFFSET, SEARCH};
-use super::query_string::encoded;
 pub use super::request::{Call, call, find};
 use super::workers::{self, DELAY, TIME_TO_LIVE};
 use crate::auth::Role;
 use crate::documents::{self, Document, Shape};
+use crate::percent::encoded;
 
 /// What a request asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -563,7 +563,7 @@ impl Route {
             .path
             .split('/')
             .map(|level| match level.starts_with('{').then(|| names.next()).flatten() {
-                Some(name) => encoded(name),
+                Some(name) => encoded(name).to_string(),
                 None => level.to_owned(),
             })
             .collect();

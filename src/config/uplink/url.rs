@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
+use crate::percent;
+
 /// Schemes, whether they mean TLS, and their ports.
 const SCHEMES: [(&str, bool, u16); 4] =
     [("amqp", false, 5672), ("amqps", true, 5671), ("mqtt", false, 1883), ("mqtts", true, 8883)];
@@ -102,40 +104,22 @@ fn host_and_port(authority: &str) -> Result<(&str, Option<u16>), &'static str> {
 }
 
 fn unescaped(text: &str) -> Result<Vec<u8>, &'static str> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let escape = part.split_at_checked(2).filter(|(digits, _)| !digits.starts_with('+'));
-        let escape = escape.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
-        let (byte, rest) =
-            escape.ok_or("% must be followed by two hexadecimal digits; write % itself as %25")?;
-        bytes.push(byte);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    Ok(bytes)
+    percent::decoded(text).ok_or("% must be followed by two hexadecimal digits; write % itself as %25")
 }
 
 fn unescaped_text(text: &str) -> Result<String, &'static str> {
     String::from_utf8(unescaped(text)?).map_err(|_| "a percent escape is not UTF-8")
 }
 
-fn escaped(text: &str) -> String {
-    let escape = |byte: u8| match byte {
-        b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(escape).collect()
-}
-
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://", self.scheme)?;
         if let Some(user) = &self.user {
-            write!(f, "{}@", escaped(user))?;
+            write!(f, "{}@", percent::encoded(user))?;
         }
         let (open, close) = if self.host.contains(':') { ("[", "]") } else { ("", "") };
         write!(f, "{open}{}{close}:{}", self.host, self.port)?;
-        if self.path.is_empty() { Ok(()) } else { write!(f, "/{}", escaped(&self.path)) }
+        if self.path.is_empty() { Ok(()) } else { write!(f, "/{}", percent::encoded(&self.path)) }
     }
 }
 

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::values::{map_of, table_of};
 use crate::amqp::Context;
 use crate::amqp::rights::may_use;
-use crate::amqp10::address::{Part, decode_part};
+use crate::amqp10::address::decode_part;
 use crate::amqp10::codec::{Encoded, Value};
 use crate::amqp10::management::{Request, Response};
 use crate::amqp091::codec::method::{exchange, queue};
@@ -21,6 +21,7 @@ use crate::broker::{Gate, QueueFacts, QueueOptions, Target};
 use crate::endpoint::Peer;
 use crate::limits::SHARED_ADDRESS_BYTES_MAX;
 use crate::message::swap_separators;
+use crate::percent;
 use crate::stream;
 
 /// RabbitMQ's libraries expect each queue to name the nodes that hold it.
@@ -257,7 +258,11 @@ impl Binding {
             Resource::Queue => ("destination_queue", "dstq"),
             Resource::Exchange => ("destination_exchange", "dste"),
         };
-        let (source, destination, key) = (Part(&self.source), Part(&self.destination), Part(&self.key));
+        let (source, destination, key) = (
+            percent::encoded(&self.source),
+            percent::encoded(&self.destination),
+            percent::encoded(&self.key),
+        );
         let location =
             format!("/bindings/src={source};{short}={destination};key={key};args={}", digest(arguments));
         Encoded::object([

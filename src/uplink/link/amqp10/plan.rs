@@ -1,9 +1,10 @@
 //! What an uplink's table means in AMQP 1.0: how to log in, where to send, and which habits the far end has.
 
 use super::sas::Signer;
-use crate::amqp10::address::{Address, Part};
+use crate::amqp10::address::Address;
 use crate::config::uplink::{Auth, Password, TOPIC_PLACEHOLDER, Url};
 use crate::message::swap_separators;
+use crate::percent;
 use crate::uplink::link::{LinkSetup, Outgoing};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -104,7 +105,8 @@ impl Plan {
             Destination::Exchange(name) => Some(node(name, outgoing.key)),
             Destination::Template(address) => {
                 let topic = swap_separators(&outgoing.message.address);
-                let topic = if address.starts_with('/') { Part(&topic).to_string() } else { topic };
+                let topic =
+                    if address.starts_with('/') { percent::encoded(&topic).to_string() } else { topic };
                 Some(address.replace(TOPIC_PLACEHOLDER, &topic))
             }
         }
@@ -133,7 +135,9 @@ fn destination(LinkSetup { uplink, url, .. }: LinkSetup<'_>, far_end: FarEnd, de
         _ if !uplink.address.is_empty() => Destination::Fixed(uplink.address.clone()),
         FarEnd::Broker => Destination::Exchange(uplink.exchange.clone()),
         FarEnd::ServiceBus => Destination::Fixed(url.path.clone()),
-        FarEnd::IotHub => Destination::Fixed(format!("/devices/{}/messages/events", Part(device))),
+        FarEnd::IotHub => {
+            Destination::Fixed(format!("/devices/{}/messages/events", percent::encoded(device)))
+        }
     }
 }
 
@@ -142,7 +146,7 @@ fn source(LinkSetup { uplink, .. }: LinkSetup<'_>, far_end: FarEnd, device: &str
     let queue = &uplink.downlink.as_ref()?.queue;
     Some(match far_end {
         _ if queue.starts_with('/') => queue.clone(),
-        FarEnd::IotHub => format!("/devices/{}/messages/devicebound", Part(device)),
+        FarEnd::IotHub => format!("/devices/{}/messages/devicebound", percent::encoded(device)),
         FarEnd::Broker if uplink.address.is_empty() || uplink.address.starts_with('/') => node("", queue),
         FarEnd::Broker | FarEnd::ServiceBus => queue.clone(),
     })

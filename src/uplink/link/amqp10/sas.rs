@@ -9,10 +9,10 @@ use base64::engine::general_purpose::STANDARD;
 use pbkdf2::hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-use crate::amqp10::address::Part;
 use crate::amqp10::codec::{Encoded, Field, Properties, Value, descriptor, put_descriptor};
 use crate::amqp10::container::Container;
 use crate::config::uplink::Password;
+use crate::percent;
 use crate::time::{Now, Wall};
 use crate::uplink::link::Failure;
 
@@ -78,12 +78,13 @@ impl Signer {
         if self.key.0.starts_with(SCHEME.as_bytes()) {
             return String::from_utf8_lossy(&self.key.0).into();
         }
-        let (resource, expiry_s) = (Part(audience), now.0 / 1000 + LIFETIME_S);
+        let (resource, expiry_s) = (percent::encoded(audience), now.0 / 1000 + LIFETIME_S);
         let mac = Hmac::<Sha256>::new_from_slice(&self.key.0).expect("HMAC takes keys of any length");
         let signature =
             STANDARD.encode(mac.chain_update(format!("{resource}\n{expiry_s}")).finalize().into_bytes());
-        let rule = self.key_name.as_ref().map(|name| format!("&skn={}", Part(name))).unwrap_or_default();
-        format!("{SCHEME}sr={resource}&sig={}&se={expiry_s}{rule}", Part(&signature))
+        let rule =
+            self.key_name.as_ref().map(|name| format!("&skn={}", percent::encoded(name))).unwrap_or_default();
+        format!("{SCHEME}sr={resource}&sig={}&se={expiry_s}{rule}", percent::encoded(&signature))
     }
 }
 
