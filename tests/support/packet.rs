@@ -61,13 +61,7 @@ pub fn encode(text: &str) -> Vec<u8> {
             }
             packet(0x82, &body)
         }
-        "UNSUBSCRIBE" => {
-            let mut body = id().to_be_bytes().to_vec();
-            for filter in fields.all("filter") {
-                put(&mut body, filter);
-            }
-            packet(0xa2, &body)
-        }
+        "UNSUBSCRIBE" => super::packet5::unsubscribe(id(), None, fields.all("filter")),
         "PINGREQ" => packet(0xc0, b""),
         "DISCONNECT" => packet(0xe0, b""),
         _ => panic!("no client packet: {text}"),

@@ -54,14 +54,7 @@ pub fn encode(name: &str, fields: &Fields<'_>) -> Vec<u8> {
         "PUBREL" => acknowledgement(0x62, id, fields),
         "PUBCOMP" => acknowledgement(0x70, id, fields),
         "SUBSCRIBE" => subscribe(id, fields),
-        "UNSUBSCRIBE" => {
-            let mut body = id.to_be_bytes().to_vec();
-            put_properties(&mut body, fields, "");
-            for filter in fields.all("filter") {
-                put(&mut body, filter);
-            }
-            packet(0xa2, &body)
-        }
+        "UNSUBSCRIBE" => unsubscribe(id, Some(&properties(fields, "")), fields.all("filter")),
         "PINGREQ" => packet(0xc0, b""),
         "DISCONNECT" => outcome(0xe0, Vec::new(), fields),
         "AUTH" => outcome(0xf0, Vec::new(), fields),
@@ -322,4 +315,21 @@ fn subscribe(id: u16, fields: &Fields<'_>) -> Vec<u8> {
         }
     }
     packet(0x82, &body)
+}
+
+/// UNSUBSCRIBE; in the form of version 5 when there are encoded properties.
+pub fn unsubscribe<'a>(
+    id: u16,
+    properties: Option<&[u8]>,
+    filters: impl IntoIterator<Item = &'a [u8]>,
+) -> Vec<u8> {
+    let mut body = id.to_be_bytes().to_vec();
+    if let Some(properties) = properties {
+        put_variable(&mut body, properties.len());
+        body.extend_from_slice(properties);
+    }
+    for filter in filters {
+        put(&mut body, filter);
+    }
+    packet(0xa2, &body)
 }

@@ -1,6 +1,6 @@
 //! The client's side of the wire: what a server sends, decoded. A client's own packets are encoded beside their
-//! decoders (`encode_connect`, `encode_publish`, `encode_subscribe` ...) and are named here again. The uplink and
-//! the tests' clients use it; only the latter send UNSUBSCRIBE and AUTH.
+//! decoders (`encode_connect`, `encode_publish`, `encode_subscribe` ...) and are named here again. The uplink
+//! uses it, and sends neither UNSUBSCRIBE nor AUTH.
 
 use super::Decoded;
 use super::ack;
@@ -14,11 +14,10 @@ pub use super::ack::{
 };
 pub use super::connack::{ConnAck, ConnAck5, ConnectReturnCode};
 pub use super::connect::{Connect, Will, encode_connect};
-pub use super::disconnect::{Auth, Disconnect, encode_auth, encode_disconnect, encode_disconnect_reason};
+pub use super::disconnect::{Auth, Disconnect, encode_disconnect, encode_disconnect_reason};
 pub use super::publish::{Publish, encode_publish, encode_publish_head};
 pub use super::suback::{SubAck, SubscribeReturnCode, SubscribeReturnCodes, UnsubAck};
 pub use super::subscribe::{RetainHandling, SubscriptionRequest, encode_subscribe};
-pub use super::unsubscribe::encode_unsubscribe;
 
 /// What a client receives.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

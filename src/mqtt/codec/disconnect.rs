@@ -58,27 +58,14 @@ pub fn encode_disconnect(out: &mut Vec<u8>) {
 
 /// Appends a DISCONNECT of version 5.
 pub fn encode_disconnect_reason(out: &mut Vec<u8>, disconnect: &Disconnect<'_>) -> Result<(), EncodeError> {
-    encode(out, PacketType::Disconnect, disconnect.reason, disconnect.properties)
-}
-
-/// Appends an AUTH.
-pub fn encode_auth(out: &mut Vec<u8>, auth: &Auth<'_>) -> Result<(), EncodeError> {
-    encode(out, PacketType::Auth, auth.reason, auth.properties)
-}
-
-fn encode(
-    out: &mut Vec<u8>,
-    packet_type: PacketType,
-    reason: ReasonCode,
-    properties: Properties<'_>,
-) -> Result<(), EncodeError> {
+    let Disconnect { reason, properties } = *disconnect;
     if reason == ReasonCode::Success && properties.is_empty() {
-        encode_empty(out, packet_type);
+        encode_disconnect(out);
         return Ok(());
     }
     let with_properties = Some(properties).filter(|properties| !properties.is_empty());
     let remaining_length = properties_bytes(with_properties).saturating_add(1);
-    put_fixed_header(out, packet_type.first_byte(), remaining_length, remaining_length)?;
+    put_fixed_header(out, PacketType::Disconnect.first_byte(), remaining_length, remaining_length)?;
     out.push(reason.number());
     with_properties.map_or(Ok(()), |properties| put_properties(out, properties))
 }

@@ -1,9 +1,7 @@
 //! Every malformed form by its rule: `m2_2_2_2` is [MQTT-2.2.2-2] of MQTT 3.1.1. Laws over random packets, hostile
 //! input and the foreign oracle stand in `tests/protocol/codec`.
 
-use super::client::{
-    ConnAck, ServerPacket, decode_server_packet, encode_connect, encode_subscribe, encode_unsubscribe,
-};
+use super::client::{ConnAck, ServerPacket, decode_server_packet, encode_connect, encode_subscribe};
 use super::*;
 use crate::topic::TopicName;
 
@@ -565,7 +563,6 @@ fn what_has_no_wire_form_leaves_no_bytes() {
     assert_eq!(encode_publish(&mut out, &publish), Err(EncodeError::PacketIdentifierMissing));
     assert_eq!(encode_suback(&mut out, identifier, None, &[]), Err(EncodeError::NoEntries));
     assert_eq!(encode_subscribe(&mut out, identifier, None, &[]), Err(EncodeError::NoEntries));
-    assert_eq!(encode_unsubscribe(&mut out, identifier, None, &[]), Err(EncodeError::NoEntries));
     assert!(out.is_empty());
 }
 

@@ -1,8 +1,8 @@
 //! Random MQTT packets with an owned form, so that what comes out of a decoder can be compared with what went in.
 
 use gatewayd::mqtt::codec::client::{
-    ServerPacket, encode_auth, encode_connect, encode_disconnect, encode_disconnect_reason, encode_pingreq,
-    encode_subscribe, encode_unsubscribe,
+    ServerPacket, encode_connect, encode_disconnect, encode_disconnect_reason, encode_pingreq,
+    encode_subscribe,
 };
 use gatewayd::mqtt::codec::{
     Acknowledgement, Auth, ConnAck5, Connect, ConnectReturnCode, ControlPacket, Disconnect, PacketIdentifier,
@@ -14,6 +14,7 @@ use gatewayd::mqtt::codec::{
 use gatewayd::topic::{TopicFilter, TopicName};
 
 use crate::codec::random::Random;
+use crate::support::packet5;
 
 /// A packet of either side. Texts are leaked: a test process is short.
 #[derive(Clone, PartialEq, Debug)]
@@ -108,7 +109,8 @@ impl Model {
                 encode_suback(&mut out, *identifier, *kept, codes).unwrap();
             }
             Self::Unsubscribe(identifier, kept, list) => {
-                encode_unsubscribe(&mut out, *identifier, *kept, list).unwrap();
+                let filters = list.iter().map(|filter| filter.as_str().as_bytes());
+                out = packet5::unsubscribe(identifier.number(), kept.map(|kept| kept.as_bytes()), filters);
             }
             Self::UnsubAck(identifier, None, _) => encode_unsuback(&mut out, *identifier),
             Self::UnsubAck(identifier, Some(kept), codes) => {
@@ -120,7 +122,12 @@ impl Model {
                 encode_disconnect_reason(&mut out, disconnect).unwrap();
             }
             Self::Disconnect(_) => encode_disconnect(&mut out),
-            Self::Auth(auth) => encode_auth(&mut out, auth).unwrap(),
+            Self::Auth(auth) => {
+                // It has the form of DISCONNECT.
+                let alike = Disconnect { reason: auth.reason, properties: auth.properties };
+                encode_disconnect_reason(&mut out, &alike).unwrap();
+                out[0] = 0xf0;
+            }
         }
         out
     }

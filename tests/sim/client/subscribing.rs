@@ -1,10 +1,11 @@
 //! SUBSCRIBE and UNSUBSCRIBE, one at a time.
 
-use gatewayd::mqtt::codec::client::{SubscriptionRequest, encode_subscribe, encode_unsubscribe};
+use gatewayd::mqtt::codec::client::{SubscriptionRequest, encode_subscribe};
 use gatewayd::topic::TopicFilter;
 
 use super::{Client, Owed, Request, Stage, qos_of};
 use crate::model::Model;
+use crate::support::packet5;
 
 impl Client {
     /// True when no SUBSCRIBE or UNSUBSCRIBE is under way.
@@ -34,10 +35,8 @@ impl Client {
     pub fn unsubscribe(&mut self, model: &mut Model, filter: &'static str) {
         model.unsubscribing(self.number, filter);
         let identifier = self.fresh_identifier();
-        let properties = self.no_properties();
-        let filters = [TopicFilter::parse(filter).expect("the plan's filters are valid")];
-        encode_unsubscribe(&mut self.outgoing, identifier, properties, &filters)
-            .expect("a small UNSUBSCRIBE fits");
+        let properties = self.no_properties().map(|properties| properties.as_bytes());
+        self.outgoing.extend(packet5::unsubscribe(identifier.number(), properties, [filter.as_bytes()]));
         self.owed.push_back(Owed::UnsubAck(identifier.number()));
         self.request = Some(Request::Unsubscribe(filter));
     }
