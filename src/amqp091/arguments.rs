@@ -8,12 +8,14 @@ use bytes::Bytes;
 
 use super::codec::{FieldTable, FieldTableBuilder, FieldValue, ShortString};
 use super::fault::Fault;
-use super::publish::MILLISECONDS_MAX;
 use crate::broker::{
     BindingArguments, DeadLetter, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, QueueOptions,
     QueueSettings, ReadyOverflow,
 };
 use crate::message::{Value, swap_separators};
+
+/// The longest time to live of messages and queues, as in RabbitMQ: ten years of 365 days.
+pub(super) const MILLISECONDS_MAX: u64 = 315_360_000_000;
 
 /// Arguments of queues that other servers have and that are not done here.
 const QUEUE_UNSUPPORTED: [&str; 6] = [

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
+use super::arguments::MILLISECONDS_MAX;
 use super::channel::Channel;
 use super::codec::method::basic;
 use super::codec::{
@@ -59,9 +60,6 @@ pub(super) struct Pending {
     /// Its share of the connection's memory while it waits for a commit.
     reserved: Option<Reserved>,
 }
-
-/// The longest time to live of messages and queues, as in RabbitMQ: ten years of 365 days.
-pub(super) const MILLISECONDS_MAX: u64 = 315_360_000_000;
 
 /// The longest delay, as the plug-in for RabbitMQ has it: it fits 32 bits.
 const DELAY_MS_MAX: u64 = 0xffff_ffff;

@@ -20,17 +20,12 @@
 
 use std::collections::BTreeMap;
 
+use super::identity::Identity;
 use super::resource::{Resource, ResourceRules, Right};
 use super::rule::{Access, Level, Met, Part, Tree, for_client, parse_filter};
+use super::words::take_word;
 use super::{LineError, LineProblem, lines};
 use crate::topic::{TopicFilter, covers, filters_overlap};
-
-/// Who asks. The user name is one whose password was checked, or none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity<'a> {
-    pub username: Option<&'a str>,
-    pub client_identifier: &'a str,
-}
 
 /// The rules of an ACL file. The default is an empty file.
 #[derive(Clone, Debug, Default)]
@@ -344,20 +339,6 @@ fn parse_access(rest: &str) -> Result<(Access, &str), (&str, LineProblem)> {
     }
     Ok((access, filter))
 }
-
-/// The first word and what follows the blanks behind it; `None` when there is only blank.
-pub(super) fn take_word(text: &str) -> Option<(&str, &str)> {
-    let text = text.trim_start_matches(BLANKS);
-    if text.is_empty() {
-        return None;
-    }
-    match text.split_once(BLANKS) {
-        Some((word, rest)) => Some((word, rest.trim_start_matches(BLANKS))),
-        None => Some((text, text.get(text.len()..).unwrap_or_default())),
-    }
-}
-
-pub(super) const BLANKS: [char; 2] = [' ', '\t'];
 
 /// Where `part`, the end or the middle of `line`, starts.
 fn column_of(line: &str, part: &str) -> usize {

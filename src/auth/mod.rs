@@ -9,6 +9,7 @@ mod address;
 mod bans;
 mod denials;
 mod history;
+mod identity;
 mod password_file;
 mod password_hash;
 mod resource;
@@ -16,14 +17,16 @@ mod rights;
 mod role;
 mod rule;
 mod users;
+mod words;
 
 use std::fmt;
 
-pub use acl::{Acl, AclLine, Identity, Whose};
+pub use acl::{Acl, AclLine, Whose};
 pub use address::{Network, address_of, is_local_peer};
 pub use bans::{BANS_MAX, Banned, Bans};
 pub use denials::{Denial, Denials, Denied, Report};
 pub use history::{Lockout, Login, LoginHistory};
+pub use identity::Identity;
 pub use password_file::{PasswordFile, check_user_name, replace_private};
 pub use password_hash::{ITERATIONS_DEFAULT, PasswordHash, SALT_BYTES, hash_password};
 pub use resource::{Resource, Right};

@@ -12,8 +12,8 @@
 #![cfg_attr(not(test), deny(clippy::indexing_slicing, clippy::arithmetic_side_effects))]
 
 use super::LineProblem;
-use super::acl::{BLANKS, take_word};
 use super::rule::Met;
+use super::words::{BLANKS, take_word};
 use crate::glob::matches;
 
 /// What a rule is about.

@@ -7,7 +7,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::acl::Identity;
+use super::identity::Identity;
 use crate::invariant::Sure;
 use crate::topic::{FilterLevel, TopicFilter, parse_typed};
 
