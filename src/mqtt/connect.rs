@@ -154,6 +154,7 @@ impl Connection {
     /// The password that [`Next::Verify`] asked about was checked.
     pub fn verified(&mut self, context: &mut Context<'_>, genuine: bool) -> Next {
         let State::Verifying(pending) = std::mem::replace(&mut self.state, State::AwaitConnect) else {
+            crate::invariant::broken("a password was asked about");
             return Next::Continue;
         };
         if genuine { self.join(context, pending.terms, pending.will) } else { self.refuse(&NAME_OR_PASSWORD) }

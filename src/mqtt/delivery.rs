@@ -10,6 +10,7 @@ use super::codec::{
 use super::connection::{Connection, State, quality_of_service};
 use super::owed::Reply;
 use crate::broker::{Broker, Delivery, SEVERAL_IDENTIFIERS};
+use crate::invariant::Sure;
 use crate::message::{Message, PROPERTIES_MQTT5};
 use crate::output::SHARED_BYTES_MIN;
 use crate::time::{Mono, Now};
@@ -67,7 +68,9 @@ impl Connection {
 
     fn deliver5(&mut self, delivery: &Delivery, publish: Publish<'_>, with: Delivering<'_>) -> Delivered {
         let message = &delivery.held.message;
-        let Some(version5) = &mut self.version5 else { return Delivered::NoTopic };
+        let Some(version5) = self.version5.as_mut().sure("the client speaks version 5") else {
+            return Delivered::NoTopic;
+        };
         let mut list = PropertyList::from_encoded(
             delivery.held.converted(PROPERTIES_MQTT5, with.properties).into_owned(),
         );

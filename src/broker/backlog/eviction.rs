@@ -15,6 +15,7 @@ use crate::broker::terms::queue::{Overflow, QueueIndex};
 use crate::broker::turn::Turn;
 use crate::broker::turn::chunks::{BacklogRequest, Moving};
 use crate::ids::{BatchNumber, ChunkNumber};
+use crate::invariant::Sure;
 use crate::store::chunk::{BacklogChanged, CHUNK_BYTES, ChunkPlan};
 use crate::time::Mono;
 
@@ -94,7 +95,7 @@ impl BacklogRoom<'_> {
 
     pub fn backlog_changed(&mut self, changed: Option<BacklogChanged>) {
         let now = self.turn.now;
-        let Some(sent) = self.turn.backlog.changing.take() else { return };
+        let Some(sent) = self.turn.backlog.changing.take().sure("a change was asked for") else { return };
         let moving = std::mem::take(&mut self.turn.backlog.moving);
         self.turn.backlog.compacting = changed.as_ref().is_some_and(|changed| changed.compacting);
         let Some(changed) = changed else {

@@ -45,7 +45,7 @@ impl Queue {
         };
         let Some(list) = self.level_mut(level).sure("the queue has this level") else { return };
         let over = region.advance(list);
-        let Some(cold) = &mut self.cold else { return };
+        let Some(cold) = self.cold.as_mut().sure("the queue has cold rows") else { return };
         if !over {
             cold.regions.insert(level, region);
         }

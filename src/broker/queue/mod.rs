@@ -351,7 +351,7 @@ impl Queue {
 
     /// Deliveries that still fit the consumer's credit.
     pub fn credit(&self) -> usize {
-        let Some(session) = self.session() else { return 0 };
+        let Some(session) = self.session().sure("only a session has such credit") else { return 0 };
         let used = self.in_flight.len() + session.releasing.len();
         session.consumer.map_or(0, |c| (c.credit_max as usize).saturating_sub(used))
     }

@@ -14,6 +14,7 @@ use crate::broker::routing::exchange::ExchangeIndex;
 use crate::broker::terms::client::{Client, Credit, Subscriber};
 use crate::broker::terms::queue::NEVER;
 use crate::ids::RowKey;
+use crate::invariant::Sure;
 use crate::message::Message;
 use crate::time::Mono;
 
@@ -272,7 +273,9 @@ impl Named {
         let mut best: Option<(i32, usize)> = None;
         for step in 0..count {
             let at = (self.turn + step) % count;
-            let Some(consumer) = self.consumers.get(at) else { continue };
+            let Some(consumer) = self.consumers.get(at).sure("the place is below the count") else {
+                continue;
+            };
             let priority = consumer.subscriber.priority;
             if best.is_none_or(|(highest, _)| priority > highest) && Self::takes(consumer) {
                 best = Some((priority, at));

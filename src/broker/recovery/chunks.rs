@@ -344,7 +344,11 @@ fn split_level(queue: &mut Queue, level: u8, offset: u64) {
         std::mem::take(list).into_iter().partition(|entry| key(entry) < first);
     let order = ready.back().map_or(0, |entry| entry.order);
     *list = ready;
-    let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) else { return };
+    let Some(region) =
+        queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)).sure("the level has its region")
+    else {
+        return;
+    };
     region.order = order;
     for mut entry in rest {
         let at = key(&entry);

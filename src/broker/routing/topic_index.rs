@@ -117,12 +117,12 @@ impl<S: Copy> TopicIndex<S> {
     /// Removes the binding of `queue` under `pattern`. True when there was one.
     pub fn remove<'a>(&mut self, pattern: impl Iterator<Item = Level<'a>>, queue: u32) -> bool {
         let mut path = vec![(ROOT, Level::Many)];
+        let mut leaf = ROOT;
         for level in pattern {
-            let Some((at, _)) = path.last().copied() else { return false };
-            let Some(child) = self.child(at, level) else { return false };
+            let Some(child) = self.child(leaf, level) else { return false };
             path.push((child, level));
+            leaf = child;
         }
-        let Some((leaf, _)) = path.last().copied() else { return false };
         let subscribers = &mut self.node_mut(leaf).subscribers;
         let Some(position) = subscribers.iter().position(|(q, _)| *q == queue) else { return false };
         subscribers.remove(position);
@@ -282,8 +282,7 @@ impl<S: Copy> TopicIndex<S> {
 
     /// Frees the nodes at the end of `path` that carry nothing any more.
     fn prune(&mut self, path: &[(u32, Level<'_>)]) {
-        for pair in path.windows(2).rev() {
-            let [(parent, _), (child, level)] = pair else { return };
+        for ((parent, _), (child, level)) in path.iter().zip(path.iter().skip(1)).rev() {
             let node = self.node(*child);
             if !node.subscribers.is_empty()
                 || !node.children.is_empty()

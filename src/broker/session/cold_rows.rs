@@ -80,7 +80,7 @@ impl SessionRoom<'_> {
             ..unread
         };
         let Some(queue) = self.queues.live_mut(index) else { return };
-        let Some(cold) = &mut queue.cold else { return };
+        let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
         if gone > 0 {
             let open = OpenChunk { chunk: Rc::clone(&part.chunk), messages: 0, bytes: 0 };
             let open = cold.open.entry(part.chunk.number).or_insert(open);

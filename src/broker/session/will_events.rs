@@ -13,6 +13,7 @@ use crate::broker::ledger::rows::RecordKey;
 use crate::broker::terms::subscription::WillNumber;
 use crate::broker::turn::event::Event;
 use crate::ids::QueueId;
+use crate::invariant::Sure;
 use crate::message::Assurance;
 use crate::time::Stamp;
 
@@ -85,7 +86,9 @@ impl SessionRoom<'_> {
         self.wills.due_at = None;
         let mut due = Vec::new();
         for (client, number) in &self.wills.delayed {
-            let Some(will) = self.wills.by_number.get(number) else { continue };
+            let Some(will) = self.wills.by_number.get(number).sure("a delayed will is in the table") else {
+                continue;
+            };
             let waited = will
                 .waits_since
                 .map_or(Duration::ZERO, |s| s.elapsed(now, self.sessions.boot, self.sessions.boot_began));

@@ -9,6 +9,7 @@ use crate::broker::ledger::held::Held;
 use crate::broker::ledger::summary::Chunk;
 use crate::broker::terms::queue::QueueIndex;
 use crate::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
+use crate::invariant::Sure;
 use crate::message::record::{Reader, put_integer};
 use crate::store::chunk::{BacklogChange, ChunkRead};
 use crate::time::Mono;
@@ -133,7 +134,7 @@ impl Backlog {
         let mut restate = Vec::new();
         let mut restated = Vec::new();
         for (number, by) in self.stale.iter().filter(|(_, by)| **by <= persisted).take(RESTATED_MAX) {
-            let Some(chunk) = self.chunks.get(number) else { continue };
+            let Some(chunk) = self.chunks.get(number).sure("a stale chunk has takers") else { continue };
             restate.push((*number, chunk.summary()));
             restated.push((*number, *by, self.done.get(number).cloned().unwrap_or_default()));
         }

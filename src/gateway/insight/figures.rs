@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::broker::{BrokerStatus, QueueKind, QueueStatus, RecoverySummary};
 use crate::gateway::readings::Readings;
 use crate::gateway::{Gateway, GatewayCounters, Tally};
+use crate::invariant::Sure;
 use crate::store::batch::Persisted;
 use crate::time::{Now, Wall};
 
@@ -194,7 +195,11 @@ impl Gateway {
     pub fn class_figures(&self, now: Now) -> [(QueueKind, ClassFigures); 3] {
         let mut all = QueueKind::ALL.map(|kind| (kind, ClassFigures::default()));
         for queue in self.broker.queue_status() {
-            let Some((_, class)) = all.iter_mut().find(|(kind, _)| *kind == queue.kind) else { continue };
+            let Some((_, class)) =
+                all.iter_mut().find(|(kind, _)| *kind == queue.kind).sure("every kind has its figures")
+            else {
+                continue;
+            };
             class.queues += 1;
             class.full += u64::from(is_full(&queue));
             class.ready += queue.ready as u64;
