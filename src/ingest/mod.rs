@@ -8,7 +8,7 @@ pub mod collector;
 mod csv;
 mod decoder;
 mod json;
-pub mod latest;
+pub mod last_values;
 pub mod line_protocol;
 pub mod overview;
 pub mod route;

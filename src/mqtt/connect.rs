@@ -6,7 +6,7 @@ use super::codec::{
     ProtocolError, ProtocolVersion, ReasonCode, encode_connack, encode_connack5, version_of_answer,
 };
 use super::connection::{Connection, Context, End, Next, State, assurance};
-use super::owed::Reply;
+use super::replies::Reply;
 use super::version5::{Version5, relayed};
 use crate::broker::{SessionRefused, SessionTerms, Will};
 use crate::limits;

@@ -19,7 +19,7 @@ use super::codec::{
     ProtocolVersion, QualityOfService, ReasonCode, encode_disconnect_reason, encode_pingresp,
 };
 use super::connect::PendingConnect;
-use super::owed::{OwedReplies, Reply};
+use super::replies::{OwedReplies, Reply};
 use super::version5::Version5;
 use crate::auth::{Acl, Denials, Identity, Users};
 use crate::broker::{Broker, Gate, QueueIndex, WillNumber};

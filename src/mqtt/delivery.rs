@@ -8,7 +8,7 @@ use super::codec::{
     encode_publish_head, publish_bytes,
 };
 use super::connection::{Connection, State, quality_of_service};
-use super::owed::Reply;
+use super::replies::Reply;
 use crate::broker::{Broker, Delivery, SEVERAL_IDENTIFIERS};
 use crate::invariant::Sure;
 use crate::message::{Message, PROPERTIES_MQTT5};

@@ -8,7 +8,7 @@ pub mod codec;
 mod connect;
 pub mod connection;
 pub mod delivery;
-mod owed;
 mod publish;
+mod replies;
 mod subscription;
 mod version5;

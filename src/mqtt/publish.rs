@@ -4,7 +4,7 @@ use super::codec::{
     self, Acknowledgement, Fault, PacketIdentifier, PropertyId, ProtocolError, QualityOfService, ReasonCode,
 };
 use super::connection::{Connection, Context, End, Next, assurance};
-use super::owed::Reply;
+use super::replies::Reply;
 use super::version5::{Version5, relayed};
 use crate::auth::Denied;
 use crate::broker::{Envelope, QueueIndex, Routed};

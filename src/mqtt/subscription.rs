@@ -5,7 +5,7 @@ use super::codec::{
     SubscriptionRequest, Unsubscribe,
 };
 use super::connection::{Connection, Context, End, Next, assurance};
-use super::owed::Reply;
+use super::replies::Reply;
 use super::version5::Version5;
 use crate::auth::Denied;
 use crate::broker::{Gate, QueueIndex, Replay, SubscribeOptions};

@@ -5,7 +5,6 @@
 //! is stored is the caller's.
 
 mod aggregate;
-mod allowed;
 mod backend;
 mod batch;
 mod blocks;
@@ -29,6 +28,7 @@ mod merge;
 mod migration;
 mod offsets;
 mod path;
+mod permission;
 mod query;
 mod recovery;
 mod registry;
@@ -44,7 +44,6 @@ mod walk;
 mod window;
 
 pub use aggregate::{Aggregate, Function};
-pub use allowed::Allowed;
 pub use chunk::Field;
 pub use clock::{EstimatedBy, Start};
 pub use condition::{Condition, ConditionError, Place};
@@ -53,6 +52,7 @@ pub use format::{Dialect, Format, Out, Writer, put_json};
 pub use gauges::gauges;
 pub use lines::{MEASUREMENT_TAG, line_name};
 pub use path::{Path, elements, members};
+pub use permission::Allowed;
 pub use query::{Bucket, Item, Query, QueryError, Report, Scan, Sink, Source, run, wants};
 pub use registry::{Extent, Origin, Series, SeriesId};
 pub use retention::{Cause, Removal};

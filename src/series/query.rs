@@ -9,13 +9,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::aggregate::Aggregate;
-use super::allowed::Allowed;
 use super::batch::Projection;
 use super::bound::Bound;
 use super::buckets;
 use super::chunk::{Chunk, Row};
 use super::condition::{Condition, Place};
 use super::merge::Merge;
+use super::permission::Allowed;
 use super::registry::Origin;
 use super::snapshot::{Member, Snapshot};
 use super::store::SeriesStore;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::backlog::cold;
 use super::backlog::{Backlog, StoredChunk};
 use super::batch::{Batch, Persisted, Place};
-use super::counted::Counters;
+use super::counters::Counters;
 use super::disk::{Disk, PAGE};
 use super::error::{OpenError, StoreError};
 use super::journal::Journal;

@@ -7,7 +7,7 @@
 pub mod backend;
 mod backlog;
 pub mod batch;
-mod counted;
+mod counters;
 pub mod disk;
 mod engine;
 mod error;

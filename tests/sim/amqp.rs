@@ -3,7 +3,7 @@
 //! Channel 1 publishes, with confirms or in transactions; channel 2 consumes. What was published and not confirmed when a
 //! connection ended is published again on the next. It writes frames into `outgoing`, which the world carries.
 
-mod asking;
+mod requests;
 mod version10;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -3,12 +3,12 @@
 //! It owns what a client must remember between connections: publishes without their acknowledgement, exactly-once
 //! deliveries without their release. It writes packets into `outgoing`, which the world carries.
 
-mod five;
-mod subscribing;
+mod subscriptions;
+mod version5;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-pub use five::Five;
+pub use version5::Five;
 
 use gatewayd::mqtt::codec::client::{
     Connect, ConnectReturnCode, Publish, ServerPacket, SubscribeReturnCode, Will, decode_server_packet,

@@ -7,8 +7,8 @@
 //! * What comes back goes to its place. That can be told where one client alone consumes: at moments at which the
 //!   gateway surely has something ready, nothing that stands behind it may be delivered.
 
-mod burying;
-mod polling;
+mod dead_letters;
+mod polls;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,8 +87,8 @@ pub struct QueueState {
     newest: BTreeMap<(Holder, usize, &'static str, u8), MessageNumber>,
     /// Messages were dropped, or delivered unseen: places are not judged any more.
     pub unordered: bool,
-    polling: polling::Polling,
-    burying: burying::Burying,
+    polling: polls::Polling,
+    burying: dead_letters::Burying,
 }
 
 impl QueueState {
@@ -106,8 +106,8 @@ impl QueueState {
             ready: BTreeMap::new(),
             newest: BTreeMap::new(),
             unordered: false,
-            polling: polling::Polling::default(),
-            burying: burying::Burying::default(),
+            polling: polls::Polling::default(),
+            burying: dead_letters::Burying::default(),
         }
     }
 

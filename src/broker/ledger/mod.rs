@@ -5,13 +5,13 @@
 
 pub(crate) mod budget;
 mod chunks;
-mod elided;
+mod elision;
 mod encoding;
 pub(crate) mod gate;
 pub(crate) mod ground;
 pub(crate) mod held;
-mod recovered;
 pub(crate) mod rows;
+mod start;
 pub(crate) mod summary;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

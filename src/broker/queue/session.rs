@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::entry::{Entry, InFlight};
-use super::seldom::Seldom;
+use super::lazy_box::Seldom;
 use crate::broker::ledger::held::Held;
 use crate::broker::terms::access::SessionUser;
 use crate::broker::terms::subscription::SubscribeOptions;

@@ -12,7 +12,7 @@ use crate::broker::ledger::held::Held;
 use crate::broker::queue::Queue;
 use crate::broker::queue::cold::Behind;
 use crate::broker::queue::entry::{Entry, Flight};
-use crate::broker::queue::seldom::Seldom;
+use crate::broker::queue::lazy_box::Seldom;
 use crate::broker::terms::queue::{Overflow, QueueIndex};
 use crate::ids::RowKey;
 use crate::invariant::Sure;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::deferred::Deferred;
+use super::deferrals::Deferred;
 use crate::broker::terms::client::Client;
 use crate::broker::terms::queue::{QueueIndex, QueueKind};
 use crate::ids::{BatchNumber, RowKey};

@@ -4,7 +4,7 @@
 
 pub(crate) mod agenda;
 pub(crate) mod chunks;
-pub(crate) mod deferred;
+pub(crate) mod deferrals;
 pub(crate) mod event;
 pub(crate) mod receipt;
 

@@ -5,7 +5,7 @@ use super::workers::once_kept;
 use crate::documents::Acknowledged;
 use crate::http::Response;
 use crate::http::routes::Call;
-use crate::ingest::latest::Latest;
+use crate::ingest::last_values::Latest;
 use crate::net::core::Core;
 use crate::time::Now;
 

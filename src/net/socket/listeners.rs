@@ -17,7 +17,7 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use super::entrance::Arrival;
 use super::handshake::Handshakes;
-use super::inherited::{Inherited, InheritedSocket};
+use super::inheritance::{Inherited, InheritedSocket};
 use super::socket_path::{SocketAccess, SocketPath, unix_peer};
 use super::stream::Stream;
 use crate::config::{Bind, ClientCert, Listener, UsernameFromCert};

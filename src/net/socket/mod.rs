@@ -5,7 +5,7 @@ pub(super) mod departures;
 mod entrance;
 pub(super) mod farewell;
 pub(super) mod handshake;
-pub(super) mod inherited;
+pub(super) mod inheritance;
 pub(super) mod layers;
 pub(super) mod listeners;
 mod refusal;

@@ -20,7 +20,7 @@ use crate::config::Config;
 use crate::documents::{Collection, LatestReading, Page};
 use crate::gateway::{SeriesRequest, collection_rules};
 use crate::http::metrics::SeriesFigures;
-use crate::ingest::latest::Latest;
+use crate::ingest::last_values::Latest;
 use crate::ingest::route::Route;
 use crate::ingest::{Collector, Taken, overview};
 use crate::series::copy::SeriesBite;

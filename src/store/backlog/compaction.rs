@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redb::Database;
 
 use super::change::MARGIN_BYTES;
-use super::raw::Value;
+use super::tables::Value;
 use super::{BACKLOG, Backlog, CHUNKS, Marker, Opened, SUMMARIES, part_key};
 use crate::ids::ChunkNumber;
 use crate::store::error::StoreError;

@@ -22,22 +22,22 @@ mod change;
 pub mod chunk;
 pub(super) mod cold;
 mod compaction;
-mod raw;
 pub(super) mod salvage;
+mod tables;
 
-pub use raw::compact;
+pub use tables::compact;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 
-use super::counted::{Counted, Counters};
+use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE};
 use super::engine::{OnCorrupt, StoreOptions};
 use super::error::{OpenError, StoreError};
 use super::fields::{u16_at, u32_at, u64_at};
-use super::log::capped::Backend;
+use super::log::cap::Backend;
 use super::log::{drop_database, guarded, redb_error};
 use crate::ids::{ChunkNumber, RowKey};
 use crate::store::folder::{finish_replacement, replacement_of, set_aside};

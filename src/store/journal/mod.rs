@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use super::counted::{Counted, Counters};
+use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE, PAGE_BYTES};
 use crate::ids::BatchNumber;
 use page::{RecordPage, RecordWriter, Slot, SlotPage};

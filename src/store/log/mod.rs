@@ -17,7 +17,7 @@
 //! | 32 | 4 | boot count at the last apply |
 //! | 36 | 4 | CRC-32 of bytes 0 to 35 |
 
-pub(super) mod capped;
+pub(super) mod cap;
 pub(super) mod overlay;
 pub(super) mod redb_page;
 pub(super) mod room;
@@ -27,13 +27,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use redb::{Builder, Database, ReadableDatabase, Table, TableDefinition};
 
-use super::counted::Counted;
+use super::counters::Counted;
 use super::disk::PAGE;
 use super::error::{StoreError, is_full};
 use super::fields::{u32_at, u64_at};
 use super::row::{Assembled, Assembler, Piece, charge};
 use crate::ids::{BatchNumber, RowKey};
-use capped::Backend;
+use cap::Backend;
 use overlay::{Overlay, keys_of};
 use redb_page::tree_pages;
 use space::{Space, Steps};

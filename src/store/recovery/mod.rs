@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::counted::{Counted, Counters};
+use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, File, PAGE};
 use super::engine::{Files, OnCorrupt, StoreOptions};
 use super::error::{OpenError, StoreError};

@@ -10,7 +10,7 @@ use crate::ids::RowKey;
 use crate::store::backlog::chunk::PartView;
 use crate::store::backlog::{Backlog, part_key};
 use crate::store::batch::Place;
-use crate::store::counted::{Counted, Counters};
+use crate::store::counters::{Counted, Counters};
 use crate::store::disk::{self, Disk};
 use crate::store::engine::StoreOptions;
 use crate::store::error::StoreError;

@@ -2,10 +2,10 @@
 //! bounded, slow, full, failing or damaged. Each line of the gate table that concerns MQTT is a test here.
 
 mod acknowledgements;
-mod anew;
 mod bounds;
 mod budget;
 mod elision;
-mod failing;
+mod flash_failure;
 mod pressure;
+mod rewrite;
 mod table;

@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 mod bounds;
-mod delayed;
-mod hashed;
-mod refusing;
+mod consistent_hash;
+mod delays;
+mod refusals;
 mod room;
 mod services;
 mod session_dead_letters;

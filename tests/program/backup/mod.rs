@@ -5,7 +5,7 @@ mod cut;
 mod files;
 mod fixed_folder;
 mod formats;
-mod restored;
+mod restoration;
 
 use std::collections::BTreeMap;
 use std::fs;

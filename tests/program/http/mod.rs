@@ -2,12 +2,12 @@
 //! emptying them, ending clients, losses, and metrics that Prometheus' own checker takes.
 
 mod description;
-mod guarding;
+mod guards;
 mod metrics;
 mod monitoring;
-mod operating;
+mod operations;
 mod page;
-mod publishing;
+mod publication;
 mod reference;
 mod remote;
 mod verbs;

@@ -20,8 +20,8 @@ mod clocks;
 mod parity;
 mod prefetch;
 mod replies;
+mod topic_rules;
 mod transactions;
-mod withheld;
 
 const NOW: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
 

@@ -12,7 +12,7 @@ use gatewayd::amqp091::codec::{
 
 use crate::codec::amqp_frames::{frame, names_are_text};
 use crate::codec::amqp_properties::{encode_again, mend_size};
-use crate::codec::mutate::mutate;
+use crate::codec::damage::mutate;
 use crate::codec::random::{Random, seed};
 
 const ROUNDS: usize = 10_000;

@@ -9,7 +9,7 @@ use gatewayd::amqp091::codec::{
 };
 
 use crate::codec::amqp_frames::{METHODS, TX_METHODS, arguments, frame, properties, table};
-use crate::codec::mutate::mutate;
+use crate::codec::damage::mutate;
 use crate::codec::random::{Random, seed};
 
 const ROUNDS: usize = 10_000;

@@ -5,9 +5,9 @@
 mod amqp_frames;
 mod amqp_oracle;
 mod amqp_properties;
+mod damage;
 mod mqtt_fuzz;
 mod mqtt_oracle;
 mod mqtt_packets;
 mod mqtt_properties;
-mod mutate;
 mod random;

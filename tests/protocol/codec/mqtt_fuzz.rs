@@ -4,8 +4,8 @@
 use gatewayd::mqtt::codec::client::decode_server_packet;
 use gatewayd::mqtt::codec::{ControlPacket, Decoded, ProtocolVersion, decode};
 
+use crate::codec::damage::mutate;
 use crate::codec::mqtt_packets::Model;
-use crate::codec::mutate::mutate;
 use crate::codec::random::{Random, seed};
 
 const ROUNDS: usize = 60_000;

@@ -7,8 +7,8 @@ use gatewayd::mqtt::codec::client::decode_server_packet;
 use gatewayd::mqtt::codec::{Decoded, FixedHeader, PacketType, ProtocolVersion, decode};
 use mqtt_protocol_core::mqtt::packet::{Qos, v3_1_1 as oracle};
 
+use crate::codec::damage::mutate;
 use crate::codec::mqtt_packets::Model;
-use crate::codec::mutate::mutate;
 use crate::codec::random::{Random, seed};
 
 const ROUNDS: usize = 20_000;

@@ -4,7 +4,7 @@
 //! which it tests. Every statement of the standard stands in such a line, or in `mqtt5/exempt.txt` with a reason.
 //! `WRITE_CONVERSATIONS=1` writes the gateway's answers into the files, to be read over.
 
-mod large;
+mod scale;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -5,5 +5,5 @@ mod bystanders;
 mod floods;
 mod fuzz;
 mod limits;
-mod malformed;
-mod slow;
+mod malformed_packets;
+mod slow_peers;

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use redb::{BackendError, StorageBackend};
 
-use crate::store::counted::Counted;
+use crate::store::counters::Counted;
 use crate::store::disk::{PAGE, PAGE_BYTES};
 
 #[expect(

@@ -6,10 +6,10 @@ use redb::{ReadableDatabase, ReadableTable};
 
 use super::{BACKLOG, Backlog, CHUNKS, MARKER_KEY, Marker, SUMMARIES, builder, read_envelope};
 use crate::ids::ChunkNumber;
-use crate::store::counted::{Counted, Counters};
+use crate::store::counters::{Counted, Counters};
 use crate::store::disk::Disk;
 use crate::store::error::StoreError;
-use crate::store::log::capped::Backend;
+use crate::store::log::cap::Backend;
 use crate::store::log::{guarded, redb_error};
 
 /// Numbers of chunks and batches that were really given out are far below; others would leave no room to go on.

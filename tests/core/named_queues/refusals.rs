@@ -3,7 +3,7 @@
 
 use gatewayd::broker::{LossReason, LossReceipt, ReadyOverflow, Replay, SubscribeOptions};
 
-use super::delayed::{delayed, delaying};
+use super::delays::{delayed, delaying};
 use super::*;
 use crate::support::accounts;
 
