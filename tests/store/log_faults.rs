@@ -118,6 +118,27 @@ fn one_failing_operation_loses_nothing() {
     assert_eq!(met, operations);
 }
 
+/// A commit that failed may stand whole in the page cache, where the reopening finds it. If the sync that follows fails
+/// too, nothing may be built on those pages.
+#[test]
+fn a_second_failure_during_the_reopening_loses_nothing() {
+    for (first, second) in (0..110).flat_map(|first| (0..4).map(move |second| (first, second))) {
+        let disk = SimDisk::new(first * 4 + second);
+        let (mut random, mut model, mut store) = (Random::new(7), Model::default(), open(&disk));
+        disk.fail_at(disk.operations() + first, Fault::Io);
+        let unsure = loop {
+            let (batch, after) = model.batch(&mut random, 60);
+            if store.append(batch).is_err() {
+                break after;
+            }
+            model = after;
+        };
+        disk.fail_at(disk.operations() + second, Fault::Io);
+        let last = reopen(&mut store);
+        assert!(replay(&mut store) == if last == unsure.last { unsure.rows } else { model.rows });
+    }
+}
+
 #[test]
 fn one_failing_read_loses_nothing() {
     let calm = SimDisk::new(5);

@@ -40,6 +40,7 @@ struct Shared {
     shown: AtomicU64,
     cap_hit: AtomicBool,
     read_failed: AtomicBool,
+    release_failed: AtomicBool,
     held: Held,
 }
 
@@ -88,6 +89,7 @@ impl Backend {
             shown: AtomicU64::new(len),
             cap_hit: AtomicBool::new(false),
             read_failed: AtomicBool::new(false),
+            release_failed: AtomicBool::new(false),
             held: Held::new(held),
         }))
     }
@@ -97,12 +99,19 @@ impl Backend {
         let Some(writes) = self.lock().take() else {
             return Ok(());
         };
-        for step in writes.steps {
-            match step {
-                Step::Write(offset, bytes) => self.0.file.write(offset, &bytes)?,
-                Step::Len(len) => self.0.file.file().set_len(len)?,
-                Step::Sync => self.0.file.sync_data()?,
-            }
+        let released = writes.steps.into_iter().try_for_each(|step| match step {
+            Step::Write(offset, bytes) => self.0.file.write(offset, &bytes),
+            Step::Len(len) => self.0.file.file().set_len(len),
+            Step::Sync => self.0.file.sync_data(),
+        });
+        self.0.release_failed.store(released.is_err(), Ordering::Relaxed);
+        released
+    }
+
+    /// redb does not learn that a release failed, and would build its closing commit on writes that are not there.
+    fn refuse_after_failed_release(&self) -> io::Result<()> {
+        if self.0.release_failed.load(Ordering::Relaxed) {
+            return Err(io::Error::other("the file's repair was not written"));
         }
         Ok(())
     }
@@ -169,6 +178,7 @@ impl StorageBackend for Backend {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.refuse_after_failed_release()?;
         let mut held = self.lock();
         if len > self.0.cap && len > self.0.shown.load(Ordering::Relaxed) {
             self.0.cap_hit.store(true, Ordering::Relaxed);
@@ -188,6 +198,7 @@ impl StorageBackend for Backend {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.refuse_after_failed_release()?;
         if let Some(writes) = &mut *self.lock() {
             writes.steps.push(Step::Sync);
             return Ok(());
@@ -196,6 +207,7 @@ impl StorageBackend for Backend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.refuse_after_failed_release()?;
         let mut held = self.lock();
         let Some(writes) = &mut *held else {
             return self.0.file.write(offset, data);

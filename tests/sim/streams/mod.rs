@@ -264,6 +264,11 @@ fn readers_see_no_gap_no_repeat_and_no_offset_twice() {
     assert!(failed.is_empty() && readings > 0, "SIM_SEEDS=1 SIM_FIRST= each of {failed:?}");
 }
 
+#[test]
+fn two_disk_faults_in_a_row_damage_no_file() {
+    assert!([4_000_955, 4_003_468, 4_004_519].map(run).iter().all(|readings| *readings > 0));
+}
+
 /// A site whose queues hold ten readings, with three readings on flash for each round.
 fn filled(rounds: usize, bytes: usize) -> Site {
     let mut site = Site::new(1);
