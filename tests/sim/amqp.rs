@@ -175,7 +175,7 @@ impl AmqpClient {
         self.heartbeat_s = heartbeat_s;
         self.outgoing.clear();
         self.input.clear();
-        self.version10 = (link % 2 == 1 && !self.profile.transactional).then(Default::default);
+        self.version10 = self.profile.speaks_version10(link).then(Default::default);
         if self.version10.is_some() {
             return self.connect10();
         }

@@ -319,6 +319,13 @@ impl Model {
         }
     }
 
+    /// An AMQP 1.0 session that consumed from `queues` has ended.
+    pub fn session_window_ended(&mut self, queues: &[usize]) {
+        for queue in queues {
+            self.queues[*queue].unsent_below = self.messages.len();
+        }
+    }
+
     /// The publish was part of a transaction that is not committed: it never takes place.
     pub fn withdrawn(&mut self, instance: Instance) {
         self.forgotten(instance);

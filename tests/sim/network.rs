@@ -154,6 +154,7 @@ impl World {
             tell_ended(step, &mut self.model, content);
         }
         self.tell_lost(link.client);
+        self.version10_ended(link.owner, number);
         if link.left_at_us.is_none()
             && let Some(client) = link.session()
         {
@@ -188,10 +189,20 @@ impl World {
             if let Some(client) = link.session() {
                 self.model.left(client, self.passed_us);
             }
+            let owner = link.owner;
+            self.version10_ended(owner, number);
         }
         self.wills.link_ended(self.trace.step, number, &mut self.model);
         for queue in &mut self.model.queues {
             queue.released(number, None);
+        }
+    }
+
+    fn version10_ended(&mut self, owner: Party, link: u64) {
+        if let Party::Amqp(client) = owner
+            && let Some(profile) = self.plan.amqp.get(client).filter(|profile| profile.speaks_version10(link))
+        {
+            self.model.session_window_ended(&profile.consumes);
         }
     }
 

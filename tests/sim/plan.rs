@@ -49,6 +49,13 @@ pub struct AmqpProfile {
     pub buries: bool,
 }
 
+impl AmqpProfile {
+    /// Whether the client speaks AMQP 1.0 on the link of this number.
+    pub const fn speaks_version10(&self, link: u64) -> bool {
+        link % 2 == 1 && !self.transactional
+    }
+}
+
 /// Names of the queues of a run.
 pub const QUEUES: [&str; 3] = ["jobs", "alarms", "archive"];
 

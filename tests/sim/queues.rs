@@ -87,6 +87,9 @@ pub struct QueueState {
     newest: BTreeMap<(Holder, usize, &'static str, u8), MessageNumber>,
     /// Messages were dropped, or delivered unseen: places are not judged any more.
     pub unordered: bool,
+    /// Messages below this number may have waited for the session window of an AMQP 1.0 link that has ended. They come
+    /// back unmarked, behind what other consumers got meanwhile.
+    pub unsent_below: usize,
     polling: polls::Polling,
     burying: dead_letters::Burying,
 }
@@ -106,6 +109,7 @@ impl QueueState {
             ready: BTreeMap::new(),
             newest: BTreeMap::new(),
             unordered: false,
+            unsent_below: 0,
             polling: polls::Polling::default(),
             burying: dead_letters::Burying::default(),
         }
@@ -209,7 +213,7 @@ impl QueueState {
             }
             return Ok(());
         }
-        if first && !taken.redelivered {
+        if first && !taken.redelivered && (self.single || number as usize >= self.unsent_below) {
             let key = (holder, message.publisher, message.topic, message.qos);
             let newest = self.newest.entry(key).or_insert(number);
             if number < *newest {

@@ -297,7 +297,11 @@ impl AmqpClient {
                 self.begin(trace.step, model);
                 false
             }
-            Performative::Begin(_) | Performative::End(End { error: None }) => true,
+            Performative::Begin(_) => true,
+            Performative::End(End { error: None }) => {
+                model.session_window_ended(&self.profile.consumes);
+                true
+            }
             _ if on == CONSUMING && self.is_deaf() => false,
             Performative::Attach(_) => on == CONSUMING && matches!(self.awaiting, Some(Step::Consume(_))),
             Performative::Flow(flow) => self.answers_by_flow(on, &flow),
