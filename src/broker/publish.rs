@@ -221,6 +221,9 @@ impl Broker {
         }
         match elision {
             Elision::NoDurableTaker => return Gate::Open,
+            // A taker dropped it on the way here, so no acknowledgement can open the gate. A dead letter leaves no receipt,
+            // and the batch may hold nothing else.
+            _ if held.dropped.get() => self.ledger.demand(),
             Elision::Likely => {
                 let by = now.mono + self.policy.elision_window;
                 self.ledger.want(now.mono, Urgency::By(by));

@@ -167,6 +167,7 @@ impl Gateway {
         let mut connections = [0; 3];
         let mut held_back = 0;
         for (_, endpoint) in self.connections.iter() {
+            // HTTP has no connections in this table, so its place counts those that have not joined.
             let place = if endpoint.protocol.is_joined() { endpoint.protocol.family() as usize } else { 2 };
             connections[place] += 1;
             held_back += usize::from(endpoint.is_held_back() || endpoint.blocked);

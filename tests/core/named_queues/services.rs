@@ -88,3 +88,40 @@ fn properties_are_converted_once_for_many_queues_and_their_memory_comes_back() {
     }
     assert_eq!((conversions, broker.status().memory_bytes), (2, 0));
 }
+
+/// A dead letter leaves no receipt, and a quick consumer elides it: nothing but the publisher asks for that batch.
+#[test]
+fn a_publish_that_becomes_a_dead_letter_at_once_is_confirmed() {
+    for has_second_taker in [false, true] {
+        let (mut store, mut broker, _) = start(&SimDisk::new(1), 0);
+        let dead_letter = Some(DeadLetter { exchange: "".into(), address: Some("dead".into()) });
+        let full = QueueSettings { ready_max: Some(0), dead_letter, ..QueueSettings::default() };
+        let free = QueueSettings::default;
+        let queues =
+            [("full", full, 0, true), ("dead", free(), 9, false), ("other", free(), 9, has_second_taker)];
+        for (handle, (name, settings, credit, is_bound)) in (1..).zip(queues) {
+            let queue = declare(&mut broker, name, settings, true);
+            let subscriber = Subscriber::service(Service::Workers, handle, Credit::Granted(credit));
+            broker.consume(now(0), queue, subscriber).unwrap();
+            if is_bound {
+                broker
+                    .bind(
+                        now(0),
+                        ExchangeIndex::SHARED,
+                        Target::Queue(queue),
+                        "t",
+                        BindingArguments::default(),
+                    )
+                    .unwrap();
+            }
+        }
+        keep(&mut store, &mut broker, 0);
+        let envelope = Envelope::default().awaited_by(ME);
+        let gate = broker.publish(now(1), message("t", "1", Assurance::AtLeastOnce), envelope).gate;
+        let got = deliveries(&mut broker);
+        assert_eq!(got.len(), 1 + usize::from(has_second_taker));
+        got.iter().for_each(|one| settle(&mut broker, one.queue, one.tag, Settlement::Accept));
+        keep(&mut store, &mut broker, 4);
+        assert!(gate.is_due(broker.persisted_batch()), "second taker: {has_second_taker}");
+    }
+}
