@@ -402,6 +402,8 @@ impl Ledger {
                 || self.moved
                 || self.clogged
                 || self.dead_bytes >= CHECKPOINT_DEAD_BYTES);
+        // A snapshot does not speak of rows below the oldest live one: only their deletion says that they are settled.
+        let must_delete = checkpoint && self.has_settled_rows();
         if whole {
             self.write_joined(&mut builder);
             self.write_window(&mut builder);
@@ -413,7 +415,7 @@ impl Ledger {
             self.write_records(ground, &mut builder);
         }
         // A record that came and went within the batch leaves no row, but a reply may wait for its number.
-        if builder.is_empty() && !awaited {
+        if builder.is_empty() && !awaited && !must_delete {
             return None;
         }
         self.spread = !self.pending.is_empty() || !self.dirty.is_empty();
@@ -437,6 +439,11 @@ impl Ledger {
         self.in_flight = Some(self.open);
         self.open = self.open.next();
         Some(batch)
+    }
+
+    /// True when the open batch settles a message that has a row.
+    fn has_settled_rows(&self) -> bool {
+        self.settled.values().flatten().chain(&self.unretained).any(|mention| mention.key().is_some())
     }
 
     /// The store has the batch on flash.

@@ -299,3 +299,37 @@ fn the_gateway_s_own_figures_reach_who_names_them_and_not_who_takes_everything()
     assert_eq!(queues.map(|queue| drain(&mut broker, 2, queue).len()), [0, 0, 1, 1, 1]);
     assert_eq!(drain(&mut broker, 2, behind), ["2"]);
 }
+
+/// A start that finds a settlement row makes the next batch a checkpoint. With nothing left alive that has no row to
+/// write, only rows to delete.
+#[test]
+fn what_a_checkpoint_settles_to_the_last_message_does_not_come_back() {
+    let disk = SimDisk::new(1);
+    let (mut store, mut broker, _) = start(&disk, 0);
+    let queue = declare(&mut broker, "q", QueueSettings::default(), true);
+    for body in ["0", "1"] {
+        broker.publish(
+            now(1),
+            message("q", body, Assurance::AtLeastOnce),
+            Envelope::to(ExchangeIndex::DEFAULT),
+        );
+    }
+    let value = Message { retain: true, ..message("t", "2", Assurance::AtLeastOnce) };
+    broker.publish(now(1), value, Envelope::default());
+    keep(&mut store, &mut broker, 2);
+    assert!(broker.get(now(3), queue, true).is_some());
+    keep(&mut store, &mut broker, 4);
+    store.close(None).unwrap();
+
+    let (mut store, mut broker, summary) = start(&disk, 10);
+    assert_eq!((summary.queued, summary.retained), (1, 1));
+    let queue = broker.named_queue("q").unwrap();
+    assert_eq!(drain(&mut broker, 11, queue), ["1"]);
+    let deletion = Message { retain: true, ..message("t", "", Assurance::AtMostOnce) };
+    broker.publish(now(11), deletion, Envelope::default());
+    keep(&mut store, &mut broker, 12);
+    store.close(None).unwrap();
+
+    let (_, _, summary) = start(&disk, 20);
+    assert_eq!((summary.queued, summary.retained), (0, 0));
+}
