@@ -1,0 +1,34 @@
+//! The verbs that take over what another server had.
+
+use super::{Argument, Kind, VERB, Verb};
+
+pub(super) const IMPORT: Verb = Verb {
+    name: "import",
+    summary: "Migrate from Mosquitto",
+    verbs: &[
+        Verb {
+            name: "mosquitto",
+            summary: "Convert a mosquitto.conf",
+            arguments: &[
+                Argument {
+                    name: "source",
+                    kind: Kind::Path,
+                    summary: "File to read [default: /etc/mosquitto/mosquitto.conf]",
+                },
+                Argument {
+                    name: "output",
+                    kind: Kind::Path,
+                    summary: "File to write, which must not be there [default: standard output]",
+                },
+            ],
+            ..VERB
+        },
+        Verb {
+            name: "mosquitto-db",
+            summary: "Import retained messages and sessions into a stopped gateway",
+            arguments: &[Argument { name: "FILE", kind: Kind::Word, summary: "Its mosquitto.db" }],
+            ..VERB
+        },
+    ],
+    ..VERB
+};

@@ -1,0 +1,135 @@
+//! The verbs about readings and ingest routes.
+
+use super::{Argument, Kind, VERB, Verb};
+use crate::cli::collection::{BOM, DECIMAL, NEWEST, SEPARATOR, TIMEOUT, ZONE};
+use crate::http::routes::Operation;
+
+const COLLECTION: Argument =
+    Argument { name: "COLLECTION", kind: Kind::Word, summary: "Name of the collection" };
+const SINCE: Argument = Argument {
+    name: "since",
+    kind: Kind::Text,
+    summary: "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time",
+};
+const UNTIL: Argument = Argument { name: "until", kind: Kind::Text, summary: "Before this moment" };
+const TOPIC: Argument =
+    Argument { name: "topic", kind: Kind::Text, summary: "Topics, as an MQTT filter such as sensors/+/temp" };
+const WHERE: Argument = Argument {
+    name: "where",
+    kind: Kind::Text,
+    summary: "Condition such as \"value >= 25 and unit = 'C'\"; and, or, not, exists(field), contains",
+};
+
+pub(super) const QUERY: Verb = Verb {
+    name: "query",
+    summary: "Query or aggregate readings",
+    arguments: &[
+        COLLECTION,
+        SINCE,
+        UNTIL,
+        TOPIC,
+        WHERE,
+        Argument { name: "every", kind: Kind::Text, summary: "Aggregate for each window of this length: 1m" },
+        Argument {
+            name: "agg",
+            kind: Kind::Text,
+            summary: "Aggregates: count, avg, sum, min, max, first, last, increase, rate, p95; avg(field) for another field",
+        },
+        Argument { name: "by", kind: Kind::Text, summary: "Aggregate by topic, tag or field" },
+        Argument {
+            name: "field",
+            kind: Kind::Text,
+            summary: "Field that is aggregated [default: value, else payload]",
+        },
+        NEWEST,
+        ZONE,
+        TIMEOUT,
+        SEPARATOR,
+        DECIMAL,
+        BOM,
+        Argument {
+            name: "limit",
+            kind: Kind::Number { min: 1, max: 4_294_967_295 },
+            summary: "Results at most",
+        },
+        Argument {
+            name: "format",
+            kind: Kind::Choice(&["table", "json", "jsonl", "csv"]),
+            summary: "Form of the results [default: table on a terminal, else jsonl]",
+        },
+        Argument { name: "plot", kind: Kind::Flag, summary: "Draw a line chart" },
+    ],
+    asks: Some(Operation::QueryCollection),
+    ..VERB
+};
+
+pub(super) const TAIL: Verb = Verb {
+    name: "tail",
+    summary: "Follow readings or messages live",
+    arguments: &[
+        Argument {
+            name: "COLLECTION|TOPIC",
+            kind: Kind::Word,
+            summary: "A collection, or an MQTT filter with /, + or # in it: sensors/#, alarm/# for alarm itself",
+        },
+        TOPIC,
+        WHERE,
+    ],
+    asks: Some(Operation::TailCollection),
+    ..VERB
+};
+
+pub(super) const EXPORT: Verb = Verb {
+    name: "export",
+    summary: "Export readings",
+    arguments: &[
+        COLLECTION,
+        SINCE,
+        UNTIL,
+        TOPIC,
+        WHERE,
+        Argument {
+            name: "format",
+            kind: Kind::Choice(&["jsonl", "csv", "line-protocol"]),
+            summary: "Form [default: jsonl]",
+        },
+        TIMEOUT,
+        SEPARATOR,
+        DECIMAL,
+        BOM,
+    ],
+    asks: Some(Operation::QueryCollection),
+    ..VERB
+};
+
+pub(super) const DELETE: Verb = Verb {
+    name: "delete",
+    summary: "Delete readings by time or topic",
+    arguments: &[
+        COLLECTION,
+        SINCE,
+        UNTIL,
+        TOPIC,
+        Argument { name: "all", kind: Kind::Flag, summary: "All of them" },
+        Argument { name: "yes", kind: Kind::Flag, summary: "Do not ask on a terminal" },
+    ],
+    asks: Some(Operation::DeleteReadings),
+    ..VERB
+};
+
+pub(super) const INGEST: Verb = Verb {
+    name: "ingest",
+    summary: "Try ingest routes",
+    arguments: &[],
+    verbs: &[Verb {
+        name: "test",
+        summary: "Show the readings that a message would become",
+        arguments: &[
+            Argument { name: "topic", kind: Kind::Required, summary: "Topic of the message" },
+            Argument { name: "payload", kind: Kind::Required, summary: "Its payload" },
+            Argument { name: "file", kind: Kind::Flag, summary: "--payload names a file that holds it" },
+        ],
+        ..VERB
+    }],
+    ..VERB
+};

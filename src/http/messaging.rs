@@ -1,0 +1,163 @@
+//! The routes of queues, clients and messages.
+
+use gatewayd_documents::{self as documents, Document};
+
+use super::console::{LIMIT, OFFSET, SEARCH};
+use super::routes::{
+    Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, Parameter, QUEUE_KIND, Route,
+    json, text,
+};
+use super::workers::{DELAY, TIME_TO_LIVE};
+
+const QUALITIES: Kind = Kind::Integer { min: 0, max: 2 };
+
+pub(super) static ROUTES: &[Route] = &[
+    Route {
+        parameters: &[
+            text("kind", "Only this kind; messages is all but collections").of(Kind::OneOf(&[
+                "queue",
+                "session",
+                "collection",
+                "messages",
+            ])),
+            text("order", "Sort order [default: fill]").of(Kind::OneOf(&["fill", "rate", "oldest", "name"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        ..json::<Vec<documents::Queue>>(
+            Operation::Queues,
+            "/api/v1/queues",
+            "queues",
+            "List queues, sessions and collections, fullest first",
+        )
+    },
+    Route {
+        operation: Operation::PeekQueue,
+        path: "/api/v1/queues/{queue}/messages",
+        access: Access::Operator,
+        name: "peekQueue",
+        summary: "Show the oldest messages without consuming them",
+        parameters: &[
+            QUEUE_KIND,
+            Parameter {
+                name: "limit",
+                kind: Kind::Integer { min: 1, max: 1000 },
+                required: false,
+                summary: "Messages at most [default: 10]",
+            },
+        ],
+        answer: Answer::Json(Vec::<documents::QueuedMessage>::SHAPE),
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..PLAIN
+    },
+    Route {
+        operation: Operation::PurgeQueue,
+        method: "DELETE",
+        path: "/api/v1/queues/{queue}/messages",
+        access: Access::Operator,
+        name: "purgeQueue",
+        summary: "Durably drop all messages not in flight",
+        parameters: &[QUEUE_KIND],
+        answer: Answer::Json(documents::Purged::SHAPE),
+        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        ..PLAIN
+    },
+    Route {
+        parameters: &[
+            text("order", "Sort order").of(Kind::OneOf(&["name", "rate", "newest"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        ..json::<Vec<documents::Client>>(
+            Operation::Clients,
+            "/api/v1/clients",
+            "clients",
+            "List connected clients",
+        )
+    },
+    Route {
+        operation: Operation::KickClient,
+        method: "DELETE",
+        path: "/api/v1/clients/{client}",
+        access: Access::Operator,
+        name: "kickClient",
+        summary: "Disconnect a client; its session stays",
+        answer: Answer::Json(documents::Kicked::SHAPE),
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..PLAIN
+    },
+    json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts"),
+    Route {
+        access: Access::Operator,
+        ..json::<Vec<documents::Denial>>(
+            Operation::Denials,
+            "/api/v1/denials",
+            "denials",
+            "List recent denials",
+        )
+    },
+    Route {
+        access: Access::Operator,
+        ..json::<documents::AclLines>(
+            Operation::AclLines,
+            "/api/v1/acl",
+            "aclLines",
+            "List ACL lines unused since loading",
+        )
+    },
+    Route {
+        operation: Operation::Trace,
+        path: "/api/v1/trace",
+        access: Access::Operator,
+        name: "trace",
+        summary: "Show where a topic's messages go",
+        parameters: &[Parameter {
+            name: "topic",
+            kind: Kind::Text,
+            required: true,
+            summary: "Topic name, without wildcards",
+        }],
+        answer: Answer::Json(documents::Trace::SHAPE),
+        ..PLAIN
+    },
+    Route {
+        operation: Operation::Publish,
+        method: "POST",
+        path: "/api/v1/publish",
+        access: Access::User,
+        name: "publish",
+        summary: "Publish the body; 200 is as durable as PUBACK",
+        parameters: &[
+            Parameter {
+                name: "topic",
+                kind: Kind::Text,
+                required: true,
+                summary: "Topic name, without wildcards",
+            },
+            Parameter {
+                name: "qos",
+                kind: QUALITIES,
+                required: false,
+                summary: "Quality of service [default: 1]",
+            },
+            Parameter {
+                name: "retain",
+                kind: Kind::Flag,
+                required: false,
+                summary: "Keep it as the topic's last known value [default: false]",
+            },
+            TIME_TO_LIVE,
+            DELAY,
+        ],
+        body: Some("The payload, any bytes"),
+        answer: Answer::Json(documents::Published::SHAPE),
+        errors: &[
+            BAD_PARAMETER,
+            (403, "The ACL does not allow it"),
+            (413, "The payload is larger than limits.message_bytes_max"),
+            (503, "It is not kept: a queue that rejects is full, or the flash does not take it; try again"),
+        ],
+    },
+];

@@ -1,0 +1,121 @@
+//! The routes of collections and their readings, and the routes that follow a topic.
+
+use gatewayd_documents::{self as documents, Document};
+
+use super::routes::{
+    Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, Parameter, Route, json, text,
+};
+
+const SINCE: Parameter = text("since", "From this moment on: 1h (ago), RFC 3339, or milliseconds since 1970");
+const UNTIL: Parameter = text("until", "Before this moment");
+const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter");
+const WHERE: Parameter = text("where", "Condition such as value >= 25 and unit = 'C'");
+
+pub(super) static ROUTES: &[Route] = &[
+    json::<Vec<documents::Collection>>(
+        Operation::Collections,
+        "/api/v1/collections",
+        "collections",
+        "List collections and their sizes",
+    ),
+    Route {
+        errors: &[BAD_PARAMETER, NOT_FOUND],
+        ..json::<documents::Collection>(
+            Operation::Collection,
+            "/api/v1/collections/{collection}",
+            "collection",
+            "Show series and malformed payloads",
+        )
+    },
+    Route {
+        operation: Operation::QueryCollection,
+        path: "/api/v1/collections/{collection}/query",
+        access: Access::User,
+        name: "queryCollection",
+        summary: "Query or aggregate readings",
+        parameters: &[
+            SINCE,
+            UNTIL,
+            TOPIC,
+            WHERE,
+            text("every", "Aggregate for each stretch of this length: 1m"),
+            text(
+                "agg",
+                "Aggregates, between commas: count, avg, sum, min, max, first, last, increase, p1 to p99",
+            ),
+            text("by", "Aggregate by topic, tag or field, between commas"),
+            text("field", "Field that is aggregated [default: value, else payload]"),
+            text("newest", "Only so many of the newest readings, newest first"),
+            text("zone", "Windows follow this zone's calendar: Europe/Berlin, local [default: UTC]"),
+            text("timeout", "How long the query may work without output, up to 1h [default: 60s]"),
+            Parameter {
+                kind: Kind::OneOf(&[",", ";", "|", "tab"]),
+                ..text("separator", "Of CSV [default: ,]")
+            },
+            Parameter {
+                kind: Kind::OneOf(&[".", ","]),
+                ..text("decimal", "Decimal sign of CSV [default: .]")
+            },
+            Parameter { kind: Kind::Flag, ..text("bom", "CSV begins with a byte order mark, for Excel") },
+            Parameter {
+                name: "limit",
+                kind: Kind::Integer { min: 0, max: u32::MAX as u64 },
+                required: false,
+                summary: "Results at most",
+            },
+            Parameter {
+                name: "format",
+                kind: Kind::OneOf(&["json", "jsonl", "csv", "line-protocol", "prometheus"]),
+                required: false,
+                summary: "Form of the results [default: jsonl]",
+            },
+        ],
+        answer: Answer::Readings,
+        errors: &[BAD_PARAMETER, NOT_FOUND, (503, "Too many queries at once")],
+        ..PLAIN
+    },
+    Route {
+        operation: Operation::TailCollection,
+        path: "/api/v1/collections/{collection}/tail",
+        access: Access::User,
+        name: "tailCollection",
+        summary: "Stream readings as JSON lines",
+        parameters: &[TOPIC, WHERE],
+        answer: Answer::Readings,
+        errors: &[BAD_PARAMETER, NOT_FOUND, (503, "Too many queries at once")],
+        ..PLAIN
+    },
+    Route {
+        operation: Operation::TailTopic,
+        path: "/api/v1/tail",
+        access: Access::User,
+        name: "tailTopic",
+        summary: "Stream messages as JSON lines",
+        parameters: &[Parameter {
+            name: "topic",
+            kind: Kind::Text,
+            required: true,
+            summary: "Topics, as an MQTT filter; what the ACL does not let the user read is left out",
+        }],
+        answer: Answer::Readings,
+        errors: &[BAD_PARAMETER, (503, "Too many queries at once")],
+        ..PLAIN
+    },
+    Route {
+        operation: Operation::DeleteReadings,
+        method: "DELETE",
+        path: "/api/v1/collections/{collection}/readings",
+        access: Access::Admin,
+        name: "deleteReadings",
+        summary: "Delete readings by time or topic",
+        parameters: &[
+            SINCE,
+            UNTIL,
+            TOPIC,
+            Parameter { name: "all", kind: Kind::Flag, required: false, summary: "All of them" },
+        ],
+        answer: Answer::Json(documents::Deleted::SHAPE),
+        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        ..PLAIN
+    },
+];
