@@ -21,6 +21,7 @@ mod readings;
 mod reconfigure;
 mod refusal;
 mod services;
+mod start;
 mod turns;
 mod uplinks;
 mod workers;
@@ -57,6 +58,7 @@ pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
 pub use refusal::Refusal;
 pub use services::ServiceEvent;
+pub use start::{RecoveredBroker, recover_broker};
 use workers::Workers;
 pub use workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource};
 

@@ -26,21 +26,15 @@ use super::reload::{ReloadedParts, Reloader};
 use super::rounds::Rounds;
 use super::socket::listeners::{BindError, Listeners, ReservedSockets};
 use super::socket::socket_path::{SocketAccess, SocketPath, unix_peer};
-use super::stores::essentials;
 use super::stores::series_opening::{self, OpenedSeries};
 use super::systemd::notify;
 use super::systemd::watch;
 use super::tasks::Tasks;
-use crate::broker::Recovered;
 use crate::config::OnCorrupt;
-use crate::gateway::{Facts, Gateway, GatewayPolicy, broker_policy};
-use crate::ids::RowKey;
-use crate::limits;
+use crate::gateway::{Facts, Gateway, GatewayPolicy, RecoveredBroker, broker_policy, recover_broker};
 use crate::series::SeriesStore;
 use crate::settings::{Settings, SettingsSource, store_options};
-use crate::store::chunk::ChunkRead;
 use crate::store::{self, FileDisk, FolderError, OpenError, Store, StoreError};
-use crate::time::Now;
 
 /// How long a clean stop waits for the flash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -323,31 +317,15 @@ fn recover(
             OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => unreadable(error.to_string()),
             OpenError::Damaged { .. } | OpenError::Full(_) | OpenError::Io(_) => RunError::Open(error),
         })?;
-    let mut recovered = Recovered::new();
-    if found.clean {
-        recovered.stopped_cleanly();
-    }
-    let report = store.replay(&mut |span, kind, body| recovered.row(span, kind, body));
-    let report = report.map_err(RunError::Replay)?;
-    for row in essentials::rows(found.essentials.as_deref().unwrap_or_default()) {
-        recovered.essential(row);
-    }
     let seed = super::process::random_seed().map_err(RunError::System)?;
-    let backlog_damage =
-        recover_backlog(&mut store, &found, &mut recovered, began).map_err(RunError::Replay)?;
-    let usage = store.usage();
-    let policy = broker_policy(config, usage.quota_bytes, usage.backlog_quota_bytes);
-    let (mut broker, summary) = recovered.finish(policy, seed, began, found.last_batch, found.boot);
+    let policy = |quota_bytes, backlog_quota_bytes| broker_policy(config, quota_bytes, backlog_quota_bytes);
+    let RecoveredBroker { mut broker, summary, mut damage } =
+        recover_broker(&mut store, &found, policy, seed, began).map_err(RunError::Replay)?;
     for note in &found.notes {
         tracing::info!(%note, "store");
     }
-    let mut damage: Vec<String> = found.damage.iter().cloned().chain(backlog_damage).collect();
-    if !report.lost.is_empty() {
-        damage.push(format!("{} rows did not verify and are lost", report.lost.len()));
-    }
     for damage in &damage {
         tracing::error!(%damage, "the store was damaged");
-        broker.report_damage(began, damage);
     }
     let quota_bytes = store.usage().quota_bytes;
     let mut series = series_opening::open(config, disk, &mut broker, &found, quota_bytes, clock, seed)
@@ -380,41 +358,6 @@ fn recover(
     });
     gateway.set_series_closed(series.store.as_ref().err().map(|closed| closed.error.to_string()));
     Ok(RecoveredGateway { store, gateway, series, damage, unsaved_name })
-}
-
-/// Hands the chunks of the backlog to the recovery. Returns what was damaged in them.
-fn recover_backlog(
-    store: &mut Store,
-    found: &store::Recovery,
-    recovered: &mut Recovered,
-    now: Now,
-) -> Result<Vec<String>, StoreError> {
-    if !found.damage.is_empty() {
-        recovered.window_was_damaged();
-    }
-    if !found.backlog_damage.is_empty() {
-        recovered.backlog_was_damaged();
-    }
-    let mut damage = found.backlog_damage.clone();
-    for chunk in store.take_chunks() {
-        recovered.chunk(chunk.number, chunk.charge, chunk.summary);
-    }
-    damage.extend(recovered.check_backlog_age(now, store.highest_chunk()));
-    for number in recovered.chunks_to_read(now) {
-        let mut from = RowKey(0);
-        loop {
-            let rows = store.fetch_chunk(ChunkRead { number, from, bytes_max: limits::BATCH_BYTES_SOFT })?;
-            if rows.damaged {
-                damage.push(format!("chunk {number} of the backlog is damaged"));
-            }
-            for (span, kind, body) in rows.rows {
-                recovered.chunk_row(number, span, kind, body);
-            }
-            let Some(next) = rows.next else { break };
-            from = next;
-        }
-    }
-    Ok(damage)
 }
 
 /// Opens the listeners and the control socket, and serves until a signal comes. Returns the control socket,

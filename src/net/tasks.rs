@@ -17,8 +17,8 @@ use super::socket::clients::ClientSockets;
 use super::stores::collections;
 use super::stores::series_opening::OpenedSeries;
 use super::stores::series_thread::SeriesThread;
+use super::stores::store_answers;
 use super::stores::store_thread::{Load, StoreThread};
-use super::stores::{essentials, store_answers};
 use super::uplink::Dialer;
 use crate::gateway::Gateway;
 use crate::store::Store;
@@ -82,7 +82,7 @@ impl Tasks {
         drop(self.series_closed.await);
         // The flush has settled readings, and these settlements are not on flash yet.
         write_remaining_batches(core).await;
-        core.store().close(essentials::encode(&core.gateway()));
+        core.store().close(core.gateway().essentials_file());
         let is_clean = self.store_closed.await.unwrap_or(false);
         if is_clean {
             tracing::info!("stopped cleanly");

@@ -9,17 +9,16 @@ use std::io::IoSlice;
 use std::time::Duration;
 
 use gatewayd_auth::{Acl, Users};
-use gatewayd_base::ids::{ConnectionId, RowKey};
+use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::READ_BYTES_MAX;
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_broker::{BacklogRequest, Recovered, RecoverySummary};
+use gatewayd_broker::{BacklogRequest, RecoverySummary};
 use gatewayd_config::{Config, GatewayId};
 use gatewayd_gateway::{
-    Accept, End, Gateway, GatewayPolicy, LogState, LoginCheck, Output, Protocol, StoreCondition,
-    broker_policy,
+    Accept, End, Gateway, GatewayPolicy, LogState, LoginCheck, Output, Protocol, RecoveredBroker,
+    StoreCondition, broker_policy, recover_broker,
 };
 use gatewayd_series::Start;
-use gatewayd_store::chunk::ChunkRead;
 use gatewayd_store::{Batch, Store, StoreOptions};
 
 use super::disk::{Fault, SimDisk};
@@ -164,36 +163,12 @@ impl World {
     fn start(setup: Setup, disk: SimDisk, now: Now, boots: u64) -> Self {
         let (mut store, found) =
             Store::open(disk.disk(), setup.store.clone()).expect("the store always opens");
-        let mut recovered = Recovered::new();
-        if found.clean {
-            recovered.stopped_cleanly();
-        }
-        let report = store.replay(&mut |place, kind, body| recovered.row(place, kind, body));
-        let report = report.expect("the disk can be read");
         let seed = setup.seed.wrapping_add(boots);
-        if !found.damage.is_empty() {
-            recovered.window_was_damaged();
-        }
-        if !found.backlog_damage.is_empty() {
-            recovered.backlog_was_damaged();
-        }
-        for chunk in store.take_chunks() {
-            recovered.chunk(chunk.number, chunk.charge, chunk.summary);
-        }
-        let older_backlog = recovered.check_backlog_age(now, store.highest_chunk());
-        for number in recovered.chunks_to_read(now) {
-            let read = ChunkRead { number, from: RowKey(0), bytes_max: usize::MAX };
-            for (place, kind, body) in store.fetch_chunk(read).expect("the disk can be read").rows {
-                recovered.chunk_row(number, place, kind, body);
-            }
-        }
-        let usage = store.usage();
-        let policy = broker_policy(&setup.config, usage.quota_bytes, usage.backlog_quota_bytes);
-        let (mut broker, recovery) = recovered.finish(policy, seed, now, found.last_batch, found.boot);
-        for damage in found.damage.iter().chain(&found.backlog_damage).chain(&older_backlog) {
-            broker.report_damage(now, damage);
-        }
-        assert!(report.lost.is_empty() || !found.damage.is_empty(), "rows are lost only to damage");
+        let policy = |quota, backlog_quota| broker_policy(&setup.config, quota, backlog_quota);
+        let RecoveredBroker { mut broker, summary: recovery, damage } =
+            recover_broker(&mut store, &found, policy, seed, now).expect("the disk can be read");
+        let has_lost_rows = damage.iter().any(|what| what.contains("did not verify"));
+        assert!(!has_lost_rows || !found.damage.is_empty(), "rows are lost only to damage");
         let series = setup.series.then(|| {
             let log = LogState {
                 created: found.created,

@@ -3,7 +3,6 @@
 pub(super) mod backup;
 pub(super) mod collections;
 pub(super) mod errors;
-pub(super) mod essentials;
 mod query_thread;
 mod series_inbox;
 pub(super) mod series_opening;

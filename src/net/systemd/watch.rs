@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::notify;
 use crate::gateway::{StoreCondition, fill};
 use crate::net::core::Core;
-use crate::net::stores::{collections, essentials};
+use crate::net::stores::collections;
 
 /// The system's trust in the wall clock is asked for this often.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
@@ -30,7 +30,7 @@ pub(crate) async fn run_periodic_tasks(core: Rc<Core>) {
         core.refresh_clock_trust();
         if written.elapsed() >= ESSENTIALS_INTERVAL {
             written = tokio::time::Instant::now();
-            core.store().write_essentials(essentials::encode(&core.gateway()));
+            core.store().write_essentials(core.gateway().essentials_file());
         }
     }
 }
