@@ -68,7 +68,7 @@ pub fn recovered(world: &World, expected: &Snapshot) -> Check {
     // Wills of those that were connected are published at start, and may replace values or fill queues. What
     // dies at the start fills one, too, and may push others out for a common bound.
     let died = world.machine.gateway.broker().status().counters.dead_lettered > 0;
-    let published = world.machine.summary.wills > 0 || died;
+    let published = world.machine.findings.summary.wills > 0 || died;
     let narrowed = world.plan.narrowing;
     if found.queues.keys().ne(expected.queues.keys()) {
         return Err(format!("sessions {:?} where {:?} were kept", found.queues, expected.queues));

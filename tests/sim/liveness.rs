@@ -16,6 +16,9 @@ const ROUNDS_MAX: u32 = 20_000;
 pub fn settle(world: &mut World) -> Check {
     world.trace.note(format_args!("misfortune ends"));
     keep_power_on(world)?;
+    if world.has_ended {
+        return Ok(());
+    }
     world.end_of_full_disk();
     world.machine.disk.set_out_of_descriptors(false);
     for link in world.links.values_mut() {
@@ -32,6 +35,9 @@ pub fn settle(world: &mut World) -> Check {
     // What is kept is kept beyond a clean stop, too.
     world.stop_cleanly()?;
     keep_power_on(world)?;
+    if world.has_ended {
+        return Ok(());
+    }
     come_to_rest(world, &durable)?;
     checker::at_rest(world)?;
     world.check_readings()
@@ -39,7 +45,7 @@ pub fn settle(world: &mut World) -> Check {
 
 /// A cut that was meant for the start may fall at its very end, or still be ahead.
 fn keep_power_on(world: &mut World) -> Check {
-    while world.machine.disk.power_is_off() && !world.given_up {
+    while world.machine.disk.power_is_off() && !world.has_ended {
         world.cut_power()?;
     }
     world.machine.disk.power_cut_at(u64::MAX);

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use gatewayd_base::ids::{BatchNumber, RowKey};
+use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{BacklogRequest, Policy, QueueKind, QueueStatus, Recovered, RecoverySummary};
-use gatewayd_gateway::{Gateway, GatewayPolicy, LogState, StoreCondition};
+use gatewayd_broker::{BacklogRequest, Policy, QueueKind, QueueStatus, RecoverySummary};
+use gatewayd_gateway::{Gateway, GatewayPolicy, LogState, RecoveredBroker, StoreCondition, recover_broker};
 use gatewayd_protocols::mqtt::connection::ServerPolicy;
-use gatewayd_store::chunk::{BacklogChanged, ChunkRead, ChunkRows};
+use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
 use gatewayd_store::{Batch, OnCorrupt, Persisted, Store, StoreOptions};
 use gatewayd_test_support::accounts;
 
@@ -48,6 +48,15 @@ pub struct Snapshot {
     pub retained_bytes: u64,
 }
 
+/// What a start found on the disk.
+#[derive(Debug)]
+pub struct Findings {
+    pub summary: RecoverySummary,
+    pub damage: Vec<String>,
+    /// The batch whose record in the journal is not whole, although no whole one follows.
+    pub unfinished: Option<BatchNumber>,
+}
+
 /// A stop waits for the disk so many attempts long.
 const STOP_TRIES_MAX: u32 = 40;
 
@@ -59,7 +68,7 @@ pub struct Machine {
     store: Option<Store>,
     pub series: Option<Series>,
     pub writing: Writing,
-    pub summary: RecoverySummary,
+    pub findings: Findings,
     /// Newest last; the store is at most one batch ahead of what was reported.
     snapshots: Vec<Snapshot>,
     /// Steps at which batches were closed, for those not reported yet.
@@ -77,11 +86,7 @@ pub struct Machine {
     pub read_back: u64,
     /// The disk failed: the store is to be opened again before anything else.
     pub failing: bool,
-    /// A file was damaged, and what memory knows is being written again.
-    pub damaged: bool,
     pub written_anew: u64,
-    /// The medium changed since the files were last verified.
-    pub suspect: bool,
 }
 
 /// What stopped a start.
@@ -91,7 +96,7 @@ pub enum StartError {
     PowerCut,
     /// The disk failed.
     Disk(String),
-    /// The store is not whole.
+    /// Something is damaged that no misfortune touches.
     Damaged(String),
 }
 
@@ -105,14 +110,14 @@ impl Machine {
         now: Now,
     ) -> Result<Self, (SimDisk, StartError)> {
         match Self::open(&disk, plan, policy, seed, now) {
-            Ok((store, series, gateway, summary)) => {
+            Ok((store, series, gateway, findings)) => {
                 let mut machine = Self {
                     disk,
                     gateway,
                     store: Some(store),
                     series,
                     writing: Writing::Idle,
-                    summary,
+                    findings,
                     snapshots: Vec::new(),
                     closed: Vec::new(),
                     baseline: 0,
@@ -123,9 +128,7 @@ impl Machine {
                     moved: 0,
                     read_back: 0,
                     failing: false,
-                    damaged: false,
                     written_anew: 0,
-                    suspect: false,
                 };
                 machine.baseline = machine.balance();
                 Ok(machine)
@@ -141,7 +144,7 @@ impl Machine {
         policy: &Policy,
         seed: u64,
         now: Now,
-    ) -> Result<(Store, Option<Series>, Gateway, RecoverySummary), StartError> {
+    ) -> Result<(Store, Option<Series>, Gateway, Findings), StartError> {
         let options = StoreOptions {
             backlog_bytes_max: plan.backlog_bytes_max,
             gateway_bytes_max: plan.gateway_bytes_max,
@@ -156,46 +159,19 @@ impl Machine {
         };
         let failed = |error: String| StartError::Disk(error);
         let (mut store, found) = Store::open(folder, options).map_err(|error| failed(error.to_string()))?;
-        let damage: Vec<_> = found.damage.iter().chain(&found.backlog_damage).collect();
-        if !damage.is_empty() {
-            return Err(StartError::Damaged(format!("{damage:?}")));
-        }
-        let mut recovered = Recovered::new();
-        if found.clean {
-            recovered.stopped_cleanly();
-        }
-        let report = store.replay(&mut |place, kind, body| recovered.row(place, kind, body));
-        let report = report.map_err(|error| failed(error.to_string()))?;
-        if !report.lost.is_empty() {
-            return Err(StartError::Damaged(format!("rows are lost: {:?}", report.lost)));
-        }
-        for chunk in store.take_chunks() {
-            recovered.chunk(chunk.number, chunk.charge, chunk.summary);
-        }
-        if let Some(what) = recovered.check_backlog_age(now, store.highest_chunk()) {
-            return Err(StartError::Damaged(what));
-        }
-        for number in recovered.chunks_to_read(now) {
-            let read = ChunkRead { number, from: RowKey(0), bytes_max: usize::MAX };
-            let rows = store.fetch_chunk(read).map_err(|error| failed(error.to_string()))?;
-            if rows.damaged {
-                return Err(StartError::Damaged(format!("chunk {number} is damaged")));
-            }
-            for (place, kind, body) in rows.rows {
-                recovered.chunk_row(number, place, kind, body);
-            }
-        }
-        let usage = store.usage();
-        let quota = usage.quota_bytes.min(policy.flash_quota_bytes);
-        let policy = Policy {
+        let quota = store.usage().quota_bytes.min(policy.flash_quota_bytes);
+        let policy = |_, backlog_quota_bytes| Policy {
             flash_quota_bytes: quota,
-            backlog_quota_bytes: usage.backlog_quota_bytes,
+            backlog_quota_bytes,
             ..policy.clone()
         };
-        let (mut broker, summary) = recovered.finish(policy, seed, now, found.last_batch, found.boot);
+        let RecoveredBroker { mut broker, summary, damage } =
+            recover_broker(&mut store, &found, policy, seed, now)
+                .map_err(|error| failed(error.to_string()))?;
         if summary.unreadable > 0 {
             return Err(StartError::Damaged(format!("{} rows are unreadable", summary.unreadable)));
         }
+        let findings = Findings { summary, damage, unfinished: found.unfinished };
         let series = if plan.ingest {
             let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes: quota };
             let series = Series::open(disk, &mut broker, log, (now, found.boot, seed), plan);
@@ -221,7 +197,7 @@ impl Machine {
             timestamp_header: false,
             keep_intervals: GatewayPolicy::new(&crate::series::config(plan), String::new()).keep_intervals,
         };
-        Ok((store, series, Gateway::new(policy, None, None, broker, summary, seed, now), summary))
+        Ok((store, series, Gateway::new(policy, None, None, broker, summary, seed, now), findings))
     }
 
     /// Hands the open batch to the store when it is due and the store is idle.
@@ -311,14 +287,11 @@ impl Machine {
         match self.store()?.reopen() {
             Ok(Some(last)) => {
                 trace.note(format_args!("the store works again after batch {last}"));
-                self.suspect = false;
                 self.gateway.store_condition(StoreCondition::Working);
             }
             Ok(None) => match self.store()?.salvaged() {
                 Ok(salvaged) => {
                     trace.note(format_args!("the store is written anew: {salvaged:?}"));
-                    self.damaged = true;
-                    self.suspect = false;
                     self.written_anew += 1;
                     // The batch under way is void; one that was handed over meanwhile is, too.
                     self.writing = Writing::Idle;
@@ -420,7 +393,6 @@ impl Machine {
         self.writing = Writing::Idle;
         trace.note(format_args!("batch {} reported", persisted.number));
         self.gateway.persisted(now, persisted);
-        self.damaged &= self.gateway.persisted_batch() < persisted.number;
         let closed_at = self.closed.iter().find(|(number, _)| *number == persisted.number)?.1;
         self.closed.retain(|(number, _)| *number > persisted.number);
         Some(closed_at)
@@ -493,7 +465,7 @@ impl Machine {
             return Ok(self.cut());
         }
         let store = self.store.take().ok_or("the machine has ended")?;
-        match store.close(Some(b"")) {
+        match store.close(Some(&self.gateway.essentials_file())) {
             Ok(()) => Ok((self.disk.clone(), vec![snapshot])),
             Err(_) if self.disk.power_is_off() => Ok(self.cut()),
             // The process ends all the same.

@@ -18,6 +18,7 @@ mod amqp;
 mod amqp_workload;
 mod checker;
 mod client;
+mod damage;
 mod expiry;
 mod hardships;
 mod liveness;

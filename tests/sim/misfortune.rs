@@ -46,7 +46,7 @@ impl World {
         }
         disk.fail_at(disk.operations() + self.random.below(6), Fault::Io);
         self.trace.note(format_args!("{name} is damaged"));
-        self.machine.suspect = true;
+        self.outcome.damages += 1;
         self.outcome.faults += 1;
     }
 

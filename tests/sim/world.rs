@@ -32,8 +32,12 @@ pub struct Outcome {
     pub kills: u64,
     pub clean_stops: u64,
     pub faults: u64,
-    /// Runs that ended early: a file was damaged and the power went before memory was written again.
-    pub given_up: u64,
+    /// How often bytes of a file were changed on the medium.
+    pub damages: u64,
+    /// Runs that ended early, because a start found damage and kept a receipt for it.
+    pub damage_reported: u64,
+    /// Runs that ended early, because the last record of the journal was damaged before a cut.
+    pub last_record_damaged: u64,
     pub messages: u64,
     pub deliveries: u64,
     pub amqp_deliveries: u64,
@@ -56,7 +60,9 @@ impl Outcome {
         self.power_cuts += other.power_cuts;
         self.kills += other.kills;
         self.faults += other.faults;
-        self.given_up += other.given_up;
+        self.damages += other.damages;
+        self.damage_reported += other.damage_reported;
+        self.last_record_damaged += other.last_record_damaged;
         self.clean_stops += other.clean_stops;
         self.messages += other.messages;
         self.deliveries += other.deliveries;
@@ -92,7 +98,8 @@ pub struct World {
     /// What the gateway asked for and the next round does.
     pub outputs: VecDeque<Output>,
     pub full_until: u64,
-    pub given_up: bool,
+    /// Damage has taken messages that the model cannot name, so the run ends.
+    pub has_ended: bool,
     /// A gateway call was made, and no round since.
     pub kicked: bool,
     /// The narrowest bound that any queue had.
@@ -101,6 +108,9 @@ pub struct World {
 
 /// The world's time when a run begins, milliseconds since 1970.
 const WALL_BEGAN_MS: u64 = 1_791_700_000_000;
+
+/// A start may be cut off or meet a full disk, but not for ever.
+const START_TRIES_MAX: u32 = 40;
 
 /// Runs a seed to its end.
 pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, String> {
@@ -145,7 +155,7 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
         next_link: 1,
         outputs: VecDeque::new(),
         full_until: 0,
-        given_up: false,
+        has_ended: false,
         kicked: false,
         hardships,
         plan,
@@ -167,13 +177,9 @@ impl World {
     fn all_rounds(&mut self) -> Check {
         for _ in 0..self.plan.rounds {
             self.one_round()?;
-            if self.given_up {
-                break;
+            if self.has_ended {
+                return Ok(());
             }
-        }
-        if self.given_up || self.machine.suspect {
-            self.outcome.given_up = 1;
-            return Ok(());
         }
         crate::liveness::settle(self)
     }
@@ -419,7 +425,21 @@ impl World {
         }
     }
 
-    fn restart(&mut self, (mut disk, snapshots): (SimDisk, Vec<Snapshot>)) -> Check {
+    fn restart(&mut self, (disk, snapshots): (SimDisk, Vec<Snapshot>)) -> Check {
+        let persisted = self.machine.gateway.persisted_batch();
+        self.start_again(disk)?;
+        self.has_ended = crate::damage::ends_run(self, persisted)?;
+        if self.has_ended {
+            return Ok(());
+        }
+        self.kicked = true;
+        self.machine.serve_series(self.now);
+        self.check_readings()?;
+        self.compare(&snapshots)
+    }
+
+    /// Starts a new machine on what the last one left, through whatever befalls the start.
+    pub fn start_again(&mut self, mut disk: SimDisk) -> Check {
         let status = self.machine.gateway.broker().status();
         self.outcome.lost += status.counters.lost;
         self.outcome.elided += status.elided;
@@ -428,12 +448,6 @@ impl World {
         self.outcome.read_back += self.machine.read_back;
         self.full_until = 0;
         checker::note_drops(self);
-        if self.machine.suspect || self.machine.damaged {
-            // A start cannot tell a damaged last record from one that the power cut off; and what damage took
-            // from the file was known to memory only until it was written anew.
-            self.given_up = true;
-            return Ok(());
-        }
         if self.plan.narrowing && self.random.below(2) == 0 {
             let bounds = &mut self.policy.session_bounds;
             bounds.messages_max = (bounds.messages_max / 2).max(u32::from(self.plan.inflight_max) + 1);
@@ -448,14 +462,16 @@ impl World {
         self.wall_off_ms = self.hardships.clock_error_ms().unwrap_or(self.wall_off_ms);
         disk.set_out_of_descriptors(false);
         self.tell_time(began, trusted);
-        loop {
+        for _ in 0..START_TRIES_MAX {
             if self.random.below(4) == 0 {
                 disk.power_cut_at(self.random.below(40));
             }
             match Machine::start(disk, &self.plan, &self.policy, self.random.next(), self.now) {
                 Ok(machine) => {
                     self.machine = machine;
-                    break;
+                    let found = self.machine.store()?.last_batch();
+                    self.trace.note(format_args!("started after batch {found}: {:?}", self.machine.findings));
+                    return Ok(());
                 }
                 Err((cut, StartError::PowerCut)) => {
                     self.trace.note(format_args!("the power goes during the start"));
@@ -470,20 +486,10 @@ impl World {
                         disk.set_capacity(u64::MAX);
                     }
                 }
-                Err((_, StartError::Damaged(why))) => {
-                    // Two misfortunes at once: nothing can be promised any more.
-                    let excused = self.outcome.faults > 0;
-                    self.given_up = excused;
-                    return if excused { Ok(()) } else { Err(format!("the start found damage: {why}")) };
-                }
+                Err((_, StartError::Damaged(why))) => return Err(format!("the start found damage: {why}")),
             }
         }
-        let found = self.machine.store()?.last_batch();
-        self.trace.note(format_args!("started after batch {found}: {:?}", self.machine.summary));
-        self.kicked = true;
-        self.machine.serve_series(self.now);
-        self.check_readings()?;
-        self.compare(&snapshots)
+        Err("the gateway does not start".into())
     }
 
     fn compare(&mut self, snapshots: &[Snapshot]) -> Check {
