@@ -35,11 +35,7 @@ impl<'c> Bound<'c> {
 
     pub fn field<'f>(&'f self, row: usize, origin: &'f Origin) -> Option<Field<'f>> {
         let found = self.paths.iter().find_map(|(path, located)| self.chunk.field(row, located, path));
-        found.or_else(|| match self.field_ref {
-            FieldRef::ReceivedAt => Some(Field::Number(self.chunk.times[row] as f64)),
-            FieldRef::At(path) => Some(Field::Text(origin.tag(path.single()?)?.into())),
-            field_ref => field_ref.of_origin(origin).map(|text| Field::Text(text.into())),
-        })
+        found.or_else(|| self.field_ref.outside_payload(self.chunk.times[row], origin))
     }
 
     pub fn value(&self, row: usize, origin: &Origin) -> Value {

@@ -3,6 +3,7 @@
 use crate::encoding::document::Payload;
 use crate::output::format::each_field;
 use crate::query::path::{Kind, elements};
+use crate::query::value::number_in;
 
 /// Elements of an array that are listed, and arrays within each other.
 const ELEMENTS_MAX: usize = 16;
@@ -31,7 +32,7 @@ impl FieldType {
 
     /// `None` for `null` and for a number that no double holds. Objects and arrays count as their text.
     pub(crate) fn of(kind: Kind, text: &str) -> Option<Self> {
-        let is_number = || text.trim().parse().is_ok_and(f64::is_finite);
+        let is_number = || number_in(text).is_some();
         match kind {
             Kind::Number => is_number().then_some(Self::Number),
             Kind::Word => (text != "null").then_some(Self::Truth),

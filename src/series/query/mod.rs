@@ -27,12 +27,10 @@ use std::time::Duration;
 use gatewayd_base::topic::matches_text;
 use gatewayd_store::StoreError;
 
-use crate::encoding::chunk::{Chunk, Row};
 use crate::storage::registry::Origin;
 use crate::storage::store::SeriesStore;
 use aggregate::Aggregate;
 use batch::Projection;
-use bound::Bound;
 use condition::{Condition, FieldRef};
 use merge::Merge;
 use permission::Allowed;
@@ -191,16 +189,10 @@ impl From<StoreError> for QueryError {
 #[must_use]
 pub fn wants(query: &Query, item: &Item<'_>) -> bool {
     query.takes(item.origin)
-        && query.condition.as_ref().is_none_or(|condition| {
-            let row = Row {
-                time: item.time,
-                payload: bytes::Bytes::copy_from_slice(item.payload),
-                ..Row::default()
-            };
-            let chunk = Chunk::of(&[row], None);
-            let field_refs = Bound::all(condition.field_refs(), &chunk);
-            condition.holds(&|at| field_refs[at].field(0, item.origin))
-        })
+        && query
+            .condition
+            .as_ref()
+            .is_none_or(|condition| condition.holds(&|at| condition.field_refs()[at].field(item)))
 }
 
 /// The work that a query has done.

@@ -3,6 +3,11 @@
 //!
 //! The text is valid JSON, or a skeleton of one: `encoding::document` has checked that. Of members with one
 //! name the last counts.
+//!
+//! Lists of fields join names with dots, also names that have dots of their own. So where the segments of a
+//! path lead nowhere, its text is looked for as such a listed name.
+
+mod listed;
 
 use std::fmt;
 
@@ -13,7 +18,11 @@ const SEGMENTS_MAX: usize = 32;
 
 /// The path to a field: names of members and positions in arrays.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Path(Vec<Segment>);
+pub struct Path {
+    segments: Vec<Segment>,
+    /// The name that a list of fields has for it; `None` if the segments cannot miss that field.
+    listed: Option<Box<str>>,
+}
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Segment {
@@ -63,7 +72,7 @@ impl Path {
                 return None;
             }
             if rest.is_empty() {
-                return Some(Self(segments));
+                return Some(Self::of(segments, &text.replace('"', "")));
             }
             rest = rest.strip_prefix('.')?;
         }
@@ -72,16 +81,20 @@ impl Path {
     /// The path of one member.
     #[must_use]
     pub fn name(name: &str) -> Self {
-        Self(vec![Segment::Name(name.into())])
+        Self::of(vec![Segment::Name(name.into())], name)
+    }
+
+    fn of(segments: Vec<Segment>, listed: &str) -> Self {
+        Self { segments, listed: listed.contains(['.', '[']).then(|| listed.into()) }
     }
 
     pub(crate) fn segments(&self) -> &[Segment] {
-        &self.0
+        &self.segments
     }
 
     /// True when it depends on values, so that a skeleton does not tell where it leads.
     pub(crate) fn selects(&self) -> bool {
-        self.0.iter().any(|segment| matches!(segment, Segment::Element(..)))
+        self.segments.iter().any(|segment| matches!(segment, Segment::Element(..)))
     }
 
     /// The JSON text of the field in a valid JSON text. A value that is no object has one field, `payload`.
@@ -92,17 +105,20 @@ impl Path {
     }
 
     pub(crate) fn find_in(&self, text: &[u8]) -> Option<JsonSpan> {
+        let listed = |prefix: &str| listed::find(text, self.listed.as_deref()?.strip_prefix(prefix)?);
         match self.segments() {
-            all if text.trim_ascii_start().first() == Some(&b'{') => find(text, all),
-            [Segment::Name(first), rest @ ..] if &**first == "payload" => find(text, rest),
-            _ => None,
+            all if text.trim_ascii_start().first() == Some(&b'{') => find(text, all).or_else(|| listed("")),
+            [Segment::Name(first), rest @ ..] if &**first == "payload" => {
+                find(text, rest).or_else(|| listed("payload"))
+            }
+            _ => listed("payload"),
         }
     }
 
     /// The path's only segment, if it has one.
     #[must_use]
     pub fn single(&self) -> Option<&str> {
-        match self.0.as_slice() {
+        match self.segments() {
             [Segment::Name(one)] => Some(one),
             _ => None,
         }
@@ -111,7 +127,7 @@ impl Path {
 
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, segment) in self.0.iter().enumerate() {
+        for (at, segment) in self.segments.iter().enumerate() {
             let dot = if at > 0 { "." } else { "" };
             match segment {
                 Segment::Element(name, value) => write!(f, "[{name}={value}]")?,

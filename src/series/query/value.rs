@@ -53,9 +53,7 @@ impl Value {
     pub fn number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number),
-            Self::Large(text) | Self::Text(text) => {
-                text.trim().parse().ok().filter(|number: &f64| number.is_finite())
-            }
+            Self::Large(text) | Self::Text(text) => number_in(text),
             _ => None,
         }
     }
@@ -84,6 +82,11 @@ impl Value {
             _ => size_of::<Self>(),
         }
     }
+}
+
+/// The finite number that a text holds. Aggregates, conditions and catalogues all read texts by this rule.
+pub(crate) fn number_in(text: &str) -> Option<f64> {
+    text.trim().parse().ok().filter(|number: &f64| number.is_finite())
 }
 
 impl fmt::Display for Value {

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
+use crate::encoding::chunk::{Field, within};
+use crate::query::Item;
 use crate::query::path::Path;
+use crate::query::value::Value;
 use crate::storage::registry::Origin;
 
 /// A reference to one value of each reading: a field of the payload, a tag, the topic or the time.
@@ -43,6 +46,32 @@ impl FieldRef {
             Self::Tag(name) if &**name == "topic" => Some(origin.tag(name).unwrap_or(&origin.topic)),
             Self::Tag(name) => Some(origin.tag(name).unwrap_or_default()),
             Self::ReceivedAt | Self::At(_) | Self::Field(_) => None,
+        }
+    }
+
+    /// Its value in one reading.
+    #[must_use]
+    pub fn value(&self, item: &Item<'_>) -> Value {
+        let text = |path: &Path| path.text_in(str::from_utf8(item.payload).ok()?).map(Box::from);
+        let digits = || self.paths().iter().find_map(text);
+        self.field(item).map_or(Value::Missing, |field| Value::of_field(field, digits))
+    }
+
+    pub(crate) fn field<'i>(&self, item: &Item<'i>) -> Option<Field<'i>> {
+        let found = self.paths().iter().find_map(|path| within(item.payload, path));
+        found.or_else(|| self.outside_payload(item.time, item.origin))
+    }
+
+    /// Its value for a reading whose payload has none.
+    pub(crate) fn outside_payload<'o>(&self, time: i64, origin: &'o Origin) -> Option<Field<'o>> {
+        match self {
+            Self::ReceivedAt => Some(Field::Number(time as f64)),
+            Self::At(path) => Some(Field::Text(origin.tag(path.single()?)?.into())),
+            // In a condition `value` may be a tag too.
+            Self::Field(paths) if paths.len() > 1 && paths[0].single() == Some("value") => {
+                Some(Field::Text(origin.tag("value")?.into()))
+            }
+            _ => self.of_origin(origin).map(|text| Field::Text(text.into())),
         }
     }
 

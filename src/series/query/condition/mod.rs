@@ -2,9 +2,10 @@
 //! `--where`, and those of the streams' SQL filters and of InfluxQL.
 //!
 //! A name refers to a field of the reading, else to a tag, or is `_topic` or `_received_at`. A comparison is
-//! false, `!=` too, where a field is missing or a number is compared with a text. An operand alone holds when
+//! false, `!=` too, where a field is missing or its sides have different types. An operand alone holds when
 //! it is `true`.
 
+mod expression;
 mod field_ref;
 mod parser;
 mod pattern;
@@ -13,7 +14,9 @@ pub mod tokenizer;
 use std::cmp::Ordering;
 
 pub use crate::encoding::chunk::Field;
+use crate::query::value::number_in;
 use crate::storage::registry::Origin;
+pub use expression::Expression;
 pub use field_ref::FieldRef;
 #[doc(hidden)]
 pub use field_ref::FieldRef as Place;
@@ -25,6 +28,16 @@ pub use pattern::{Pattern, PatternBudget};
 pub struct Condition {
     root: Node,
     field_refs: Vec<FieldRef>,
+    texts: Texts,
+}
+
+/// What a text such as `"840"` is where a number is needed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Texts {
+    /// It is of the wrong type, as AMQP's filters demand.
+    AreTexts,
+    /// It is its number, as for aggregates.
+    MayBeNumbers,
 }
 
 /// A part of a condition. Numbers are positions in [`Condition::field_refs`].
@@ -89,13 +102,28 @@ impl Condition {
     /// A condition that another parser has read.
     #[must_use]
     pub const fn of(root: Node, field_refs: Vec<FieldRef>) -> Self {
-        Self { root, field_refs }
+        Self { root, field_refs, texts: Texts::AreTexts }
+    }
+
+    /// The same condition, but a text that holds a number counts as that number, as it does for aggregates.
+    #[must_use]
+    pub const fn with_numbers_in_texts(mut self) -> Self {
+        self.texts = Texts::MayBeNumbers;
+        self
     }
 
     /// Whether it holds for all readings of an origin or for none; `None` when that depends on the reading.
     #[must_use]
     pub fn decide(&self, origin: &Origin) -> Option<bool> {
-        self.root.decide(&|at| Some(Field::Text(self.field_refs[at].of_origin(origin)?.into())))
+        self.root.three_valued(&|leaf| {
+            let is_known = std::cell::Cell::new(true);
+            let holds = leaf.holds(self.texts, &|at| {
+                let text = self.field_refs[at].of_origin(origin);
+                is_known.set(is_known.get() && text.is_some());
+                text.map(|text| Field::Text(text.into()))
+            });
+            is_known.get().then_some(holds)
+        })
     }
 
     /// The values that it refers to; [`Condition::holds`] asks for them by position.
@@ -113,18 +141,18 @@ impl Condition {
     /// Whether it holds for a reading. `value` returns the reading's value for a position in
     /// [`Condition::field_refs`].
     pub fn holds<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
-        self.root.holds(value)
+        self.root.holds(self.texts, value)
     }
 }
 
 impl Node {
-    /// Three-valued logic: a value for which `known` returns `None` is unknown.
-    fn decide<'f>(&'f self, known: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<bool> {
+    /// Three-valued logic, in which `None` is unknown. `leaf` judges the nodes that contain no others.
+    fn three_valued<'f>(&'f self, leaf: &dyn Fn(&'f Self) -> Option<bool>) -> Option<bool> {
         match self {
             Self::Any(nodes) | Self::All(nodes) => {
                 let decisive = matches!(self, Self::Any(_));
                 let mut so_far = Some(!decisive);
-                for next in nodes.iter().map(|node| node.decide(known)) {
+                for next in nodes.iter().map(|node| node.three_valued(leaf)) {
                     if next == Some(decisive) {
                         return next;
                     }
@@ -132,31 +160,41 @@ impl Node {
                 }
                 so_far
             }
-            Self::Not(node) => node.decide(known).map(|holds| !holds),
-            leaf => {
-                let is_known = std::cell::Cell::new(true);
-                let holds = leaf.holds(&|at| {
-                    let value = known(at);
-                    is_known.set(is_known.get() && value.is_some());
-                    value
-                });
-                is_known.get().then_some(holds)
-            }
+            Self::Not(node) => node.three_valued(leaf).map(|holds| !holds),
+            _ => leaf(self),
         }
     }
 
-    fn holds<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+    fn holds<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> bool {
+        self.test(texts, value) == Some(true)
+    }
+
+    /// `None` for a leaf whose field is missing or of the wrong type. To the nodes above it that is false.
+    fn test<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<bool> {
         match self {
-            Self::Any(nodes) => nodes.iter().any(|node| node.holds(value)),
-            Self::All(nodes) => nodes.iter().all(|node| node.holds(value)),
-            Self::Not(node) => !node.holds(value),
-            Self::Exists(field_ref) => value(*field_ref).is_some(),
-            Self::True(operand) => matches!(operand.value(value), Some(Field::Truth(true))),
-            Self::Matches(operand, pattern) => {
-                matches!(operand.value(value), Some(Field::Text(text)) if pattern.is_match(&text))
-            }
+            Self::Any(nodes) => Some(nodes.iter().any(|node| node.holds(texts, value))),
+            Self::All(nodes) => Some(nodes.iter().all(|node| node.holds(texts, value))),
+            Self::Not(node) => Some(!node.holds(texts, value)),
+            Self::Exists(field_ref) => Some(value(*field_ref).is_some()),
+            Self::True(operand) => match operand.value(texts, value)? {
+                Field::Truth(truth) => Some(truth),
+                _ => None,
+            },
+            Self::Matches(operand, pattern) => match operand.value(texts, value)? {
+                Field::Text(text) => Some(pattern.is_match(&text)),
+                _ => None,
+            },
             Self::Compare(left, operator, right) => {
-                let (Some(left), Some(right)) = (left.value(value), right.value(value)) else { return false };
+                // Between two texts only an order is one of numbers, and only if neither stands in quotes.
+                let is_literal = |side: &Operand| matches!(side, Operand::Text(_));
+                let orders_fields = operator.orders() && !is_literal(left) && !is_literal(right);
+                let (left, right) = (left.value(texts, value)?, right.value(texts, value)?);
+                let has_number = matches!(left, Field::Number(_)) || matches!(right, Field::Number(_));
+                if (has_number || orders_fields)
+                    && let Some((left, right)) = texts.number(&left).zip(texts.number(&right))
+                {
+                    return operator.accepts(left.partial_cmp(&right)?);
+                }
                 compare(&left, *operator, &right)
             }
         }
@@ -164,18 +202,17 @@ impl Node {
 }
 
 impl Operand {
-    fn value<'f>(&'f self, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Field<'f>> {
+    fn value<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Field<'f>> {
         match self {
             Self::Place(field_ref) => value(*field_ref),
             Self::Word(field_ref, text) => {
                 value(*field_ref).or_else(|| Some(Field::Text(text.as_str().into())))
             }
-            Self::Arithmetic(left, operation, right) => match (left.value(value)?, right.value(value)?) {
-                (Field::Number(left), Field::Number(right)) => {
-                    Some(Field::Number(operation.apply(left, right)))
-                }
-                _ => None,
-            },
+            Self::Arithmetic(left, operation, right) => {
+                let number = |side: &'f Self| texts.number(&side.value(texts, value)?);
+                let result = operation.apply(number(left)?, number(right)?);
+                (result.is_finite() || texts == Texts::AreTexts).then_some(Field::Number(result))
+            }
             Self::Number(number) => Some(Field::Number(*number)),
             Self::Text(text) => Some(Field::Text(text.as_str().into())),
             Self::Truth(truth) => Some(Field::Truth(*truth)),
@@ -184,31 +221,46 @@ impl Operand {
     }
 }
 
-fn compare(left: &Field<'_>, operator: Operator, right: &Field<'_>) -> bool {
-    let ordering = match (left, right) {
-        (Field::Number(left), Field::Number(right)) => left.partial_cmp(right),
-        (Field::Text(left), Field::Text(right)) => {
-            if operator == Operator::Contains {
-                return left.contains(&**right);
-            }
-            Some(left.cmp(right))
+impl Texts {
+    fn number(self, field: &Field<'_>) -> Option<f64> {
+        match field {
+            Field::Number(number) => Some(*number),
+            Field::Text(text) if self == Self::MayBeNumbers => number_in(text),
+            _ => None,
         }
-        (Field::Truth(left), Field::Truth(right)) => Some(left.cmp(right)),
-        (Field::Null, Field::Null) => Some(Ordering::Equal),
-        (Field::Null, _) | (_, Field::Null) => {
-            // Null is a value of its own: it equals nothing else.
-            return operator == Operator::Unequal;
+    }
+}
+
+impl Operator {
+    const fn orders(self) -> bool {
+        !matches!(self, Self::Equal | Self::Unequal | Self::Contains)
+    }
+
+    /// Whether it holds between values of this order; `None` if it does not go by order.
+    const fn accepts(self, ordering: Ordering) -> Option<bool> {
+        Some(match self {
+            Self::Equal => ordering.is_eq(),
+            Self::Unequal => ordering.is_ne(),
+            Self::Less => ordering.is_lt(),
+            Self::LessOrEqual => ordering.is_le(),
+            Self::Greater => ordering.is_gt(),
+            Self::GreaterOrEqual => ordering.is_ge(),
+            Self::Contains => return None,
+        })
+    }
+}
+
+/// Compares values that are not two numbers; `None` if their types do not allow it.
+fn compare(left: &Field<'_>, operator: Operator, right: &Field<'_>) -> Option<bool> {
+    match (left, right) {
+        (Field::Text(left), Field::Text(right)) if operator == Operator::Contains => {
+            Some(left.contains(&**right))
         }
+        (Field::Text(left), Field::Text(right)) => operator.accepts(left.cmp(right)),
+        (Field::Truth(left), Field::Truth(right)) => operator.accepts(left.cmp(right)),
+        (Field::Null, Field::Null) => operator.accepts(Ordering::Equal),
+        // Null is a value of its own: it equals nothing else.
+        (Field::Null, _) | (_, Field::Null) => Some(operator == Operator::Unequal),
         _ => None,
-    };
-    let Some(ordering) = ordering else { return false };
-    match operator {
-        Operator::Equal => ordering.is_eq(),
-        Operator::Unequal => ordering.is_ne(),
-        Operator::Less => ordering.is_lt(),
-        Operator::LessOrEqual => ordering.is_le(),
-        Operator::Greater => ordering.is_gt(),
-        Operator::GreaterOrEqual => ordering.is_ge(),
-        Operator::Contains => false,
     }
 }

@@ -1,11 +1,15 @@
-//! Parses the language of `--where`: comparisons, `and`, `or`, `not`, `exists(field)`, `contains`, brackets.
+//! Parses the language of `--where`: comparisons, arithmetic, `and`, `or`, `not`, `exists(field)`, brackets.
 //!
 //! ```text
-//! or     := and ("or" and)*            field   := name ("." name | "[" digits "]")* | "quoted name"
-//! and    := not ("and" not)*           literal := number | 'text' | true | false | null
-//! not    := "not" not | primary        operator := = == != <> < <= > >= contains
-//! primary := "(" or ")" | "exists" "(" field ")" | operand [operator operand]
+//! or      := and ("or" and)*                sum      := product (("+" | "-") product)*
+//! and     := not ("and" not)*               product  := factor (("*" | "/" | "%") factor)*
+//! not     := "not" not | test               factor   := ("+" | "-") factor | "(" or ")" | field | literal
+//! test    := "exists" "(" field ")" | sum [operator sum]
+//! field   := name ("." name | "[" digits "]")* | "quoted name"
+//! literal := number | 'text' | true | false | null        operator := = == != <> < <= > >= contains
 //! ```
+//!
+//! A name may contain `-` and `/`. Where arithmetic is about, such a name must stand in double quotes.
 //!
 //! A plain name to the right of `=`, `!=` or `contains` that is no field of the reading is a text:
 //! `unit = C`.
@@ -13,11 +17,12 @@
 use std::fmt;
 
 use super::tokenizer::{self, Language, Unclosed, begins_number, begins_path, unquoted};
-use super::{Condition, FieldRef, Node, Operand, Operator};
+use super::{Arithmetic, Condition, Expression, FieldRef, Node, Operand, Operator, Texts};
+use crate::query::path::Path;
 
 /// Bytes of a condition.
 const TEXT_BYTES_MAX: usize = 4096;
-/// Brackets and `not` within each other.
+/// Brackets, `not` and arithmetic within each other.
 const DEPTH_MAX: usize = 64;
 
 /// A syntax error in a condition, and its position in bytes.
@@ -41,17 +46,23 @@ impl Condition {
     /// # Errors
     /// The first syntax error.
     pub fn parse(text: &str) -> Result<Self, ConditionError> {
-        if text.len() > TEXT_BYTES_MAX {
-            let what = format!("longer than {TEXT_BYTES_MAX} bytes");
-            return Err(ConditionError { at: TEXT_BYTES_MAX, what });
-        }
-        let mut parser =
-            Parser { tokens: tokens(text)?, at: 0, end: text.len(), depth: 0, field_refs: Vec::new() };
-        let root = parser.any()?;
-        if let Some((at, token)) = parser.tokens.get(parser.at) {
-            return Err(ConditionError { at: *at, what: format!("{token} is not expected here") });
-        }
-        Ok(Self { root, field_refs: parser.field_refs })
+        let mut parser = Parser::new(text)?;
+        let term = parser.any()?;
+        let root = parser.test(term)?;
+        Ok(Self { root, field_refs: parser.finish()?, texts: Texts::MayBeNumbers })
+    }
+}
+
+impl Expression {
+    /// Reads a value expression.
+    ///
+    /// # Errors
+    /// The first syntax error.
+    pub fn parse(text: &str) -> Result<Self, ConditionError> {
+        let mut parser = Parser::new(text)?;
+        let term = parser.sum()?;
+        let root = parser.calculable(term)?;
+        Ok(Self { root, field_refs: parser.finish()? })
     }
 }
 
@@ -61,6 +72,7 @@ enum Token {
     Number(f64),
     Text(String),
     Operator(Operator),
+    Arithmetic(Arithmetic),
     Open,
     Close,
 }
@@ -71,7 +83,7 @@ impl fmt::Display for Token {
             Self::Name(name) => write!(f, "`{name}`"),
             Self::Number(number) => write!(f, "{number}"),
             Self::Text(text) => write!(f, "'{text}'"),
-            Self::Operator(_) => f.write_str("an operator"),
+            Self::Operator(_) | Self::Arithmetic(_) => f.write_str("an operator"),
             Self::Open => f.write_str("`(`"),
             Self::Close => f.write_str("`)`"),
         }
@@ -81,13 +93,33 @@ impl fmt::Display for Token {
 /// The tokens of a condition, each with the number of bytes before it.
 fn tokens(text: &str) -> Result<Vec<(usize, Token)>, ConditionError> {
     let unclosed = |Unclosed { at }| ConditionError { at, what: "the text has no closing quote".to_owned() };
-    tokenizer::tokens(text, Language::Where)
-        .map(|token| {
-            let tokenizer::Token { at, text } = token.map_err(unclosed)?;
-            let token = classify(text).map_err(|what| ConditionError { at, what })?;
-            Ok((at, token))
-        })
-        .collect()
+    let mut tokens = Vec::new();
+    for token in tokenizer::tokens(text, Language::Where) {
+        let tokenizer::Token { at, text } = token.map_err(unclosed)?;
+        // After a value, the sign of a number adds or subtracts.
+        let is_signed = text.len() > 1 && text.starts_with(['+', '-']);
+        let has_operator = is_signed && tokens.last().is_some_and(|(_, last)| ends_value(last));
+        let (sign, rest) = text.split_at(usize::from(has_operator));
+        for (at, text) in [(at, sign), (at + sign.len(), rest)] {
+            if !text.is_empty() {
+                tokens.push((at, classify(text).map_err(|what| ConditionError { at, what })?));
+            }
+        }
+    }
+    Ok(tokens)
+}
+
+fn ends_value(token: &Token) -> bool {
+    match token {
+        Token::Name(name) => !["and", "or", "not"].iter().any(|word| name.eq_ignore_ascii_case(word)),
+        Token::Number(_) | Token::Text(_) | Token::Close => true,
+        Token::Operator(_) | Token::Arithmetic(_) | Token::Open => false,
+    }
+}
+
+/// True for a name with `-` or `/` outside of quotes and brackets.
+fn may_be_calculation(name: &str) -> bool {
+    name.split(['"', '[', ']']).step_by(2).any(|bare| bare.contains(['-', '/']))
 }
 
 /// The meaning of a token's text, or why it has none in this language.
@@ -99,13 +131,19 @@ fn classify(text: &str) -> Result<Token, String> {
         "<=" => Token::Operator(Operator::LessOrEqual),
         ">" => Token::Operator(Operator::Greater),
         ">=" => Token::Operator(Operator::GreaterOrEqual),
+        "+" => Token::Arithmetic(Arithmetic::Add),
+        "-" => Token::Arithmetic(Arithmetic::Subtract),
+        "*" => Token::Arithmetic(Arithmetic::Multiply),
+        "/" => Token::Arithmetic(Arithmetic::Divide),
+        "%" => Token::Arithmetic(Arithmetic::Remainder),
         "(" => Token::Open,
         ")" => Token::Close,
         _ if text.eq_ignore_ascii_case("contains") => Token::Operator(Operator::Contains),
         _ if text.starts_with(begins_path) => Token::Name(text.to_owned()),
         _ if text.starts_with(begins_number) => {
             let number = text.parse::<f64>().ok().filter(|number| number.is_finite());
-            Token::Number(number.ok_or_else(|| format!("`{text}` is no number"))?)
+            let why = || format!("`{text}` is no number; a field of that name is written \"{text}\"");
+            Token::Number(number.ok_or_else(why)?)
         }
         _ => Token::Text(unquoted(text).ok_or_else(|| format!("`{text}` is not expected here"))?),
     })
@@ -119,72 +157,158 @@ struct Parser {
     field_refs: Vec<FieldRef>,
 }
 
+/// What a part of the text has turned out to be. Brackets may hold any of these.
+enum Term {
+    Test(Node),
+    Value(Operand),
+    /// A field whose name might be meant as arithmetic, with the position of its token.
+    Doubtful(Operand, usize),
+}
+
+type Parsed = Result<Term, ConditionError>;
+
 impl Parser {
-    fn any(&mut self) -> Result<Node, ConditionError> {
-        let mut nodes = vec![self.all()?];
-        while self.take_word("or") {
-            nodes.push(self.all()?);
+    fn new(text: &str) -> Result<Self, ConditionError> {
+        if text.len() > TEXT_BYTES_MAX {
+            let what = format!("longer than {TEXT_BYTES_MAX} bytes");
+            return Err(ConditionError { at: TEXT_BYTES_MAX, what });
         }
-        Ok(one_or(nodes, Node::Any))
+        Ok(Self { tokens: tokens(text)?, at: 0, end: text.len(), depth: 0, field_refs: Vec::new() })
     }
 
-    fn all(&mut self) -> Result<Node, ConditionError> {
-        let mut nodes = vec![self.not()?];
-        while self.take_word("and") {
-            nodes.push(self.not()?);
+    /// Checks that the text is at its end.
+    fn finish(self) -> Result<Vec<FieldRef>, ConditionError> {
+        match self.tokens.get(self.at) {
+            Some((_, token)) => self.error(&format!("{token} is not expected here")),
+            None => Ok(self.field_refs),
         }
-        Ok(one_or(nodes, Node::All))
     }
 
-    fn not(&mut self) -> Result<Node, ConditionError> {
+    fn any(&mut self) -> Parsed {
+        self.joined("or", Node::Any, Self::all)
+    }
+
+    fn all(&mut self) -> Parsed {
+        self.joined("and", Node::All, Self::not)
+    }
+
+    fn joined(&mut self, word: &str, join: fn(Vec<Node>) -> Node, part: fn(&mut Self) -> Parsed) -> Parsed {
+        let first = part(self)?;
+        if !self.is_at_word(word) {
+            return Ok(first);
+        }
+        let mut nodes = vec![self.test(first)?];
+        while self.take_word(word) {
+            let next = part(self)?;
+            nodes.push(self.test(next)?);
+        }
+        Ok(Term::Test(join(nodes)))
+    }
+
+    fn not(&mut self) -> Parsed {
         if !self.take_word("not") {
-            return self.primary();
+            return self.comparison();
         }
-        self.deeper()?;
-        let node = Node::Not(Box::new(self.not()?));
-        self.depth -= 1;
-        Ok(node)
+        let term = self.nested(Self::not)?;
+        Ok(Term::Test(Node::Not(self.test(term)?.into())))
     }
 
-    fn primary(&mut self) -> Result<Node, ConditionError> {
-        if self.take(&Token::Open) {
-            self.deeper()?;
-            let node = self.any()?;
-            self.depth -= 1;
-            return if self.take(&Token::Close) { Ok(node) } else { self.error("`)` is missing") };
-        }
+    fn comparison(&mut self) -> Parsed {
         let opens = matches!(self.tokens.get(self.at + 1), Some((_, Token::Open)));
         if opens && (self.take_word("exists") || self.take_word("has")) {
             self.at += 1;
             let operand = self.operand()?;
             let Operand::Place(field_ref) = operand else { return self.error("exists wants a field") };
-            return if self.take(&Token::Close) {
-                Ok(Node::Exists(field_ref))
-            } else {
-                self.error("`)` is missing")
-            };
+            return self.close(Term::Test(Node::Exists(field_ref)));
         }
-        let left = self.operand()?;
-        let Some((_, Token::Operator(operator))) = self.tokens.get(self.at) else {
-            return match left {
-                Operand::Place(_) | Operand::Truth(_) => Ok(Node::True(left)),
-                _ => self.error("a comparison is missing"),
-            };
-        };
-        let operator = *operator;
+        let left = self.sum()?;
+        let Some(&(_, Token::Operator(operator))) = self.tokens.get(self.at) else { return Ok(left) };
+        let left = self.value(left)?;
         self.at += 1;
-        let mut right = self.operand()?;
-        if let (
-            Operator::Equal | Operator::Unequal | Operator::Contains,
-            Operand::Place(_),
-            Operand::Place(at),
-        ) = (operator, &left, &right)
-            && let FieldRef::At(path) = &self.field_refs[*at]
-            && let Some(word) = path.single()
+        let right = self.sum()?;
+        let mut right = self.value(right)?;
+        if let (false, Operand::Place(_), Operand::Place(at)) = (operator.orders(), &left, &right)
+            && let Some(word) = self.field_refs[*at].paths().first().and_then(Path::single)
         {
             right = Operand::Word(*at, word.to_owned());
         }
-        Ok(Node::Compare(left, operator, right))
+        Ok(Term::Test(Node::Compare(left, operator, right)))
+    }
+
+    fn sum(&mut self) -> Parsed {
+        self.chain(&[Arithmetic::Add, Arithmetic::Subtract], Self::product)
+    }
+
+    fn product(&mut self) -> Parsed {
+        self.chain(&[Arithmetic::Multiply, Arithmetic::Divide, Arithmetic::Remainder], Self::factor)
+    }
+
+    fn chain(&mut self, operations: &[Arithmetic], part: fn(&mut Self) -> Parsed) -> Parsed {
+        let depth = self.depth;
+        let mut term = part(self)?;
+        while let Some(operation) = self.take_operation(operations) {
+            let left = self.calculable(term)?;
+            self.deeper()?;
+            let right = part(self)?;
+            term = Term::Value(Operand::Arithmetic(left.into(), operation, self.calculable(right)?.into()));
+        }
+        self.depth = depth;
+        Ok(term)
+    }
+
+    fn factor(&mut self) -> Parsed {
+        if self.take(&Token::Open) {
+            let term = self.nested(Self::any)?;
+            return self.close(term);
+        }
+        if let Some(sign) = self.take_operation(&[Arithmetic::Add, Arithmetic::Subtract]) {
+            let term = self.nested(Self::factor)?;
+            let signed =
+                Operand::Arithmetic(Operand::Number(0.0).into(), sign, self.calculable(term)?.into());
+            return Ok(Term::Value(signed));
+        }
+        let at = self.at;
+        let operand = self.operand()?;
+        let is_doubtful = matches!(&self.tokens[at], (_, Token::Name(name)) if may_be_calculation(name));
+        Ok(if is_doubtful { Term::Doubtful(operand, at) } else { Term::Value(operand) })
+    }
+
+    fn test(&self, term: Term) -> Result<Node, ConditionError> {
+        match term {
+            Term::Test(node) => Ok(node),
+            Term::Value(operand @ (Operand::Place(_) | Operand::Truth(_))) | Term::Doubtful(operand, _) => {
+                Ok(Node::True(operand))
+            }
+            Term::Value(_) => self.error("a comparison is missing"),
+        }
+    }
+
+    fn value(&self, term: Term) -> Result<Operand, ConditionError> {
+        match term {
+            Term::Value(operand) | Term::Doubtful(operand, _) => Ok(operand),
+            Term::Test(_) => self.error("a condition stands where a value is needed"),
+        }
+    }
+
+    /// A value in a place where arithmetic is expected.
+    fn calculable(&self, term: Term) -> Result<Operand, ConditionError> {
+        let Term::Doubtful(_, token) = term else { return self.value(term) };
+        let (at, name) = &self.tokens[token];
+        let what = format!(
+            "{name} may be a name or a calculation: put blanks around - and /, or the name in double quotes"
+        );
+        Err(ConditionError { at: *at, what })
+    }
+
+    fn close(&mut self, term: Term) -> Parsed {
+        if self.take(&Token::Close) { Ok(term) } else { self.error("`)` is missing") }
+    }
+
+    fn nested(&mut self, part: fn(&mut Self) -> Parsed) -> Parsed {
+        self.deeper()?;
+        let term = part(self)?;
+        self.depth -= 1;
+        Ok(term)
     }
 
     fn operand(&mut self) -> Result<Operand, ConditionError> {
@@ -196,6 +320,7 @@ impl Parser {
                 "true" => Operand::Truth(true),
                 "false" => Operand::Truth(false),
                 "null" => Operand::Null,
+                "value" => Operand::Place(self.field_ref(FieldRef::default_field())),
                 "and" | "or" | "not" => return self.error("a field or a value is missing"),
                 _ => match FieldRef::parse(&name) {
                     Some(field_ref) => Operand::Place(self.field_ref(field_ref)),
@@ -226,11 +351,16 @@ impl Parser {
         found
     }
 
+    fn take_operation(&mut self, operations: &[Arithmetic]) -> Option<Arithmetic> {
+        operations.iter().copied().find(|operation| self.take(&Token::Arithmetic(*operation)))
+    }
+
+    fn is_at_word(&self, word: &str) -> bool {
+        matches!(self.tokens.get(self.at), Some((_, Token::Name(name))) if name.eq_ignore_ascii_case(word))
+    }
+
     fn take_word(&mut self, word: &str) -> bool {
-        let found = self
-            .tokens
-            .get(self.at)
-            .is_some_and(|(_, found)| matches!(found, Token::Name(name) if name.eq_ignore_ascii_case(word)));
+        let found = self.is_at_word(word);
         self.at += usize::from(found);
         found
     }
@@ -238,17 +368,6 @@ impl Parser {
     fn error<T>(&self, what: &str) -> Result<T, ConditionError> {
         let at = self.tokens.get(self.at).map_or(self.end, |(at, _)| *at);
         Err(ConditionError { at, what: what.to_owned() })
-    }
-}
-
-fn one_or(mut nodes: Vec<Node>, make: impl FnOnce(Vec<Node>) -> Node) -> Node {
-    match nodes.pop() {
-        Some(node) if nodes.is_empty() => node,
-        Some(node) => {
-            nodes.push(node);
-            make(nodes)
-        }
-        None => make(nodes),
     }
 }
 
@@ -327,11 +446,16 @@ mod tests {
             ("5", 1),
             ("a b", 2),
             ("exists(5)", 8),
+            ("a * > 1", 4),
+            ("a + 1", 5),
+            ("(a > 1) + 1 > 2", 10),
+            ("2 * a/b > 1", 4),
         ] {
             let error = Condition::parse(condition).unwrap_err();
             assert_eq!(error.at, at, "{condition}: {error}");
         }
         assert!(Condition::parse(&"(".repeat(4000)).is_err());
+        assert!(Condition::parse(&format!("a{} > 1", "+1".repeat(2000))).is_err());
         assert!(Condition::parse(&"not ".repeat(1000)).is_err());
     }
 
@@ -339,6 +463,7 @@ mod tests {
     fn any_words_are_survived() {
         let words = [
             "a", "and", "or", "not", "(", ")", "=", "<", "1", "'x'", "exists", "\"", "[", "é", ".", "-", "'",
+            "*", "-1",
         ];
         let mut random = Random::new(4);
         for _ in 0..20_000 {

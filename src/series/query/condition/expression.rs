@@ -1,0 +1,148 @@
+//! Conditions and value expressions applied to one reading, for those who must tell "false" from "the reading
+//! does not say".
+
+use super::{Condition, Field, FieldRef, Node, Operand, Operator, Texts};
+use crate::query::Item;
+use crate::query::value::Value;
+
+/// A value that is computed from a reading, such as `raw * 0.1 - 40`. It is written as one side of a
+/// comparison is.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Expression {
+    pub(super) root: Operand,
+    pub(super) field_refs: Vec<FieldRef>,
+}
+
+impl Expression {
+    /// Its value for a reading. A field alone keeps its type. The result is [`Value::Missing`] if a field is
+    /// missing, if arithmetic meets something that is no number, or if it has no finite result.
+    #[must_use]
+    pub fn value(&self, item: &Item<'_>) -> Value {
+        if let Operand::Place(at) = self.root {
+            return self.field_refs[at].value(item);
+        }
+        let field = self.root.value(Texts::MayBeNumbers, &|at| self.field_refs[at].field(item));
+        field.map_or(Value::Missing, |field| Value::of_field(field, || None))
+    }
+
+    /// The values that it refers to.
+    #[must_use]
+    pub fn field_refs(&self) -> &[FieldRef] {
+        &self.field_refs
+    }
+}
+
+impl Condition {
+    /// Whether it holds for a reading; `None` if that depends on a field which is missing, `null` or of a
+    /// type that the comparison cannot use. As in SQL, `not` leaves such a result unknown, while `false and`
+    /// and `true or` decide it.
+    #[must_use]
+    pub fn judge(&self, item: &Item<'_>) -> Option<bool> {
+        let value = |at: usize| self.field_refs[at].field(item);
+        self.root.three_valued(&|leaf| {
+            let is_unknown = match leaf {
+                Node::Compare(left, operator, right) => {
+                    let asks_for_null = matches!(operator, Operator::Equal | Operator::Unequal)
+                        && [left, right].contains(&&Operand::Null);
+                    let mut sides = [left, right].into_iter().map(|side| side.value(self.texts, &value));
+                    !asks_for_null && sides.any(|side| side == Some(Field::Null))
+                }
+                _ => false,
+            };
+            leaf.test(self.texts, &value).filter(|_| !is_unknown)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Origin;
+
+    const READING: &str = r#"{"raw": 650, "text": "840", "state": "error", "none": null, "on": false,
+        "pm-25": 7, "big": 9007199254740993, "pos": {"lat": 1}}"#;
+
+    fn on<T>(payload: &str, read: impl Fn(&Item<'_>) -> T) -> T {
+        let origin = Origin { topic: "s/a".into(), tags: vec![("floor".into(), "3".into())] };
+        read(&Item {
+            time: 5,
+            estimated: false,
+            measured: false,
+            origin: &origin,
+            payload: payload.as_bytes(),
+        })
+    }
+
+    #[test]
+    fn expressions_have_the_values_of_arithmetic() {
+        for (text, expected) in [
+            ("raw * 0.1 - 40", Value::Number(25.0)),
+            ("raw*0.1-40", Value::Number(25.0)),
+            ("raw -40 * 2", Value::Number(570.0)),
+            ("raw+1e1", Value::Number(660.0)),
+            ("10 - 4 - 3", Value::Number(3.0)),
+            ("-(raw - 50) / 2 % 7", Value::Number(-6.0)),
+            ("2 * -raw", Value::Number(-1300.0)),
+            ("text / 10 + floor", Value::Number(87.0)),
+            ("\"pm-25\" * 2", Value::Number(14.0)),
+            ("text", Value::Text("840".into())),
+            ("'warm'", Value::Text("warm".into())),
+            ("on", Value::Truth(false)),
+            ("big", Value::Large("9007199254740993".into())),
+            ("none", Value::Null),
+            ("gone", Value::Missing),
+            ("state + 1", Value::Missing),
+            ("none + 1", Value::Missing),
+            ("raw / 0", Value::Missing),
+        ] {
+            let expression = Expression::parse(text).unwrap();
+            assert_eq!(on(READING, |item| expression.value(item)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_name_that_may_be_a_calculation_is_refused() {
+        for text in ["raw/10", "raw-40", "raw/10 - 40", "2 * pm-25"] {
+            assert!(Expression::parse(text).unwrap_err().what.contains("blanks"), "{text}");
+        }
+        assert!(Condition::parse("raw/10 - 40 > 3").is_err());
+        assert!(Expression::parse("raw > 3").is_err());
+    }
+
+    #[test]
+    fn what_a_reading_does_not_say_is_neither_true_nor_false() {
+        for (text, expected) in [
+            ("raw * 0.1 - 40 > 3", Some(true)),
+            ("(raw + 50) * 2 = 1400 and (raw > 1)", Some(true)),
+            ("text > 900", Some(false)),
+            ("text > floor", Some(true)),
+            ("pm-25 = 7", Some(true)),
+            ("on", Some(false)),
+            ("exists(gone)", Some(false)),
+            ("none = null and raw != null", Some(true)),
+            ("gone > 1 or raw > 1", Some(true)),
+            ("gone > 1 and raw < 1", Some(false)),
+            ("gone > 1", None),
+            ("not gone > 1", None),
+            ("gone > 1 or raw < 1", None),
+            ("state > 1", None),
+            ("state != 1", None),
+            ("none > 1", None),
+            ("none != 1", None),
+            ("pos > 1", None),
+            ("raw / 0 > 1", None),
+            ("raw contains '6'", None),
+            ("state", None),
+        ] {
+            let condition = Condition::parse(text).unwrap();
+            assert_eq!(on(READING, |item| condition.judge(item)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_bare_payload_is_the_value() {
+        let condition = Condition::parse("value > 20 and payload < 22").unwrap();
+        assert_eq!(on("21.5", |item| condition.judge(item)), Some(true));
+        assert_eq!(on("error", |item| condition.judge(item)), None);
+    }
+}
