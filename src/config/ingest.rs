@@ -11,7 +11,9 @@ use gatewayd_ingest::route::{
 
 use super::Config;
 use super::findings::{Findings, join};
-use super::form::{Count, Labels, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words, check_name};
+use super::form::{
+    Count, Flag, Labels, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words, check_name,
+};
 use super::reader::Reader;
 use super::table::{Shape, keys, table};
 
@@ -76,6 +78,8 @@ keys! {
         time_format: TimeFormat, TIME_FORMAT;
         /// Zone of timestamps without an offset: `"Europe/Berlin"`.
         time_zone: Zone, ZONE;
+        /// A reading with the topic, tags and time of an earlier one revises its fields.
+        replace: bool, Flag;
     }
 }
 
@@ -123,10 +127,12 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
     for route in &config.routes {
         config.collections.entry(route.collection.clone()).or_default();
         let key = |name| join(&join("ingest", &route.name), name);
-        if matches!(route.format, PayloadFormat::LineProtocol | PayloadFormat::SparkplugB)
-            && !route.time.is_empty()
-        {
+        let has_own_times = matches!(route.format, PayloadFormat::LineProtocol | PayloadFormat::SparkplugB);
+        if has_own_times && !route.time.is_empty() {
             findings.refuse(&key("time"), "this format has times of its own");
+        }
+        if route.replace && !has_own_times && route.time.is_empty() && findings.is_sound(&key("time")) {
+            findings.refuse(&key("replace"), "readings replace each other by their time, so set `time` too");
         }
         if !matches!(route.format, PayloadFormat::Json | PayloadFormat::Cbor) && route.each.is_some() {
             findings.refuse(&key("each"), "only JSON and CBOR have arrays");

@@ -87,6 +87,8 @@ pub struct Route {
     pub time: Vec<Path>,
     pub time_format: TimeFormat,
     pub time_zone: Zone,
+    /// A reading revises an earlier one with the same topic, tags and time, field by field.
+    pub replace: bool,
 }
 
 /// The defaults of the keys of `[ingest.NAME]`.
@@ -105,6 +107,7 @@ impl Default for Route {
             time: Vec::new(),
             time_format: TimeFormat::Auto,
             time_zone: Zone { name: "local".to_owned(), rules: zone::local() },
+            replace: false,
         }
     }
 }
