@@ -1,0 +1,54 @@
+//! Targets for a coverage-guided fuzzer. Each takes any bytes, and must neither panic nor hang. `tests/fuzz/run`
+//! runs them under libFuzzer.
+//!
+//! The usual tests run each target on its examples and on the inputs in `found/`, which once made it fail.
+
+mod conversation;
+mod examples;
+mod parsers;
+
+/// One thing to fuzz.
+pub struct Target {
+    pub name: &'static str,
+    /// Feeds an input to it, and tells whether the input was understood.
+    pub run: fn(&[u8]) -> bool,
+    /// Inputs that are understood. The fuzzer begins with them.
+    pub examples: fn() -> Vec<Vec<u8>>,
+}
+
+pub const TARGETS: &[Target] = &[
+    Target { name: "mqtt", run: conversation::mqtt, examples: examples::mqtt },
+    Target { name: "amqp091", run: conversation::amqp, examples: examples::amqp091 },
+    Target { name: "amqp10", run: conversation::amqp, examples: examples::amqp10 },
+    Target { name: "payloads", run: parsers::payload, examples: examples::payloads },
+    Target { name: "questions", run: parsers::question, examples: examples::questions },
+    Target { name: "files", run: parsers::file, examples: examples::files },
+];
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use super::TARGETS;
+
+    /// An example that is refused would keep the fuzzer at the door.
+    #[test]
+    fn every_example_is_understood() {
+        for target in TARGETS {
+            for example in (target.examples)() {
+                assert!((target.run)(&example), "{}: {}", target.name, example.escape_ascii());
+            }
+        }
+    }
+
+    #[test]
+    fn what_the_fuzzer_found_is_survived() {
+        for target in TARGETS {
+            let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("found").join(target.name);
+            for entry in fs::read_dir(folder).into_iter().flatten() {
+                (target.run)(&fs::read(entry.unwrap().path()).unwrap());
+            }
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Payloads, questions and files. The first byte of an input chooses the parser, and the rest is what it reads.
+
+use std::io;
+use std::path::{Path as FilePath, PathBuf};
+
+use gatewayd_auth::{Acl, Users};
+use gatewayd_base::time::{Mono, Now, Wall};
+use gatewayd_config::{Config, ConfigSource};
+use gatewayd_gateway::mosquitto_db;
+use gatewayd_ingest::{Collector, Taken};
+use gatewayd_protocols::stream::Selector;
+use gatewayd_series::{Bucket, Condition, Item, Query, SeriesStore, Sink};
+use gatewayd_test_support::driver::{Setup, World};
+
+const NOW: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
+
+/// An answer is read only so far.
+const ANSWER_BYTES_MAX: usize = 64 << 10;
+
+/// The keys of a route for each first byte of a payload's input.
+const ROUTES: [&str; 6] = [
+    "time = 'ts'",
+    "time = 'ts'\neach = 'list'\ntime_zone = 'UTC'",
+    "format = 'csv'\ntime = 'ts'",
+    "format = 'line-protocol'",
+    "format = 'cbor'\ntime = 'ts'",
+    "format = 'sparkplug-b'",
+];
+
+/// A file system with one file.
+struct OneFile<'a>(&'a [u8]);
+
+impl ConfigSource for OneFile<'_> {
+    fn read(&self, path: &FilePath) -> io::Result<Vec<u8>> {
+        if path.ends_with("gateway.toml") { Ok(self.0.to_vec()) } else { Err(io::ErrorKind::NotFound.into()) }
+    }
+
+    fn list(&self, _: &FilePath) -> io::Result<Vec<PathBuf>> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+}
+
+fn config(text: &[u8]) -> Option<Config> {
+    Config::load(Some("/gateway.toml".as_ref()), &OneFile(text)).ok()
+}
+
+fn config_with_route(keys: &str) -> Config {
+    config(format!("[ingest.r]\ntopics = ['#']\n{keys}").as_bytes()).expect("the route is valid")
+}
+
+pub fn payload(input: &[u8]) -> bool {
+    thread_local!(static CONFIGS: [Config; ROUTES.len()] = ROUTES.map(config_with_route));
+    let Some((choice, payload)) = input.split_first() else { return false };
+    let Some(routes) = CONFIGS.with(|all| all.get(usize::from(*choice)).map(|config| config.routes.clone()))
+    else {
+        // `/write` splits its body with a parser of its own.
+        drop(gatewayd_influx::write::Batch::of(payload, 1, 1 << 20));
+        return false;
+    };
+    let taken =
+        Taken { topic: "spBv1.0/g/NBIRTH/n".into(), payload: payload.to_vec().into(), ..Taken::default() };
+    !Collector::new(routes).decode(&taken, None).readings.is_empty()
+}
+
+/// A gateway whose collection `r` has a few readings of every type.
+fn world_with_readings() -> World {
+    let mut world = World::new(Setup::with(|setup| {
+        setup.series = true;
+        setup.config.routes = config_with_route("").routes;
+    }));
+    world.send("a", "CONNECT client=a keep_alive=0");
+    let payloads = [r#"{"v":1,"s":"on"}"#, r#"{"v":-2.5e300,"b":true}"#, "7", r#"{"v":null,"o":{"p":[1]}}"#];
+    for (payload, topic) in payloads.iter().cycle().zip(["m/a", "m/b", "n"].repeat(4)) {
+        let mut body = vec![0, u8::try_from(topic.len()).expect("the topics are short")];
+        body.extend([topic.as_bytes(), &[0, 1], payload.as_bytes()].concat());
+        world.send_bytes("a", &gatewayd_test_support::packet::packet(0x32, &body));
+        world.pass(std::time::Duration::from_secs(100));
+    }
+    world
+}
+
+pub fn question(input: &[u8]) -> bool {
+    thread_local!(static WORLD: World = world_with_readings());
+    let Some((choice, text)) = input.split_first() else { return false };
+    let Ok(text) = str::from_utf8(text) else { return false };
+    WORLD.with(|world| {
+        let store = &world.series.as_ref().expect("the world keeps collections").store;
+        match choice {
+            0 => influxql(text, store, world.now),
+            1 => Condition::parse(text).is_ok_and(|condition| matches_a_reading(condition, store)),
+            2 => Selector::default().sql(text, NOW).is_ok(),
+            _ => false,
+        }
+    })
+}
+
+fn influxql(text: &str, mut store: &SeriesStore, now: Now) -> bool {
+    let request = gatewayd_influx::Request {
+        text: text.to_owned(),
+        parameters: None,
+        database: Some("r".into()),
+        epoch_ns: None,
+        pretty: false,
+        now_ms: now.wall.0.cast_signed(),
+        allowed: None,
+        zone: |_| None,
+    };
+    let mut answer = Vec::new();
+    let answered = gatewayd_influx::answer(&request, &mut store, &mut |piece| {
+        answer.extend_from_slice(piece.as_ref());
+        answer.len() < ANSWER_BYTES_MAX
+    });
+    answered.is_ok() && String::from_utf8_lossy(&answer).contains("\"values\"")
+}
+
+fn matches_a_reading(condition: Condition, mut store: &SeriesStore) -> bool {
+    struct Count(usize);
+    impl Sink for Count {
+        fn item(&mut self, _: &Item<'_>) -> bool {
+            self.0 += 1;
+            true
+        }
+        fn bucket(&mut self, _: &Bucket<'_>) -> bool {
+            true
+        }
+    }
+    let query = Query { collection: "r".into(), condition: Some(condition), ..Query::default() };
+    let mut count = Count(0);
+    gatewayd_series::run(&query, &mut store, &mut count).is_ok() && count.0 > 0
+}
+
+pub fn file(input: &[u8]) -> bool {
+    match input.split_first() {
+        Some((0, text)) => config(text).is_some(),
+        Some((1, text)) => Acl::parse(text).is_ok(),
+        Some((2, text)) => Users::parse(text).is_ok(),
+        Some((3, bytes)) => mosquitto_db::read(&bytes.to_vec().into(), NOW).is_ok(),
+        _ => false,
+    }
+}
