@@ -149,14 +149,14 @@ pub fn questions() -> Vec<Vec<u8>> {
         (0, b"SELECT derivative(max(v), 1s) FROM (SELECT * FROM /./ WHERE s =~ /o/ OR v < 3) WHERE time > now() - 1d GROUP BY time(1m)"),
         (0, b"SHOW FIELD KEYS; SHOW TAG VALUES WITH KEY IN (topic); SELECT top(v, 2) FROM /./ ORDER BY time DESC"),
         (1, b"(v * 2 - 1 >= 0.5 or not s = 'it''s') and o.p[0] != 2 or b = true or v = 1"),
-        (2, b"a LIKE 'x%_' AND (b + 1) * 2 IN (1, 2) OR c IS NOT NULL"),
+        (2, b"a LIKE 'x%_' AND (b + 1) * 2 > 3 OR d IN ('p', 'q') OR c IS NOT NULL"),
     ])
 }
 
 pub fn files() -> Vec<Vec<u8>> {
-    let config = b"[limits]\nmemory_max = '64MiB'\n[listener.a]\nkind = 'mqtt'\nbind = ['[::1]:1883']\n\
+    let config = b"[limits]\nmemory_max = '64MiB'\n[listener.a]\nkind = 'mqtt'\nbind = '[::1]:1883'\n\
         [queue.'w.*']\nmessages_max = 10\n[ingest.r]\ntopics = ['s/+room/#']\ntime = 'a.b[0]'\n\
-        [collection.r]\nretention = '1h30m'\n[uplink.u]\nurl = 'amqp://u:p@h:1/v'\n\
+        [collection.r]\nretention = '1h30m'\n[uplink.u]\nurl = 'amqps://u:p@h:1/v'\n\
         [bridge.b]\nurl = 'mqtt://h'\ntopics = ['s/# out 1 a/ b/']\n";
     let database = b"\0\xb5\0mosquitto db\0\0\0\0\0\0\0\x06\
         \0\0\0\x02\0\0\0\x22\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0\x01\x01tm\
