@@ -351,11 +351,11 @@ fn in_range<T>(value: Option<T>, form: &impl Form<T>, written: &mut Written<'_>)
 }
 
 /// All items or none. Reads on after a wrong one, so that each is reported.
-fn all<T, C: FromIterator<T>>(items: impl Iterator<Item = Option<T>>) -> Option<C> {
+pub(super) fn all<T, C: FromIterator<T>>(items: impl Iterator<Item = Option<T>>) -> Option<C> {
     items.collect::<Vec<_>>().into_iter().collect()
 }
 
-fn inline<'a>(members: impl Iterator<Item = (&'a str, String)>) -> String {
+pub(super) fn inline<'a>(members: impl Iterator<Item = (&'a str, String)>) -> String {
     let members: Vec<String> =
         members.map(|(name, value)| format!("{} = {value}", super::findings::join("", name))).collect();
     if members.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", members.join(", ")) }

@@ -25,14 +25,14 @@ pub(super) const BUILT_IN_FILTER: &str = "sensors/#";
 pub(super) const DURABILITY: Text<Durability> =
     Text("\"ack\", or 100ms to 1h", parse_durability, show_durability);
 
-const FILTER: Text<Filter> = Text("a topic filter", Filter::parse, |filter| filter.text.clone());
+pub(super) const FILTER: Text<Filter> = Text("a topic filter", Filter::parse, |filter| filter.text.clone());
 
 const FIELD: Text<Path> = Text(
     "a field",
     |text| Path::parse(text).ok_or_else(|| "is no field such as data.ts".to_owned()),
     Path::to_string,
 );
-const ZONE: Text<Zone> = Text(
+pub(super) const ZONE: Text<Zone> = Text(
     "a time zone",
     |name| Ok(Zone { name: name.to_owned(), rules: zone::named(name)? }),
     |zone| zone.name.clone(),
@@ -61,6 +61,8 @@ keys! {
         collection: String, NAME;
         /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
         tags: BTreeMap<String, String>, Labels;
+        /// An object field whose members become tags, in place of fields.
+        tags_from: Option<Path>, OrEmpty(FIELD, "none");
         /// Regular expression whose groups `(?P<name>...)` become tags.
         topic_regex: Option<Pattern>,
             OrEmpty(Text("a regular expression", parse_pattern, |pattern| pattern.as_str().to_owned()), "none");
@@ -136,6 +138,12 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
         }
         if !matches!(route.format, PayloadFormat::Json | PayloadFormat::Cbor) && route.each.is_some() {
             findings.refuse(&key("each"), "only JSON and CBOR have arrays");
+        }
+        if !matches!(route.format, PayloadFormat::Json | PayloadFormat::Cbor) && route.tags_from.is_some() {
+            findings.refuse(&key("tags_from"), "only JSON and CBOR have objects");
+        }
+        if route.tags_from.as_ref().is_some_and(|path| path.single().is_none()) {
+            findings.refuse(&key("tags_from"), "must name a member of the reading itself, not a path");
         }
         if route.format != PayloadFormat::Csv && !route.columns.is_empty() {
             findings.refuse(&key("columns"), "columns need format = \"csv\"");

@@ -16,6 +16,7 @@ mod model;
 mod queues;
 mod reader;
 pub mod reference;
+pub mod rules;
 mod secret;
 mod source;
 mod spelling;

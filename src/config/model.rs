@@ -15,6 +15,7 @@ use super::ingest::Collection;
 use super::listeners::{Listener, TlsFiles};
 use super::queues::QueueClasses;
 use super::reader::{Document, Reader};
+use super::rules::{Presence, Rule};
 use super::table::{Section, Shape, entries, sections, table};
 use super::uplink::{Bridge, Crossing, Uplink};
 
@@ -52,6 +53,10 @@ sections! {
         routes as "ingest": Vec<Route>;
         /// Collection limits. The oldest readings go first.
         collections as "collection": BTreeMap<String, Collection>;
+        /// A rule reads a collection and publishes alarms, changes or summaries.
+        rules as "rule": BTreeMap<String, Rule>;
+        /// Publishes a message when a client connects or disconnects.
+        presence as "presence": Presence;
         /// Forwards messages to a remote AMQP broker through a durable spool.
         uplinks as "uplink": BTreeMap<String, Uplink>;
         /// Routing between local protocols.
@@ -70,7 +75,9 @@ pub(super) const CHECKS: &[fn(&mut Config, &mut Findings)] = &[
     super::listeners::check,
     super::queues::check,
     check_storage,
+    super::rules::add_summary_collections,
     super::ingest::check,
+    super::rules::check,
     super::uplink::check,
 ];
 

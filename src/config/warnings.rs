@@ -24,6 +24,7 @@ pub fn warnings(
     let mut warn = |key: &str, text: String| lines.push(format!("{}: {text}", locations.show(key)));
     routes(config, &mut warn);
     collections(config, &mut warn);
+    super::rules::warnings(config, &mut warn);
     origins(config, &mut warn);
     for name in config.queues.named.keys() {
         if let Some(meant) = nearest(name, &["default", "session"]).filter(|_| !name.contains('*')) {

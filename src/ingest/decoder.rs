@@ -83,11 +83,14 @@ impl<'d> Decoder<'d> {
             Some((PayloadFormat::SparkplugB, _)) if !sparkplug::is_state(topic) => {
                 self.sparkplug(births, newest)
             }
-            Some((_, route)) if route.each.is_some() || !route.time.is_empty() => match Payload::of(&payload)
+            Some((_, route))
+                if route.each.is_some() || route.tags_from.is_some() || !route.time.is_empty() =>
             {
-                Payload::Object(json) | Payload::Json(json) => self.document(route, json),
-                _ => Err(fault(&payload).unwrap_or_else(|| ("not_json", "not JSON".to_owned()))),
-            },
+                match Payload::of(&payload) {
+                    Payload::Object(json) | Payload::Json(json) => self.document(route, json),
+                    _ => Err(fault(&payload).unwrap_or_else(|| ("not_json", "not JSON".to_owned()))),
+                }
+            }
             _ => return (self.whole(fault(&payload), payload), Vec::new()),
         };
         match done {
@@ -131,7 +134,24 @@ impl<'d> Decoder<'d> {
             }
             _ => {}
         }
-        self.add(self.origin.clone(), json, time)
+        let (origin, json) = self.with_own_tags(route, json);
+        self.add(origin, json, time)
+    }
+
+    /// Moves the members of the object at `tags_from` out of a reading and into its tags.
+    fn with_own_tags(&self, route: &Route, json: String) -> (Origin, String) {
+        let found =
+            route.tags_from.as_ref().and_then(|path| Some((path.single()?, members(path.text_in(&json)?)?)));
+        let tags = found.map(|(name, tags)| {
+            let text = |value: &str| serde_json::from_str(value).unwrap_or_else(|_| value.to_owned());
+            (name, tags.map(|(name, value)| (name, text(value))).collect::<Vec<(String, String)>>())
+        });
+        let Some((holder, tags)) = tags else { return (self.origin.clone(), json) };
+        let mut rest = Object::default();
+        for (name, value) in members(&json).into_iter().flatten().filter(|(name, _)| name != holder) {
+            rest.raw(&name, value);
+        }
+        (self.tagged(tags.iter().map(|(name, value)| (name.as_str(), value.as_str()))), rest.into_string())
     }
 
     fn csv(&mut self, route: &Route, payload: &[u8]) -> Result<(), Fault> {

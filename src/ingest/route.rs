@@ -76,6 +76,8 @@ pub struct Route {
     pub collection: String,
     /// By name: a text in which `{x}` stands for what was captured as x. Empty: each capture is a tag.
     pub tags: BTreeMap<String, String>,
+    /// The member of a reading that holds further tags.
+    pub tags_from: Option<Path>,
     pub topic_regex: Option<Pattern>,
     pub durability: Durability,
     pub format: PayloadFormat,
@@ -99,6 +101,7 @@ impl Default for Route {
             filters: Vec::new(),
             collection: "NAME".to_owned(),
             tags: BTreeMap::new(),
+            tags_from: None,
             topic_regex: None,
             durability: Durability::Ack,
             format: PayloadFormat::Json,

@@ -383,6 +383,8 @@ fn changed(old: &Settings, new: &Settings) -> Vec<String> {
         ("storage", before.storage != after.storage),
         ("ingest", before.routes != after.routes),
         ("collection", before.collections != after.collections),
+        ("rule", before.rules != after.rules),
+        ("presence", before.presence != after.presence),
         ("uplink", before.uplinks != after.uplinks),
         ("bridge", before.bridges != after.bridges),
         ("log", before.log != after.log),

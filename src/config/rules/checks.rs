@@ -1,0 +1,344 @@
+//! Refuses rules that cannot work, and adds the route and the collection that `keep` stands for.
+
+use std::collections::BTreeSet;
+
+use gatewayd_base::topic::matches_text;
+use gatewayd_base::units::show_duration;
+use gatewayd_ingest::route::{Filter, Path, Route, TimeFormat};
+use gatewayd_series::FieldRef;
+
+use super::cycles::cycles;
+use super::forms::explain;
+use super::topics::{Level, Topics, has_payload_tags, inputs, outputs, routes_to};
+use super::{Rule, RuleKind, SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
+use crate::Config;
+use crate::findings::{Findings, join};
+use crate::ingest::readings_bytes_max;
+use crate::spelling::nearest;
+
+const RULES_MAX: usize = 64;
+const FIELDS_MAX: usize = 32;
+/// The placeholders that every rule has.
+const PLACEHOLDERS: [&str; 4] = ["topic", "name", "id", "tags"];
+
+/// The checks of one rule.
+struct Check<'c> {
+    config: &'c Config,
+    name: &'c str,
+    rule: &'c Rule,
+    findings: &'c mut Findings,
+}
+
+fn key(rule: &str, name: &str) -> String {
+    join(&join("rule", rule), name)
+}
+
+/// Gives each rule with `keep` a route and a collection of its name. Written tables of that name come first.
+pub(crate) fn add_summary_collections(config: &mut Config, findings: &mut Findings) {
+    let file_bytes = readings_bytes_max(config);
+    for (name, rule) in config.rules.iter().filter(|(_, rule)| rule.every.is_some()) {
+        let Some(keep) = rule.keep else { continue };
+        if let Err(at) = config.routes.binary_search_by(|route| route.name.cmp(name)) {
+            config.routes.insert(at, summary_route(name, rule));
+        }
+        let collection = config.collections.entry(name.clone()).or_default();
+        let [retention, bytes_max] =
+            ["retention", "bytes_max"].map(|key| join(&join("collection", name), key));
+        if findings.is_written(&retention) && collection.retention != Some(keep) {
+            let text = format!("\"{}\" differs from {retention}: remove one of them", show_duration(keep));
+            findings.refuse(&key(name, "keep"), text);
+        }
+        collection.retention = Some(keep);
+        if !findings.is_written(&bytes_max) {
+            collection.bytes_max = file_bytes;
+        }
+    }
+}
+
+fn summary_route(name: &str, rule: &Rule) -> Route {
+    let template = rule.output_topic();
+    let written =
+        rule.topics.iter().map(|filter| outputs(name, &template, &Topics::of(&filter.text)).filter());
+    let filters: BTreeSet<String> = written.collect();
+    Route {
+        name: name.to_owned(),
+        collection: name.to_owned(),
+        filters: filters.iter().filter_map(|filter| Filter::parse(filter).ok()).collect(),
+        time: vec![Path::name(SUMMARY_TIME)],
+        time_format: TimeFormat::Unix { unit_ns: 1_000_000 },
+        tags_from: Some(Path::name(SUMMARY_TAGS)),
+        replace: true,
+        ..Route::default()
+    }
+}
+
+pub(crate) fn check(config: &mut Config, findings: &mut Findings) {
+    check_presence(config, findings);
+    if let Some(name) = config.rules.keys().nth(RULES_MAX) {
+        findings.refuse(&join("rule", name), format!("is one too many: there may be {RULES_MAX} rules"));
+        return;
+    }
+    let errors = findings.errors.len();
+    for (name, rule) in &config.rules {
+        // A key that was refused has its default, from which nothing may be concluded.
+        let prefix = format!("{}.", join("rule", name));
+        if !findings.unsound.iter().any(|key| key.starts_with(&prefix)) {
+            Check { config, name, rule, findings }.run();
+        }
+    }
+    if errors == 0 && findings.errors.is_empty() {
+        check_cycles(config, findings);
+    }
+}
+
+fn check_presence(config: &Config, findings: &mut Findings) {
+    let Some(template) = &config.presence.publish else { return };
+    let mut known = vec!["client", "user", "id"];
+    known.extend(config.gateway.labels.keys().map(String::as_str));
+    if let Some(name) = template.names().find(|name| !known.contains(name)) {
+        findings.refuse("presence.publish", unknown_placeholder(name, &known));
+    } else if config.presence.retain && !template.uses("client") {
+        findings.refuse("presence.publish", "needs {client}: with retain, each client needs its own topic");
+    }
+}
+
+fn check_cycles(config: &Config, findings: &mut Findings) {
+    let mut reported = BTreeSet::new();
+    for cycle in cycles(config) {
+        if cycle.iter().any(|name| reported.contains(name)) {
+            continue;
+        }
+        let text = format!(
+            "\"{}\" comes back to this rule ({} -> {}): publish to another topic, or narrow topics",
+            config.rules[cycle[0]].output_topic(),
+            cycle.join(" -> "),
+            cycle[0],
+        );
+        findings.refuse(&key(cycle[0], "publish"), text);
+        reported.extend(cycle);
+    }
+}
+
+fn unknown_placeholder(name: &str, known: &[&str]) -> String {
+    format!("{{{name}}} is unknown here; known are {{{}}}", known.join("}, {"))
+}
+
+impl Check<'_> {
+    fn run(&mut self) {
+        self.check_kind();
+        self.check_fields();
+        if !self.config.collections.contains_key(&self.rule.collection) {
+            self.refuse_collection();
+            return;
+        }
+        let inputs = inputs(self.config, self.rule);
+        if inputs.is_empty() {
+            let text = format!("no route stores such topics in the collection {}", self.rule.collection);
+            self.refuse("topics", text);
+            return;
+        }
+        self.check_placeholders(&inputs);
+        if matches!(self.rule.kind(), RuleKind::Alarm | RuleKind::Summary) {
+            self.check_topics_differ(&inputs);
+        }
+        self.check_expected(&inputs);
+        self.check_kept(&inputs);
+    }
+
+    fn refuse(&mut self, name: &str, text: impl Into<String>) {
+        self.findings.refuse(&key(self.name, name), text);
+    }
+
+    /// Refuses keys of two kinds of rule, and keys that would have no effect.
+    fn check_kind(&mut self) {
+        let rule = self.rule;
+        let defaults = Rule::default();
+        let kinds = [
+            ("deadband", !rule.deadband.is_empty()),
+            ("every", rule.every.is_some()),
+            (if rule.raise.is_some() { "raise" } else { "silent" }, rule.kind() == RuleKind::Alarm),
+        ];
+        let mut set = kinds.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name);
+        if let Some((first, second)) = set.next().zip(set.next()) {
+            let advice = "write two rules; a rule can read the summaries that another one keeps";
+            self.refuse(second, format!("does not go with {first}: {advice}"));
+        }
+        for (name, is_set, needed, has_needed) in [
+            ("repeat", rule.repeat != defaults.repeat, "deadband", !rule.deadband.is_empty()),
+            ("zone", rule.zone.is_some(), "every", rule.every.is_some()),
+            ("wait", rule.wait != defaults.wait, "every", rule.every.is_some()),
+            ("keep", rule.keep.is_some(), "every", rule.every.is_some()),
+            ("clear", rule.clear.is_some(), "raise", rule.raise.is_some()),
+            ("for", rule.hold.is_some(), "raise", rule.raise.is_some()),
+            ("expect", !rule.expect.is_empty(), "silent", rule.silent.is_some()),
+        ] {
+            if is_set && !has_needed {
+                self.refuse(name, format!("has no effect without {needed}"));
+            }
+        }
+    }
+
+    fn check_fields(&mut self) {
+        let rule = self.rule;
+        for (name, count) in [("fields", rule.fields.len()), ("deadband", rule.deadband.len())] {
+            if count > FIELDS_MAX {
+                self.refuse(name, format!("has {count} fields; there may be {FIELDS_MAX}"));
+            }
+        }
+        for (name, formula) in &rule.fields {
+            let text = &formula.text;
+            let mistake = match (&formula.value, rule.every) {
+                (_, Some(_)) if [SUMMARY_TIME, SUMMARY_REVISION, SUMMARY_TAGS].contains(&name.as_str()) => {
+                    format!("every summary has a field {name} already: choose another name")
+                }
+                ((None, _), Some(_)) => format!("{name} = \"{text}\" is no aggregate such as \"avg(value)\""),
+                ((Some(_), Err(_)), None) => {
+                    format!("{name} = \"{text}\" is an aggregate, which needs every")
+                }
+                ((None, Err(error)), None) => {
+                    format!("{name} = \"{text}\" is no formula: {}", explain(error))
+                }
+                _ => continue,
+            };
+            self.refuse("fields", mistake);
+        }
+    }
+
+    fn refuse_collection(&mut self) {
+        let name = &self.rule.collection;
+        let known: Vec<&str> = self.config.collections.keys().map(String::as_str).collect();
+        let advice = nearest(name, &known).map_or_else(
+            || {
+                format!(
+                    "the collections are {}; for one that writes feed, add [collection.{name}]",
+                    known.join(", ")
+                )
+            },
+            |meant| format!("did you mean \"{meant}\"?"),
+        );
+        self.refuse("collection", format!("there is no collection {name}; {advice}"));
+    }
+
+    /// The tags that routes make from patterns and templates.
+    fn made_tags(&self) -> Vec<String> {
+        let of_route = |route: &Route| match (&route.topic_regex, route.tags.is_empty()) {
+            (_, false) => route.tags.keys().cloned().collect(),
+            (Some(_), true) => route.capture_names(),
+            (None, true) => Vec::new(),
+        };
+        routes_to(self.config, &self.rule.collection).flat_map(of_route).collect()
+    }
+
+    fn check_placeholders(&mut self, inputs: &[Topics]) {
+        if has_payload_tags(self.config, &self.rule.collection) {
+            return;
+        }
+        let made = self.made_tags();
+        let named = inputs.iter().flat_map(|input| &input.0).flat_map(|level| &level.names);
+        let own: BTreeSet<&String> = named.chain(&made).chain(self.config.gateway.labels.keys()).collect();
+        let known: Vec<&str> = PLACEHOLDERS.into_iter().chain(own.into_iter().map(String::as_str)).collect();
+        if let Some(name) = self.rule.output_topic().names().find(|name| !known.contains(name)) {
+            self.refuse("publish", unknown_placeholder(name, &known));
+        }
+    }
+
+    /// Refuses a topic on which the messages of two series would replace each other.
+    fn check_topics_differ(&mut self, inputs: &[Topics]) {
+        let template = self.rule.output_topic();
+        let has_any_tags = has_payload_tags(self.config, &self.rule.collection);
+        let made = self.made_tags();
+        let is_level =
+            |name: &str| inputs.iter().flat_map(|input| &input.0).any(|level| has_name(level, name));
+        let may_identify = |name: &str| {
+            let is_constant = ["name", "id"].contains(&name) || self.config.gateway.labels.contains_key(name);
+            let is_other_tag = made.iter().any(|tag| tag == name) || has_any_tags && !is_constant;
+            ["topic", "tags"].contains(&name) || is_other_tag && !is_level(name)
+        };
+        if template.names().any(may_identify) {
+            return;
+        }
+        let is_used = |level: &Level| template.names().any(|name| has_name(level, name));
+        let is_open = |level: &Level| ["+", "#"].contains(&level.text.as_str()) && !is_used(level);
+        // What the placeholders stand for in each set of topics: a literal, or any level.
+        let values = |input: &Topics| -> Vec<Option<String>> {
+            let value =
+                |name| input.0.iter().find(|level| has_name(level, name)).map(|level| level.text.clone());
+            template.names().map(value).collect()
+        };
+        let distinct: BTreeSet<_> = inputs.iter().map(values).collect();
+        if distinct.len() < inputs.len() || inputs.iter().any(|input| input.0.iter().any(is_open)) {
+            let filters: Vec<String> = inputs.iter().map(Topics::filter).collect();
+            let text = format!(
+                "\"{template}\" is the same for different topics of {}: add {{topic}}, or name each + in topics \
+                 and use it here",
+                filters.join(" and "),
+            );
+            self.refuse("publish", text);
+        }
+    }
+
+    fn check_expected(&mut self, inputs: &[Topics]) {
+        let filters: Vec<String> = inputs.iter().map(Topics::filter).collect();
+        let is_read = |topic: &String| filters.iter().any(|filter| matches_text(filter, topic));
+        if let Some(topic) = self.rule.expect.iter().find(|topic| !is_read(topic)) {
+            self.refuse(
+                "expect",
+                format!("\"{topic}\" can never be heard: the rule reads {}", filters.join(" and ")),
+            );
+        }
+    }
+
+    /// Refuses `keep` where a written route has taken the place of the rule's own.
+    fn check_kept(&mut self, inputs: &[Topics]) {
+        if self.rule.keep.is_none() || self.rule.every.is_none() {
+            return;
+        }
+        let name = self.name;
+        let template = self.rule.output_topic();
+        let is_stored = |input: &Topics| {
+            let output = outputs(name, &template, input);
+            let mut filters = routes_to(self.config, name).flat_map(|route| &route.filters);
+            filters.any(|filter| Topics::of(&filter.plain).intersection(&output).is_some())
+        };
+        if !inputs.iter().all(is_stored) {
+            let text =
+                format!("needs the name {name} for a route, but [ingest.{name}] is in use: rename the rule");
+            self.refuse("keep", text);
+        }
+    }
+}
+
+fn has_name(level: &Level, name: &str) -> bool {
+    level.names.iter().any(|known| known == name)
+}
+
+/// Doubts about rules that are valid.
+pub(crate) fn warnings(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    for (name, rule) in &config.rules {
+        let template = rule.output_topic();
+        let has_any_tags = has_payload_tags(config, &rule.collection);
+        let names_no_tag = template.names().all(|name| ["topic", "name", "id"].contains(&name));
+        let reads_summaries = config.rules.get(&rule.collection).is_some_and(|source| source.keep.is_some());
+        if rule.kind() == RuleKind::Alarm && has_any_tags && names_no_tag && !reads_summaries {
+            let text =
+                format!("\"{template}\" is the same for series that differ only by tags: add {{tags}}");
+            warn(&key(name, "publish"), text);
+        }
+        let tags: Vec<String> = routes_to(config, &rule.collection).flat_map(Route::capture_names).collect();
+        let levels = rule.topics.iter().flat_map(|filter| Topics::of(&filter.text).0);
+        let own: Vec<String> =
+            levels.flat_map(|level| level.names).filter(|name| !tags.contains(name)).collect();
+        for (condition_key, condition) in
+            [("where", &rule.condition), ("raise", &rule.raise), ("clear", &rule.clear)]
+        {
+            let field_refs = condition.iter().flat_map(|condition| condition.value.field_refs());
+            let found = field_refs.map(FieldRef::to_string).find(|field| own.contains(field));
+            if let Some(field) = found.filter(|_| !has_any_tags) {
+                let text = format!(
+                    "sees fields and tags, but +{field} names a level only for publish: name it in the route too"
+                );
+                warn(&key(name, condition_key), text);
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The forms of the values that only rules have: conditions, formulas and deadbands.
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::topic::TopicName;
+use gatewayd_series::condition::Expression;
+use gatewayd_series::{Aggregate, Condition, ConditionError, FieldRef};
+use toml::de::DeValue;
+
+use super::template::Template;
+use crate::form::{Description, Form, Text, all, inline, quoted};
+use crate::reader::Written;
+
+pub(super) const CONDITION: Text<Parsed<Condition>> = Text(
+    "a condition",
+    |text| {
+        let value =
+            Condition::parse(text).map_err(|error| format!("is no condition: {}", explain(&error)))?;
+        Ok(Parsed { text: text.to_owned(), value })
+    },
+    |condition| condition.text.clone(),
+);
+
+pub(super) const TOPIC: Text<Template> = Text("a topic", Template::parse, Template::to_string);
+
+/// A value with the text that it was read from. Two are equal when their texts are.
+#[derive(Clone, Debug)]
+pub struct Parsed<T> {
+    pub text: String,
+    pub value: T,
+}
+
+impl<T> PartialEq for Parsed<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl<T> Eq for Parsed<T> {}
+
+/// A field of a rule's output. A word such as `count` is both an aggregate and the name of a field, so the
+/// rule's kind decides which of the two it means.
+pub type Formula = Parsed<(Option<Aggregate>, Result<Expression, ConditionError>)>;
+
+/// The distance by which a field may move without being reported. It is finite and not negative.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Band(pub f64);
+
+impl Eq for Band {}
+
+/// A table of names and formulas.
+pub(super) struct Formulas;
+
+impl Form<BTreeMap<String, Formula>> for Formulas {
+    fn read(&self, written: &mut Written<'_>) -> Option<BTreeMap<String, Formula>> {
+        if !written.value().is_table() {
+            return written.wrong_type("a table such as { celsius = \"raw * 0.1 - 40\" }");
+        }
+        all(written.members().map(|(name, value)| {
+            let text = written.member(name.get_ref(), value).text("a formula in quotes")?.to_owned();
+            let value = (Aggregate::parse(&text, None), Expression::parse(&text));
+            Some((name.get_ref().to_string(), Parsed { text, value }))
+        }))
+    }
+
+    fn show(&self, formulas: &BTreeMap<String, Formula>) -> Option<String> {
+        Some(inline(formulas.iter().map(|(name, formula)| (name.as_str(), quoted(&formula.text)))))
+    }
+
+    fn describe(&self) -> Description {
+        Description::of("a table of formulas")
+    }
+}
+
+/// A table of fields and their deadbands.
+pub(super) struct Bands;
+
+impl Form<BTreeMap<String, Band>> for Bands {
+    fn read(&self, written: &mut Written<'_>) -> Option<BTreeMap<String, Band>> {
+        if !written.value().is_table() {
+            return written.wrong_type("a table such as { value = 0.2 }");
+        }
+        all(written.members().map(|(name, value)| {
+            let name = name.get_ref();
+            let mut member = written.member(name, value);
+            let band = read_band(&mut member)?;
+            if FieldRef::parse(name).is_none() {
+                return member.bad_value("stands after a name that is no field, such as value or pos.lat");
+            }
+            Some((name.to_string(), band))
+        }))
+    }
+
+    fn show(&self, bands: &BTreeMap<String, Band>) -> Option<String> {
+        Some(inline(bands.iter().map(|(name, band)| (name.as_str(), format!("{:?}", band.0)))))
+    }
+
+    fn describe(&self) -> Description {
+        Description::of("a table of numbers")
+    }
+}
+
+fn read_band(written: &mut Written<'_>) -> Option<Band> {
+    let digits = match written.value() {
+        DeValue::Integer(number) if number.radix() == 10 => number.as_str(),
+        DeValue::Float(number) => number.as_str(),
+        DeValue::Table(_) => {
+            return written.wrong_type("a number; a path needs quotes, as in \"pos.lat\" = 1");
+        }
+        _ => return written.wrong_type("a number without quotes, in the field's own unit"),
+    };
+    let number = digits.parse().ok().filter(|number: &f64| number.is_finite() && *number >= 0.0);
+    number.map(Band).or_else(|| written.bad_value("is out of range: 0 or more"))
+}
+
+pub(super) fn parse_topic(text: &str) -> Result<String, String> {
+    TopicName::parse(text).map_err(|error| format!("is no topic: {error}"))?;
+    Ok(text.to_owned())
+}
+
+/// A syntax error as the end of a sentence.
+pub(super) fn explain(error: &ConditionError) -> String {
+    format!("at character {}, {}", error.at + 1, error.what)
+}

@@ -1,0 +1,132 @@
+//! `[rule.NAME]` and `[presence]`: what the gateway publishes by itself, from readings and from the coming and
+//! going of clients.
+
+mod checks;
+mod cycles;
+mod forms;
+mod template;
+mod topics;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gatewayd_base::units::{DAY, MINUTE, SECOND};
+use gatewayd_ingest::route::{Filter, Zone};
+use gatewayd_series::Condition;
+
+pub(super) use checks::{add_summary_collections, check, warnings};
+pub use forms::{Band, Formula, Parsed};
+use forms::{Bands, CONDITION, Formulas, TOPIC};
+pub use template::Template;
+pub use topics::has_payload_tags;
+
+use super::form::{Flag, List, NAME, OrEmpty, TEXT, Text, Time};
+use super::ingest::{BUILT_IN_ROUTE, FILTER, ZONE};
+use super::table::table;
+
+/// The members that every summary may have beside its fields: the start of its window, the number of its
+/// revision, and the tags of its series.
+pub const SUMMARY_TIME: &str = "time";
+pub const SUMMARY_REVISION: &str = "revision";
+pub const SUMMARY_TAGS: &str = "_tags";
+
+const TIMER: Time = Time(SECOND, DAY.saturating_mul(366));
+
+table! {
+    /// `[rule.NAME]`.
+    pub struct Rule {
+        /// The collection that the rule reads.
+        collection: String = BUILT_IN_ROUTE.to_owned(), NAME;
+        /// Topic filters. A named `+` can be used in `publish`: `"sensors/+room/temp"`.
+        topics: Vec<Filter> = Filter::parse("#").into_iter().collect(), List(FILTER);
+        /// A condition as for `--where`. Other readings do not exist for the rule.
+        condition as "where": Option<Parsed<Condition>> = None, OrEmpty(CONDITION, "none");
+        /// The fields of the output: `{ celsius = "raw * 0.1 - 40" }`, or with `every`
+        /// `{ peak = "max(value)" }`. If empty, the whole reading, or a summary of every number.
+        fields: BTreeMap<String, Formula> = BTreeMap::new(), Formulas;
+        /// The topic of the output. It expands `{topic}`, `{name}`, `{id}`, `{tags}`, named levels, tags and
+        /// labels. By default it is `{name}/{topic}`, and for an alarm `alarms/{name}/{topic}`.
+        publish: Option<Template> = None, OrEmpty(TOPIC, "none");
+        /// Passes a reading when one of these fields has moved by more than its number: `{ value = 0.2 }`.
+        deadband: BTreeMap<String, Band> = BTreeMap::new(), Bands;
+        /// With `deadband`, the first reading after this long passes anyway.
+        repeat: Option<Duration> = Some(15 * MINUTE), OrEmpty(TIMER, "never");
+        /// Publishes a summary for each window of this length.
+        every: Option<Duration> = None, OrEmpty(Time(SECOND, 31 * DAY), "none");
+        /// The time zone whose calendar the windows follow: `"Europe/Berlin"`.
+        zone: Option<Zone> = None, OrEmpty(ZONE, "UTC");
+        /// How long after its end a window is summarised.
+        wait: Duration = 10 * SECOND, Time(Duration::ZERO, DAY);
+        /// Stores the summaries for this long, in a collection with the rule's name.
+        keep: Option<Duration> = None, OrEmpty(Time(MINUTE, 36_525 * DAY), "none");
+        /// The condition that raises an alarm.
+        raise: Option<Parsed<Condition>> = None, OrEmpty(CONDITION, "none");
+        /// The condition that clears it. Without it, a false `raise` does.
+        clear: Option<Parsed<Condition>> = None, OrEmpty(CONDITION, "none");
+        /// How long `raise` must hold.
+        hold as "for": Option<Duration> = None, OrEmpty(Time(Duration::ZERO, TIMER.1), "none");
+        /// Raises an alarm after this long without a usable reading.
+        silent: Option<Duration> = None, OrEmpty(TIMER, "none");
+        /// Topics that count as silent even if they were never heard.
+        expect: Vec<String> = Vec::new(), List(Text("a topic", forms::parse_topic, String::clone));
+    }
+}
+
+table! {
+    /// `[presence]`.
+    pub struct Presence {
+        /// The topic, such as `"presence/{client}"`. It also expands `{user}`, `{id}` and labels.
+        publish: Option<Template> = None, OrEmpty(TOPIC, "none");
+        /// The clients that are reported, by identifier. `*` stands for any text.
+        clients: Vec<String> = vec!["*".to_owned()], List(TEXT);
+        /// Retains each client's last message.
+        retain: bool = false, Flag;
+    }
+}
+
+/// What a rule does, which follows from the keys that it has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RuleKind {
+    /// Passes on every reading that meets its condition.
+    Filter,
+    Deadband,
+    Summary,
+    Alarm,
+}
+
+impl RuleKind {
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Filter => "filter",
+            Self::Deadband => "deadband",
+            Self::Summary => "summary",
+            Self::Alarm => "alarm",
+        }
+    }
+}
+
+impl Rule {
+    #[must_use]
+    pub fn kind(&self) -> RuleKind {
+        if self.raise.is_some() || self.silent.is_some() {
+            RuleKind::Alarm
+        } else if self.every.is_some() {
+            RuleKind::Summary
+        } else if self.deadband.is_empty() {
+            RuleKind::Filter
+        } else {
+            RuleKind::Deadband
+        }
+    }
+
+    /// The topic of the output: `publish`, or the default of the rule's kind.
+    #[must_use]
+    pub fn output_topic(&self) -> Template {
+        let default = match self.kind() {
+            RuleKind::Alarm => "alarms/{name}/{topic}",
+            RuleKind::Filter | RuleKind::Deadband | RuleKind::Summary => "{name}/{topic}",
+        };
+        self.publish.clone().unwrap_or_else(|| Template::parse(default).expect("the default is valid"))
+    }
+}

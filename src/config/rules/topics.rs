@@ -1,0 +1,133 @@
+//! The topics that a rule can read and write, as far as the configuration tells.
+
+use gatewayd_ingest::route::{Filter, PayloadFormat, Route};
+
+use super::{Rule, Template};
+use crate::Config;
+
+/// One level of a filter, with the names under which its value is known.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Level {
+    /// A literal, `+` or `#`.
+    pub text: String,
+    pub names: Vec<String>,
+}
+
+/// A set of topics, as the levels of a filter.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Topics(pub Vec<Level>);
+
+impl Topics {
+    /// The topics of a filter, which may have named levels.
+    pub fn of(filter: &str) -> Self {
+        let level = |text: &str| match text.strip_prefix('+').filter(|name| !name.is_empty()) {
+            Some(name) => Level { text: "+".to_owned(), names: vec![name.to_owned()] },
+            None => Level { text: text.to_owned(), names: Vec::new() },
+        };
+        Self(filter.split('/').map(level).collect())
+    }
+
+    /// The topics that are in both sets; `None` when there is none.
+    pub fn intersection(&self, other: &Self) -> Option<Self> {
+        let mut levels = Vec::new();
+        loop {
+            let rests = [self, other].map(|topics| topics.0.get(levels.len()..).unwrap_or_default());
+            match rests {
+                [[], []] => return Some(Self(levels)),
+                [[any], rest] | [rest, [any]] if any.text == "#" => {
+                    levels.extend_from_slice(rest);
+                    return Some(Self(levels));
+                }
+                [[one, ..], [other, ..]]
+                    if one.text == other.text || one.text == "+" || other.text == "+" =>
+                {
+                    let text = if one.text == "+" { &other.text } else { &one.text };
+                    levels.push(Level { text: text.clone(), names: [&one.names[..], &other.names].concat() });
+                }
+                _ => return None,
+            }
+        }
+    }
+
+    /// The plain MQTT filter.
+    pub fn filter(&self) -> String {
+        self.0.iter().map(|level| level.text.as_str()).collect::<Vec<_>>().join("/")
+    }
+}
+
+pub(super) fn routes_to<'c>(config: &'c Config, collection: &'c str) -> impl Iterator<Item = &'c Route> {
+    config.routes.iter().filter(move |route| route.collection == collection)
+}
+
+/// Whether payloads give the readings of a collection tags, so that one topic may have many series.
+#[must_use]
+pub fn has_payload_tags(config: &Config, collection: &str) -> bool {
+    let takes_tags = |route: &Route| {
+        route.tags_from.is_some()
+            || matches!(route.format, PayloadFormat::LineProtocol | PayloadFormat::SparkplugB)
+    };
+    routes_to(config, collection).next().is_none() || routes_to(config, collection).any(takes_tags)
+}
+
+/// The topics of the readings that a rule gets.
+pub(super) fn inputs(config: &Config, rule: &Rule) -> Vec<Topics> {
+    let stored = |route: &Route, filter: &Filter| {
+        // The names of a route's levels are tags only while it defines none of its own.
+        Topics::of(if route.tags.is_empty() { &filter.text } else { &filter.plain })
+    };
+    let routed = routes_to(config, &rule.collection)
+        .flat_map(|route| route.filters.iter().map(move |filter| stored(route, filter)));
+    let among = |stored: Vec<Topics>| {
+        let wanted = rule.topics.iter().map(|filter| Topics::of(&filter.text));
+        let shared = wanted.flat_map(|wanted| stored.iter().filter_map(move |one| wanted.intersection(one)));
+        let mut shared: Vec<Topics> = shared.collect();
+        shared.sort_by_key(Topics::filter);
+        shared.dedup_by_key(|topics| topics.filter());
+        shared
+    };
+    let inputs = among(routed.collect());
+    // Any collection takes writes to InfluxDB's API.
+    let written = Topics::of(&format!("influx/{}/+_measurement", rule.collection));
+    if inputs.is_empty() { among(vec![written]) } else { inputs }
+}
+
+/// The topics that the rule `name` publishes for readings on `input`.
+pub(super) fn outputs(name: &str, template: &Template, input: &Topics) -> Topics {
+    let pattern = template.expand(|placeholder, topic| match placeholder {
+        "name" => topic.push_str(name),
+        "topic" => topic.push_str(&input.filter()),
+        _ => topic.push('+'),
+    });
+    let mut levels = Vec::new();
+    for level in pattern.split('/') {
+        let text = ["#", "+"].into_iter().find(|wildcard| level.contains(wildcard)).unwrap_or(level);
+        levels.push(Level { text: text.to_owned(), names: Vec::new() });
+        if text == "#" {
+            break;
+        }
+    }
+    Topics(levels)
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::topic::matches_text;
+
+    use super::*;
+
+    #[test]
+    fn an_intersection_matches_what_both_filters_match() {
+        let filters = ["#", "a", "+", "a/#", "+/b", "a/+", "b/+/#", "+/+/a", "a/b/#"];
+        let topics = ["a", "b", "a/a", "a/b", "b/b", "a/b/a", "b/a/a", "b/b/b/b"];
+        for one in filters {
+            for other in filters {
+                let shared = Topics::of(one).intersection(&Topics::of(other)).map(|topics| topics.filter());
+                for topic in topics {
+                    let is_shared = shared.as_ref().is_some_and(|shared| matches_text(shared, topic));
+                    let expected = matches_text(one, topic) && matches_text(other, topic);
+                    assert_eq!(is_shared, expected, "{one} {other} {topic}");
+                }
+            }
+        }
+    }
+}
