@@ -99,14 +99,24 @@ pub fn default_state_path(is_root: bool, variable: &dyn Fn(&str) -> Option<OsStr
 pub(super) struct SourceFile {
     pub path: PathBuf,
     pub text: String,
+    /// The offset at which each line begins. Every key is located, and counting lines for each would be
+    /// quadratic.
+    line_starts: Vec<usize>,
 }
 
 impl SourceFile {
+    pub fn new(path: &Path, text: &str) -> Self {
+        let after_line_ends = text.match_indices('\n').map(|(offset, _)| offset + 1);
+        let line_starts = std::iter::once(0).chain(after_line_ends).collect();
+        Self { path: path.to_owned(), text: text.to_owned(), line_starts }
+    }
+
     /// The line and column of the byte at `offset`.
     pub fn location(&self, offset: usize) -> Location {
-        let before = self.text.get(..offset).unwrap_or(&self.text);
-        let line = before.matches('\n').count() + 1;
-        let column = before.rsplit('\n').next().unwrap_or("").chars().count() + 1;
+        let line = self.line_starts.partition_point(|start| *start <= offset);
+        let line_start = self.line_starts[line - 1];
+        let before = self.text.get(line_start..offset).or_else(|| self.text.get(line_start..));
+        let column = before.unwrap_or_default().chars().count() + 1;
         Location { file: self.path.clone(), line, column }
     }
 
@@ -157,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_location_counts_characters_from_one() {
-        let file = SourceFile { path: PathBuf::from("f"), text: "a\nüx = 1\n".to_owned() };
+        let file = SourceFile::new(Path::new("f"), "a\nüx = 1\n");
         let location = |offset| (file.location(offset).line, file.location(offset).column);
         assert_eq!(location(0), (1, 1));
         assert_eq!(location(2), (2, 1));

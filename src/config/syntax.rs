@@ -18,7 +18,7 @@ const ERRORS_MAX: usize = 20;
 pub(super) fn decode(path: &Path, bytes: &[u8], findings: &mut Findings) -> Option<SourceFile> {
     let bytes = normalize(bytes);
     let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let file = SourceFile { path: path.to_owned(), text: valid.to_owned() };
+    let file = SourceFile::new(path, valid);
     if valid.len() == bytes.len() {
         return Some(file);
     }

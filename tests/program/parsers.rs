@@ -3,16 +3,21 @@
 //! The times are CPU times of the test's thread, so other processes do not count.
 
 use std::hint::black_box;
+use std::io;
+use std::path::{Path as FilePath, PathBuf};
 use std::time::Duration;
 
 use gatewayd::auth::{Acl, Identity, Users};
+use gatewayd::cli::{Io, MosquittoImport, import_mosquitto};
+use gatewayd::config::{Config, ConfigSource};
+use gatewayd::gateway::mosquitto_db;
 use gatewayd::http::query_string::pairs;
 use gatewayd::ingest::route::{Filter, Path, PayloadFormat, Route};
 use gatewayd::ingest::{Collector, Taken};
 use gatewayd::series::{Condition, Query, QueryError, Snapshot, Source};
 use gatewayd::time::Now;
 use gatewayd::topic::TopicFilter;
-use gatewayd::{influx, stream};
+use gatewayd::{influx, stream, websocket};
 use gatewayd_codec::amqp10::Sections;
 use gatewayd_codec::amqp091::FieldTable;
 use gatewayd_codec::mqtt::{self, ProtocolVersion};
@@ -100,6 +105,27 @@ const CASES: &[Case] = &[
         100,
     ),
     ("password file", |input| drop(black_box(Users::parse(input))), |n| numbered("u#:$7$\n", n).into(), 100),
+    ("configuration: unknown keys", config, |n| join("[limits]\n", &numbered("k# = 1\n", n), 1, ""), 1000),
+    ("configuration: wrong values", config, |n| numbered("[queue.q#]\nbytes_max = 'x'\n", n).into(), 100),
+    ("configuration: queues", config, |n| numbered("[queue.q#]\nbytes_max = '1MiB'\n", n).into(), 100),
+    ("configuration: a list", config, |n| join("[ingest.r]\ntopics = [", &numbered("'t#',", n), 1, "]"), 200),
+    ("configuration: syntax errors", config, |n| join("", "= [\"\n", n, ""), 200),
+    ("mosquitto.conf: unknown lines", mosquitto_conf, |n| numbered("option# 1\n", n).into(), 200),
+    (
+        "mosquitto.conf: a bridge",
+        mosquitto_conf,
+        |n| join("connection c\naddress h\n", &numbered("topic t# out\n", n), 1, ""),
+        100,
+    ),
+    ("mosquitto.db: retained messages", mosquitto_database, retained_in_mosquitto, 200),
+    ("WebSocket: empty frames", frames, |n| [&b"\x02\x80mask"[..], &b"\0\x80mask".repeat(n)].concat(), 1000),
+    ("WebSocket: pings", frames, |n| b"\x89\x81maskp".repeat(n), 1000),
+    (
+        "WebSocket: protocols of an upgrade",
+        |input| drop(black_box(websocket::answer(input, &websocket::Rules::default()))),
+        |n| join("GET / HTTP/1.1\r\nSec-WebSocket-Protocol: ", "a,", n, "\r\n\r\n"),
+        300,
+    ),
 ];
 
 #[test]
@@ -188,6 +214,47 @@ fn publish_with_properties(repeats: usize) -> Vec<u8> {
 
 fn publish(input: &[u8]) {
     assert!(mqtt::decode(input, Some(ProtocolVersion::V5), 1 << 20).is_ok());
+}
+
+/// A file system with one file, named `input`.
+struct OneFile<'a>(&'a [u8]);
+
+impl ConfigSource for OneFile<'_> {
+    fn read(&self, path: &FilePath) -> io::Result<Vec<u8>> {
+        if path.ends_with("input") { Ok(self.0.to_vec()) } else { Err(io::ErrorKind::NotFound.into()) }
+    }
+
+    fn list(&self, _: &FilePath) -> io::Result<Vec<PathBuf>> {
+        Err(io::ErrorKind::NotFound.into())
+    }
+}
+
+fn config(input: &[u8]) {
+    drop(black_box(Config::load(Some("input".as_ref()), &OneFile(input))));
+}
+
+fn mosquitto_conf(input: &[u8]) {
+    let (out, err) = (&mut io::sink(), &mut io::sink());
+    let mut terminal = Io { out, err, input: &mut io::empty(), ask: None, files: &OneFile(input) };
+    import_mosquitto(&MosquittoImport { source: "input".into(), output: None }, &mut terminal).unwrap();
+}
+
+/// A persistence file with so many messages, each of which is retained.
+fn retained_in_mosquitto(repeats: usize) -> Vec<u8> {
+    let chunks = (0..repeats as u64).map(u64::to_le_bytes).flat_map(|number| {
+        let lengths = b"\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0";
+        let message = [&b"\0\0\0\x02\0\0\0\x22"[..], &number, &[0; 8], lengths, b"\x01\x01tm"].concat();
+        [&message[..], b"\0\0\0\x04\0\0\0\x08", &number].concat()
+    });
+    b"\0\xb5\0mosquitto db\0\0\0\0\0\0\0\x06".iter().copied().chain(chunks).collect()
+}
+
+fn mosquitto_database(input: &[u8]) {
+    assert!(!mosquitto_db::read(&input.to_vec().into(), Now::default()).unwrap().is_empty());
+}
+
+fn frames(input: &[u8]) {
+    websocket::Frames::default().receive(&mut input.to_vec(), &mut Vec::new(), &mut |_| {}).unwrap();
 }
 
 fn condition(input: &[u8]) {
