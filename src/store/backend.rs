@@ -213,6 +213,10 @@ impl File for FolderFile {
         }
     }
 
+    fn release_cache(&self) {
+        self.drop_cache().ok();
+    }
+
     fn try_lock(&self) -> io::Result<bool> {
         match self.0.try_lock() {
             Ok(()) => Ok(true),

@@ -107,6 +107,9 @@ pub trait File: Send + Sync + fmt::Debug {
     /// Reads the file once from front to back into the cache. A hint, nothing depends on it.
     fn read_ahead(&self);
 
+    /// Gives back the cached pages, which will not be read soon. A hint, nothing depends on it.
+    fn release_cache(&self) {}
+
     /// Takes an exclusive lock on the file, for tools that know nothing of the folder's lock. False when
     /// another process holds it.
     ///

@@ -149,8 +149,16 @@ impl Journal {
     }
 
     /// Starts the next lap: everything is applied.
-    pub(super) const fn restart(&mut self) {
+    pub(super) fn restart(&mut self) {
         self.position = FIRST_PAGE;
+        self.release_cache();
+    }
+
+    /// Gives back the cached pages before a lap begins. Linux caches what was read or written in one go as one
+    /// large folio. A record of one page in such a folio costs more to sync, and is charged to the process as
+    /// a write of the whole folio.
+    pub(super) fn release_cache(&self) {
+        self.file.file().release_cache();
     }
 
     /// Continues after the record whose last page is before `position`.

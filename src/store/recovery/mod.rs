@@ -462,6 +462,7 @@ impl Opening<'_> {
             files.journal.write_slot(slot)?;
         }
         files.journal.trim()?;
+        files.journal.release_cache();
         self.recovery.boot = boot;
         self.recovery.clean =
             known.slot.clean && known.slots == Slots::Sure && self.recovery.damage.is_empty();

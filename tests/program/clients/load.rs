@@ -8,8 +8,10 @@ use gateway_bench::idle::{self, IdlePlan};
 use gateway_bench::link::Link;
 use gateway_bench::load::{self, Amount, LoadPlan, Topology};
 use gateway_bench::packet::ConnectOptions;
+use gateway_bench::process::written_bytes;
 
 use crate::daemon::Daemon;
+use crate::support::mqtt::{Client, leave_session};
 
 #[test]
 fn every_shape_of_load_arrives_whole() {
@@ -102,4 +104,20 @@ fn the_newest_connection_of_a_client_identifier_wins() {
     let open = first.receive(&mut scratch, |packet, _| panic!("{packet:?} on the old connection"));
     assert!(!open.unwrap_or(false), "the old connection is closed");
     assert_eq!(second.subscribe("still/mine", 2).unwrap(), 2);
+}
+
+/// On a kernel with large folios, a page in the wrong kind of cache is charged as 256 KiB.
+#[test]
+fn the_kernel_charges_a_lone_message_about_one_page() {
+    const MESSAGES: u64 = 50;
+    let mut daemon = Daemon::started("pages", "");
+    leave_session(&daemon, "away", "a");
+    for life in ["new", "recovered"] {
+        let mut sensor = Client::new(&daemon);
+        let before = written_bytes(daemon.pid()).unwrap();
+        (0..MESSAGES).for_each(|_| sensor.publish("a", "1"));
+        let each = (written_bytes(daemon.pid()).unwrap() - before) / MESSAGES;
+        assert!(each <= 8 * 4096, "{each} bytes for each message in a {life} journal");
+        daemon.kill_and_restart();
+    }
 }
