@@ -98,6 +98,7 @@ pub use terms::policy::Policy;
 pub use terms::queue::{
     CollectionPlan, Flushable, Overflow, QueueBounds, QueueIndex, QueueKind, TopologyRefused,
 };
+pub use terms::stream::{StreamFacts, StreamLimits, StreamNews, StreamRun};
 pub use terms::subscription::{
     EXPIRY_NEVER, Replay, SEVERAL_IDENTIFIERS, SessionRefused, SessionTerms, SubscribeOptions, WillNumber,
 };
@@ -251,6 +252,7 @@ impl Broker {
         while let Some(step) = self.agenda.pending_qos2_steps.pop_front_if(|step| step.batch <= kept) {
             self.with_queue(now, step.queue, |queue, context| queue.step_kept(context, step.tag));
         }
+        self.show_kept_messages(now);
         self.route_dead_letters(now);
     }
 

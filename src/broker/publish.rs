@@ -48,6 +48,8 @@ pub(super) struct RouteOutcome {
     refused_by: Option<QueueIndex>,
     unkept: bool,
     elision: Elision,
+    /// A stream has taken it.
+    is_appended: bool,
 }
 
 impl Broker {
@@ -66,9 +68,16 @@ impl Broker {
             retained_batch = self.retain(now, &held);
             kept = Some(self.counters.retained_refused == refused);
         }
-        let RouteOutcome { queues, refused, refused_by, unkept, elision } =
+        let RouteOutcome { queues, refused, refused_by, unkept, elision, is_appended } =
             self.route(now, &held, &envelope, &[]);
-        let gate = self.gate(now, &held, elision, retained_batch, envelope.waiter);
+        let is_promised = held.message.assurance != Assurance::AtMostOnce || envelope.waiter.is_some();
+        let gate = if is_appended && is_promised {
+            // A stream confirms only what is on flash, and no consumer can spare it that.
+            self.ledger.demand_commit();
+            Gate::Batch(self.ledger.open_batch())
+        } else {
+            self.gate(now, &held, elision, retained_batch, envelope.waiter)
+        };
         if queues == 0 {
             self.counters.unrouted += 1;
             if let Some(address) = traced {
@@ -90,6 +99,7 @@ impl Broker {
         let mut elision = Elision::NoDurableTaker;
         let mut refused = false;
         let mut refused_by = None;
+        let mut is_appended = false;
         let matches = self.match_queues(&held.message, envelope);
         let mut queues = matches.len();
         self.counters.searched += queues as u64;
@@ -116,6 +126,7 @@ impl Broker {
             match offered {
                 Some(Offered::Taken) => {}
                 Some(Offered::TakenDurably { likely }) => elision = elision.with(likely),
+                Some(Offered::Appended) => is_appended = true,
                 Some(Offered::Refused) => {
                     refused = true;
                     refused_by = Some(by.queue);
@@ -131,8 +142,8 @@ impl Broker {
             && (held.message.assurance != Assurance::ExactlyOnce
                 || dropped >= queues && !held.message.retain);
         // Deleting a retained value has taken effect, and it makes room.
-        let unkept = crowded_out && held.is_settled() && !held.message.retain;
-        RouteOutcome { queues, refused: refused || crowded_out, refused_by, unkept, elision }
+        let unkept = crowded_out && held.is_settled() && !held.message.retain && !is_appended;
+        RouteOutcome { queues, refused: refused || crowded_out, refused_by, unkept, elision, is_appended }
     }
 
     /// The queues that a message reaches from an exchange, each once with the best of its matching options.
@@ -194,9 +205,7 @@ impl Broker {
     /// Offers a transient message to one named queue, without routing it or counting a publish. False when it
     /// is not taken.
     pub fn enqueue(&mut self, now: Now, index: QueueIndex, message: Message) -> bool {
-        let held = Held::new(message, &self.memory);
-        let offered = self.in_named(now, |named| named.offer_named(index, &held));
-        offered.is_some_and(|offered| offered != Offered::Refused)
+        self.enqueue_held(now, index, &self.hold(message))
     }
 
     /// The queues that would get a message of this address from the exchange that joins all protocols.

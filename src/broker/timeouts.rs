@@ -87,6 +87,9 @@ impl Broker {
         let (queues, mut context) = self.queue_context(now);
         let Some(queue) = queues.live_mut(index) else { return };
         queue.timer_at = NEVER;
+        if queue.log().is_some() {
+            return queue.retain(&mut context);
+        }
         match queue.named().map(|named| (named.unused_until(), named.delays)) {
             None if is_injected(Mutation::KeepExpired) => return,
             None => {

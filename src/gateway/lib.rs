@@ -187,7 +187,7 @@ impl Gateway {
             congested: Vec::new(),
             awaiting_rows: Vec::new(),
             awaiting_store: BTreeSet::new(),
-            streams: Streams::default(),
+            streams: Streams::new(protocols::streams::FORMS),
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
             load: Load::new(now.mono),
@@ -341,6 +341,7 @@ impl Gateway {
         self.drain(now);
         self.resume_held_back(now);
         self.take_turn(now);
+        self.serve_streams(now);
     }
 
     /// The gateway stops: every connection ends, and what it leaves is in the next batch.
@@ -401,6 +402,7 @@ impl Gateway {
             self.turns.deadline(),
             self.system_topics_deadline(),
             self.readings_deadline(),
+            self.streams.deadline(&self.broker),
             self.logins.next(),
             self.uplinks.poll_timeout(),
         ]

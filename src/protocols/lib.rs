@@ -1,7 +1,7 @@
 //! The server's side of each protocol, as machines without I/O that turn packets into calls of the broker.
 //!
 //! `mqtt`, `amqp091` and `amqp10` never use each other. `endpoint` holds what all of them share, `amqp` what
-//! both versions of AMQP share, and `stream` reads a collection from an offset for AMQP consumers.
+//! both versions of AMQP share, and `stream` reads a collection or a declared stream from an offset.
 
 pub mod amqp;
 pub mod amqp091;

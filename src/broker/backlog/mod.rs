@@ -6,6 +6,7 @@ pub(crate) mod gauges;
 mod plan;
 mod pressure;
 mod read_back;
+mod stream_reads;
 
 use super::context::QueueContext;
 use super::queue::table::Queues;

@@ -39,6 +39,8 @@ struct Candidate {
     held: Rc<Held>,
     takers: Vec<(Taker, QueueIndex)>,
     arrival_offset_us: Option<i128>,
+    /// Its offset, if it belongs to a stream.
+    offset: Option<u64>,
 }
 
 /// The rows of one chunk agree in these: their takers, their priority and their class of time to live.
@@ -74,7 +76,8 @@ impl BacklogContext<'_> {
             let takers = candidate.takers.iter().map(|(taker, _)| *taker).collect();
             let message = &candidate.held.message;
             let lasting = lasting(message.time_to_live_ms.filter(|_| self.has_session_taker(&candidate)));
-            let group = Group { takers, priority: message.priority, lasting };
+            let priority = if candidate.offset.is_some() { 0 } else { message.priority };
+            let group = Group { takers, priority, lasting };
             groups.entry(group).or_default().push((candidate, bytes));
         }
         let many = self.context.backlog.chunks.len() > CHUNKS_MANY;
@@ -84,9 +87,9 @@ impl BacklogContext<'_> {
             while rest.peek().is_some() && moving.len() < CHUNKS_PER_CHANGE_MAX {
                 let mut rows = Vec::new();
                 let mut filled = 0;
-                while let Some((candidate, bytes)) =
-                    rest.next_if(|(_, bytes)| filled == 0 || filled + bytes <= CHUNK_BYTES as u64)
-                {
+                while let Some((candidate, bytes)) = rest.next_if(|(next, bytes)| {
+                    rows.last().is_none_or(|last| follows(next, last) && filled + bytes <= CHUNK_BYTES as u64)
+                }) {
                     filled += bytes;
                     rows.push(candidate);
                 }
@@ -107,6 +110,14 @@ impl BacklogContext<'_> {
             .iter()
             .any(|(_, index)| self.queues.get(*index).is_some_and(|queue| queue.named().is_none()))
     }
+}
+
+/// Whether a row may stand behind another in a chunk. A stream's chunk has consecutive offsets, and times of
+/// one kind, so that its summary tells its age.
+fn follows(next: &Candidate, last: &Candidate) -> bool {
+    let is_trusted = |row: &Candidate| row.held.message.received_trusted;
+    last.offset
+        .is_none_or(|offset| next.offset == offset.checked_add(1) && is_trusted(next) == is_trusted(last))
 }
 
 fn moving_of(
@@ -130,6 +141,7 @@ fn moving_of(
         last_received_at: last.held.message.received_at,
         trusted: first.held.message.received_trusted,
         time_to_live_ms: rows.iter().filter_map(|row| row.held.message.time_to_live_ms).min(),
+        first_offset: first.offset,
         known_since: now,
         arrival_offset_us: rows.iter().filter_map(|row| row.arrival_offset_us).max(),
         takers: RefCell::new(takers.to_vec()),
@@ -170,6 +182,7 @@ fn gather(
                 held: Rc::clone(&entry.held),
                 takers: Vec::new(),
                 arrival_offset_us: None,
+                offset: queue.log().map(|_| entry.offset()),
             });
             candidate.takers.push((taker, index));
             if entry.expires_at != NEVER {

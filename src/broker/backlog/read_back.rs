@@ -11,7 +11,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_store::chunk::{ChunkRead, ChunkRows};
 
 use super::BacklogContext;
-use crate::context::chunks::{BacklogRequest, PendingRead};
+use crate::context::chunks::{BacklogRequest, PendingRead, ReadPurpose};
 use crate::ledger::held::{Held, TAKER_SHARED};
 use crate::ledger::rows;
 use crate::ledger::rows::RowKind;
@@ -26,7 +26,7 @@ use crate::terms::queue::QueueIndex;
 const READ_BYTES: usize = 64 * 1024;
 const READ_BYTES_SHORT: usize = 8 * 1024;
 /// Pause after a read that failed.
-const READ_RETRY: Duration = Duration::from_secs(1);
+pub(super) const READ_RETRY: Duration = Duration::from_secs(1);
 
 impl BacklogContext<'_> {
     /// Asks the store for the rows of the next queue in line.
@@ -63,7 +63,8 @@ impl BacklogContext<'_> {
                 (false, true) => READ_BYTES_SHORT,
                 (false, false) => READ_BYTES,
             };
-            self.context.backlog.reading = Some(PendingRead { index, id, level, number, from, sifts });
+            let purpose = if sifts { ReadPurpose::Sift } else { ReadPurpose::Deliver };
+            self.context.backlog.reading = Some(PendingRead { index, id, level, number, from, purpose });
             self.context.backlog.requests.push_back(BacklogRequest::Read(ChunkRead {
                 number,
                 from,
@@ -71,11 +72,16 @@ impl BacklogContext<'_> {
             }));
             return;
         }
+        self.request_stream_rows();
     }
 
     /// Ends the read that is under way. Answers its rows if their queue still wants them.
     pub fn end_read(&mut self, read: Option<ChunkRows>) -> Option<(PendingRead, ChunkRows)> {
         let reading = self.context.backlog.reading.take()?;
+        if let ReadPurpose::Stream(offset) = reading.purpose {
+            self.take_stream_rows(reading, offset, read);
+            return None;
+        }
         let queue = self.queues.get_mut(reading.index).filter(|queue| queue.id == reading.id)?;
         let region = queue.cold.as_ref()?.regions.get(&reading.level)?;
         // Rows that were unloaded meanwhile may stand before those that were read.

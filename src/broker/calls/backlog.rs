@@ -4,7 +4,7 @@ use gatewayd_base::time::Now;
 use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
 
 use crate::Broker;
-use crate::context::chunks::BacklogRequest;
+use crate::context::chunks::{BacklogRequest, ReadPurpose};
 use crate::terms::queue::QueueIndex;
 
 impl Broker {
@@ -13,7 +13,7 @@ impl Broker {
         if self.backlog.quota == 0 {
             return None;
         }
-        if !self.backlog.wanted.is_empty() {
+        if self.backlog.has_reads_due() {
             self.backlog_context(now).request_rows();
         }
         self.backlog.requests.pop_front()
@@ -27,7 +27,7 @@ impl Broker {
     /// Takes the rows that the store has read; `None` when they cannot be read now.
     pub fn backlog_read(&mut self, now: Now, read: Option<ChunkRows>) {
         let Some((reading, rows)) = self.backlog_context(now).end_read(read) else { return };
-        if reading.sifts {
+        if reading.purpose == ReadPurpose::Sift {
             self.in_sessions(now, |sessions| sessions.sift(reading.index, reading.number, rows));
         } else {
             self.in_backlog(now, |backlog| {
@@ -39,7 +39,8 @@ impl Broker {
     /// True when the queue's next message is on flash only. Its rows are requested, and the caller asks again
     /// later.
     pub fn awaits_rows(&mut self, index: QueueIndex) -> bool {
-        let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.awaits_rows()) else {
+        let queue = self.queues.get_mut(index).filter(|queue| queue.awaits_rows() && queue.log().is_none());
+        let Some(queue) = queue else {
             return false;
         };
         queue.need_rows(&mut self.backlog, self.policy.is_memory_short(self.memory.get()));

@@ -37,7 +37,7 @@ impl Broker {
     /// A consumer joins; its messages follow as events.
     ///
     /// # Errors
-    /// When the queue is missing, or exclusive use by this or another consumer rules it out.
+    /// When the queue is missing or a stream, or exclusive use by this or another consumer rules it out.
     pub fn consume(
         &mut self,
         now: Now,
@@ -74,7 +74,8 @@ impl Broker {
         subscriber: Subscriber,
         reader: Option<Reader>,
     ) -> Result<(), ConsumeRefused> {
-        let named = self.queues.named_mut(index).ok_or(ConsumeRefused::Missing)?;
+        let named = self.queues.named_mut(index).filter(|named| named.log.is_none());
+        let named = named.ok_or(ConsumeRefused::Missing)?;
         let taken = named.consumers.iter().any(|consumer| consumer.subscriber.exclusive);
         if taken || subscriber.exclusive && !named.consumers.is_empty() {
             return Err(ConsumeRefused::Exclusive);
@@ -165,7 +166,7 @@ impl Broker {
         index: QueueIndex,
         fetch: impl FnOnce(&mut Queue, &mut QueueContext<'_>) -> Option<Got>,
     ) -> Option<Got> {
-        self.queues.named(index)?;
+        self.queues.named(index).filter(|named| named.log.is_none())?;
         self.with_queue(now, index, |queue, context| queue.expire_heads(context));
         self.route_dead_letters(now);
         if self.awaits_rows(index) {

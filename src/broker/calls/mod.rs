@@ -8,4 +8,5 @@ mod consumers;
 mod insight;
 mod sessions;
 mod spools;
+mod streams;
 mod topology;

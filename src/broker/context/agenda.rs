@@ -10,6 +10,7 @@ use super::deferrals::Deferred;
 use crate::terms::access::PassedOver;
 use crate::terms::client::Client;
 use crate::terms::queue::{QueueIndex, QueueKind};
+use crate::terms::stream::StreamNews;
 
 /// The work that queues have left for later.
 #[derive(Debug, Default)]
@@ -39,6 +40,9 @@ pub(crate) struct Agenda {
     pub has_full_collection: bool,
     /// The last message that a reader passed over, until it is reported.
     pub passed_over: Option<PassedOver>,
+    /// The declared streams whose newest messages are on their way to flash.
+    pub growing_streams: BTreeSet<QueueIndex>,
+    pub stream_news: VecDeque<StreamNews>,
 }
 
 impl Agenda {

@@ -43,9 +43,19 @@ pub(crate) struct PendingRead {
     pub number: ChunkNumber,
     /// Where the rows begin.
     pub from: RowKey,
+    pub purpose: ReadPurpose,
+}
+
+/// What becomes of the rows that are read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum ReadPurpose {
+    /// They return to their queue.
+    Deliver,
     /// The chunk is only *sifted*: searched for messages that have expired or go to another member of a
     /// share. The rest stays on flash.
-    pub sifts: bool,
+    Sift,
+    /// A reader of a stream gets copies, from this offset on.
+    Stream(u64),
 }
 
 /// The chunks of the backlog as the broker knows them, and the schedule of changes and reads.
@@ -71,6 +81,8 @@ pub(crate) struct Backlog {
     pub reading: Option<PendingRead>,
     /// Queues that wait for rows.
     pub wanted: VecDeque<(QueueIndex, QueueId)>,
+    /// The stream whose reader waits for rows, and the reader's offset.
+    pub stream_wanted: Option<(QueueIndex, QueueId, u64)>,
     /// Chunks without takers, each with the batch that must be on flash before it is removed.
     dead: BTreeMap<ChunkNumber, BatchNumber>,
     /// Chunks whose summary names a queue that is done with it, with the batch that says so.
@@ -178,6 +190,11 @@ impl Backlog {
         self.bytes += chunk.charge;
         self.last = self.last.max(chunk.number);
         self.chunks.insert(chunk.number, chunk);
+    }
+
+    /// True when a queue or the reader of a stream waits for rows.
+    pub fn has_reads_due(&self) -> bool {
+        !self.wanted.is_empty() || self.stream_wanted.is_some()
     }
 
     /// True while rows can leave the window.

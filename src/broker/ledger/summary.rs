@@ -27,6 +27,8 @@ pub(crate) struct Chunk {
     pub trusted: bool,
     /// The shortest time to live among its messages.
     pub time_to_live_ms: Option<u64>,
+    /// For a chunk of a declared stream, the offset of its first message. The others follow without a gap.
+    pub first_offset: Option<u64>,
     /// When its rows moved, or the time of the start that found it.
     pub known_since: Now,
     /// Added to a row's wall time, the latest monotonic time at which it came. Known only to the run that
@@ -37,27 +39,32 @@ pub(crate) struct Chunk {
 }
 
 // Summary: version (byte), priority (byte), trusted (byte); messages, bytes, first and last key, first and
-// last time (integers); shortest time to live (optional integer); then the takers as a taker set.
+// last time (integers); shortest time to live (optional integer); in version 2 the first offset (integer);
+// then the takers as a taker set.
 
 const SUMMARY_VERSION: u8 = 1;
+const STREAM_SUMMARY_VERSION: u8 = 2;
 
 impl Chunk {
     pub fn summary(&self) -> Vec<u8> {
-        let mut out = vec![SUMMARY_VERSION, self.priority, u8::from(self.trusted)];
+        let version = if self.first_offset.is_some() { STREAM_SUMMARY_VERSION } else { SUMMARY_VERSION };
+        let mut out = vec![version, self.priority, u8::from(self.trusted)];
         let (first, last) = (self.first_received_at.0, self.last_received_at.0);
         for value in [u64::from(self.messages), self.bytes, self.first.0, self.last.0, first, last] {
             put_integer(&mut out, value);
         }
         put_optional(&mut out, self.time_to_live_ms);
+        if let Some(offset) = self.first_offset {
+            put_integer(&mut out, offset);
+        }
         put_taker_set(&mut out, &self.takers.borrow());
         out
     }
 
     pub fn read(now: Now, number: ChunkNumber, charge: u64, summary: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(summary);
-        if reader.byte()? != SUMMARY_VERSION {
-            return None;
-        }
+        let version =
+            reader.byte().filter(|version| [SUMMARY_VERSION, STREAM_SUMMARY_VERSION].contains(version))?;
         Some(Self {
             number,
             charge,
@@ -70,6 +77,7 @@ impl Chunk {
             first_received_at: Wall(reader.integer()?),
             last_received_at: Wall(reader.integer()?),
             time_to_live_ms: read_optional(&mut reader)?,
+            first_offset: if version == STREAM_SUMMARY_VERSION { Some(reader.integer()?) } else { None },
             known_since: now,
             arrival_offset_us: None,
             takers: RefCell::new(read_taker_set(reader.remaining())?),

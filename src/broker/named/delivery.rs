@@ -39,6 +39,9 @@ impl Queue {
             context.trace(TraceStep::Dropped, &self.name, held, "address_too_long");
             return None;
         }
+        if self.log().is_some() {
+            return self.append(context, held);
+        }
         // A copy has the assurance that the publisher asked for, but named queues promise at most
         // at-least-once.
         let mut entry = Entry::new(Rc::clone(held), held.message.assurance.min(Assurance::AtLeastOnce));
@@ -83,7 +86,7 @@ impl Queue {
         }
     }
 
-    fn would_overflow(&self, charge: u64) -> bool {
+    pub fn would_overflow(&self, charge: u64) -> bool {
         self.messages >= self.bounds.messages_max
             || self.bytes + charge > self.bounds.bytes_max
             || self.named().is_some_and(|named| named.would_overflow(self.ready_len() as u64, charge))
@@ -155,6 +158,7 @@ impl Queue {
         if self.cold.is_some() {
             self.want_rows(context.backlog, context.is_memory_short());
         }
+        self.report_drained(context);
     }
 
     /// Delivers an entry that was ready to the consumer at this position.
@@ -268,6 +272,10 @@ impl Queue {
                 context.counters.settled += 1;
                 context.trace(TraceStep::Acknowledged, &self.name, &entry.held, "");
                 self.settle(context, &entry);
+            }
+            // As in RabbitMQ, a stream sends no message twice: it stays there, for a reader to ask again.
+            Settlement::Requeue | Settlement::Return if self.reads_declared_stream() => {
+                context.counters.discarded += 1;
             }
             Settlement::Requeue | Settlement::Return => {
                 context.trace(TraceStep::Returned, &self.name, &entry.held, "given back");

@@ -17,6 +17,7 @@ use crate::routing::exchange::{Binding, BindingArguments, ExchangeIndex, Target}
 use crate::terms::client::Client;
 use crate::terms::policy::Policy;
 use crate::terms::queue::{Overflow, QueueBounds, QueueIndex, TopologyRefused, UNBOUNDED};
+use crate::terms::stream::StreamNews;
 
 impl NamedContext<'_> {
     pub fn create_queue(
@@ -25,13 +26,18 @@ impl NamedContext<'_> {
         options: QueueOptions,
         client: impl Into<Client>,
     ) -> Result<(QueueIndex, Gate), TopologyRefused> {
+        let mut named = Named::new(options, self.context.now.mono);
+        named.owner = named.options.exclusive.then(|| client.into());
+        self.create_named(name, named)
+    }
+
+    /// Creates a named queue of any type, if the limits allow it.
+    pub fn create_named(&mut self, name: &str, named: Named) -> Result<(QueueIndex, Gate), TopologyRefused> {
         if self.queues.named.len() >= self.context.policy.queues_max {
             return Err(TopologyRefused::TooMany);
         }
-        self.room_to_declare(&options.arguments, queue_bytes(name, &options))?;
-        let durable = options.durable && !options.exclusive;
-        let mut named = Named::new(options, self.context.now.mono);
-        named.owner = named.options.exclusive.then(|| client.into());
+        self.room_to_declare(&named.options.arguments, queue_bytes(name, &named.options))?;
+        let durable = named.options.durable && !named.options.exclusive;
         let id = self.context.ledger.queue_id();
         let index = self.insert_named(id, name, named, durable);
         self.queues.act(index, &mut self.context, Queue::set_front_timer);
@@ -127,12 +133,25 @@ impl NamedContext<'_> {
                 consumer: consumer.subscriber.handle,
             });
         }
+        self.end_reading(index, named);
         if named.delays.is_none() {
             self.allowance.refund(queue_bytes(&queue.name, &named.options));
         }
         self.unbind_deleted_queue(index);
         self.context.counters.discarded += queue.held_copies() as u64;
         queue.end(&mut self.context, Urgency::Now).map_or(Gate::Open, Gate::Batch)
+    }
+
+    /// Ends the readers of a stream that has ended, or takes a reader that has ended off its stream.
+    fn end_reading(&mut self, index: QueueIndex, ended: &Named) {
+        for reader in ended.log.iter().flat_map(|log| &log.readers) {
+            self.end_queue(*reader);
+        }
+        let Some(refill) = &ended.refill else { return };
+        self.context.agenda.stream_news.push_back(StreamNews::ReaderEnded(index));
+        if let Some(log) = refill.stream.and_then(|stream| self.queues.get_mut(stream)?.log_mut()) {
+            log.readers.remove(&index);
+        }
     }
 
     pub fn purge_queue(&mut self, index: QueueIndex) -> (usize, Gate) {
@@ -151,6 +170,8 @@ impl NamedContext<'_> {
             }
         }
         let cold = queue.purge_cold(context);
+        queue.write_floor(context);
+        queue.report_drained(context);
         if cold > 0 {
             count += usize::try_from(cold).unwrap_or(usize::MAX);
             self.context.counters.discarded += cold;
@@ -179,6 +200,11 @@ impl NamedContext<'_> {
 
 /// The bounds of a named queue: its own choice of overflow comes first.
 pub(crate) fn named_bounds(policy: &Policy, name: &str, named: Option<&Named>) -> QueueBounds {
+    if named.is_some_and(|named| named.log.is_some()) {
+        // The defaults are for queues that are emptied. A stream has only the bounds that name it.
+        let bounds = policy.bounds_naming(name).unwrap_or(UNBOUNDED);
+        return QueueBounds { overflow: Overflow::DropOldest, ..bounds };
+    }
     // A spool bounds the sum of its queues.
     let mut bounds = if name.starts_with(SPOOL_PREFIX) { UNBOUNDED } else { policy.named_bounds_of(name) };
     if let Some(overflow) = named.and_then(|named| named.settings().overflow) {

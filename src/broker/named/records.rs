@@ -9,10 +9,12 @@ use crate::queue::named::{DeadLetter, Named, QueueOptions, QueueSettings, ReadyO
 use crate::routing::exchange::{
     BindingArguments, Exchange, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch,
 };
+use crate::terms::stream::StreamLimits;
 
 const AUTO_DELETE: u8 = 1;
 const INTERNAL: u8 = 2;
 const DELAYED: u8 = 4;
+const STREAM: u8 = 8;
 
 /// The record of a named queue. Only durable queues that belong to no connection have one.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -23,12 +25,15 @@ pub(crate) struct QueueRecord {
     pub delays: Option<u64>,
     /// Messages that came back, and how often: a delivery limit counts on over a restart.
     pub returned: Vec<(RowKey, u16)>,
+    /// For a declared stream: its limits, and the lowest offset that its next message may get.
+    pub stream: Option<(StreamLimits, u64)>,
 }
 
 impl QueueRecord {
-    /// Appends the record: name, flags (bit 0 auto-delete), number of the exchange that it delays for plus 1
-    /// or 0, arguments, settings. Behind that, if messages came back: their count, then key and number of
-    /// returns of each.
+    /// Appends the record: name, flags (bit 0 auto-delete, bit 3 stream), number of the exchange that it
+    /// delays for plus 1 or 0, arguments, settings. For a stream follow its most bytes and its greatest age in
+    /// milliseconds (optional), and its lowest next offset. Behind that, if messages came back: their count,
+    /// then key and number of returns of each.
     pub fn put(
         out: &mut Vec<u8>,
         name: &str,
@@ -37,10 +42,16 @@ impl QueueRecord {
         returned: &[(RowKey, u16)],
     ) {
         put_bytes(out, name.as_bytes());
-        out.push(if named.options.auto_delete { AUTO_DELETE } else { 0 });
+        let auto_delete = if named.options.auto_delete { AUTO_DELETE } else { 0 };
+        out.push(auto_delete | if named.log.is_some() { STREAM } else { 0 });
         put_optional(out, delays);
         put_bytes(out, &named.options.arguments);
         put_settings(out, named.settings());
+        if let Some(log) = &named.log {
+            put_optional(out, log.limits.bytes_max);
+            put_optional(out, log.limits.age_max_ms);
+            put_integer(out, log.floor);
+        }
         if !returned.is_empty() {
             put_integer(out, returned.len() as u64);
             for (key, returns) in returned {
@@ -59,6 +70,12 @@ impl QueueRecord {
         let settings = read_settings(&mut reader)?;
         let auto_delete = flags & AUTO_DELETE != 0;
         let options = QueueOptions { durable: true, exclusive: false, auto_delete, settings, arguments };
+        let mut stream = None;
+        if flags & STREAM != 0 {
+            let bytes_max = read_optional(&mut reader)?;
+            let age_max_ms = read_optional(&mut reader)?;
+            stream = Some((StreamLimits { bytes_max, age_max_ms }, reader.integer()?));
+        }
         let mut returned = Vec::new();
         if !reader.is_empty() {
             for _ in 0..reader.integer()? {
@@ -66,7 +83,7 @@ impl QueueRecord {
                 returned.push((key, u16::try_from(reader.integer()?).ok()?));
             }
         }
-        reader.is_empty().then_some(Self { name, options, delays, returned })
+        reader.is_empty().then_some(Self { name, options, delays, returned, stream })
     }
 }
 
@@ -281,7 +298,8 @@ mod tests {
         let named = Named::new(options.clone(), Mono(0));
         let mut out = Vec::new();
         QueueRecord::put(&mut out, "q", &named, Some(4), &[]);
-        let record = QueueRecord { name: "q".into(), options, delays: Some(4), returned: Vec::new() };
+        let record =
+            QueueRecord { name: "q".into(), options, delays: Some(4), returned: Vec::new(), stream: None };
         assert_eq!(QueueRecord::read(&out), Some(record.clone()));
         for cut in 0..out.len() {
             assert_eq!(QueueRecord::read(&out[..cut]), None);

@@ -16,7 +16,7 @@ use crate::terms::counters::LossReason;
 impl Queue {
     /// Puts the queue in line for rows, if it runs low and they are needed. `short`: memory is short.
     pub fn want_rows(&mut self, backlog: &mut Backlog, short: bool) {
-        if self.cold.as_ref().is_none_or(|cold| cold.queued) {
+        if self.cold.as_ref().is_none_or(|cold| cold.queued) || self.log().is_some() {
             return;
         }
         let takes = self.named().map_or_else(

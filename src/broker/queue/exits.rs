@@ -78,6 +78,10 @@ impl Queue {
     pub fn count_lost(&mut self, context: &mut QueueContext<'_>, reason: LossReason, run: LostRun) {
         self.dropped += run.messages;
         context.count_lost(&self.name, self.kind(), reason, run);
+        // Retention removes the oldest messages of a stream. Any other loss may take its newest.
+        if self.messages == 0 || !matches!(reason, LossReason::Expired | LossReason::QueueBound) {
+            self.write_floor(context);
+        }
     }
 
     /// Sends an entry that has left the queue to the dead-letter exchange. Without one, the message is
@@ -270,6 +274,9 @@ impl Queue {
     /// changes.
     pub fn set_front_timer(&mut self, context: &mut QueueContext<'_>) {
         if let Some(named) = self.named() {
+            if named.log.is_some() {
+                return self.set_retention_timer(context);
+            }
             let front =
                 named.next_expiry(&self.ready).unwrap_or(NEVER).min(self.cold_expiry().unwrap_or(NEVER));
             let at = front.min(named.unused_until());
@@ -287,7 +294,7 @@ impl Queue {
         }
     }
 
-    fn set_timer(&mut self, at: Mono, agenda: &mut Agenda) {
+    pub(super) fn set_timer(&mut self, at: Mono, agenda: &mut Agenda) {
         if at < self.timer_at {
             agenda.timers.remove(&(self.timer_at, self.index));
             self.timer_at = at;

@@ -11,9 +11,11 @@ pub(crate) mod entry;
 pub(crate) mod exits;
 pub(crate) mod lazy_box;
 pub(crate) mod named;
+mod retention;
 pub(crate) mod session;
 pub(crate) mod settlements;
 pub(crate) mod spool;
+pub(crate) mod stream;
 pub(crate) mod table;
 
 use std::cell::Cell;
@@ -101,6 +103,8 @@ pub(crate) enum Offered {
     TakenDurably {
         likely: bool,
     },
+    /// A stream has put a copy of its own into the open batch.
+    Appended,
 }
 
 /// The publish that last matched a queue, so that overlapping filters deliver once.

@@ -14,6 +14,7 @@ use gatewayd_base::time::Mono;
 
 use super::entry::{Entry, expiry};
 use super::spool::Spool;
+use super::stream::{Log, Refill};
 use crate::ledger::held::Held;
 use crate::mutation::{Mutation, is_injected};
 use crate::routing::exchange::ExchangeIndex;
@@ -141,6 +142,10 @@ pub(crate) struct Named {
     pub delays: Option<ExchangeIndex>,
     /// Set for the head of a spool.
     pub(crate) spool: Option<Box<Spool>>,
+    /// Set for a declared stream.
+    pub log: Option<Box<Log>>,
+    /// Set for the queue of a stream's reader.
+    pub refill: Option<Box<Refill>>,
     pub consumers: Vec<Consumer>,
     /// Position of the consumer that is asked first for the next message.
     round_robin_at: usize,
@@ -164,6 +169,8 @@ impl Named {
             owner: None,
             delays: None,
             spool: None,
+            log: None,
+            refill: None,
             consumers: Vec::new(),
             round_robin_at: 0,
             last_serial: 0,
@@ -370,6 +377,10 @@ impl Named {
     pub fn lasts_ms(&self, message: &Message) -> Option<u64> {
         if self.delays.is_some() {
             return message.annotations.as_ref()?.delay_ms;
+        }
+        if self.log.is_some() || self.refill.is_some() {
+            // Only its retention removes a message from a stream.
+            return None;
         }
         match (self.settings().time_to_live_ms, message.time_to_live_ms) {
             (Some(a), Some(b)) => Some(a.min(b)),

@@ -1,5 +1,6 @@
 //! The table of all queues, found by position, by name and by the identifier that they have on flash.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use gatewayd_base::hash_map;
@@ -7,11 +8,13 @@ use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::invariant::Sure;
 
+use super::entry::ENTRY_BYTES;
 use super::named::{Named, QueueFacts};
 use super::session::Session;
 use super::{Queue, Role};
 use crate::context::QueueContext;
 use crate::ledger::gate::Gate;
+use crate::ledger::held::HELD_BYTES;
 use crate::terms::policy::Policy;
 use crate::terms::queue::{Overflow, QueueIndex};
 
@@ -33,6 +36,8 @@ pub(crate) struct Queues {
     pub named: Map<Box<str>, QueueIndex>,
     pub collections: BTreeMap<Box<str>, QueueIndex>,
     pub durable: BTreeMap<QueueId, QueueIndex>,
+    /// Stream readers hold at most this many bytes. They are summed up only when this passes their share.
+    readers_bytes_bound: Cell<u64>,
 }
 
 impl Queues {
@@ -44,6 +49,7 @@ impl Queues {
             named: hash_map::map(seed ^ 3),
             collections: BTreeMap::new(),
             durable: BTreeMap::new(),
+            readers_bytes_bound: Cell::new(0),
         }
     }
 
@@ -120,7 +126,7 @@ impl Queues {
             options: &named.options,
             owner: named.owner,
             ready: queue.ready_len(),
-            consumers: named.consumers.len(),
+            consumers: named.log.as_ref().map_or(named.consumers.len(), |log| log.readers.len()),
         })
     }
 
@@ -194,7 +200,7 @@ impl Queues {
         let rejects = |queue: &&Queue| queue.bounds.overflow == Overflow::Reject;
         let Some(queue) = self.get(index).filter(rejects) else { return false };
         if is_stream_reader(queue) {
-            return self.stream_readers_are_crowded(queue, charge, policy, memory_bytes);
+            return self.stream_readers_are_crowded(queue, charge, policy);
         }
         let flash_half = if queue.durable { policy.flash_quota_bytes / 2 } else { u64::MAX };
         let memory_half = policy.memory_max / 2;
@@ -211,19 +217,19 @@ impl Queues {
         bytes > flash_half || memory > memory_half
     }
 
-    fn stream_readers_are_crowded(
-        &self,
-        reader: &Queue,
-        charge: u64,
-        policy: &Policy,
-        memory_bytes: u64,
-    ) -> bool {
+    fn stream_readers_are_crowded(&self, reader: &Queue, charge: u64, policy: &Policy) -> bool {
         let share = policy.memory_max / STREAMS_SHARE;
         let holds_little = reader.memory_bytes() < share / STREAM_LITTLE;
         let limit = if holds_little { 2 * share } else { share };
-        let held =
-            || self.iter().filter(|queue| is_stream_reader(queue)).map(Queue::memory_bytes).sum::<u64>();
-        memory_bytes + charge > limit && held() + charge > limit
+        let added = charge + HELD_BYTES + ENTRY_BYTES;
+        let mut held = self.readers_bytes_bound.get();
+        if held + added > limit {
+            held = self.iter().filter(|queue| is_stream_reader(queue)).map(Queue::memory_bytes).sum();
+        }
+        // A message that is larger than the share passes while the readers hold nothing.
+        let is_crowded = held > 0 && held + added > limit;
+        self.readers_bytes_bound.set(if is_crowded { held } else { held + added });
+        is_crowded
     }
 }
 

@@ -429,6 +429,7 @@ mod tests {
             last_received_at: Wall(0),
             trusted: true,
             time_to_live_ms: None,
+            first_offset: None,
             known_since: now,
             arrival_offset_us: None,
             takers: RefCell::new(vec![Taker { queue: QueueId(7), flags: 1 }]),

@@ -30,6 +30,7 @@ use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord};
 use super::queue::entry::{Entry, expiry, remaining};
 use super::queue::named::Named;
 use super::queue::session::{Releasing, Session};
+use super::queue::stream::Log;
 use super::queue::{DURABLE, Queue, Role};
 use super::session::publisher_window::window_bytes;
 use super::session::records::{SessionRecord, read_will};
@@ -172,7 +173,9 @@ impl Recovered {
         summary.unreadable += self.cold.recover(&mut broker, now);
         self.recover_windows(&mut broker, now, last);
         broker.merge_recovered_rows();
+        let was_damaged = self.cold.window_damaged || self.cold.backlog_damaged;
         for index in broker.queues.durable.values().copied().collect::<Vec<_>>() {
+            broker.with_queue(now, index, |queue, context| queue.resume_log(context, was_damaged));
             if is_injected(Mutation::RecoverBeyondBounds) {
                 continue;
             }
@@ -516,6 +519,7 @@ fn recover_named(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -> 
     };
     let mut named = Named::new(record.options, now.mono);
     named.delays = delays;
+    named.log = record.stream.map(|(limits, floor)| Box::new(Log::new(limits, floor)));
     named.returned = record.returned.into_iter().collect();
     let index = broker.named_context(now).recover_queue(id, &record.name, named)?;
     broker.with_queue(now, index, Queue::set_front_timer);

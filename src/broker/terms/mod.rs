@@ -7,4 +7,5 @@ pub(crate) mod client;
 pub(crate) mod counters;
 pub(crate) mod policy;
 pub(crate) mod queue;
+pub(crate) mod stream;
 pub(crate) mod subscription;

@@ -41,13 +41,17 @@ impl Policy {
     }
 
     pub(crate) fn bounds_of(&self, name: &str) -> QueueBounds {
-        let named = self.named_bounds.iter().find(|(pattern, _)| glob::matches(pattern, name));
-        named.map_or(self.session_bounds, |(_, bounds)| *bounds)
+        self.bounds_naming(name).unwrap_or(self.session_bounds)
     }
 
     pub(crate) fn named_bounds_of(&self, name: &str) -> QueueBounds {
+        self.bounds_naming(name).unwrap_or(self.queue_bounds)
+    }
+
+    /// The bounds of the first pattern that matches a name.
+    pub(crate) fn bounds_naming(&self, name: &str) -> Option<QueueBounds> {
         let named = self.named_bounds.iter().find(|(pattern, _)| glob::matches(pattern, name));
-        named.map_or(self.queue_bounds, |(_, bounds)| *bounds)
+        named.map(|(_, bounds)| *bounds)
     }
 
     pub(crate) fn elision_window_us(&self) -> u64 {

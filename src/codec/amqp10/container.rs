@@ -93,6 +93,12 @@ impl<'a> Container<'a> {
         Properties::from_list(self.section(descriptor::PROPERTIES).0).unwrap_or_default()
     }
 
+    /// The field of the properties at this position, or null.
+    #[must_use]
+    pub fn property(&self, position: usize) -> Value<'a> {
+        self.section(descriptor::PROPERTIES).0.items().nth(position).unwrap_or_default()
+    }
+
     /// The application properties: a map, or null.
     #[must_use]
     pub fn application_properties(&self) -> Value<'a> {

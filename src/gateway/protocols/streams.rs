@@ -1,20 +1,36 @@
-//! Stream readers in the gateway: pages on their way from the driver, and a reading as a message.
+//! Stream readers in the gateway: pages on their way from the driver, and the messages that they get.
 
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::message::{self, Assurance, Message};
 use gatewayd_base::time::{Now, Wall};
+use gatewayd_codec::amqp10::container::Container;
 use gatewayd_codec::amqp10::{Encoded, Value};
-use gatewayd_protocols::stream::{FILTER_VALUE, PageRequest, ReaderId};
+use gatewayd_protocols::amqp10::is_selected;
+use gatewayd_protocols::stream::{FILTER_VALUE, MessageForms, PageRequest, ReaderId};
 use gatewayd_series::{StreamPage, StreamReading};
 
-use super::containers::Draft;
+use super::containers::{Draft, amqp10_container, annotated};
 use super::interop::{READER, TIMESTAMP_HEADER};
 use crate::Gateway;
+
+/// The annotation, or header, that tells a reader the offset of a message.
+const OFFSET: &str = "x-stream-offset";
+/// The annotation that tells a reader that messages before this one are gone.
+const GAP: &str = "x-opt-stream-gap";
+
+pub(crate) const FORMS: MessageForms = MessageForms {
+    of_reading: message_of,
+    with_offset,
+    is_selected: |filter, message, now| {
+        let stored = amqp10_container(message);
+        is_selected(filter, message, &Container::read(&stored).unwrap_or_default(), now)
+    },
+};
 
 impl Gateway {
     /// The pages to fetch; `None` cancels a reader's request. To be asked in every round.
     pub fn stream_requests(&mut self) -> Vec<(ReaderId, Option<PageRequest>)> {
-        if self.streams.is_empty() { Vec::new() } else { self.streams.requests(&self.broker) }
+        self.streams.requests(&self.broker)
     }
 
     /// Takes the page for a reader; `None` when it cannot be read now.
@@ -23,6 +39,28 @@ impl Gateway {
         self.drain(now);
         self.resume_links(now);
     }
+
+    /// The readers and records of streams that were looked at since the start.
+    #[must_use]
+    pub const fn stream_work(&self) -> u64 {
+        self.streams.work()
+    }
+
+    /// Fills the queues of readers for one step, if that is due.
+    pub(crate) fn serve_streams(&mut self, now: Now) {
+        if self.streams.deadline(&self.broker).is_some_and(|at| at <= now.mono) {
+            self.streams.step(&mut self.broker, now);
+            self.drain(now);
+            self.resume_links(now);
+        }
+    }
+}
+
+/// A message of a declared stream as its readers get it.
+fn with_offset(message: &Message, offset: u64, follows_gap: bool) -> Message {
+    let gap = follows_gap.then_some((GAP, Value::Boolean(true)));
+    let annotations = Encoded::fields([(OFFSET, Value::Long(offset.cast_signed()))].into_iter().chain(gap));
+    Message { properties: annotated(message, annotations.as_bytes()).into(), ..message.clone() }
 }
 
 /// The tag for a publisher's filter value, which is a short text.
@@ -42,10 +80,10 @@ fn message_of(reading: StreamReading, follows_gap: bool) -> Message {
     let mut draft = Draft::default();
     draft.properties.subject = Value::string(&reading.origin.topic);
     draft.properties.creation_time = Value::Timestamp(reading.time);
-    draft.add("x-stream-offset", Encoded::of(&Value::Long(reading.offset.cast_signed())));
+    draft.add(OFFSET, Encoded::of(&Value::Long(reading.offset.cast_signed())));
     draft.add(TIMESTAMP_HEADER, Encoded::of(&Value::Long(reading.time)));
     if follows_gap {
-        draft.add("x-opt-stream-gap", Encoded::of(&true));
+        draft.add(GAP, Encoded::of(&true));
     }
     for (name, value) in &reading.origin.tags {
         draft.add(name, Encoded::of(&Value::string(value)));

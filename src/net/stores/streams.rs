@@ -9,17 +9,19 @@ use tokio::task::{AbortHandle, spawn_local};
 use crate::net::core::Core;
 use crate::stream::{PageRequest, ReaderId};
 
-/// The tasks that fetch pages for stream readers: the latest one of each reader.
+/// The tasks that wait for new readings: the latest one for each tail that readers share.
 #[derive(Debug, Default)]
 pub(in crate::net) struct PageTasks(RefCell<BTreeMap<ReaderId, AbortHandle>>);
 
 impl PageTasks {
-    /// Starts a task for each new request of a reader, and ends the tasks of readers that are gone.
+    /// Starts a task for each new request of a reader, and ends the tasks that nobody waits for.
     pub fn serve(&self, core: &Rc<Core>) {
         for (reader, request) in core.gateway_mut().stream_requests() {
             let mut tasks = self.0.borrow_mut();
             if let Some(request) = request {
-                tasks.insert(reader, spawn_local(fetch(Rc::clone(core), reader, request)).abort_handle());
+                let waits = request.waits;
+                let task = spawn_local(fetch(Rc::clone(core), reader, request));
+                tasks.extend(waits.then(|| (reader, task.abort_handle())));
             } else if let Some(task) = tasks.remove(&reader) {
                 task.abort();
             }

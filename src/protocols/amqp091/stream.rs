@@ -61,7 +61,7 @@ impl Channel {
         };
         let start = start(consume.arguments.find("x-stream-offset"), context.now)
             .ok_or_else(|| invalid("x-stream-offset", START_FORMS))?;
-        let mut selector = Selector::default();
+        let mut selector = Selector::for_stream(context.broker, name);
         let filtered = match consume.arguments.find("x-stream-filter") {
             Some(FieldValue::Array(values)) => selector.any_of(values.iter().map(FieldValue::as_text)),
             Some(value) => selector.any_of(std::iter::once(value.as_text())),

@@ -22,7 +22,7 @@ use super::publisher::{Destination, Publisher};
 use super::transport::Transport;
 use crate::amqp::rights::{may_bind, may_use};
 use crate::amqp::{Context, GENERATED, REPLY_TO};
-use crate::stream;
+use crate::stream::{self, Selector};
 
 const NAME_BYTES_MAX: usize = 1024;
 
@@ -229,7 +229,8 @@ impl Attachment<'_, '_> {
         let context = &mut *self.context;
         may_use(peer, context, Resource::Queue, Right::Read, name)?;
         let Filters { start, selector, in_force } =
-            Filters::read(source.filter, context.now).map_err(|why| invalid(&why))?;
+            Filters::read(source.filter, Selector::for_stream(context.broker, name), context.now)
+                .map_err(|why| invalid(&why))?;
         let opened = context.streams.open_reader(context.broker, context.now, peer.id, name, start, selector);
         let queue =
             opened.map_err(|refused| Fault::new(condition::RESOURCE_LIMIT_EXCEEDED, refused.to_string()))?;

@@ -1,9 +1,20 @@
-//! The filter set of a source that is a stream: where to begin, and which readings to send.
+//! The filter set of a source that is a stream: where to begin, and which messages to send.
 
-use gatewayd_base::time::Now;
+use std::fmt::Write;
+
+use gatewayd_base::message::Message;
+use gatewayd_base::time::{Now, Wall};
+use gatewayd_series::condition::Field;
 
 use super::codec::{Encoded, Value, descriptor};
-use crate::stream::{Operand, START_FORMS, Selector, StreamStart, parse_start};
+use super::container::Container;
+use crate::stream::{
+    DEFAULT_PRIORITY, FILTER_VALUE, MessageFilter, MessagePart, Operand, START_FORMS, Selector, StreamStart,
+    parse_start,
+};
+
+/// Integers up to this size are exact as floating-point numbers.
+const EXACT_INTEGER_MAX: u128 = 1 << 53;
 
 #[derive(Debug)]
 pub(super) struct Filters {
@@ -16,9 +27,8 @@ pub(super) struct Filters {
 
 impl Filters {
     /// A known filter that is malformed is an error.
-    pub fn read(set: Value<'_>, now: Now) -> Result<Self, String> {
-        let mut filters =
-            Self { start: StreamStart::Next, selector: Selector::default(), in_force: Encoded::default() };
+    pub fn read(set: Value<'_>, selector: Selector, now: Now) -> Result<Self, String> {
+        let mut filters = Self { start: StreamStart::Next, selector, in_force: Encoded::default() };
         let mut known = Vec::new();
         for (name, filter) in set.entries() {
             let (kind, value) = filter.as_described().unwrap_or((name, filter));
@@ -51,7 +61,7 @@ impl Filters {
 
     /// Requires each field of a section to have the given value. A field that is null is ignored.
     fn all_equal(&mut self, section: &str, fields: Value<'_>) -> Result<(), String> {
-        const FORM: &str = "expected a map from names to strings, numbers, booleans or timestamps";
+        const FORM: &str = "expected a map from names to values that are no lists or maps";
         if !matches!(fields, Value::Map(..)) {
             return Err(FORM.into());
         }
@@ -69,13 +79,63 @@ fn start(value: Value<'_>, now: Now) -> Option<StreamStart> {
     }
 }
 
+/// Whether a filter takes a message, whose properties are `container`, at the time `now`.
+#[must_use]
+pub fn is_selected(filter: &MessageFilter, message: &Message, container: &Container<'_>, now: Wall) -> bool {
+    filter.holds(&|part, is_exact| {
+        let value = match part {
+            MessagePart::FilterValue => {
+                let places = [container.annotations, container.application_properties()];
+                let value = places.into_iter().find_map(|map| map.get(FILTER_VALUE).as_str());
+                Value::string(value.unwrap_or_default())
+            }
+            MessagePart::Priority => {
+                Value::Ubyte(if container.has_priority { message.priority } else { DEFAULT_PRIORITY })
+            }
+            MessagePart::Property(position) => container.property(*position),
+            MessagePart::ApplicationProperty(name) => container.application_properties().get(name),
+            MessagePart::Now => Value::Timestamp(now.0.cast_signed()),
+        };
+        field(value, is_exact)
+    })
+}
+
+/// A value that a property filter asks for.
 fn operand(value: Value<'_>) -> Option<Operand> {
+    let is_exact = true;
+    match field(value, is_exact)? {
+        Field::Truth(truth) => Some(Operand::Truth(truth)),
+        Field::Text(text) => Some(Operand::Text(text.into())),
+        Field::Number(number) => Some(Operand::Number(number)),
+        Field::Null | Field::Whole => None,
+    }
+}
+
+/// A value as the evaluator of conditions has it. A value of a type that the evaluator lacks becomes a text
+/// that equals only itself; with `is_exact`, so does an integer that would be rounded.
+fn field(value: Value<'_>, is_exact: bool) -> Option<Field<'_>> {
+    let tagged = |tag: &str, bytes: &[u8]| {
+        let mut text = format!("\0{tag}");
+        for byte in bytes {
+            let _infallible = write!(text, "{byte:02x}");
+        }
+        Field::Text(text.into())
+    };
     Some(match value {
-        Value::Boolean(truth) => Operand::Truth(truth),
-        Value::String(_) | Value::Symbol(_) => Operand::Text(value.as_str()?.into()),
-        Value::Float(number) => Operand::Number(number.into()),
-        Value::Double(number) => Operand::Number(number),
-        Value::Timestamp(time_ms) => Operand::Number(time_ms as f64),
-        _ => Operand::Number(value.as_integer::<i64>()? as f64),
+        Value::Null => return None,
+        Value::Boolean(truth) => Field::Truth(truth),
+        Value::String(_) | Value::Symbol(_) => Field::Text(value.as_str()?.into()),
+        Value::Float(number) => Field::Number(number.into()),
+        Value::Double(number) => Field::Number(number),
+        Value::Timestamp(time_ms) => Field::Number(time_ms as f64),
+        Value::Binary(bytes) => tagged("binary", bytes),
+        Value::Uuid(uuid) => tagged("uuid", &uuid),
+        _ => match value.as_integer::<i128>() {
+            Some(large) if is_exact && large.unsigned_abs() > EXACT_INTEGER_MAX => {
+                tagged("integer", &large.to_be_bytes())
+            }
+            Some(integer) => Field::Number(integer as f64),
+            None => Field::Whole,
+        },
     })
 }

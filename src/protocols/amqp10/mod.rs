@@ -24,6 +24,7 @@ mod transport;
 mod window;
 
 pub use connection::Connection;
+pub use filter::is_selected;
 pub use gatewayd_codec::amqp10 as codec;
 pub use gatewayd_codec::amqp10::{address, container};
 pub use handshake::Product;

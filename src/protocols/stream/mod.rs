@@ -1,39 +1,50 @@
-//! Collections as streams: readers that begin at an offset and remove nothing.
+//! Streams: readers that begin at an offset of a collection or of a declared stream, and remove nothing.
+//! docs/decisions/0028-stream-readers.md says why they work as they do.
 //!
-//! Each reader has a transient queue of its own, which is refilled a page at a time from the series store.
-//! Its client consumes that queue, so credit, access rules and `memory_max` work as for any consumer, in any
-//! protocol. A reader keeps only its next offset: a slow one holds nothing in the store.
+//! Each reader has a transient queue of its own, which is refilled when it is empty. Its client consumes that
+//! queue, so credit, access rules and `memory_max` work as for any consumer, in any protocol. A reader keeps
+//! only its next offset: a slow one holds nothing in a store.
+//!
+//! A reader that is behind gets pages of its own, and each store reads one such page at a time. The readers at
+//! the end of a stream share its *tail*, which is read once for all of them.
 
+mod feed;
+mod followers;
+mod page;
+mod reader;
 mod selector;
 mod sql;
+mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-pub use selector::{FILTER_VALUE, Selector};
+pub use page::MessageForms;
+pub(crate) use selector::{DEFAULT_PRIORITY, MessagePart};
+pub use selector::{FILTER_VALUE, MessageFilter, Selector};
 
+use feed::{Feed, Source};
 use gatewayd_base::ids::ConnectionId;
-use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::message::Message;
-use gatewayd_base::time::Now;
-use gatewayd_broker::{
-    Broker, QueueIndex, QueueOptions, QueueSettings, ReadyOverflow, STREAM_PREFIX, TopologyRefused,
-};
+use gatewayd_base::time::{Mono, Now, Wall};
+use gatewayd_broker::{Broker, QueueIndex, STREAM_PREFIX, TopologyRefused};
 pub use gatewayd_series::StreamStart;
 pub use gatewayd_series::condition::Operand;
 use gatewayd_series::{Query, StreamPage, StreamReading};
+use page::{Page, Wanted};
+use reader::{Reader, State};
+use steps::{RETRY_AFTER, Task};
 
 const READERS_MAX: usize = 256;
 
-/// Readings of one page, and of the pages of all readers together.
+/// The most readings of a page. Readers that are behind at the same time get smaller pages, which together
+/// have about [`READ_AHEAD_READINGS`].
 const PAGE_READINGS_MAX: u64 = 1024;
+const PAGE_READINGS_MIN: u64 = 128;
 const READ_AHEAD_READINGS: u64 = 8192;
 
-/// The pause before a page is asked for again that could not be read, or found no room.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// Names a reader; never used twice.
+/// Names a reader, or the tail that some readers share; never used twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReaderId(u64);
 
@@ -66,65 +77,73 @@ pub struct PageRequest {
     pub delay: Option<Duration>,
 }
 
-#[derive(Debug)]
-struct Reader {
-    queue: QueueIndex,
-    /// Distinguishes the queue from a later one with the same index.
-    queue_name: String,
-    query: Query,
-    start: StreamStart,
-    /// A request for a page is under way.
-    is_asking: bool,
-    /// The last page reached the end of the collection, so the next request waits for new readings.
-    has_caught_up: bool,
-    /// Retention has removed readings before the next one.
-    has_skipped: bool,
-    delay: Option<Duration>,
-}
-
-impl Reader {
-    /// Messages in its queue; `None` when the queue has ended with its consumer.
-    fn ready(&self, broker: &Broker) -> Option<usize> {
-        broker.queue_facts(self.queue).filter(|facts| facts.name == self.queue_name).map(|facts| facts.ready)
-    }
-}
-
 /// All readers.
 #[derive(Debug, Default)]
 pub struct Streams {
+    forms: MessageForms,
     readers: BTreeMap<ReaderId, Reader>,
-    opened: u64,
+    by_queue: BTreeMap<QueueIndex, ReaderId>,
+    feeds: BTreeMap<ReaderId, Feed>,
+    by_source: BTreeMap<Source, ReaderId>,
+    last_id: u64,
+    tasks: VecDeque<Task>,
+    /// The requests to the series store that the driver has not fetched yet.
+    requests: Vec<(ReaderId, Option<PageRequest>)>,
+    /// The readers whose own page the series store is reading, and those that wait for their turn there.
+    asking: BTreeSet<ReaderId>,
+    page_line: VecDeque<ReaderId>,
+    /// The reader whose chunk is being read from the backlog, and those that wait for their turn there.
+    fetching: Option<ReaderId>,
+    chunk_line: VecDeque<ReaderId>,
+    /// The readers that try again at `retry_at`.
+    paused: BTreeSet<ReaderId>,
+    retry_at: Option<Mono>,
+    work: u64,
 }
 
-/// Whether a name is that of a stream. A queue of the same name comes first.
+/// Whether a name is that of a collection or a declared stream. A queue of the same name comes first.
 #[must_use]
 pub fn exists(broker: &Broker, name: &str) -> bool {
-    broker.named_queue(name).is_none() && broker.collections().any(|(_, collection)| collection == name)
+    broker.named_queue(name).map_or_else(|| is_collection(broker, name), |queue| broker.is_stream(queue))
+}
+
+/// Whether a collection has this name, whatever else has it too.
+#[must_use]
+pub fn is_collection(broker: &Broker, name: &str) -> bool {
+    broker.collections().any(|(_, collection)| collection == name)
 }
 
 /// The valid forms of a start, for error messages.
 pub const START_FORMS: &str = "expected first, last, next, an offset, a timestamp or an interval such as 10m";
 
-/// `first`, `last`, `next`, or an interval back from now with RabbitMQ's units: Y, M, D, h, m, s.
+/// `first`, `last`, `next`, or an interval back from now.
 #[must_use]
 pub fn parse_start(text: &str, now: Now) -> Option<StreamStart> {
-    const DAY_S: i64 = 86_400;
-    const UNITS_S: [(char, i64); 6] =
-        [('Y', 365 * DAY_S), ('M', 30 * DAY_S), ('D', DAY_S), ('h', 3600), ('m', 60), ('s', 1)];
     match text {
         "first" => Some(StreamStart::First),
         "last" => Some(StreamStart::Last),
         "next" => Some(StreamStart::Next),
-        _ => UNITS_S.into_iter().find_map(|(unit, seconds)| {
-            let count = i64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?);
-            Some(StreamStart::Time(
-                now.wall.0.cast_signed().saturating_sub(count.saturating_mul(seconds * 1000)),
-            ))
-        }),
+        _ => Some(StreamStart::Time(now.wall.0.cast_signed().saturating_sub_unsigned(interval_ms(text)?))),
     }
 }
 
+/// Reads a number with one of RabbitMQ's units: Y, M, D, h, m, s.
+pub(crate) fn interval_ms(text: &str) -> Option<u64> {
+    const DAY_S: u64 = 86_400;
+    const UNITS_S: [(char, u64); 6] =
+        [('Y', 365 * DAY_S), ('M', 30 * DAY_S), ('D', DAY_S), ('h', 3600), ('m', 60), ('s', 1)];
+    UNITS_S.into_iter().find_map(|(unit, seconds)| {
+        let count = u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?);
+        Some(count.saturating_mul(seconds * 1000))
+    })
+}
+
 impl Streams {
+    #[must_use]
+    pub fn new(forms: MessageForms) -> Self {
+        Self { forms, ..Self::default() }
+    }
+
     /// Like [`Streams::open_reader`], with the error as text.
     #[doc(hidden)]
     pub fn open(
@@ -140,7 +159,8 @@ impl Streams {
             .map_err(|refused| refused.to_string())
     }
 
-    /// Makes a reader, and returns the queue to consume from. The reader ends with that queue's consumer.
+    /// Makes a reader of the declared stream of this name, or else of the collection, and returns the queue to
+    /// consume from. The reader ends with that queue's consumer.
     ///
     /// # Errors
     /// A limit on readers or on queues is reached.
@@ -149,34 +169,34 @@ impl Streams {
         broker: &mut Broker,
         now: Now,
         owner: ConnectionId,
-        collection: &str,
+        name: &str,
         start: StreamStart,
         selector: Selector,
     ) -> Result<QueueIndex, ReaderRefused> {
-        if self.readers.len() >= READERS_MAX {
+        self.take_news(broker, now);
+        if self.by_queue.len() >= READERS_MAX {
             return Err(ReaderRefused::TooManyReaders);
         }
-        self.opened += 1;
-        let queue_name = format!("{STREAM_PREFIX}{collection}.{}", self.opened);
-        // A queue that refuses never drops, so the reader sees no gap.
-        let settings = QueueSettings { overflow: Some(ReadyOverflow::Reject), ..QueueSettings::default() };
-        let options =
-            QueueOptions { exclusive: true, auto_delete: true, settings, ..QueueOptions::default() };
-        let (queue, _) =
-            broker.create_queue(now, &queue_name, options, owner).map_err(ReaderRefused::NoQueue)?;
-        let query =
-            Query { collection: collection.into(), condition: selector.into_condition(), ..Query::default() };
-        let reader = Reader {
-            queue,
-            queue_name,
-            query,
-            start,
-            is_asking: false,
-            has_caught_up: false,
-            has_skipped: false,
-            delay: None,
+        let id = self.next_id();
+        let declared = broker.declared_stream(name);
+        let queue_name = format!("{STREAM_PREFIX}{name}.{}", id.0);
+        let queue =
+            broker.create_reader_queue(now, &queue_name, owner, declared).map_err(ReaderRefused::NoQueue)?;
+        self.by_queue.insert(queue, id);
+        let Some(stream) = declared else {
+            let feed = self.join_feed(Source::Collection(name.into()));
+            let query =
+                Query { collection: name.into(), condition: selector.into_condition(), ..Query::default() };
+            self.readers.insert(id, Reader::new(feed, Some(queue), Wanted::Readings(Box::new(query)), start));
+            self.ask_for_page(id);
+            return Ok(queue);
         };
-        self.readers.insert(ReaderId(self.opened), reader);
+        let feed = self.join_feed(Source::Declared(stream));
+        let wanted = Wanted::Messages(selector.into_message_filter());
+        let offset = StreamStart::Offset(offset_of(broker, stream, start));
+        let since_ms = if let StreamStart::Time(time_ms) = start { Some(time_ms) } else { None };
+        self.readers.insert(id, Reader { since_ms, ..Reader::new(feed, Some(queue), wanted, offset) });
+        self.tasks.push_back(Task::Serve(id));
         Ok(queue)
     }
 
@@ -185,40 +205,35 @@ impl Streams {
         self.readers.is_empty()
     }
 
-    /// Whether the store may hold more for the reader of this queue.
+    /// The readers and records that were looked at since the start.
+    #[must_use]
+    pub const fn work(&self) -> u64 {
+        self.work
+    }
+
+    /// Whether the stream may hold more for the reader of this queue.
     #[must_use]
     pub fn is_behind(&self, queue: QueueIndex) -> bool {
-        self.readers.values().any(|reader| reader.queue == queue && !reader.has_caught_up)
+        let Some(reader) = self.by_queue.get(&queue).and_then(|id| self.readers.get(id)) else {
+            return false;
+        };
+        let tail = self.feeds.get(&reader.feed).and_then(|feed| feed.tail.as_ref());
+        reader.state != State::Records || tail.is_some_and(|tail| tail.has_more)
     }
 
-    /// A request for each reader whose queue is empty, and `None` for each that has ended.
-    pub fn requests(&mut self, broker: &Broker) -> Vec<(ReaderId, Option<PageRequest>)> {
-        let mut requests = Vec::new();
-        let limit = Some(PAGE_READINGS_MAX.min(READ_AHEAD_READINGS / self.readers.len().max(1) as u64));
-        self.readers.retain(|id, reader| {
-            let ready = reader.ready(broker);
-            match ready {
-                None => requests.push((*id, None)),
-                Some(_) if reader.is_asking => {}
-                Some(0) => {
-                    reader.is_asking = true;
-                    let request = PageRequest {
-                        query: Query { limit, ..reader.query.clone() },
-                        start: reader.start,
-                        waits: reader.has_caught_up,
-                        delay: reader.delay.take(),
-                    };
-                    requests.push((*id, Some(request)));
-                }
-                Some(_) => reader.has_caught_up = false,
-            }
-            ready.is_some()
-        });
-        requests
+    /// The new requests to the series store; `None` cancels one. The page of a reader that is behind is asked
+    /// for only when no other is being read, so a flush or a query never waits for more than one.
+    pub fn requests(&mut self, _broker: &Broker) -> Vec<(ReaderId, Option<PageRequest>)> {
+        while self.asking.is_empty()
+            && let Some(id) = self.page_line.pop_front()
+        {
+            self.request_page(id);
+        }
+        std::mem::take(&mut self.requests)
     }
 
-    /// Takes the answer to a request; `None` when the store has failed. `message_of` learns whether retention
-    /// has removed readings before the one that it is given.
+    /// Takes the answer to a request, and does a [step](Streams::step). `page` is `None` when the store has
+    /// failed. `message_of` becomes [`MessageForms::of_reading`].
     pub fn fill(
         &mut self,
         broker: &mut Broker,
@@ -227,30 +242,99 @@ impl Streams {
         page: Option<StreamPage>,
         message_of: fn(StreamReading, bool) -> Message,
     ) {
-        let Some(reader) = self.readers.get_mut(&id).filter(|reader| reader.ready(broker).is_some()) else {
-            return;
-        };
-        reader.is_asking = false;
-        let Some(page) = page else {
-            reader.delay = Some(RETRY_AFTER);
-            return;
-        };
-        reader.start = StreamStart::Offset(page.next);
-        reader.has_caught_up = page.caught_up;
-        reader.has_skipped |= page.skipped;
-        for (at, reading) in page.readings.into_iter().enumerate() {
-            // No queue takes a topic that is too long for a routing key; the broker counts it.
-            let offset = reading.offset;
-            let is_routable = reading.origin.topic.len() <= SHARED_ADDRESS_BYTES_MAX;
-            let is_queued = broker.enqueue(now, reader.queue, message_of(reading, reader.has_skipped));
-            if is_queued {
-                reader.has_skipped = false;
-            } else if is_routable {
-                reader.start = StreamStart::Offset(offset);
-                reader.has_caught_up = false;
-                reader.delay = (at == 0).then_some(RETRY_AFTER);
-                return;
+        self.forms.of_reading = message_of;
+        self.take_news(broker, now);
+        self.asking.remove(&id);
+        let is_follower = self.readers.get(&id).is_some_and(|reader| reader.queue.is_none());
+        match (self.feeds.get_mut(&id), page) {
+            (Some(_), Some(page)) => self.extend(id, Some(Page::of_readings(page))),
+            (Some(feed), None) => {
+                feed.is_extending = false;
+                self.follow(id, Some(RETRY_AFTER));
             }
+            (None, Some(page)) if is_follower => self.keep_page(id, page),
+            (None, page) => self.take_page(broker, now, id, page.map(Page::of_readings)),
+        }
+        self.step(broker, now);
+    }
+
+    /// Puts a reader of a collection in line for a page of its own.
+    fn ask_for_page(&mut self, id: ReaderId) {
+        let Some(reader) = self.readers.get_mut(&id) else { return };
+        reader.state = State::Page;
+        // These starts mean the present moment, so they cannot wait. Their pages are nearly empty.
+        if matches!(reader.start, StreamStart::Next | StreamStart::Last) && self.asking.len() < READERS_MAX {
+            self.request_page(id);
+        } else if reader.queue.is_none() {
+            self.page_line.push_front(id);
+        } else {
+            self.page_line.push_back(id);
+        }
+    }
+
+    fn request_page(&mut self, id: ReaderId) {
+        let Some(Reader { wanted: Wanted::Readings(query), start, queue, .. }) = self.readers.get(&id) else {
+            return;
+        };
+        let behind = if queue.is_some() { 1 + self.page_line.len() as u64 } else { 1 };
+        let limit = Some((READ_AHEAD_READINGS / behind).clamp(PAGE_READINGS_MIN, PAGE_READINGS_MAX));
+        let query = Query { limit, ..Query::clone(query) };
+        self.requests.push((id, Some(PageRequest { query, start: *start, waits: false, delay: None })));
+        self.asking.insert(id);
+    }
+
+    const fn next_id(&mut self) -> ReaderId {
+        self.last_id += 1;
+        ReaderId(self.last_id)
+    }
+
+    fn set_state(&mut self, id: ReaderId, state: State) {
+        if let Some(reader) = self.readers.get_mut(&id) {
+            reader.state = state;
+        }
+    }
+
+    /// Counts one more reader of a stream, and returns the stream's feed.
+    fn join_feed(&mut self, source: Source) -> ReaderId {
+        let id = self.by_source.get(&source).copied().unwrap_or_else(|| self.next_id());
+        self.by_source.insert(source.clone(), id);
+        self.feeds.entry(id).or_insert_with(|| Feed::new(source)).readers += 1;
+        id
+    }
+
+    /// Ends a reader. A page that is being read for it keeps its place until it has come.
+    fn remove(&mut self, id: ReaderId) {
+        let Some(reader) = self.readers.remove(&id) else { return };
+        self.paused.remove(&id);
+        if reader.state == State::Page {
+            self.page_line.retain(|other| *other != id);
+            self.chunk_line.retain(|other| *other != id);
+        }
+        let Some(feed) = self.feeds.get_mut(&reader.feed) else { return };
+        feed.waiting.remove(&id);
+        feed.readers -= 1;
+        if feed.readers > 0 {
+            return self.tasks.push_back(Task::Trim(reader.feed));
+        }
+        if matches!(feed.source, Source::Collection(_)) {
+            self.requests.push((reader.feed, None));
+        }
+        self.by_source.remove(&feed.source);
+        self.feeds.remove(&reader.feed);
+    }
+}
+
+/// The offset at which a reader of a declared stream begins.
+fn offset_of(broker: &Broker, stream: QueueIndex, start: StreamStart) -> u64 {
+    let Some(facts) = broker.stream_facts(stream) else { return 0 };
+    match start {
+        StreamStart::First => facts.first_offset,
+        StreamStart::Last => facts.next_offset.saturating_sub(1).max(facts.first_offset),
+        StreamStart::Next => facts.next_offset,
+        StreamStart::Offset(offset) => offset.min(facts.next_offset),
+        StreamStart::Time(time_ms) => {
+            let time = Wall(time_ms.max(0).cast_unsigned());
+            broker.stream_offset_at(stream, time).unwrap_or(facts.next_offset)
         }
     }
 }

@@ -258,7 +258,7 @@ impl Parser<'_> {
             "TRUE" => Operand::Truth(true),
             "FALSE" => Operand::Truth(false),
             "NULL" => Operand::Null,
-            "UTC" if self.takes("(") => self.require(")").map(|()| Operand::Number(self.now.0 as f64))?,
+            "UTC" if self.takes("(") => self.require(")").map(|()| self.field_refs.now(self.now))?,
             _ if token.starts_with(|first: char| first.is_alphabetic() || "_$[".contains(first)) => {
                 self.field_refs.named(token.trim_matches(['[', ']']))?
             }
@@ -325,8 +325,7 @@ mod tests {
         let truths = "n = 7; n <> 8; n >= 7 and n <= 7; 1 + 2 * 3 = a.n; -(n - 9) % 3 = 2; n > 6.9E-1; on; [n] IN (1, 7); \
             s = 'it''s 5%'; s LIKE 'i_%!%' ESCAPE '!'; s NOT LIKE 'it'; gone IS NULL; nil IS NULL; n IS NOT NULL; \
             gone = 1 OR on; NOT (gone = 1 AND n = 8); p.subject = \"a/b\"; h.priority = 4; n BETWEEN 7 AND 8; UTC() = 0";
-        let unknowns =
-            "gone = 1; nil <> 1; nil = nil; s > 1; n LIKE '7'; gone IN (1); gone; on AND gone; p.to = 'x'";
+        let unknowns = "gone = 1; nil <> 1; nil = nil; s > 1; n LIKE '7'; gone IN (1); gone; on AND gone";
         for (texts, expected) in [(truths, true), (unknowns, false)] {
             for text in texts.split(';') {
                 assert_eq!(
@@ -352,7 +351,7 @@ mod tests {
     #[test]
     fn mistakes_are_refused() {
         let (deep, long) = (format!("{}on", "NOT ".repeat(40)), ["on"; 101].join(" OR "));
-        for text in "; n =; (n; 'a; n n; n NOT; n IS 1; s LIKE n; s LIKE '!' ESCAPE '!'; (n = 1) + 1; 1x; §; n + 1 IN (8)"
+        for text in "; n =; (n; 'a; n n; n NOT; n IS 1; s LIKE n; s LIKE '!' ESCAPE '!'; (n = 1) + 1; 1x; §; n + 1 IN (8); p.to = 'x'; h.ttl = 1"
             .split(';')
             .chain([&*deep, &*long])
         {

@@ -1,0 +1,63 @@
+//! Followers: parts of the gateway that read a collection in order. A follower is a reader without a queue or
+//! a filter, which takes its pages when it likes.
+
+use gatewayd_series::{Query, StreamPage, StreamStart};
+
+use super::feed::Source;
+use super::page::Wanted;
+use super::reader::{Reader, State};
+use super::{PAGE_READINGS_MAX, ReaderId, Streams};
+
+impl Streams {
+    /// Begins to follow a collection. Until a page has caught up, each comes from a request to the store that
+    /// is made after this call. The first page comes even if it is empty.
+    pub fn open_follower(&mut self, collection: &str, start: StreamStart) -> ReaderId {
+        let feed = self.join_feed(Source::Collection(collection.into()));
+        let query = Query { collection: collection.into(), ..Query::default() };
+        let id = self.next_id();
+        self.readers.insert(id, Reader::new(feed, None, Wanted::Readings(Box::new(query)), start));
+        self.ask_for_page(id);
+        id
+    }
+
+    /// A follower's next readings. `None` asks for more, which [`Streams::fill`] brings.
+    pub fn next_page(&mut self, id: ReaderId) -> Option<StreamPage> {
+        let reader = self.readers.get_mut(&id)?;
+        match std::mem::replace(&mut reader.state, State::Turn) {
+            State::Call(page) => return Some(*page),
+            State::Turn => {}
+            waiting => {
+                reader.state = waiting;
+                return None;
+            }
+        }
+        let tail = self.feeds.get(&reader.feed)?.tail.as_ref().filter(|_| reader.has_caught_up);
+        let place = tail.zip(reader.offset());
+        let Some((tail, offset, records)) =
+            place.and_then(|(tail, offset)| Some((tail, offset, tail.records_from(offset)?)))
+        else {
+            self.ask_for_page(id);
+            return None;
+        };
+        if offset >= tail.next {
+            self.wait_for_records(id);
+            return None;
+        }
+        let mut records = records.peekable();
+        let page = records.by_ref().take(usize::try_from(PAGE_READINGS_MAX).unwrap_or(usize::MAX));
+        let readings = page.filter_map(|record| record.reading().cloned()).collect();
+        let next = records.peek().map_or(tail.next, |record| record.offset);
+        reader.start = StreamStart::Offset(next);
+        Some(StreamPage { readings, next, caught_up: next == tail.next && !tail.has_more, skipped: false })
+    }
+
+    pub fn close_follower(&mut self, id: ReaderId) {
+        self.remove(id);
+    }
+
+    /// Keeps a follower's own page until it is taken.
+    pub(super) fn keep_page(&mut self, id: ReaderId, page: StreamPage) {
+        self.pass_page(id, page.next, page.caught_up.then_some(page.next));
+        self.set_state(id, State::Call(Box::new(page)));
+    }
+}
