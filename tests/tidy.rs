@@ -92,8 +92,9 @@ const SHELL: Layers = Layers {
 
 const PROTOCOLS: Layers = Layers {
     folder: "src/protocols/",
-    shared: &["endpoint"],
+    shared: &["batches", "endpoint"],
     rows: &[
+        ("batches", &[]),
         ("endpoint", &[]),
         ("mqtt", &[]),
         ("stream", &[]),
@@ -106,7 +107,7 @@ const PROTOCOLS: Layers = Layers {
 const CODECS: Layers = Layers {
     folder: "src/codec/",
     shared: &[],
-    rows: &[("mqtt", &[]), ("amqp091", &[]), ("amqp10", &[]), ("websocket", &[])],
+    rows: &[("mqtt", &[]), ("amqp091", &[]), ("amqp10", &[]), ("batch", &[]), ("websocket", &[])],
 };
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.

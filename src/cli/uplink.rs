@@ -6,7 +6,7 @@ use super::cell::printable;
 use super::request::Show;
 use super::verbs::{Argument, JSON, Kind, VERB, Verb};
 use crate::http::routes::Operation;
-use crate::http::uplinks::UplinkOperation::{self, Flush, List, Pause, Replay, Resume, Test};
+use crate::http::uplinks::UplinkOperation::{self, Flush, List, Move, Pause, Replay, Resume, Test};
 
 const NAME: Argument = Argument { name: "NAME", kind: Kind::Word, summary: "Name of the uplink or bridge" };
 
@@ -36,6 +36,23 @@ pub(super) const UPLINK: Verb = Verb {
                 JSON,
             ],
         ),
+        Verb {
+            examples: &["gatewayd uplink move cloud --to azure"],
+            ..verb(
+                "move",
+                Move,
+                "Hand the spool of a renamed or removed uplink to another",
+                &[
+                    NAME,
+                    Argument {
+                        name: "to",
+                        kind: Kind::Required,
+                        summary: "The uplink or bridge that takes the messages",
+                    },
+                    JSON,
+                ],
+            )
+        },
         verb("test", Test, "Test DNS, TCP, TLS, login and exchange", &[NAME, JSON]),
     ],
     ..VERB

@@ -1,9 +1,10 @@
-//! The wire forms of MQTT, AMQP 0-9-1, AMQP 1.0 and WebSocket, for servers and clients alike.
+//! The wire forms of MQTT, AMQP 0-9-1, AMQP 1.0, WebSocket and an uplink's batches, for servers and clients alike.
 //!
 //! A codec turns bytes into packets and back. What a packet causes is decided by the endpoints in
 //! `gatewayd_protocols` and by the links in `gatewayd_uplink`.
 
 pub mod amqp091;
 pub mod amqp10;
+pub mod batch;
 pub mod mqtt;
 pub mod websocket;

@@ -1,10 +1,13 @@
 //! Uplinks as part of the gateway: lends them broker and ACL, and chooses the link for each protocol.
 
+use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::Now;
+use gatewayd_codec::batch::ID_HEADER;
 use gatewayd_config::uplink::Protocol;
 use gatewayd_documents::UplinkStatus;
 use gatewayd_uplink::link::amqp10::Amqp10Link;
 use gatewayd_uplink::link::amqp091::Amqp091Link;
+use gatewayd_uplink::link::http::HttpLink;
 use gatewayd_uplink::link::mqtt::MqttLink;
 use gatewayd_uplink::link::{Link, LinkSetup};
 use gatewayd_uplink::{Context, Order, Protocols, UplinkOutput, Uplinks};
@@ -13,13 +16,20 @@ use super::protocols::{containers, interop};
 use super::services::ServiceEvent;
 use super::{Gateway, StoreCondition, Ticket};
 
-pub(super) const PROTOCOLS: Protocols = Protocols { open_link, header: interop::READER.header };
+pub(super) const PROTOCOLS: Protocols = Protocols { open_link, header };
+
+/// A header of a message. AMQP has the identifier as a property.
+fn header(message: &Message, name: &str) -> Option<Value> {
+    let found = (interop::READER.header)(message, name);
+    found.or_else(|| (name == ID_HEADER).then(|| (interop::READER.property)(message, "message_id"))?)
+}
 
 fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {
     match setup.uplink.protocol {
         Protocol::Amqp091 => Box::new(Amqp091Link::new(setup, interop::amqp091_properties)),
         Protocol::Amqp10 => Box::new(Amqp10Link::new(setup, containers::amqp10_container)),
         Protocol::Mqtt5 | Protocol::Mqtt311 => Box::new(MqttLink::new(setup, interop::mqtt5_properties)),
+        Protocol::Http => Box::new(HttpLink::new(setup, interop::amqp091_properties)),
     }
 }
 

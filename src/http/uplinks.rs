@@ -13,9 +13,10 @@ pub enum UplinkOperation {
     Flush,
     Test,
     Replay,
+    Move,
 }
 
-use UplinkOperation::{Flush, List, Pause, Replay, Resume, Test};
+use UplinkOperation::{Flush, List, Move, Pause, Replay, Resume, Test};
 
 /// A route by which an operator controls an uplink.
 const fn control<D: Document>(
@@ -58,6 +59,19 @@ pub(super) static ROUTES: &[Route] = &[
             "/api/v1/uplinks/{uplink}/flush",
             "flushUplink",
             "Send now, skipping back-off and batch waits",
+        )
+    },
+    Route {
+        parameters: &[Parameter {
+            required: true,
+            ..text("to", "The uplink or bridge that takes the messages")
+        }],
+        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The uplink is still configured"), FLASH],
+        ..control::<UplinkStatus>(
+            Move,
+            "/api/v1/uplinks/{uplink}/move",
+            "moveUplink",
+            "Hand the spool of a renamed or removed uplink to another",
         )
     },
     Route {

@@ -2,10 +2,12 @@
 //!
 //! `mqtt`, `amqp091` and `amqp10` never use each other. `endpoint` holds what all of them share, `amqp` what
 //! both versions of AMQP share, and `stream` reads a collection or a declared stream from an offset.
+//! `batches` unpacks what the uplink of another gateway has packed.
 
 pub mod amqp;
 pub mod amqp091;
 pub mod amqp10;
+mod batches;
 pub mod endpoint;
 pub mod mqtt;
 pub mod stream;

@@ -4,6 +4,9 @@
 //! closed -> name -> tcp -> tls -> login -> exchange -> transfer
 //!   ^-------------- any failure, after the back-off -------'
 //! ```
+//!
+//! Sending and receiving fail alone. When the far end refuses the down-link, the next connection only sends.
+//! When it refuses the target, a connection that only receives fills the back-off.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,8 +28,8 @@ const PROVEN_AFTER: Duration = Duration::from_secs(30);
 const EARLY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// A connection to a later URL is left after this time, to try the first one again.
 const FALLBACK_FOR: Duration = Duration::from_secs(600);
-/// A connection that only sends lasts at least this long, however short `backoff.max` is.
-const SEND_ONLY_MIN: Duration = Duration::from_secs(2);
+/// A connection that only sends or only receives lasts at least this long, however short `backoff.max` is.
+const ONE_WAY_MIN: Duration = Duration::from_secs(2);
 const REDIRECTS_MAX: u8 = 3;
 /// The far end's text is cut to this many characters.
 const REASON_CHARS_MAX: usize = 300;
@@ -52,6 +55,10 @@ pub(super) struct Connector {
     inbound_failures: u32,
     /// The next connection leaves out the down-link and the inbound topics.
     omits_inbound: bool,
+    /// The URL to which a connection that only receives is made at once, to last until `not_before`.
+    receive_only_url: Option<Url>,
+    /// Under `connect_interval`, when the uplink stops taking messages from its spool and disconnects.
+    pub rests_at: Option<Mono>,
     url_index: usize,
     redirect: Option<Url>,
     redirects: u8,
@@ -73,12 +80,14 @@ pub(super) struct Connection {
     /// Since when the far end has not been reading, and the reason that it gave.
     pub blocked: Option<(Mono, String)>,
     pub has_sent: bool,
+    pub has_answered: bool,
     pub has_confirmed: bool,
     /// Since when the connection has had no work.
     pub idle_since: Option<Mono>,
     /// When the connection is given up to try for a better one.
     pub leave_at: Option<Mono>,
     is_send_only: bool,
+    pub is_receive_only: bool,
 }
 
 impl Connection {
@@ -107,8 +116,16 @@ impl Connector {
         self.connection.as_mut().filter(|connection| connection.is_ready())
     }
 
+    /// When the next attempt may begin.
+    pub const fn connects_at(&self) -> Mono {
+        if self.receive_only_url.is_some() { Mono::ZERO } else { self.not_before }
+    }
+
     pub fn connect(&mut self, now: Mono, config: &Uplink, shared: &mut Shared) {
-        let url = self.url(config).expect("an enabled uplink has a URL").clone();
+        let receive_only_url = self.receive_only_url.take();
+        let is_receive_only = receive_only_url.is_some();
+        let url =
+            receive_only_url.or_else(|| self.url(config).cloned()).expect("an enabled uplink has a URL");
         let dial = Dial(shared.next_number());
         let is_send_only = std::mem::take(&mut self.omits_inbound);
         let mut uplink = config.clone();
@@ -116,7 +133,12 @@ impl Connector {
             uplink.downlink = None;
             uplink.topics.retain(|topic| !topic.inbound);
         }
-        let mut link = (shared.protocols.open_link)(shared.link_setup(&uplink, &url));
+        let is_probe = false;
+        let seed = if url.is_websocket() { shared.random.next() } else { 0 };
+        let mut link = shared.open_link(&uplink, &url, is_probe, seed);
+        if is_receive_only {
+            link.omit_sending();
+        }
         if self.last_ready.as_ref() == Some(&url) {
             link.resume();
         } else {
@@ -132,10 +154,12 @@ impl Connector {
             input: Vec::new(),
             blocked: None,
             has_sent: false,
+            has_answered: false,
             has_confirmed: false,
             idle_since: None,
             leave_at: None,
             is_send_only,
+            is_receive_only,
         });
         shared.outputs.push_back(UplinkOutput::Connect { dial, uplink: config.name.clone(), url });
     }
@@ -145,13 +169,17 @@ impl Connector {
         let url = self.url(config).cloned();
         let Some(connection) = &mut self.connection else { return };
         connection.reach(now, Step::Transfer);
+        if connection.is_receive_only {
+            self.inbound_failure = None;
+            return;
+        }
         self.failure = None;
         let is_whole = !connection.is_send_only && connection.link.inbound_refusal().is_none();
         self.last_ready = url.filter(|_| is_whole);
         if connection.is_send_only {
             let pause =
                 DENIED_PAUSE + backoff_pause(config.backoff, self.inbound_failures, &mut shared.random);
-            connection.leave_at = Some(now + pause.min(config.backoff.max).max(SEND_ONLY_MIN));
+            connection.leave_at = Some(now + pause.min(config.backoff.max).max(ONE_WAY_MIN));
         } else {
             self.inbound_failure = None;
             self.inbound_failures = 0;
@@ -175,18 +203,23 @@ impl Connector {
 
     /// Closes in good order. The next attempt starts with the first URL and without a pause.
     pub fn close(&mut self, shared: &mut Shared) {
-        if let Some(connection) = self.ready() {
-            connection.link.close(&mut connection.wire);
-        }
-        if let Some(Connection { dial, wire, .. }) = self.connection.take() {
-            shared.outputs.push_back(UplinkOutput::Close { dial, farewell: wire.output });
-        }
+        self.disconnect(shared);
         *self = Self {
             failures: std::mem::take(&mut self.failures),
             last_ready: self.last_ready.take(),
             stale_filters: std::mem::take(&mut self.stale_filters),
             ..Self::default()
         };
+    }
+
+    /// Closes in good order, and keeps the failure and the back-off.
+    pub fn disconnect(&mut self, shared: &mut Shared) {
+        if let Some(connection) = self.ready() {
+            connection.link.close(&mut connection.wire);
+        }
+        if let Some(Connection { dial, wire, .. }) = self.connection.take() {
+            shared.outputs.push_back(UplinkOutput::Close { dial, farewell: wire.output });
+        }
     }
 
     /// Closes a connection that has failed, and decides when and where to try again. `has_found_cause` says
@@ -203,6 +236,9 @@ impl Connector {
         let shared = &mut *context.shared;
         let farewell = std::mem::take(&mut connection.wire.output);
         shared.outputs.push_back(UplinkOutput::Close { dial: connection.dial, farewell });
+        if connection.is_receive_only {
+            return;
+        }
         let made_progress = connection.has_confirmed || has_found_cause;
         let worked = connection.is_ready() && (made_progress || !connection.has_sent);
         if made_progress || worked && now.since(connection.step_began) >= PROVEN_AFTER {
@@ -214,9 +250,10 @@ impl Connector {
                 self.redirect = Some(*url);
                 self.redirects += 1;
             }
-            FailureKind::Idle if worked => {
+            FailureKind::Idle if worked || connection.has_answered => {
                 self.is_closed_for_idleness = true;
-                self.not_before = now + config.backoff.first;
+                // Some HTTP servers close after every answer.
+                self.not_before = if connection.has_answered { now } else { now + config.backoff.first };
             }
             _ if self.may_blame_inbound(&connection, &failure, config) => {
                 *self.failures.entry(connection.step).or_default() += 1;
@@ -227,6 +264,8 @@ impl Connector {
             kind => {
                 *self.failures.entry(connection.step).or_default() += 1;
                 self.failure = Some((connection.step, printable(&failure.reason)));
+                let url = self.url(config).cloned();
+                self.rests_at = None;
                 self.redirect = None;
                 self.redirects = 0;
                 let stays = worked && connection.blocked.is_none();
@@ -237,6 +276,10 @@ impl Connector {
                     let pause = least + backoff_pause(config.backoff, self.rounds_failed, &mut shared.random);
                     self.not_before = now + pause.min(config.backoff.max);
                     self.rounds_failed = self.rounds_failed.saturating_add(1);
+                    if is_denied && connection.step >= Step::Target && config.receives() {
+                        self.receive_only_url = url;
+                        self.not_before = self.not_before.max(now + ONE_WAY_MIN);
+                    }
                 }
             }
         }
@@ -259,7 +302,7 @@ impl Connector {
     pub fn retry_soon(&mut self, now: Mono) {
         let was_refused = matches!(self.failure, Some((Step::Login | Step::Target, _)));
         let at = now.max(self.early_retry_not_before);
-        if !was_refused && at < self.not_before {
+        if !was_refused && !self.is_closed_for_idleness && at < self.not_before {
             // An address, a route and a name server appear one after the other, so the back-off starts anew
             // too.
             self.not_before = at;

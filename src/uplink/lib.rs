@@ -1,20 +1,25 @@
-//! Uplinks and bridges: durable store-and-forward to another broker, as a machine without I/O.
+//! Uplinks and bridges: durable store-and-forward to another broker or an HTTP server, as a machine without
+//! I/O.
 //!
-//! Messages wait in a spool of the broker. `lanes` chooses the next one, `parcel` wraps it, `sender` keeps it
-//! until the far end has answered, and a [`link`] speaks the protocol. `pace` limits the speed, and
-//! `objections` holds what the far end did not take. `connector` connects and backs off, `receiver` publishes
-//! what the far end sends, `sources` feeds the spool from named queues, and `machine` joins them for one
-//! uplink.
+//! Messages wait in a spool of the broker. `lanes` chooses the next one, `parcel` groups them, `packing` gives
+//! them their form, `sender` keeps them until the far end has answered, and a [`link`] speaks the protocol.
+//! `pace` limits the speed, and `objections` holds what the far end did not take. `connector` connects and
+//! backs off, `receiver` publishes what the far end sends, `sources` feeds the spool from named queues, and
+//! `machine` joins them for one uplink.
 //!
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
 
 mod connector;
+mod forwarded;
 mod lanes;
+mod line_protocol;
 pub mod link;
 mod machine;
+mod moving;
 mod objections;
 mod pace;
+mod packing;
 mod parcel;
 mod receiver;
 mod saved_state;
@@ -26,8 +31,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 pub use connector::{STEP_TIMEOUT, printable};
-use link::{Failure, Link, LinkSetup, Step};
+pub use forwarded::Arrival;
+use line_protocol::LineWriter;
+use link::websocket::WebSocketLink;
+use link::{Link, LinkSetup, Step};
 use machine::Machine;
+pub use moving::MoveRefused;
 pub use saved_state::Replay;
 use saved_state::SavedState;
 pub use status::{State, advice};
@@ -96,6 +105,8 @@ pub enum Order {
     },
     /// Start a replay in place of the one that runs, or end that one.
     Replay(Option<Replay>),
+    /// Move the spool of an uplink that is no longer configured to the uplink of this name.
+    Move(String),
 }
 
 /// The functions that depend on a protocol. The gateway supplies them.
@@ -137,6 +148,7 @@ struct Shared {
     gateway_id: String,
     message_bytes_max: usize,
     protocols: Protocols,
+    line_writer: LineWriter,
     random: Random,
     outputs: VecDeque<UplinkOutput>,
     last_number: u64,
@@ -166,7 +178,16 @@ impl Uplinks {
     pub fn new(gateway_id: String, protocols: Protocols, seed: u64) -> Self {
         let random = Random::new(seed);
         let outputs = VecDeque::new();
-        let shared = Shared { gateway_id, message_bytes_max: 0, protocols, random, outputs, last_number: 0 };
+        let line_writer = LineWriter::new(&[]);
+        let shared = Shared {
+            gateway_id,
+            message_bytes_max: 0,
+            protocols,
+            line_writer,
+            random,
+            outputs,
+            last_number: 0,
+        };
         Self { entries: BTreeMap::new(), shared, wall_trusted: false }
     }
 
@@ -180,6 +201,7 @@ impl Uplinks {
     pub fn configure(&mut self, context: &mut Context<'_>, config: &Config) {
         self.shared.message_bytes_max =
             usize::try_from(config.limits.message_bytes_max).unwrap_or(usize::MAX);
+        self.shared.line_writer.set_routes(&config.routes);
         let configured = config.all_uplinks().map(|uplink| uplink.name.clone());
         for name in configured.chain(context.broker.spool_names()) {
             self.entries.entry(name).or_insert_with_key(|name| {
@@ -214,6 +236,7 @@ impl Uplinks {
             machine.poll(context);
             true
         });
+        self.move_spools(context);
     }
 
     /// Handles an event on a connection. Events of a connection that was given up are ignored.
@@ -241,7 +264,7 @@ impl Uplinks {
                 machine.bytes_sent += count as u64;
                 machine.transfers += 1;
             }
-            DialEvent::Failed(why) => machine.fail(context, Failure::broken(why)),
+            DialEvent::Failed(why) => machine.lose_connection(context, why),
         }
     }
 
@@ -270,6 +293,7 @@ impl Uplinks {
                 }
             }
             Order::Replay(replay) => machine.saved.replay = replay,
+            Order::Move(to) => machine.saved.moves_to = Some(to),
         }
         machine.saved.write(context);
         machine.poll(context);
@@ -389,7 +413,13 @@ impl Uplinks {
     /// A link that only checks login and target.
     #[must_use]
     pub fn probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
-        (self.shared.protocols.open_link)(LinkSetup { is_probe: true, ..self.shared.link_setup(config, url) })
+        let is_probe = true;
+        self.shared.open_link(config, url, is_probe, !self.shared.random.clone().next())
+    }
+
+    /// The topic under `$SYS` of each uplink, with 1 while its link works and else 0.
+    pub fn state_figures(&self) -> impl Iterator<Item = (String, String)> {
+        self.entries.iter().map(|(name, entry)| entry.machine.state_figure(name))
     }
 
     /// The far end's last objection and advice on it, if the uplink gets no message through.
@@ -465,6 +495,7 @@ impl Entry {
         let removed_at_ms = machine.saved.removed_at_ms.or(today_ms).filter(|_| is_removed);
         if machine.saved.removed_at_ms != removed_at_ms {
             machine.saved.removed_at_ms = removed_at_ms;
+            machine.saved.moves_to.take_if(|_| !is_removed);
             machine.saved.write(context);
         }
         let gone_ms = today_ms.zip(removed_at_ms).map_or(0, |(today, then)| today.saturating_sub(then));
@@ -498,28 +529,16 @@ impl Shared {
         })
     }
 
-    fn link_setup<'a>(&'a self, uplink: &'a Uplink, url: &'a Url) -> LinkSetup<'a> {
-        LinkSetup {
-            uplink,
-            url,
-            gateway_id: &self.gateway_id,
-            message_bytes_max: self.message_bytes_max,
-            is_probe: false,
-        }
-    }
-
-    /// The gateways that a message has passed.
-    fn path_of(&self, message: &Message) -> Option<String> {
-        match (self.protocols.header)(message, parcel::PATH_HEADER)? {
-            Value::Bytes(path) => {
-                String::from_utf8(path.into()).ok().filter(|path| !path.contains(char::is_control))
-            }
-            _ => None,
-        }
+    /// A new link for a URL. `seed` decides the masks of a WebSocket.
+    fn open_link(&self, uplink: &Uplink, url: &Url, is_probe: bool, seed: u64) -> Box<dyn Link> {
+        let Self { gateway_id, message_bytes_max, .. } = self;
+        let setup = LinkSetup { uplink, url, gateway_id, message_bytes_max: *message_bytes_max, is_probe };
+        let link = (self.protocols.open_link)(setup);
+        if url.is_websocket() { Box::new(WebSocketLink::new(link, url, seed)) } else { link }
     }
 
     fn has_passed_here(&self, message: &Message) -> bool {
-        self.path_of(message).is_some_and(|path| path.split(',').any(|id| id == self.gateway_id))
+        self.protocols.path_of(message).is_some_and(|path| path.split(',').any(|id| id == self.gateway_id))
     }
 }
 

@@ -5,21 +5,24 @@ use std::time::Duration;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
-use gatewayd_config::uplink::{Drain, Uplink};
+use gatewayd_config::uplink::{Drain, Protocol, Uplink};
 
 use super::UplinkContext;
-use super::connector::{Connector, STEP_TIMEOUT, printable};
-use super::link::{Failure, LinkEvent, Outcome, Step};
+use super::connector::{Connection, Connector, STEP_TIMEOUT, printable};
+use super::link::{Failure, FailureKind, LinkEvent, Outcome, Step};
 use super::receiver::Receiver;
 use super::saved_state::SavedState;
 use super::sender::Sender;
 use super::sources::Sources;
-use super::status::{LoggedState, State};
+use super::status::{LoggedState, State, is_half_full};
 
 /// When the far end blocks the connection for longer than this, the next URL is tried.
 const BLOCKED_MAX: Duration = Duration::from_secs(600);
 /// Losses are reported to the far end at most so often.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Under `connect_interval`, an uplink that receives stays at least this long for what the far end has kept.
+const COMMANDS_WAIT: Duration = Duration::from_secs(5);
 
 /// The state machine of one uplink or bridge.
 #[derive(Debug, Default)]
@@ -30,6 +33,8 @@ pub(super) struct Machine {
     pub sources: Sources,
     pub saved: SavedState,
     pub logged: LoggedState,
+    /// The value of the uplink's topic under `$SYS`.
+    pub is_announced_up: bool,
     pub bytes_sent: u64,
     pub bytes_received: u64,
     pub transfers: u64,
@@ -49,16 +54,21 @@ impl Machine {
     }
 
     pub fn state(&self, now: Mono, config: &Uplink) -> State {
+        // The connections of HTTP come and go, which says nothing about the uplink.
+        let is_between_requests = config.protocol == Protocol::Http && self.connections > 0;
+        let is_up =
+            is_between_requests || self.connector.connection.as_ref().is_some_and(Connection::is_ready);
+        let shows_idleness = !is_between_requests || config.connect_interval.is_some();
         match &self.connector.connection {
             _ if self.ends_at.is_some() => State::Removed,
             _ if !config.enabled => State::Disabled,
             _ if self.saved.paused => State::Paused,
             _ if self.connector.failure.is_some() => State::Down,
-            _ if self.connector.is_closed_for_idleness => State::Idle,
+            _ if self.connector.is_closed_for_idleness && shows_idleness => State::Idle,
             Some(connection) if connection.blocked.is_some() => State::Blocked,
-            Some(connection) if connection.is_ready() && self.sender.throttle.is_some() => State::Throttled,
-            Some(connection) if connection.is_ready() && self.delivers_nothing(now) => State::Blocked,
-            Some(connection) if connection.is_ready() => State::Running,
+            _ if is_up && self.sender.throttle.is_some() => State::Throttled,
+            _ if is_up && self.delivers_nothing(now) => State::Blocked,
+            _ if is_up => State::Running,
             _ => State::Connecting,
         }
     }
@@ -75,12 +85,19 @@ impl Machine {
         context.broker.end_empty_segments(context.now, context.spool);
         if context.config.enabled {
             self.sources.poll(context);
+            if context.broker.spool_account(context.spool).waiting == 0 {
+                self.sender.throttle = None;
+                self.sender.objections.emptied();
+            }
             if let Err(failure) = self.poll_connection(context) {
                 self.fail(context, failure);
             }
+            self.poll_leaving(context);
             self.poll_connector(context);
+            self.wake(self.sender.objections.blocked_at().filter(|at| *at > context.now.mono));
         }
         self.log_changes(context);
+        self.announce_state(context);
     }
 
     /// Handles bytes from the far end.
@@ -93,10 +110,18 @@ impl Machine {
         if let Ok(taken @ 1..) = taken {
             connection.input = connection.input.split_off(taken);
         }
-        self.take_events(context, taken.is_err());
+        let is_failing = taken.as_ref().is_err_and(|failure| failure.kind != FailureKind::Idle);
+        self.take_events(context, is_failing);
         if let Err(failure) = taken {
             self.fail(context, failure);
         }
+    }
+
+    /// Handles the end of the transport.
+    pub fn lose_connection(&mut self, context: &mut UplinkContext<'_>, why: &str) {
+        let is_ordinary = self.connector.ready().is_some_and(|connection| connection.link.may_be_closed());
+        let kind = if is_ordinary { FailureKind::Idle } else { FailureKind::Broken };
+        self.fail(context, Failure { kind, reason: why.to_owned() });
     }
 
     pub fn fail(&mut self, context: &mut UplinkContext<'_>, failure: Failure) {
@@ -105,7 +130,7 @@ impl Machine {
         let has_found_cause = self.sender.failed(context, &failure, &connection);
         self.connector.fail(context, connection, failure, has_found_cause);
         if !was_ready && self.connector.failure.is_some() {
-            self.sender.objections.release(context);
+            self.sender.release(context);
         }
         self.receiver.disconnected();
     }
@@ -113,7 +138,16 @@ impl Machine {
     pub fn close(&mut self, context: &mut UplinkContext<'_>) {
         self.connector.close(context.shared);
         self.sender.disconnected(context);
-        self.sender.objections.release(context);
+        self.sender.release(context);
+        self.receiver.disconnected();
+    }
+
+    /// Closes the connection until there is work, and until `not_before`.
+    fn rest(&mut self, context: &mut UplinkContext<'_>, not_before: Mono) {
+        self.connector.close(context.shared);
+        self.connector.is_closed_for_idleness = true;
+        self.connector.not_before = not_before;
+        self.sender.disconnected(context);
         self.receiver.disconnected();
     }
 
@@ -135,7 +169,8 @@ impl Machine {
         }
         self.receiver.answer(context, connection);
         let is_leaving = connection.leave_at.is_some_and(|at| at <= context.now.mono);
-        let may_send = connection.blocked.is_none() && !is_leaving && !self.saved.paused;
+        let may_send =
+            connection.blocked.is_none() && !is_leaving && !connection.is_receive_only && !self.saved.paused;
         self.take_events(context, false);
         if may_send && self.connector.ready().is_some() {
             self.send(context);
@@ -145,12 +180,7 @@ impl Machine {
 
     fn send(&mut self, context: &mut UplinkContext<'_>) {
         let now = context.now.mono;
-        let account = context.broker.spool_account(context.spool);
-        if account.waiting == 0 {
-            self.sender.throttle = None;
-            self.sender.objections.emptied();
-        }
-        let drops = Some(account.dropped);
+        let drops = Some(context.broker.spool_account(context.spool).dropped);
         if drops != self.reported_drops {
             if now < self.report_not_before {
                 self.wake(Some(self.report_not_before));
@@ -160,12 +190,12 @@ impl Machine {
                 self.saved.report_losses(context);
             }
         }
+        let takes_more = self.connector.rests_at.is_none_or(|at| now < at);
         let Some(connection) = self.connector.ready().sure("the caller looked") else { return };
-        self.sender.send(context, connection);
+        self.sender.send(context, connection, takes_more);
         // A link answers at once for a message that it cannot encode.
         let has_answers = !connection.wire.events.is_empty();
         self.wake(if has_answers { Some(now) } else { self.sender.poll_timeout(now) });
-        self.wake(self.sender.objections.blocked_at().filter(|at| *at > now));
     }
 
     /// Fails a connection that makes no progress. Only answers count as progress, since a socket can look
@@ -192,37 +222,75 @@ impl Machine {
         Ok(())
     }
 
+    /// Ends a connection that has served its time.
+    fn poll_leaving(&mut self, context: &mut UplinkContext<'_>) {
+        let now = context.now.mono;
+        let config = context.config;
+        let Some(connection) = self.connector.ready() else { return };
+        let Connection { leave_at, is_receive_only, .. } = *connection;
+        let owes_nothing = self.sender.in_flight() == 0 && !self.receiver.owes();
+        if is_receive_only {
+            if self.is_due_or_wake(now, Some(self.connector.not_before)) && owes_nothing {
+                self.connector.disconnect(context.shared);
+                self.receiver.disconnected();
+            }
+        } else if self.is_due_or_wake(now, leave_at) && owes_nothing {
+            self.connector.leave(context.shared);
+            self.sender.disconnected(context);
+            self.receiver.disconnected();
+        } else if let Some(interval) = config.connect_interval {
+            let waiting = context.broker.spool_account(context.spool).waiting;
+            if self.connector.rests_at.is_none() && self.sender.has_caught_up(waiting) {
+                let least = if config.receives() { COMMANDS_WAIT } else { Duration::ZERO };
+                self.connector.rests_at = Some(now + config.idle_close.max(least));
+                self.wake(self.connector.rests_at);
+            }
+            if self.is_due_or_wake(now, self.connector.rests_at) && owes_nothing && self.sender.is_empty() {
+                self.rest(context, now + interval);
+            }
+        }
+    }
+
+    /// From when on the uplink needs a connection.
+    fn work_at(&self, context: &UplinkContext<'_>) -> Option<Mono> {
+        let waiting = context.broker.spool_account(context.spool).waiting;
+        if context.config.protocol == Protocol::Http {
+            return self.sender.work_at(waiting);
+        }
+        (context.config.receives() || waiting > 0).then_some(Mono::ZERO)
+    }
+
     /// Opens a connection when one is wanted, and closes one that is not.
     fn poll_connector(&mut self, context: &mut UplinkContext<'_>) {
         let now = context.now.mono;
         let config = context.config;
-        let leave_at = self.connector.ready().and_then(|connection| connection.leave_at);
-        if self.is_due_or_wake(now, leave_at) && self.sender.in_flight() == 0 && !self.receiver.owes() {
-            self.connector.leave(context.shared);
-            self.sender.disconnected(context);
-            self.receiver.disconnected();
-        }
-        let has_work = || config.receives() || context.broker.spool_account(context.spool).waiting > 0;
-        match &mut self.connector.connection {
+        let closes_when_idle = !config.idle_close.is_zero() && config.connect_interval.is_none();
+        match &self.connector.connection {
             Some(_) if self.saved.paused && self.sender.in_flight() == 0 => self.close(context),
-            Some(connection) if connection.is_ready() && !config.idle_close.is_zero() => {
-                if has_work() {
-                    connection.idle_since = None;
-                    return;
-                }
-                let close_at = *connection.idle_since.get_or_insert(now) + config.idle_close;
-                if self.is_due_or_wake(now, Some(close_at)) {
-                    self.close(context);
-                    self.connector.is_closed_for_idleness = true;
+            Some(connection) if connection.is_ready() && closes_when_idle => {
+                let has_work = self.work_at(context).is_some_and(|at| at <= now) || !self.sender.is_empty();
+                let idle_since = connection.idle_since.or(Some(now)).filter(|_| !has_work);
+                self.connector
+                    .connection
+                    .iter_mut()
+                    .for_each(|connection| connection.idle_since = idle_since);
+                if self.is_due_or_wake(now, idle_since.map(|since| since + config.idle_close)) {
+                    self.rest(context, now);
                 }
             }
             Some(_) => {}
+            None if self.saved.paused => {}
             None => {
-                let is_wanted = !self.saved.paused && (!self.connector.is_closed_for_idleness || has_work());
-                if !is_wanted {
-                    return;
+                let mut connect_at = Some(self.connector.connects_at());
+                if self.connector.is_closed_for_idleness {
+                    // An uplink does not rest while its spool fills up.
+                    let gets_through = self.sender.objections.deferred() == 0;
+                    let is_pressed =
+                        config.connect_interval.is_some() && gets_through && is_half_full(context);
+                    let earliest = if is_pressed { Mono::ZERO } else { self.connector.not_before };
+                    connect_at = self.work_at(context).map(|at| at.max(earliest));
                 }
-                if self.is_due_or_wake(now, Some(self.connector.not_before)) {
+                if self.is_due_or_wake(now, connect_at) {
                     self.connector.connect(now, config, context.shared);
                     self.wake(Some(now + STEP_TIMEOUT.min(config.stall)));
                 }
@@ -239,12 +307,19 @@ impl Machine {
             match event {
                 LinkEvent::LoggedIn if connection.step == Step::Login => connection.reach(now, Step::Target),
                 LinkEvent::Ready if !connection.is_ready() => {
+                    let sends = !connection.is_receive_only;
                     self.connector.became_ready(now, context.config, context.shared);
-                    self.sender.objections.connected(now);
-                    self.start_sending(context);
+                    // Over HTTP no message ends a connection, and one is made just for a deferred message.
+                    if context.config.protocol != Protocol::Http {
+                        self.sender.objections.connected(now);
+                    }
+                    if sends {
+                        self.start_sending(context);
+                    }
                 }
                 LinkEvent::LoggedIn | LinkEvent::Ready => {}
                 LinkEvent::Answered(token, outcome) => {
+                    connection.has_answered = true;
                     connection.has_confirmed |= outcome == Outcome::Confirmed;
                     let is_last = is_failing && connection.wire.events.is_empty();
                     self.sender.answered(context, token, outcome, is_last);

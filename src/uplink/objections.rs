@@ -8,7 +8,7 @@
 //! Each hang-up costs a connection. A key that has caused several in a row is therefore *barred*: its
 //! messages count as objected to without being sent, apart from a trial now and then.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
@@ -63,6 +63,8 @@ pub(super) struct Objections {
     /// The size of the last parcel that found no room in the parking queue.
     unparked: Load,
     hang_ups: BTreeMap<String, HangUps>,
+    /// The keys whose last message met an objection, if batches span topics.
+    doubted: BTreeSet<String>,
     /// No message of a barred key is sent before this time.
     trial_at: Mono,
     /// When the first parcel in `untimed` is tried, if nothing else is to be sent.
@@ -107,6 +109,13 @@ impl Objections {
         retry_at.into_iter().chain(probe_at).min()
     }
 
+    /// When a deferred parcel is next tried, which may be in the past.
+    pub fn due_at(&self) -> Option<Mono> {
+        let has_witness = self.untimed.iter().any(|parcel| parcel.first_objected < self.retry_below);
+        let probe_at = self.untimed.front().map(|_| if has_witness { Mono::ZERO } else { self.probe_at });
+        self.timed.front().map(|parcel| parcel.since + RETRY_AFTER).into_iter().chain(probe_at).min()
+    }
+
     /// Gives the messages that have had no objection the first turn on a new connection.
     pub fn connected(&mut self, now: Mono) {
         self.trial_at = now + RETRY_AFTER;
@@ -130,6 +139,7 @@ impl Objections {
             return;
         }
         self.witness = self.witness.max(parcel.number);
+        self.doubted.remove(&parcel.key);
         self.fruitless_since = None;
         self.probes = 0;
         if !self.untimed.is_empty() && (parcel.objections > 0 || can_park(context, self.unparked)) {
@@ -169,9 +179,16 @@ impl Objections {
         self.hang_ups.contains_key(&parcel.key)
     }
 
-    /// True when the parcel is not worth a connection.
+    /// True when a message should travel alone, since it would probably cost its batch an objection.
+    pub fn isolates(&self, parcel: &Parcel) -> bool {
+        self.suspects(parcel) || self.doubted.contains(&parcel.key)
+    }
+
+    /// True when the parcel is not worth a connection. A batch always is.
     pub fn bars(&self, now: Mono, parcel: &Parcel) -> bool {
-        let Some(known) = self.hang_ups.get(&parcel.key) else { return false };
+        let Some(known) = self.hang_ups.get(&parcel.key).filter(|_| parcel.items.len() == 1) else {
+            return false;
+        };
         let awaits_trial = match known.barred_until {
             Some(until) => now < until.max(self.trial_at),
             // The first witness may mean that a setting was mended, so the key gets a trial at once.
@@ -186,6 +203,10 @@ impl Objections {
         if !parcel.first().is_receipt() {
             self.fruitless_since.get_or_insert(now);
         }
+        if context.config.batches_span_topics() && self.doubted.len() < KEYS_MAX {
+            self.doubted.insert(parcel.key.clone());
+        }
+        parcel.is_half = false;
         let has_witness = parcel.first_objected.is_some_and(|number| number < self.witness);
         parcel.first_objected.get_or_insert(parcel.number);
         parcel.objections = parcel.objections.saturating_add(1);
@@ -302,6 +323,7 @@ impl Objections {
         self.untimed.append(&mut self.timed);
         self.retry_below = Some(u64::MAX);
         self.hang_ups.clear();
+        self.doubted.clear();
     }
 
     /// Returns the deferred messages to their places in the spool.

@@ -77,8 +77,16 @@ impl Pace {
         self.bandwidth_until.max(self.rate_until)
     }
 
+    /// True when a missing answer probably means that the far end has ignored an excess. Before anything is
+    /// known, the sign is a connection whose confirms all came in its first burst.
+    pub fn may_be_over_limit(&self) -> bool {
+        let Meter { total, peak, .. } = self.confirmed;
+        let is_first_sign = self.suspected.is_none() && peak >= PEAK_MIN && total <= 2 * u64::from(peak);
+        self.expects_limit() || is_first_sign && self.sent_too_many()
+    }
+
     /// True when the far end is known to limit the rate, or does now what it did on the last connection.
-    pub fn expects_limit(&self) -> bool {
+    fn expects_limit(&self) -> bool {
         self.limit.is_some() || self.suspected.is_some_and(|peak| self.repeats(peak))
     }
 

@@ -121,6 +121,8 @@ impl Receiver {
             return self.handle_command(context, downlink, command);
         }
         if context.shared.has_passed_here(&command.message) {
+            let was_spooled = false;
+            context.broker.count_looped(context.now, context.spool, &command.message, was_spooled);
             return Ok(Handled { result: "looped", verdict: Verdict::Accept, gate: Gate::Open });
         }
         let local = context.config.topics.iter().find_map(|topic| topic.to_local(&command.message.address));

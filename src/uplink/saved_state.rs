@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use gatewayd_base::message::Message;
 use gatewayd_base::time::calendar;
-use gatewayd_broker::SpoolLane;
+use gatewayd_broker::{Broker, LossReason, LossReceipt, SpoolIndex, SpoolLane};
 use gatewayd_config::uplink::{BridgeTopic, Uplink};
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,9 @@ pub(super) struct SavedState {
     /// When the uplink was found missing from the configuration, by a trusted clock.
     pub removed_at_ms: Option<u64>,
     pub replay: Option<Replay>,
+    /// The uplink into whose spool the messages move, once this one is no longer configured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moves_to: Option<String>,
     /// The lines of a bridge's `topics`, and then its earlier lines, the latest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     topics: Vec<String>,
@@ -99,7 +102,7 @@ impl SavedState {
     pub fn report_losses(&mut self, context: &mut UplinkContext<'_>) {
         let Some(topic) = &context.config.loss_topic else { return };
         let before = std::mem::take(&mut self.reported);
-        for receipt in context.broker.spool_receipts(context.spool).cloned().collect::<Vec<_>>() {
+        for receipt in unsent_losses(context.broker, context.spool).cloned().collect::<Vec<_>>() {
             let key = format!("{} {}", receipt.queue, receipt.reason.name());
             let told = before.get(&key).copied().filter(|(messages, ..)| *messages <= receipt.messages);
             let (messages, bytes, from_ms) = told.unwrap_or((0, 0, receipt.first_received_at.0));
@@ -127,4 +130,10 @@ impl SavedState {
             self.write(context);
         }
     }
+}
+
+/// The receipts for messages that the far end has missed. One that came back in a loop is not among them: the
+/// far end has had it, and a report would go round the same loop.
+pub(super) fn unsent_losses(broker: &Broker, spool: SpoolIndex) -> impl Iterator<Item = &LossReceipt> {
+    broker.spool_receipts(spool).filter(|receipt| receipt.reason != LossReason::Unrouted)
 }

@@ -11,7 +11,7 @@ use super::UplinkContext;
 use super::parcel::Item;
 
 /// The most messages that are moved from one queue in one poll.
-const MOVES_MAX: u32 = 200;
+pub(super) const MOVES_MAX: u32 = 200;
 
 /// The consumers by which an uplink moves messages from named queues into its spool.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ impl Sources {
     }
 
     pub fn arrived(&mut self, Delivery { queue, tag, held, redelivered, .. }: Delivery) {
-        self.arrivals.push_back(Item { queue, tag, held, redelivered });
+        self.arrivals.push_back(Item { queue, tag, held, redelivered, key: String::new() });
         self.has_arrivals = true;
     }
 
@@ -106,7 +106,7 @@ impl Sources {
 
 /// True when the spool has room for the message. An empty spool takes any message, so that one above the
 /// spool's bound is lost with a receipt and blocks nothing.
-fn fits(context: &UplinkContext<'_>, item: &Item) -> bool {
+pub(super) fn fits(context: &UplinkContext<'_>, item: &Item) -> bool {
     /// The most bytes that the serial number adds to a message's charge.
     const SERIAL_BYTES: u64 = 64;
     let UplinkContext { broker, spool, .. } = context;

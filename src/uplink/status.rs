@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Now, calendar};
 use gatewayd_broker::{Broker, SpoolAccount, SpoolIndex};
-use gatewayd_config::uplink::Uplink;
+use gatewayd_config::uplink::{Protocol, Uplink};
 use gatewayd_documents::UplinkStatus;
 
 use super::link::Step;
 use super::machine::Machine;
+use super::saved_state::unsent_losses;
 use super::{UplinkContext, UplinkOutput};
 
 /// The interval at which the log repeats a troubled state.
@@ -73,6 +75,9 @@ pub const fn advice(step: Step, config: &Uplink) -> &'static str {
         Step::Name => "check the host in url, and this machine's name server",
         Step::Tcp => "check the port in url, the route and the firewall",
         Step::Tls => "check this machine's clock, the host in url, and ca, cert and key of the [tls.*] table",
+        Step::Login | Step::Target | Step::Transfer if matches!(config.protocol, Protocol::Http) => {
+            "check the path in url, and token or user and password; no redirect is followed"
+        }
         Step::Login if config.protocol.is_mqtt() => "check user, password, client_id and protocol",
         Step::Login => "check user, password and the virtual host in url",
         Step::Target if config.protocol.is_mqtt() => "allow the inbound topics at the far end",
@@ -93,7 +98,7 @@ impl Machine {
         let fill = fill(context.broker.spool_account(context.spool), context.config);
         let fill_marks = FILL_MARKS.iter().filter(|mark| fill >= **mark).count();
         let failed_step = self.connector.failure.as_ref().map(|(step, _)| *step);
-        let has_parked_or_looped = !self.sender.tally.parked.is_empty() || self.sender.tally.looped > 0;
+        let has_parked_or_looped = !self.sender.tally.parked.is_empty() || self.looped() > 0;
         let lacks_inbound = self.connector.inbound_refusal().is_some();
         let is_troubled = state.is_troubled() || lacks_inbound;
         let logged = &mut self.logged;
@@ -129,6 +134,25 @@ impl Machine {
         self.wake(is_troubled.then(|| self.logged.logged_at + REMINDER));
     }
 
+    /// Publishes the link's state when it changes. Connecting changes nothing until it succeeds or fails.
+    pub(super) fn announce_state(&mut self, context: &mut UplinkContext<'_>) {
+        let is_up = match self.state(context.now.mono, context.config) {
+            State::Connecting => return,
+            state => matches!(state, State::Running | State::Throttled | State::Idle),
+        };
+        if is_up != self.is_announced_up {
+            self.is_announced_up = is_up;
+            let (topic, value) = self.state_figure(&context.config.name);
+            let figure = Message { retain: true, ..Message::received(context.now, &topic, value.as_bytes()) };
+            context.broker.publish_uncounted(context.now, figure);
+        }
+    }
+
+    /// The topic and the value of the link's state, as Mosquitto has them for a bridge.
+    pub(super) fn state_figure(&self, name: &str) -> (String, String) {
+        (format!("$SYS/broker/connection/{name}/state"), u8::from(self.is_announced_up).to_string())
+    }
+
     pub(super) fn status(
         &self,
         now: Now,
@@ -140,12 +164,13 @@ impl Machine {
         let tally = &self.sender.tally;
         let state = self.state(now.mono, config);
         let parked = tally.parked.values().sum();
-        let dropped = account.dropped + tally.looped;
+        let dropped = account.dropped;
         let parking = broker.named_queue(&config.parking_queue()).and_then(|queue| broker.queue_facts(queue));
         let parked_waiting = parking.map_or(0, |facts| facts.ready as u64);
         let oldest_age_ms = account.oldest_received_at.map(|at| now.wall.0.saturating_sub(at.0));
         let (reason, advice) = self.explain(now, state, config, parked_waiting).unzip();
-        let waits = state == State::Down && self.connector.connection.is_none();
+        let waits = state == State::Down
+            && self.connector.connection.as_ref().is_none_or(|connection| connection.is_receive_only);
         let fill = fill(account, config);
         let mut status = UplinkStatus {
             name: config.name.clone(),
@@ -170,7 +195,7 @@ impl Machine {
             confirmed: tally.confirmed,
             parked,
             dropped,
-            looped: tally.looped,
+            looped: self.looped(),
             purged: account.entered.saturating_sub(tally.confirmed + parked + dropped + account.waiting),
             repeated: tally.repeated,
             parked_waiting,
@@ -194,8 +219,16 @@ impl Machine {
         status
     }
 
+    /// The messages in either direction that had passed this gateway before.
+    fn looped(&self) -> u64 {
+        self.sender.tally.looped + self.receiver.tally.get("looped").copied().unwrap_or(0)
+    }
+
     /// Reason and advice, if the far end objects to every message.
     pub(super) fn explain_objection(&self, now: Mono, config: &Uplink) -> Option<(String, String)> {
+        if let Some(throttle) = self.sender.throttle.as_ref().filter(|_| config.protocol == Protocol::Http) {
+            return Some((throttle.reason.clone(), advice(Step::Transfer, config).to_owned()));
+        }
         let reason = self.sender.tally.last_refusal.clone().filter(|_| self.delivers_nothing(now))?;
         let advice = format!(
             "no message gets through, and all stay spooled; check the far end's bindings, rights and limits, \
@@ -222,12 +255,19 @@ impl Machine {
             },
             State::Throttled => (self.sender.throttle.as_ref()?.reason.clone(), far_end()),
             State::Paused => ("by the operator".to_owned(), format!("`gatewayd uplink resume {name}`")),
+            State::Removed if self.saved.moves_to.is_some() => (
+                format!("its messages move to {}", self.saved.moves_to.as_ref()?),
+                "they move as fast as that uplink's spool has room".to_owned(),
+            ),
             State::Removed => (
                 format!(
                     "not configured; its messages are dropped in {}",
                     span(millis(self.ends_at?.since(now.mono)))
                 ),
-                format!("configure it again, or `gatewayd queue purge` the queues amq.uplink.{name}/N"),
+                format!(
+                    "if it was renamed, `gatewayd uplink move {name} --to NEW`; else configure it again, or \
+                     `gatewayd queue purge` the queues amq.uplink.{name}/N"
+                ),
             ),
             _ if self.connector.inbound_refusal().is_some() => (
                 format!("not receiving: {}", self.connector.inbound_refusal()?),
@@ -243,8 +283,8 @@ impl Machine {
                     config.parking_queue()
                 ),
             ),
-            _ if self.sender.tally.looped > 0 => (
-                format!("{} messages had passed this gateway before", self.sender.tally.looped),
+            _ if self.looped() > 0 => (
+                format!("{} messages had passed this gateway before", self.looped()),
                 "break the forwarding loop, or give each gateway its own gateway.id".to_owned(),
             ),
             _ => return None,
@@ -254,8 +294,8 @@ impl Machine {
 
 /// The command that sends the dropped readings again, if a collection still has them.
 fn replay_advice(broker: &Broker, spool: SpoolIndex, config: &Uplink) -> Option<String> {
-    let from = broker.spool_receipts(spool).map(|receipt| receipt.first_received_at.0).min()?;
-    let to = broker.spool_receipts(spool).map(|receipt| receipt.last_received_at.0).max()?;
+    let from = unsent_losses(broker, spool).map(|receipt| receipt.first_received_at.0).min()?;
+    let to = unsent_losses(broker, spool).map(|receipt| receipt.last_received_at.0).max()?;
     let [from, to] = [from, to.saturating_add(1)].map(|ms| calendar::show(ms.cast_signed()));
     let (_, collection) = broker.collections().next()?;
     Some(format!(
@@ -286,6 +326,10 @@ fn line(status: &UplinkStatus) -> String {
         .extend(counts.iter().filter(|(_, count)| *count > 0).map(|(what, count)| format!("{what} {count}")));
     parts.extend(status.replaying.as_ref().map(|collection| format!("replaying {collection}")));
     parts.join(" | ")
+}
+
+pub(super) fn is_half_full(context: &UplinkContext<'_>) -> bool {
+    fill(context.broker.spool_account(context.spool), context.config) >= FILL_MARKS[0]
 }
 
 fn fill(account: SpoolAccount, config: &Uplink) -> f64 {

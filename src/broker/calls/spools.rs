@@ -84,6 +84,12 @@ impl Broker {
         self.in_named(now, |named| named.park(name, message));
     }
 
+    /// Gives a message that the uplink drops, because it has passed this gateway before, a loss receipt.
+    /// `was_spooled` is false for one that came from the far end.
+    pub fn count_looped(&mut self, now: Now, spool: SpoolIndex, message: &Message, was_spooled: bool) {
+        self.in_named(now, |named| named.count_looped(spool, message, was_spooled));
+    }
+
     /// Stores the uplink's state in the open batch.
     pub fn set_spool_memo(&mut self, now: Now, spool: SpoolIndex, memo: Vec<u8>) {
         self.in_named(now, |named| named.set_spool_memo(spool, memo));

@@ -188,6 +188,14 @@ impl NamedContext<'_> {
         self.flush_within(UNACKNOWLEDGED_FLUSH);
     }
 
+    pub fn count_looped(&mut self, spool: SpoolIndex, message: &Message, was_spooled: bool) {
+        self.queues.spool_mut(spool).entered += u64::from(!was_spooled);
+        let run = LostRun::of(message, RowKey(0));
+        self.queues.act(spool.0, &mut self.context, |queue, context| {
+            queue.count_lost(context, LossReason::Unrouted, run)
+        });
+    }
+
     pub fn set_spool_memo(&mut self, spool: SpoolIndex, memo: Vec<u8>) {
         self.queues.spool_mut(spool).memo = memo;
         self.write_spool_record(spool);

@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::{AskGateway, Findings, Level, RATE_SINCE_S};
 use crate::config::Config;
-use crate::config::uplink::Uplink;
+use crate::config::uplink::{Protocol, Uplink};
 use crate::documents::UplinkStatus;
 use crate::units::DAY;
 
@@ -63,7 +63,8 @@ fn wire_bytes(uplink: &Uplink, bytes: u64, transfers: u64, connections: u64) -> 
 
 /// In each interval MQTT sends a ping and its answer, and AMQP two frames each way.
 fn idle_month_bytes(uplink: &Uplink) -> u64 {
-    let stays_open = uplink.idle_close.is_zero() || uplink.receives();
+    let has_heartbeats = uplink.protocol != Protocol::Http && uplink.connect_interval.is_none();
+    let stays_open = has_heartbeats && (uplink.idle_close.is_zero() || uplink.receives());
     let intervals = MONTH_S.checked_div(uplink.heartbeat_s().into()).filter(|_| stays_open).unwrap_or(0);
     let (frames, frame_bytes) = if uplink.protocol.is_mqtt() { (2, 2) } else { (4, 8) };
     intervals * wire_bytes(uplink, frames * frame_bytes, frames, 0)

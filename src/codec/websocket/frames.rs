@@ -12,7 +12,7 @@ const CONTROL_BYTES_MAX: usize = 125;
 const REPLY_BYTES_MAX: usize = 4096;
 
 // The fields of a header's first two bytes. Section 5.2.
-const FIN: u8 = 0x80;
+pub(super) const FIN: u8 = 0x80;
 const RESERVED_BITS: u8 = 0x70;
 const OPCODE_BITS: u8 = 0x0F;
 const MASKED: u8 = 0x80;
@@ -23,8 +23,8 @@ const LENGTH_64: u8 = 127;
 
 const CONTINUATION: u8 = 0;
 const TEXT: u8 = 1;
-const BINARY: u8 = 2;
-const CLOSE: u8 = 8;
+pub(super) const BINARY: u8 = 2;
+pub(super) const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
 
@@ -38,7 +38,7 @@ pub enum CloseCode {
     Unsupported = 1003,
 }
 
-/// The decoder of a client's frames, with the part of a frame that has come so far.
+/// The decoder of a peer's frames, by default a client's, with the part of a frame that has come so far.
 #[derive(Debug, Default)]
 pub struct Frames {
     header: Vec<u8>,
@@ -47,6 +47,8 @@ pub struct Frames {
     control: Vec<u8>,
     /// A message of several frames is under way.
     in_message: bool,
+    /// The frames are a server's, and so have no mask.
+    is_of_server: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +62,10 @@ struct Payload {
 }
 
 impl Frames {
+    pub(super) fn of_server() -> Self {
+        Self { is_of_server: true, ..Self::default() }
+    }
+
     /// Takes bytes as they came, unmasks them in place and hands payloads of data to `data`. Pongs and the
     /// answer to a close go to `replies`.
     ///
@@ -113,10 +119,10 @@ impl Frames {
             };
             if more.is_empty() {
                 self.check(*first, *second)?;
-                continue;
             }
             let Some((length, mask)) = more.split_at_checked(length_bytes) else { continue };
-            let Ok(mask) = <[u8; 4]>::try_from(mask) else { continue };
+            let mask = if self.is_of_server { Ok([0; 4]) } else { <[u8; 4]>::try_from(mask) };
+            let Ok(mask) = mask else { continue };
             let rest = match length {
                 [] => u64::from(second & LENGTH_BITS),
                 bytes => bytes.iter().fold(0, |sum: u64, byte| sum << 8 | u64::from(*byte)),
@@ -146,8 +152,8 @@ impl Frames {
         let is_final = first & FIN != 0;
         let opcode = first & OPCODE_BITS;
         let length = second & LENGTH_BITS;
-        // No extension gives the reserved bits a meaning, and a client masks. Sections 5.1 and 5.2.
-        if first & RESERVED_BITS != 0 || second & MASKED == 0 {
+        // No extension gives the reserved bits a meaning, and only a client masks. Sections 5.1 and 5.2.
+        if first & RESERVED_BITS != 0 || (second & MASKED == 0) != self.is_of_server {
             return Err(CloseCode::ProtocolError);
         }
         match opcode {
@@ -228,6 +234,16 @@ pub fn put_close(out: &mut Vec<u8>, code: CloseCode) {
     put_control(out, CLOSE, &(code as u16).to_be_bytes());
 }
 
+/// A client's frame, whose header begins with the byte `first`.
+pub(super) fn put_masked(out: &mut Vec<u8>, first: u8, payload: &[u8], mask: [u8; 4]) {
+    let mut length = Vec::new();
+    put_length(&mut length, payload.len());
+    length.iter_mut().take(1).for_each(|byte| *byte |= MASKED);
+    out.push(first);
+    out.extend(length.into_iter().chain(mask));
+    out.extend(payload.iter().zip(mask.iter().cycle()).map(|(byte, key)| byte ^ key));
+}
+
 fn put_control(out: &mut Vec<u8>, opcode: u8, payload: &[u8]) {
     out.push(FIN | opcode);
     put_length(out, payload.len());
@@ -255,13 +271,8 @@ mod tests {
 
     /// A client's frame.
     fn frame(first: u8, payload: &[u8], mask: [u8; 4]) -> Vec<u8> {
-        let mut out = vec![first];
-        put_length(&mut out, payload.len());
-        out[1] |= 0x80;
-        out.extend_from_slice(&mask);
-        let start = out.len();
-        out.extend_from_slice(payload);
-        unmask(&mut out[start..], mask, 0);
+        let mut out = Vec::new();
+        put_masked(&mut out, first, payload, mask);
         out
     }
 

@@ -9,7 +9,7 @@ use super::Site;
 /// Bytes of a request's head; a longer one is refused.
 pub const HEAD_BYTES_MAX: usize = 8192;
 
-const HEADERS_MAX: usize = 48;
+pub(super) const HEADERS_MAX: usize = 48;
 
 /// The constant that is hashed with the client's key. Section 1.3.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -138,12 +138,17 @@ fn accept(request: &httparse::Request<'_, '_>, rules: &Rules) -> Result<String, 
     // [MQTT-6.0.0-3]
     let protocol = PROTOCOLS.iter().find(|name| has_token("sec-websocket-protocol", name));
     let protocol = protocol.ok_or((BAD_REQUEST, "the sub-protocol mqtt must be asked for"))?;
-    let accepted = BASE64_STANDARD.encode(Sha1::new().chain_update(key).chain_update(GUID).finalize());
+    let accepted = accept_value(key);
     // [MQTT-6.0.0-4]
     Ok(format!(
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
          Sec-WebSocket-Accept: {accepted}\r\nSec-WebSocket-Protocol: {protocol}\r\n\r\n"
     ))
+}
+
+/// The value of `Sec-WebSocket-Accept` that answers a key.
+pub(super) fn accept_value(key: &str) -> String {
+    BASE64_STANDARD.encode(Sha1::new().chain_update(key).chain_update(GUID).finalize())
 }
 
 fn refusal(status: &'static str, why: &'static str) -> Refusal {

@@ -4,22 +4,31 @@ use gatewayd_base::topic::{TopicFilter, TopicName, filters_overlap};
 use gatewayd_base::units::show_bytes;
 use gatewayd_ingest::route::references;
 
-use super::{Auth, Protocol, Source, Uplink, Url};
+use super::{Auth, Protocol, Source, Uplink, Url, http};
 use crate::Config;
 use crate::findings::{Findings, join};
 
+/// Unless `in_flight` is written, the window holds this many batches, and at most so many messages.
+const WINDOW_BATCHES: u16 = 16;
+const WINDOW_MESSAGES_MAX: u16 = 10_000;
+
 /// The findings of one table.
-struct Report<'a> {
+pub(super) struct Report<'a> {
     path: String,
     findings: &'a mut Findings,
 }
 
 impl Report<'_> {
-    fn refuse(&mut self, key: &str, text: impl Into<String>) {
+    pub fn refuse(&mut self, key: &str, text: impl Into<String>) {
         self.findings.refuse(&format!("{}.{key}", self.path), text);
     }
 
-    fn is_written(&self, key: &str) -> bool {
+    /// Refuses each of the keys that is set.
+    pub fn refuse_set(&mut self, keys: &[(&str, bool)], text: &str) {
+        keys.iter().filter(|(_, is_set)| *is_set).for_each(|(key, _)| self.refuse(key, text));
+    }
+
+    pub fn is_written(&self, key: &str) -> bool {
         self.findings.is_written(&format!("{}.{key}", self.path))
     }
 }
@@ -46,9 +55,11 @@ pub(crate) fn check(config: &mut Config, findings: &mut Findings) {
         uplink.name.clone_from(name);
         let report = &mut Report { path: join(section, name), findings };
         check_protocol(uplink, section == "bridge", report);
+        http::check(uplink, report);
         check_login(uplink, config, report);
         check_proxy(uplink, report);
         check_bounds(uplink, config, report);
+        check_batches(uplink, report);
         check_templates(uplink, config, report);
         check_topics(uplink, report);
     }
@@ -64,14 +75,22 @@ pub(super) fn is_header(name: &str, value: &str) -> bool {
 }
 
 fn check_protocol(uplink: &mut Uplink, is_bridge: bool, report: &mut Report<'_>) {
-    if !is_bridge && !report.is_written("protocol") && uplink.urls.first().is_some_and(Url::is_azure) {
-        uplink.protocol = Protocol::Amqp10;
+    match uplink.urls.first().filter(|_| !is_bridge && !report.is_written("protocol")) {
+        Some(url) if url.is_http() => uplink.protocol = Protocol::Http,
+        Some(url) if url.is_azure() => uplink.protocol = Protocol::Amqp10,
+        _ => {}
     }
-    let elsewhere = if is_bridge { "AMQP belongs in [uplink.NAME]" } else { "MQTT belongs in [bridge.NAME]" };
-    if uplink.urls.iter().any(|url| url.scheme.starts_with("mqtt") != is_bridge) {
+    let elsewhere =
+        if is_bridge { "AMQP or HTTP belongs in [uplink.NAME]" } else { "MQTT belongs in [bridge.NAME]" };
+    if uplink.urls.iter().any(|url| (url.scheme.starts_with("mqtt") || url.is_websocket()) != is_bridge) {
         report.refuse("url", elsewhere);
     } else if uplink.protocol.is_mqtt() != is_bridge {
         report.refuse("protocol", elsewhere);
+    } else if uplink.urls.iter().any(|url| url.is_http() != (uplink.protocol == Protocol::Http)) {
+        report.refuse("url", "must be all HTTP or all AMQP, and agree with protocol");
+    }
+    if uplink.session_id.is_some() && uplink.protocol != Protocol::Amqp10 {
+        report.refuse("session_id", "needs protocol = \"amqp10\"");
     }
     if uplink.protocol == Protocol::Amqp10 && uplink.declare {
         report.refuse("declare", "works over AMQP 0-9-1 only; create the exchange at the far end");
@@ -88,13 +107,17 @@ fn check_login(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>) {
             None => report.refuse("tls", format!("there is no table [tls.{name}]")),
         }
         if uplink.urls.iter().any(|url| !url.tls) {
-            report.refuse("tls", "has no effect on a URL without TLS; write amqps:// or mqtts://");
+            report.refuse(
+                "tls",
+                "has no effect on a URL without TLS; write amqps://, mqtts://, wss:// or https://",
+            );
         }
     }
     if uplink.auth == Auth::External && !uplink.has_certificate {
         report.refuse("auth", "\"external\" needs tls = \"NAME\" of a table with cert and key");
     }
-    for url in uplink.urls.iter().filter(|url| url.password.is_some() || uplink.password.is_some()) {
+    let has_password = |url: &Url| url.password.is_some() || uplink.password.is_some();
+    for url in uplink.urls.iter().filter(|url| has_password(url) || uplink.token.is_some()) {
         let stays_here = url.is_loopback() && uplink.proxy.as_ref().is_none_or(Url::is_loopback);
         if !url.tls && !stays_here && !uplink.insecure {
             let Url { scheme, host, .. } = url;
@@ -105,7 +128,7 @@ fn check_login(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>) {
                 ),
             );
         }
-        if uplink.login(url).is_none() && uplink.protocol != Protocol::Amqp10 {
+        if has_password(url) && uplink.login(url).is_none() && uplink.protocol != Protocol::Amqp10 {
             report.refuse("user", "is missing: a password needs a user");
         }
     }
@@ -128,17 +151,27 @@ fn check_bounds(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>) {
         }
         uplink.bytes_max = shared;
     }
-    if uplink.batch.messages > uplink.in_flight {
-        if report.is_written("in_flight") {
-            report.refuse("in_flight", "is less than batch.messages, so no batch could fill");
-        }
-        uplink.in_flight = uplink.batch.messages;
-    }
     if uplink.backoff.first > uplink.backoff.max {
         if report.is_written("backoff.first") {
             report.refuse("backoff.first", "is longer than backoff.max");
         }
         uplink.backoff.first = uplink.backoff.max;
+    }
+}
+
+fn check_batches(uplink: &mut Uplink, report: &mut Report<'_>) {
+    if !report.is_written("in_flight") {
+        let batches = uplink.batch.messages.saturating_mul(WINDOW_BATCHES).min(WINDOW_MESSAGES_MAX);
+        uplink.in_flight = uplink.in_flight.max(batches);
+    } else if uplink.batch.messages > uplink.in_flight {
+        report.refuse("in_flight", "is less than batch.messages, so no batch could fill");
+    }
+    if uplink.batch.messages == 1 {
+        let of_batches = [("batch_topic", uplink.batch_topic.is_some()), ("compress", uplink.gzips)];
+        report.refuse_set(&of_batches, "needs batches; set batch.messages, for example to 500");
+    }
+    if uplink.batch_topic.is_some() && uplink.address.contains(super::TOPIC_PLACEHOLDER) {
+        report.refuse("batch_topic", "cannot be used with {topic} in address; write a fixed address");
     }
 }
 
@@ -181,8 +214,14 @@ fn check_topics(uplink: &Uplink, report: &mut Report<'_>) {
             "names this uplink's own parked messages; use `gatewayd uplink flush NAME --parked`",
         );
     }
-    if let Some(Err(error)) = uplink.loss_topic.as_deref().map(TopicName::parse) {
-        report.refuse("loss_topic", format!("is no topic: {error}"));
+    for (key, topic) in [
+        ("loss_topic", &uplink.loss_topic),
+        ("batch_topic", &uplink.batch_topic),
+        ("state_topic", &uplink.state_topic),
+    ] {
+        if let Some(Err(error)) = topic.as_deref().map(TopicName::parse) {
+            report.refuse(key, format!("is no topic: {error}"));
+        }
     }
     let Some(downlink) = &uplink.downlink else { return };
     if downlink.queue.is_empty() {

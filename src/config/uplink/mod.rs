@@ -1,8 +1,10 @@
 //! `[uplink.NAME]` and `[bridge.NAME]`. Both fill one [`Uplink`]: they spool and connect alike, and differ in
 //! the protocol.
 
+mod azure;
 mod checks;
 mod forms;
+mod http;
 mod topics;
 mod url;
 
@@ -12,6 +14,7 @@ use std::time::Duration;
 
 pub(super) use checks::check;
 use forms::{BANDWIDTH, PasswordForm, SHORT_TEXT, SOURCE, Share, UrlForm};
+pub use http::is_free_http_header;
 pub use topics::{BridgeTopic, TopicSide};
 pub use url::{Password, Url};
 
@@ -70,13 +73,13 @@ uplink_tables! {
     both {
         /// When false, nothing enters or leaves the spool.
         enabled: bool = true, Flag;
-        /// Broker URLs, tried in order.
+        /// URLs of the far end, tried in order, or a connection string of Azure.
         urls as "url": Vec<Url> = Vec::new(), Required(List(UrlForm(Url::parse)), "the URL of the far end");
-        /// AMQP for uplinks, MQTT for bridges. Azure hosts default to AMQP 1.0.
+        /// AMQP or HTTP for uplinks, MQTT for bridges. Azure hosts default to AMQP 1.0, and HTTP URLs to HTTP.
         protocol: Protocol = Protocol::Amqp091, Words(&PROTOCOLS);
         /// User name; expands `{id}` and labels.
         user: Option<String> = None, OrEmpty(TEXT, "the URL's");
-        /// Password.
+        /// Password, or a connection string of Azure.
         password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
         /// Its `[tls.NAME]` table.
         tls: Option<String> = None, OrEmpty(NAME, "system roots");
@@ -106,10 +109,14 @@ uplink_tables! {
         backlog_percent as "backlog_share": u8 = 50, Share;
         /// On connecting, the spool counts as backlog if its oldest message is this old.
         live_after: Duration = 30 * SECOND, Time(Duration::ZERO, DAY);
-        /// Unconfirmed messages; a disconnect may repeat them.
+        /// Unconfirmed messages; a disconnect may repeat them. With `batch`, the default is at least 16 batches.
         in_flight: u16 = 200, Count(1, 10_000);
-        /// Joins messages of one topic as JSON lines.
+        /// Joins messages as JSON lines: those of one topic, unless `batch_topic` is set.
         batch: Batch = Batch::default(), Nested;
+        /// Remote topic for batches that span topics. Another gatewayd unpacks `"$batch/{id}/{name}"`.
+        batch_topic: Option<String> = None, OrEmpty(SHORT_TEXT, "that of the messages");
+        /// Compression of batches.
+        gzips as "compress": bool = false, Words(&[("none", false), ("gzip", true)]);
         /// Average sending rate.
         bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "unlimited");
         /// Messages or batches sent in a second.
@@ -118,12 +125,16 @@ uplink_tables! {
         heartbeat: Duration = MINUTE, Time(Duration::ZERO, 18 * HOUR);
         /// Idle timeout of a send-only connection. `"0s"`: none.
         idle_close: Duration = Duration::ZERO, Time(Duration::ZERO, DAY);
+        /// Disconnects when the spool is sent, and connects again after this time.
+        connect_interval: Option<Duration> = None, OrEmpty(Time(SECOND, 30 * DAY), "stays connected");
         /// Randomised reconnect delay.
         backoff: Backoff = Backoff::default(), Nested;
         /// Confirm timeout; triggers a reconnect.
         stall: Duration = MINUTE, Time(10 * TICK, HOUR);
         /// Added to each message, with the labels; values expand `{id}` and labels.
         headers: BTreeMap<String, String> = BTreeMap::new(), Labels;
+        /// When false, messages go without labels, `x-gateway`, `x-topic` and `x-received-at`.
+        gateway_headers: bool = true, Flag;
         /// Whose message ID wins.
         keeps_publisher_id as "message_id": bool = false, Words(&[("gateway", false), ("publisher", true)]);
         /// Remote topic for loss receipts.
@@ -142,6 +153,16 @@ uplink_tables! {
         address: String = String::new(), TEXT;
         /// SASL mechanism; `"auto"` picks EXTERNAL with a certificate and no user.
         auth: Auth = Auth::Auto, Words(&AUTHS);
+        /// Content type of messages that name none.
+        content_type: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
+        /// Content encoding of messages that name none, such as `"utf-8"` for IoT Hub's routing.
+        content_encoding: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
+        /// Session of Azure Service Bus, which is AMQP 1.0's group-id; expands `{id}` and labels.
+        session_id: Option<String> = None, OrEmpty(SHORT_TEXT, "the publisher's");
+        /// The whole value of HTTP's `Authorization` header, such as `Bearer` and a token.
+        token: Option<Credential> = None, OrEmpty(PasswordForm, "user and password");
+        /// What is posted over HTTP: each payload, or InfluxDB's line protocol in batches.
+        body: Body = Body::Payload, Words(&[("payload", Body::Payload), ("line-protocol", Body::LineProtocol)]);
         /// Publishes remote commands locally, as user `uplink.NAME`.
         downlink: Option<Downlink> = None, OrEmpty(Nested, "none");
     }
@@ -157,6 +178,8 @@ uplink_tables! {
         try_private: bool = true, Flag;
         /// Forwards the retain flag.
         retain: bool = true, Flag;
+        /// Remote topic that retains 1 while the bridge is connected, else 0; expands `{id}` and labels.
+        state_topic: Option<String> = None, OrEmpty(SHORT_TEXT, "none");
         /// Larger packets are parked. MQTT 3.1.1 brokers announce no limit.
         packet_bytes_max: Option<u64> = None, OrEmpty(Size(KIB, 256 * MIB), "as announced");
         /// ALPN protocol: `"x-amzn-mqtt-ca"` for AWS IoT on port 443.
@@ -221,14 +244,23 @@ pub enum Protocol {
     Amqp10,
     Mqtt5,
     Mqtt311,
+    Http,
 }
 
-const PROTOCOLS: [(&str, Protocol); 4] = [
+const PROTOCOLS: [(&str, Protocol); 5] = [
     ("amqp091", Protocol::Amqp091),
     ("amqp10", Protocol::Amqp10),
     ("mqtt5", Protocol::Mqtt5),
     ("mqtt311", Protocol::Mqtt311),
+    ("http", Protocol::Http),
 ];
+
+/// What an uplink posts over HTTP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Body {
+    Payload,
+    LineProtocol,
+}
 
 /// How an AMQP link logs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -330,6 +362,40 @@ impl Uplink {
         ))
     }
 
+    /// The passwords and the token that are set.
+    pub fn credentials_mut(&mut self) -> impl Iterator<Item = &mut Credential> {
+        [&mut self.password, &mut self.proxy_password, &mut self.token].into_iter().flatten()
+    }
+
+    /// If the password that was read is a connection string of Azure, takes user, key and entity from it.
+    ///
+    /// # Errors
+    /// It is malformed, or for another host than the URL's.
+    pub fn apply_connection_string(&mut self) -> Result<(), String> {
+        let text = self.password.as_ref().and_then(|credential| str::from_utf8(&credential.password.0).ok());
+        let Some(fields) =
+            text.and_then(azure::ConnectionString::of).filter(|_| self.protocol == Protocol::Amqp10)
+        else {
+            return Ok(());
+        };
+        let given = fields.to_url().map_err(|why| format!("password: {why}"))?;
+        if self.urls.iter().any(|url| url.host != given.host) {
+            return Err(format!("the connection string is for {}; write that host in url", given.host));
+        }
+        for url in self.urls.iter_mut().filter(|url| url.path.is_empty()) {
+            url.path.clone_from(&given.path);
+        }
+        self.user = given.user;
+        self.password = given.password.map(|password| Credential { place: None, password });
+        Ok(())
+    }
+
+    /// True when a batch may hold messages with different keys or topics.
+    #[must_use]
+    pub fn batches_span_topics(&self) -> bool {
+        self.batch_topic.is_some() || self.protocol == Protocol::Http
+    }
+
     /// The heartbeat in whole seconds, rounded up.
     #[must_use]
     pub fn heartbeat_s(&self) -> u16 {
@@ -372,9 +438,9 @@ impl Uplink {
                 *template = template.replace(&format!("{{{name}}}"), value);
             }
         }
-        for (name, value) in
-            labels.filter(|(name, value)| checks::is_header(name, value) && !value.is_empty())
-        {
+        let is_sent =
+            |name, value: &str| self.gateway_headers && checks::is_header(name, value) && !value.is_empty();
+        for (name, value) in labels.filter(|(name, value)| is_sent(name, value)) {
             filled.headers.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         }
         filled
@@ -390,6 +456,9 @@ impl Uplink {
         ];
         all.extend(self.user.as_mut().map(|user| ("user", user)));
         all.extend(self.loss_topic.as_mut().map(|topic| ("loss_topic", topic)));
+        all.extend(self.batch_topic.as_mut().map(|topic| ("batch_topic", topic)));
+        all.extend(self.state_topic.as_mut().map(|topic| ("state_topic", topic)));
+        all.extend(self.session_id.as_mut().map(|session| ("session_id", session)));
         all.extend(self.headers.values_mut().map(|value| ("headers", value)));
         all.extend(self.downlink.as_mut().map(|downlink| ("downlink.queue", &mut downlink.queue)));
         all

@@ -5,23 +5,29 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use gatewayd_base::percent;
 
-/// Schemes, whether they mean TLS, and their ports.
-const SCHEMES: [(&str, bool, u16); 4] =
-    [("amqp", false, 5672), ("amqps", true, 5671), ("mqtt", false, 1883), ("mqtts", true, 8883)];
+use super::azure::{self, ConnectionString};
 
-const AZURE_DOMAINS: [&str; 4] = [
-    ".servicebus.windows.net",
-    ".servicebus.chinacloudapi.cn",
-    ".servicebus.usgovcloudapi.net",
-    ".azure-devices.net",
+/// Schemes, whether they mean TLS, and their ports.
+const SCHEMES: [(&str, bool, u16); 8] = [
+    ("amqp", false, 5672),
+    ("amqps", true, 5671),
+    ("mqtt", false, 1883),
+    ("mqtts", true, 8883),
+    ("ws", false, 80),
+    ("wss", true, 443),
+    ("http", false, 80),
+    ("https", true, 443),
 ];
+
+/// Stands for the part of a URL that may hold a secret.
+const HIDDEN: &str = "...";
 
 /// Bytes that neither `Debug` nor `Display` shows.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Password(pub Vec<u8>);
 
 /// `SCHEME://[USER[:PASSWORD]@]HOST[:PORT][/PATH]`, with percent escapes undone.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Url {
     pub scheme: &'static str,
     pub tls: bool,
@@ -30,21 +36,37 @@ pub struct Url {
     /// An IPv6 address has no brackets here.
     pub host: String,
     pub port: u16,
-    /// Without the leading slash: the virtual host, or the entity. Empty if there is none.
+    /// Without the leading slash: the virtual host, or the entity. Empty if there is none. For HTTP and
+    /// WebSocket it is the path and the query, with their escapes.
     pub path: String,
 }
 
 impl Url {
-    /// Parses a URL.
+    /// Parses a URL, or a connection string of Azure.
     ///
     /// # Errors
     /// The mistake. The text quotes nothing of the URL, as a password could be in any part of a malformed
     /// one.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
+        let begins_with_field = text.split(':').next().is_some_and(|front| front.contains('='));
+        if let Some(fields) = ConnectionString::of(text).filter(|_| begins_with_field) {
+            return fields.to_url();
+        }
         let (scheme, rest) =
             text.trim().split_once("://").ok_or("expected a URL like \"amqps://host:5671/vhost\"")?;
+        // Azure's portal writes its endpoints so.
+        let scheme = if scheme == "sb" { "amqps" } else { scheme };
         let known = SCHEMES.into_iter().find(|(name, ..)| name.eq_ignore_ascii_case(scheme));
-        Self::parse_after_scheme(known.ok_or("the scheme must be amqp, amqps, mqtt or mqtts")?, rest)
+        let known = known.ok_or("the scheme must be amqp, mqtt, ws or http, each with a final s for TLS")?;
+        if !known.0.starts_with("http") && !known.0.starts_with("ws") {
+            return Self::parse_after_scheme(known, rest);
+        }
+        let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        if !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
+            return Err("write spaces, # and letters beyond ASCII as percent escapes, such as %20");
+        }
+        let path = target.strip_prefix('/').unwrap_or(target).to_owned();
+        Ok(Self { path, ..Self::parse_after_scheme(known, authority)? })
     }
 
     /// Parses the URL of an HTTP proxy.
@@ -88,7 +110,34 @@ impl Url {
     /// True for a host of Azure Service Bus, Event Hubs or IoT Hub.
     #[must_use]
     pub fn is_azure(&self) -> bool {
-        AZURE_DOMAINS.iter().any(|domain| self.host.ends_with(domain))
+        azure::DOMAINS.iter().any(|domain| self.host.ends_with(domain))
+    }
+
+    /// True for `http://` and `https://`.
+    #[must_use]
+    pub fn is_http(&self) -> bool {
+        matches!(self.scheme, "http" | "https")
+    }
+
+    /// True for `ws://` and `wss://`.
+    #[must_use]
+    pub fn is_websocket(&self) -> bool {
+        matches!(self.scheme, "ws" | "wss")
+    }
+
+    /// The value of the header `Host`, which leaves out the scheme's own port.
+    #[must_use]
+    pub fn host_header(&self) -> String {
+        let host = self.bracketed_host();
+        if SCHEMES.contains(&(self.scheme, self.tls, self.port)) {
+            host
+        } else {
+            format!("{host}:{}", self.port)
+        }
+    }
+
+    fn bracketed_host(&self) -> String {
+        if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
     }
 
     /// True when the connection does not leave this machine.
@@ -132,9 +181,21 @@ impl fmt::Display for Url {
         if let Some(user) = &self.user {
             write!(f, "{}@", percent::encoded(user))?;
         }
-        let (open, close) = if self.host.contains(':') { ("[", "]") } else { ("", "") };
-        write!(f, "{open}{}{close}:{}", self.host, self.port)?;
-        if self.path.is_empty() { Ok(()) } else { write!(f, "/{}", percent::encoded(&self.path)) }
+        write!(f, "{}:{}", self.bracketed_host(), self.port)?;
+        // The path of a webhook is often its only secret, and a query may hold a password or a signature.
+        match self.path.split_once('?') {
+            _ if self.path.is_empty() => Ok(()),
+            _ if self.is_http() => write!(f, "/{HIDDEN}"),
+            Some((path, _)) if self.is_websocket() => write!(f, "/{path}?{HIDDEN}"),
+            None if self.is_websocket() => write!(f, "/{}", self.path),
+            _ => write!(f, "/{}", percent::encoded(&self.path)),
+        }
+    }
+}
+
+impl fmt::Debug for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 
@@ -159,6 +220,9 @@ mod tests {
             ),
             ("amqps://rule:s3/c+r@t=@ns.example:1/hub", "amqps://rule@ns.example:1/hub", Some("s3/c+r@t=")),
             ("mqtts://[::1]/", "mqtts://[::1]:8883", None),
+            ("https://hooks.example/a@s3/b?key=s3", "https://hooks.example:443/...", None),
+            ("http://gw:s3@db:8086?p=s3", "http://gw@db:8086/...", Some("s3")),
+            ("wss://b.example/a/mqtt?signature=s3", "wss://b.example:443/a/mqtt?...", None),
         ] {
             let url = Url::parse(text).unwrap();
             assert_eq!(url.to_string(), shown);
@@ -169,7 +233,7 @@ mod tests {
 
     #[test]
     fn malformed_urls_are_refused() {
-        let wrong = "host http://a amqp:// amqp://a:0 amqp://a:70000 amqp://::1 amqp://[::1]x amqp://a/%2 \
+        let wrong = "host ftp://a http://a/é http://a/#b amqp:// amqp://a:0 amqp://a:70000 amqp://::1 amqp://[::1]x amqp://a/%2 \
                      amqp://a/%é0 amqp://a/%ff amqp://a?heartbeat=5 amqp://gw:secret";
         for text in wrong.split(' ') {
             assert!(Url::parse(text).is_err(), "{text}");

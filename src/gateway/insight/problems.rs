@@ -160,7 +160,9 @@ const fn remedy(reason: LossReason) -> &'static str {
         LossReason::Damage => "run gatewayd storage verify and check the flash",
         LossReason::DeliveryLimit => "give the queue a dead-letter exchange",
         LossReason::PacketTooLarge => "raise the client's Maximum Packet Size",
-        LossReason::Unrouted => "bind a queue to the dead-letter or delayed exchange",
+        LossReason::Unrouted => {
+            "bind a queue to the dead-letter or delayed exchange, or break an uplink's loop"
+        }
         _ => "see gatewayd losses ls",
     }
 }

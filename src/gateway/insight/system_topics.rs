@@ -119,6 +119,7 @@ impl Gateway {
             ("$SYS/gateway/flash/commits".to_owned(), status.commits.to_string()),
             ("$SYS/gateway/flash/elided".to_owned(), status.elided.to_string()),
         ];
+        figures.extend(self.uplinks.state_figures());
         for (name, averages) in LOADS.iter().zip(self.load.averages) {
             for ((minutes, _), average) in MINUTES.iter().zip(averages) {
                 figures.push(broker(&format!("load/{name}/{minutes}"), format!("{average:.2}")));

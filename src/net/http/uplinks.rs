@@ -12,7 +12,7 @@ use crate::net::uplink::replay;
 use crate::text::excerpt;
 use crate::time::moment;
 use crate::topic::TopicFilter;
-use crate::uplink::{Order, Replay};
+use crate::uplink::{MoveRefused, Order, Replay};
 
 pub(super) async fn answer(
     state: &HttpState,
@@ -26,6 +26,9 @@ pub(super) async fn answer(
         UplinkOperation::Pause => order(state, call.name(), Order::Pause).await,
         UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,
         UplinkOperation::Flush => order(state, call.name(), Order::Flush { parked: is_set("parked") }).await,
+        UplinkOperation::Move => {
+            move_spool(state, call.name(), call.parameter("to").unwrap_or_default()).await
+        }
         UplinkOperation::Test => {
             let test = state.dialer.test(call.name()).await.ok_or_else(|| no_uplink(state))?;
             Ok(Response::json(if test.error.is_none() { 200 } else { 424 }, &test))
@@ -49,6 +52,22 @@ async fn order(state: &HttpState, name: &str, order: Order) -> Result<Response, 
         return Err(ApiError::unavailable("done, but not on flash yet: a restart would forget it"));
     }
     Ok(ok(&status))
+}
+
+async fn move_spool(state: &HttpState, from: &str, to: &str) -> Result<Response, ApiError> {
+    let allowed = state.core().gateway().uplinks().may_move(from, to);
+    match allowed {
+        Ok(()) => order(state, from, Order::Move(to.to_owned())).await,
+        Err(MoveRefused::NoSuchSpool) => Err(ApiError::NotFound(
+            "no spool of this name holds messages; see `gatewayd uplink ls`".to_owned(),
+        )),
+        Err(MoveRefused::StillConfigured) => Err(ApiError::Conflict(format!(
+            "{from} is still configured; rename or remove its table and reload first"
+        ))),
+        Err(MoveRefused::NoSuchTarget) => {
+            Err(ApiError::BadRequest(format!("to: `{}` is no enabled uplink or bridge", excerpt(to))))
+        }
+    }
 }
 
 async fn start_replay(state: &HttpState, uplink: &str, call: &Call) -> Result<Response, ApiError> {

@@ -77,8 +77,8 @@ impl Dialer {
         let removed = all.iter().filter(|one| one.state == "removed" && one.waiting_messages > 0);
         let warning = |one: &crate::documents::UplinkStatus| {
             format!(
-                "uplink {} is no longer configured, and its {} waiting messages are dropped after a week; \
-                 if it was renamed, keep the old name until they are sent",
+                "uplink {0} is no longer configured, and its {1} waiting messages are dropped after a week; \
+                 if it was renamed, `gatewayd uplink move {0} --to NEW` hands them over",
                 one.name, one.waiting_messages
             )
         };
@@ -145,10 +145,10 @@ fn read_passwords(uplink: &mut Uplink) -> Result<(), String> {
         Secret::Credential(name) => fs::read(Path::new(&variable("CREDENTIALS_DIRECTORY")?).join(name)),
         Secret::Env(name) => Ok(variable(name)?.into_encoded_bytes()),
     };
-    for credential in [&mut uplink.password, &mut uplink.proxy_password].into_iter().flatten() {
+    for credential in uplink.credentials_mut() {
         if let Some(place) = &credential.place {
             credential.password = Password(place.resolve(&read).map_err(|error| format!("cannot {error}"))?);
         }
     }
-    Ok(())
+    uplink.apply_connection_string()
 }

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::connection::{close_gracefully, write_all};
 use super::dial::{Stream, Transport, describe};
-use crate::config::uplink::{Uplink, Url};
+use crate::config::uplink::{Body, Protocol, Uplink, Url};
 use crate::documents::{UplinkTest, UplinkTestStep};
 use crate::net::core::Core;
 use crate::time::Mono;
@@ -93,6 +93,7 @@ impl Probe {
         let mut wire = Wire::default();
         let mut input = Vec::with_capacity(4096);
         link.open(self.core.now(), &mut wire);
+        wire.events.drain(..).for_each(|event| self.note(&event));
         while self.step.get().0 != Step::Transfer {
             write_all(&mut stream, &mut wire.output).await?;
             if stream.read_buf(&mut input).await? == 0 {
@@ -110,6 +111,16 @@ impl Probe {
     fn note(&self, event: &LinkEvent) {
         let config = &self.config;
         match event {
+            LinkEvent::LoggedIn | LinkEvent::Ready if config.protocol == Protocol::Http => {
+                let detail = match config.body {
+                    Body::LineProtocol => "an empty write was taken",
+                    Body::Payload => "not tried, since a request would set off the webhook",
+                };
+                self.pass_step(
+                    detail,
+                    if *event == LinkEvent::Ready { Step::Transfer } else { Step::Target },
+                );
+            }
             LinkEvent::LoggedIn if self.step.get().0 == Step::Login => {
                 self.pass_step(config.login(&self.url).map_or("accepted", |(user, _)| user), Step::Target);
             }

@@ -20,6 +20,7 @@ use super::fault::Fault;
 use super::transport::Transport;
 use crate::amqp::rights::may_publish;
 use crate::amqp::{ALSO_MAX, Context, REPLY_TO, Reserved};
+use crate::batches;
 
 /// A publish whose content is being received.
 #[derive(Debug)]
@@ -196,6 +197,11 @@ impl Channel {
                 .ok_or_else(|| Fault::not_found("exchange", name))?;
             may_publish(&transport.peer, context, exchange, address)?;
         }
+        if batches::is_batch(&message) {
+            let routed = self.route_batch(transport, context, &message, mandatory)?;
+            self.confirm(transport, context, routed);
+            return Ok(());
+        }
         let mut pending = Pending { exchange, message, also, mandatory, reserved: None };
         if let Some(transaction) = &mut self.transaction {
             let bytes = pending.message.charge() + TRANSACTION_OVERHEAD;
@@ -204,6 +210,13 @@ impl Channel {
             return Ok(());
         }
         let routed = self.route(transport, context, pending);
+        self.confirm(transport, context, routed);
+        Ok(())
+    }
+
+    /// Owes the publisher its confirm, if the channel is in confirm mode.
+    #[inline]
+    fn confirm(&mut self, transport: &mut Transport, context: &mut Context<'_>, routed: Routed) {
         if let Some(tag) = &mut self.confirm {
             *tag += 1;
             let routed = match is_injected(Mutation::ConfirmBeforeKept) {
@@ -212,7 +225,30 @@ impl Channel {
             };
             transport.confirm(context.broker, routed.gate, self.number, self.serial, *tag, routed.refused);
         }
-        Ok(())
+    }
+
+    /// Unpacks a batch. A mandatory one is returned whole if any of its messages has no queue.
+    #[cold]
+    fn route_batch(
+        &self,
+        transport: &mut Transport,
+        context: &mut Context<'_>,
+        packed: &Message,
+        mandatory: bool,
+    ) -> Result<Routed, Fault> {
+        if self.transaction.is_some() {
+            return Err(Fault::precondition("a batch cannot be published in a transaction"));
+        }
+        let bytes_max = usize::try_from(context.message_bytes_max).unwrap_or(usize::MAX);
+        let messages = batches::unpack(packed, bytes_max).map_err(Fault::precondition)?;
+        for message in &messages {
+            may_publish(&transport.peer, context, ExchangeIndex::SHARED, &message.address)?;
+        }
+        let routed = batches::publish_for_amqp(context.broker, context.now, messages, mandatory);
+        if routed.queues == 0 && mandatory {
+            send_return(transport, self.number, packed, &(context.properties)(packed));
+        }
+        Ok(routed)
     }
 
     /// Routes a message. A mandatory message that no queue takes is returned to the client.

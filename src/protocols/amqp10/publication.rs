@@ -11,6 +11,7 @@ use super::container::Container;
 use super::fault::Fault;
 use crate::amqp::rights::may_publish;
 use crate::amqp::{ALSO_MAX, Context};
+use crate::batches;
 use crate::endpoint::Peer;
 
 /// The outcome of a published message.
@@ -114,19 +115,47 @@ impl Route {
             annotations,
             ..Message::default()
         };
+        if batches::is_batch(&message) {
+            return publish_batch(peer, context, &message);
+        }
         let waiter = (!is_settled).then_some(peer.id.into());
         let routed = context.broker.publish(
             context.now,
             message,
             Envelope { exchange, also: &also, waiter, ..Envelope::default() },
         );
-        let outcome = match routed {
-            Routed { refused: true, .. } => Outcome::Rejected(Box::new(queue_full(context, &routed))),
-            Routed { queues: 0, .. } => Outcome::Released,
-            _ => Outcome::Accepted,
-        };
-        Ok((routed.gate, outcome))
+        Ok(outcome_of(context, routed))
     }
+}
+
+fn outcome_of(context: &Context<'_>, routed: Routed) -> (Gate, Outcome) {
+    let outcome = match routed {
+        Routed { refused: true, .. } => Outcome::Rejected(Box::new(queue_full(context, &routed))),
+        Routed { queues: 0, .. } => Outcome::Released,
+        _ => Outcome::Accepted,
+    };
+    (routed.gate, outcome)
+}
+
+/// Unpacks a batch. It is released whole if any of its messages has no queue.
+#[cold]
+fn publish_batch(peer: &Peer, context: &mut Context<'_>, packed: &Message) -> Result<(Gate, Outcome), Fault> {
+    let rejected = |condition, why| Ok((Gate::Open, Outcome::Rejected(Box::new(Fault::new(condition, why)))));
+    if context.broker.is_congested() {
+        // The link's credit counts a batch by its packed size.
+        return rejected(condition::RESOURCE_LIMIT_EXCEEDED, "too much waits for the flash");
+    }
+    let messages =
+        match batches::unpack(packed, usize::try_from(context.message_bytes_max).unwrap_or(usize::MAX)) {
+            Ok(messages) => messages,
+            Err(why) => return rejected(condition::DECODE_ERROR, why),
+        };
+    for message in &messages {
+        may_publish(peer, context, ExchangeIndex::SHARED, &message.address)?;
+    }
+    let is_mandatory = true;
+    let routed = batches::publish_for_amqp(context.broker, context.now, messages, is_mandatory);
+    Ok(outcome_of(context, routed))
 }
 
 fn queue_full(context: &Context<'_>, routed: &Routed) -> Fault {

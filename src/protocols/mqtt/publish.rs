@@ -3,7 +3,7 @@
 use gatewayd_auth::Denied;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5, is_reserved};
-use gatewayd_broker::{Envelope, QueueIndex, Routed};
+use gatewayd_broker::{Envelope, Gate, QueueIndex, Routed};
 
 use super::codec::{
     self, Acknowledgement, Fault, PacketIdentifier, PropertyId, ProtocolError, QualityOfService, ReasonCode,
@@ -11,6 +11,7 @@ use super::codec::{
 use super::connection::{Connection, Context, End, Next, assurance};
 use super::replies::Reply;
 use super::version5::{Version5, relayed};
+use crate::batches;
 use crate::endpoint::Cause;
 
 const NEVER_RELEASED: ProtocolError = ProtocolError {
@@ -37,6 +38,12 @@ const WRONG_ACKNOWLEDGEMENT: ProtocolError = ProtocolError {
     rule: "MQTT-4.8.0-1",
 };
 
+const BATCH_NOT_TAKEN: ProtocolError = ProtocolError {
+    fault: Fault::ProtocolViolation,
+    detail: "a batch needs QoS 1, valid lines, the right to each of its topics, and room",
+    rule: "$batch",
+};
+
 impl Connection {
     pub(super) fn handle_publish(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>) -> Next {
         if publish.payload.len() > context.policy.message_bytes_max {
@@ -59,6 +66,9 @@ impl Connection {
         let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
         let allowed = self.may_publish(context, &message.address);
         let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.peer.id) };
+        if batches::is_batch(&message) {
+            return self.route_batch(context, publish, &message, envelope, allowed);
+        }
         let Some(identifier) = publish.packet_identifier else {
             if allowed {
                 context.broker.publish(context.now, message, envelope);
@@ -102,6 +112,42 @@ impl Connection {
             return Next::End(End::Common(Cause::OutOfMemory));
         }
         self.owe(context.broker, routed.gate, reply);
+        Next::Continue
+    }
+
+    /// Unpacks a batch. MQTT 3 refuses one by closing, since a PUBACK would have its sender delete all of it.
+    #[cold]
+    fn route_batch(
+        &mut self,
+        context: &mut Context<'_>,
+        publish: &codec::Publish<'_>,
+        packed: &Message,
+        envelope: Envelope<'_>,
+        allowed: bool,
+    ) -> Next {
+        let Some(identifier) =
+            publish.packet_identifier.filter(|_| publish.qos == QualityOfService::AtLeastOnce)
+        else {
+            return Next::End(End::Protocol(BATCH_NOT_TAKEN));
+        };
+        let (reason, gate) = match allowed.then(|| batches::unpack(packed, context.policy.message_bytes_max))
+        {
+            Some(Ok(mut messages)) if messages.iter().all(|one| self.may_publish(context, &one.address)) => {
+                for message in &mut messages {
+                    message.note_publisher(self.peer.user.as_deref(), &self.peer.client_identifier);
+                }
+                let routed = batches::publish(context.broker, context.now, messages.into_iter(), envelope);
+                // MQTT 3 acknowledges what a full queue has refused, as it does for a single message.
+                let is_told = self.version5.is_some() || routed.unkept;
+                (outcome(&routed, allowed, is_told), routed.gate)
+            }
+            Some(Err(_)) => (ReasonCode::PayloadFormatInvalid, Gate::Open),
+            Some(Ok(_)) | None => (ReasonCode::NotAuthorized, Gate::Open),
+        };
+        if self.version5.is_none() && reason.is_failure() {
+            return Next::End(End::Protocol(BATCH_NOT_TAKEN));
+        }
+        self.owe(context.broker, gate, Reply::PubAck(identifier, reason));
         Next::Continue
     }
 

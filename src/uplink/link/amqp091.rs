@@ -425,7 +425,16 @@ impl Amqp091Link {
         let headers = headers(outgoing, own.headers, own.message_id.filter(|_| kept_id.is_none()))?;
         let expiration = outgoing.time_to_live_ms.map(|ms| ms.min(u32::MAX.into()).to_string());
         let properties = BasicProperties {
-            content_type: outgoing.content_type.map(short).transpose()?.or(own.content_type),
+            content_type: choose(
+                outgoing.content_type,
+                own.content_type,
+                self.uplink.content_type.as_deref(),
+            )?,
+            content_encoding: choose(
+                outgoing.content_encoding(),
+                own.content_encoding,
+                self.uplink.content_encoding.as_deref(),
+            )?,
             headers: Some(headers.table()),
             delivery_mode: Some(DELIVERY_MODE_PERSISTENT),
             expiration: expiration.as_deref().map(short).transpose()?,
@@ -452,6 +461,10 @@ impl Amqp091Link {
 }
 
 impl Link for Amqp091Link {
+    fn omit_sending(&mut self) {
+        self.uplink.exchange.clear();
+    }
+
     fn open(&mut self, now: Now, wire: &mut Wire) {
         self.last_sent = now.mono;
         wire.output.append(|out| out.extend_from_slice(&PROTOCOL_HEADER));
@@ -552,6 +565,15 @@ fn headers(
         table.push(name, value)?;
     }
     Ok(table)
+}
+
+/// The value of a property: the gateway's, or else the publisher's, or else the configured one.
+fn choose<'a>(
+    gateways: Option<&'a str>,
+    publishers: Option<ShortString<'a>>,
+    configured: Option<&'a str>,
+) -> Result<Option<ShortString<'a>>, EncodeError> {
+    gateways.map(short).or_else(|| publishers.map(Ok)).or_else(|| configured.map(short)).transpose()
 }
 
 fn fingerprint(key: &[u8], properties: &BasicProperties<'_>) -> u32 {

@@ -6,8 +6,11 @@
 
 pub mod amqp091;
 pub mod amqp10;
+pub mod http;
 pub mod mqtt;
+pub(crate) mod websocket;
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
@@ -20,6 +23,9 @@ use gatewayd_config::uplink::{Uplink, Url};
 /// Commands that the far end may have unanswered on one link.
 pub const COMMANDS_IN_FLIGHT: u16 = 20;
 
+/// The header that names the compression of a batch. A protocol with a property for that sets it too.
+pub(crate) const CONTENT_ENCODING: &str = "content-encoding";
+
 /// One protocol's client. It writes bytes and events to the [`Wire`] that each call lends it.
 pub trait Link: fmt::Debug {
     /// Called before [`Link::open`] when an earlier link with the same URL and configuration became ready.
@@ -27,6 +33,9 @@ pub trait Link: fmt::Debug {
 
     /// Called in place of [`Link::resume`], with the filters that a session at the far end must not have.
     fn unsubscribe(&mut self, _filters: &[String]) {}
+
+    /// Called before [`Link::open`] for a connection that only receives, and so needs no target.
+    fn omit_sending(&mut self) {}
 
     /// The transport is up: starts the handshake. [`LinkEvent::Ready`] ends it.
     fn open(&mut self, now: Now, wire: &mut Wire);
@@ -54,6 +63,11 @@ pub trait Link: fmt::Debug {
     /// Why a link that is ready does not receive all that it should.
     fn inbound_refusal(&self) -> Option<&str> {
         None
+    }
+
+    /// True while the protocol lets the far end close the connection without a word.
+    fn may_be_closed(&self) -> bool {
+        false
     }
 
     /// When [`Link::handle_timeout`] has something to do.
@@ -120,12 +134,33 @@ pub struct Outgoing<'a> {
     pub redelivered: bool,
 }
 
+impl Outgoing<'_> {
+    /// The encoding that replaces the publisher's.
+    fn content_encoding(&self) -> Option<&str> {
+        self.headers.iter().rev().find_map(|header| match header {
+            (CONTENT_ENCODING, HeaderValue::Text(encoding)) => Some(&**encoding),
+            _ => None,
+        })
+    }
+}
+
 /// The value of a header that the gateway adds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum HeaderValue<'a> {
-    Text(std::borrow::Cow<'a, str>),
+    Text(Cow<'a, str>),
     Integer(i64),
     Flag(bool),
+}
+
+impl HeaderValue<'_> {
+    /// The value for a protocol whose headers are text.
+    fn to_text(&self) -> Cow<'_, str> {
+        match self {
+            Self::Text(text) => Cow::Borrowed(text),
+            Self::Integer(number) => number.to_string().into(),
+            Self::Flag(flag) => flag.to_string().into(),
+        }
+    }
 }
 
 /// A link's response to [`Link::offer`].

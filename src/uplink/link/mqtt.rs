@@ -12,7 +12,10 @@ use gatewayd_base::limits;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::{TopicFilter, TopicName};
-use gatewayd_codec::mqtt::client::{self, Acknowledgement, ConnAck5, Connect, Publish, ServerPacket, SubAck};
+use gatewayd_codec::batch::ID_HEADER;
+use gatewayd_codec::mqtt::client::{
+    self, Acknowledgement, ConnAck5, Connect, Publish, ServerPacket, SubAck, Will,
+};
 use gatewayd_codec::mqtt::{
     ConnectReturnCode, Decoded, FixedHeader, PacketIdentifier, PacketType, Properties, PropertyId,
     PropertyList, PropertyValue, ProtocolVersion, QualityOfService, ReasonCode, RetainHandling,
@@ -21,8 +24,8 @@ use gatewayd_codec::mqtt::{
 use gatewayd_config::uplink::{Protocol, Uplink, Url};
 
 use super::{
-    COMMANDS_IN_FLIGHT, Command, Failure, HeaderValue, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing,
-    Token, Verdict, Wire,
+    COMMANDS_IN_FLIGHT, Command, Failure, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token,
+    Verdict, Wire,
 };
 
 /// MQTT 3.1.1 has no Receive Maximum. AWS IoT Core allows this many unanswered publishes.
@@ -37,8 +40,9 @@ const RESUBSCRIBE_AFTER: Duration = Duration::from_secs(60);
 /// How long the far end is asked to keep inbound messages while the link is down: a week.
 const SESSION_EXPIRY_S: u32 = 7 * 24 * 3600;
 
-/// The user property that carries the message's identifier.
-const ID_PROPERTY: &str = "message-id";
+/// The payloads of `state_topic`, as Mosquitto's bridges have them.
+const CONNECTED: &[u8] = b"1";
+const DISCONNECTED: &[u8] = b"0";
 
 /// The encoded MQTT 5 properties for a message of any protocol.
 pub type Convert = fn(&Message) -> Cow<'_, [u8]>;
@@ -235,6 +239,7 @@ impl MqttLink {
     fn start(&mut self, session_present: bool, wire: &mut Wire) -> Result<(), Failure> {
         self.connected = true;
         wire.tell(LinkEvent::LoggedIn);
+        self.publish_state(CONNECTED, wire);
         if session_present {
             self.send_unsubscribe(wire)?;
         }
@@ -245,6 +250,27 @@ impl MqttLink {
             return Ok(());
         }
         self.subscribe(&inbound, wire)
+    }
+
+    /// The far end's topic for the link's state. A probe must not change it.
+    fn state_topic(&self) -> Option<TopicName<'_>> {
+        TopicName::parse(self.uplink.state_topic.as_deref().filter(|_| !self.is_probe)?).ok()
+    }
+
+    /// The state needs no PUBACK: if it is lost, so is the connection, and the will tells that.
+    fn publish_state(&self, payload: &[u8], wire: &mut Wire) {
+        let Some(topic) = self.state_topic() else { return };
+        let publish = Publish {
+            topic,
+            qos: QualityOfService::AtMostOnce,
+            retain: self.retains,
+            duplicate: false,
+            packet_identifier: None,
+            properties: self.is_five().then_some(Properties::NONE),
+            payload,
+        };
+        // A topic that labels have made too long has kept CONNECT from being sent already.
+        let _fits = wire.output.append(|out| client::encode_publish(out, &publish));
     }
 
     fn send_unsubscribe(&mut self, wire: &mut Wire) -> Result<(), Failure> {
@@ -316,17 +342,17 @@ impl MqttLink {
         for (id, value) in Properties::from_checked(&converted).iter() {
             match value {
                 PropertyValue::Pair(name, _) if is_ours(name) => continue,
-                PropertyValue::Pair(ID_PROPERTY, own) if !self.uplink.keeps_publisher_id => {
+                PropertyValue::Pair(ID_HEADER, own) if !self.uplink.keeps_publisher_id => {
                     list.user_property("x-message-id", own);
                     continue;
                 }
-                PropertyValue::Pair(ID_PROPERTY, _) => has_id = true,
+                PropertyValue::Pair(ID_HEADER, _) => has_id = true,
                 _ => {}
             }
             list.push(id, value);
         }
         if !has_id {
-            list.user_property(ID_PROPERTY, &outgoing.id);
+            list.user_property(ID_HEADER, &outgoing.id);
         }
         if let Some(content_type) = outgoing.content_type {
             list.text(PropertyId::ContentType, content_type);
@@ -338,11 +364,7 @@ impl MqttLink {
             );
         }
         for (name, value) in &outgoing.headers {
-            match value {
-                HeaderValue::Text(text) => list.user_property(name, text),
-                HeaderValue::Integer(number) => list.user_property(name, &number.to_string()),
-                HeaderValue::Flag(flag) => list.user_property(name, &flag.to_string()),
-            };
+            list.user_property(name, &value.to_text());
         }
         list
     }
@@ -385,6 +407,10 @@ impl Link for MqttLink {
         self.stale_filters = filters.to_vec();
     }
 
+    fn omit_sending(&mut self) {
+        self.uplink.state_topic = None;
+    }
+
     fn open(&mut self, now: Now, wire: &mut Wire) {
         self.last_sent = now.mono;
         // A second connection with the same identifier would cut the running one.
@@ -407,7 +433,13 @@ impl Link for MqttLink {
             clean_session,
             keep_alive_s: self.uplink.heartbeat_s(),
             client_identifier: &identifier,
-            will: None,
+            will: self.state_topic().map(|topic| Will {
+                topic,
+                payload: DISCONNECTED,
+                qos: QualityOfService::AtLeastOnce,
+                retain: self.retains,
+                properties: Properties::NONE,
+            }),
             user_name: login.map(|(user, _)| user),
             password: login.map(|(_, password)| password).filter(|password| !password.is_empty()),
             properties: properties.as_properties(),
@@ -485,6 +517,7 @@ impl Link for MqttLink {
     }
 
     fn close(&mut self, wire: &mut Wire) {
+        self.publish_state(DISCONNECTED, wire);
         wire.output.append(client::encode_disconnect);
     }
 }

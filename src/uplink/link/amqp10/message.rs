@@ -10,6 +10,7 @@ use gatewayd_codec::amqp10::{
     Encoded, Field, Header, Properties, Sections, Value, descriptor, put_descriptor,
 };
 
+use super::iot_hub;
 use super::plan::{FarEnd, Plan};
 use crate::link::{Command, HeaderValue, Outgoing, Token};
 
@@ -38,15 +39,25 @@ pub(super) fn encode(plan: &Plan, container_of: ContainerOf, outgoing: &Outgoing
         ..container.header(message)
     }
     .write(&mut out);
-    put_partition_key(&mut out, plan, outgoing.key);
-    let id = Value::string(&outgoing.id);
+    let session = plan.session_id.as_deref().or_else(|| own.group_id.as_str());
+    put_partition_key(&mut out, plan, session.unwrap_or(outgoing.key));
+    let kept_id = Some(own.message_id).filter(|id| plan.keeps_publisher_id && !id.is_null());
+    let id = kept_id.unwrap_or_else(|| Value::string(&outgoing.id));
+    let hub_id =
+        (plan.far_end == FarEnd::IotHub).then(|| iot_hub::message_id(id.as_str().unwrap_or(&outgoing.id)));
     let properties = Properties {
-        message_id: if plan.keeps_publisher_id { or(own.message_id, id) } else { id },
+        message_id: hub_id.as_deref().map_or(id, Value::string),
         // The far end would compare it with the uplink's user.
         user_id: Value::Null,
         to: to.as_deref().map_or(Value::Null, Value::string),
         subject: or(own.subject, Value::string(outgoing.key)),
-        content_type: outgoing.content_type.map_or(own.content_type, Value::symbol),
+        content_type: choose(outgoing.content_type, own.content_type, plan.content_type.as_deref()),
+        content_encoding: choose(
+            outgoing.content_encoding(),
+            own.content_encoding,
+            plan.content_encoding.as_deref(),
+        ),
+        group_id: session.map_or(Value::Null, Value::string),
         creation_time: or(own.creation_time, Value::Timestamp(message.received_at.0.cast_signed())),
         ..own
     };
@@ -57,10 +68,14 @@ pub(super) fn encode(plan: &Plan, container_of: ContainerOf, outgoing: &Outgoing
     }
     if plan.far_end == FarEnd::Broker {
         // ActiveMQ Artemis drops repeats by this property.
-        fields.insert("_AMQ_DUPL_ID", id);
+        fields.insert("_AMQ_DUPL_ID", Value::string(&outgoing.id));
     }
     put_descriptor(&mut out, descriptor::APPLICATION_PROPERTIES);
-    Encoded::object(fields).value().put(&mut out);
+    if plan.far_end == FarEnd::IotHub {
+        iot_hub::put_properties(&mut out, fields, properties.creation_time);
+    } else {
+        Encoded::object(fields).value().put(&mut out);
+    }
     out.extend_from_slice(container.body_head());
     out.extend_from_slice(&message.body);
     out
@@ -68,6 +83,12 @@ pub(super) fn encode(plan: &Plan, container_of: ContainerOf, outgoing: &Outgoing
 
 const fn or<'a>(value: Value<'a>, default: Value<'a>) -> Value<'a> {
     if value.is_null() { default } else { value }
+}
+
+/// The value of a property: the gateway's, or else the publisher's, or else the configured one.
+fn choose<'a>(gateways: Option<&'a str>, publishers: Value<'a>, configured: Option<&'a str>) -> Value<'a> {
+    let [gateways, configured] = [gateways, configured].map(|text| text.map_or(Value::Null, Value::symbol));
+    or(gateways, or(publishers, configured))
 }
 
 /// The publisher's annotations travel here too: a far end would refuse foreign annotations, or act on them.
@@ -90,6 +111,7 @@ fn application_properties<'a>(
     fields
 }
 
+/// Service Bus refuses a message whose partition key is not its session, if it has one.
 fn put_partition_key(out: &mut Vec<u8>, plan: &Plan, key: &str) {
     if plan.has_partition_keys() && !key.is_empty() {
         let (key, _) = key.split_at(key.floor_char_boundary(PARTITION_KEY_BYTES_MAX));
@@ -101,7 +123,11 @@ fn put_partition_key(out: &mut Vec<u8>, plan: &Plan, key: &str) {
 /// Messages with one key in [`BATCH_FORMAT`].
 pub(super) fn encode_batch(plan: &Plan, container_of: ContainerOf, batch: &[Outgoing<'_>]) -> Vec<u8> {
     let mut out = Vec::new();
-    put_partition_key(&mut out, plan, batch.first().map_or("", |first| first.key));
+    let session = plan.session_id.as_deref();
+    put_partition_key(&mut out, plan, session.or_else(|| Some(batch.first()?.key)).unwrap_or_default());
+    if let Some(session) = session {
+        Properties { group_id: Value::string(session), ..Properties::default() }.write(&mut out);
+    }
     for outgoing in batch {
         put_descriptor(&mut out, descriptor::DATA);
         Value::Binary(&encode(plan, container_of, outgoing)).put(&mut out);

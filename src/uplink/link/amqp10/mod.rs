@@ -9,6 +9,7 @@
 //! has detached for being idle is attached again by the same code as at first.
 
 mod answer;
+mod iot_hub;
 mod message;
 mod plan;
 mod sas;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 pub use message::ContainerOf;
 use plan::{FarEnd, Plan};
+use sas::Signer;
 use session::{Incoming, Purpose, Session, send};
 
 use super::{
@@ -337,7 +339,7 @@ impl Amqp10Link {
         }
         let has_source = self.plan.source.is_none() || self.session.link(Purpose::Commands).is_attached;
         if self.state == State::Attaching {
-            let has_target = self.attach_sender(wire);
+            let has_target = !self.plan.sends || self.attach_sender(wire);
             if has_target && has_source {
                 self.state = State::Ready;
                 wire.tell(LinkEvent::Ready);
@@ -438,6 +440,11 @@ fn send_verdict(wire: &mut Wire, unsettled: Option<u32>, verdict: Verdict) {
 }
 
 impl Link for Amqp10Link {
+    fn omit_sending(&mut self) {
+        self.plan.sends = false;
+        self.plan.signer.iter_mut().for_each(Signer::omit_target);
+    }
+
     fn open(&mut self, now: Now, wire: &mut Wire) {
         self.opened_at = now.mono;
         self.last_sent = now.mono;

@@ -44,7 +44,13 @@ pub(super) struct Plan {
     /// The address of the down-link.
     pub source: Option<String>,
     pub is_probe: bool,
+    /// False for a connection that only receives.
+    pub sends: bool,
     pub keeps_publisher_id: bool,
+    /// The values of the keys of the same names.
+    pub content_type: Option<String>,
+    pub content_encoding: Option<String>,
+    pub session_id: Option<String>,
 }
 
 impl Plan {
@@ -83,7 +89,11 @@ impl Plan {
             destination,
             source,
             is_probe: setup.is_probe,
+            sends: true,
             keeps_publisher_id: uplink.keeps_publisher_id,
+            content_type: uplink.content_type.clone(),
+            content_encoding: uplink.content_encoding.clone(),
+            session_id: uplink.session_id.clone(),
         }
     }
 

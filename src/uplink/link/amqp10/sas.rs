@@ -55,6 +55,11 @@ impl Signer {
         Self { audiences: vec![format!("{host}/devices/{device}")], key_name: None, key }
     }
 
+    /// Leaves out the entity to which messages are sent, if the down-link has one of its own.
+    pub fn omit_target(&mut self) {
+        self.audiences.drain(..self.audiences.len().saturating_sub(1));
+    }
+
     /// One `put-token` message for each audience.
     pub fn requests(&self, now: Now) -> impl Iterator<Item = Vec<u8>> {
         self.audiences.iter().zip(now.mono.0..).map(move |(audience, id)| {

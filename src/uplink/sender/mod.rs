@@ -9,6 +9,8 @@
 //! A confirmed message counts against the window until its settlement is on flash, so a power cut repeats no
 //! more messages than a broken connection does.
 
+mod answers;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -19,18 +21,15 @@ use gatewayd_broker::{QueueIndex, Settlement};
 use gatewayd_config::uplink::{BridgeTopic, Uplink};
 
 use super::UplinkContext;
-use super::connector::{Connection, backoff_pause, printable};
+use super::connector::Connection;
 use super::lanes::Lanes;
-use super::link::{Failure, FailureKind, Offer, Outcome, Token};
+use super::link::{Offer, Token};
 use super::objections::{Objection, Objections};
 use super::pace::Pace;
 use super::parcel::{Item, Load, Parcel};
 
 /// No further message is encoded while this much output waits for the socket.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
-/// After this many connections in a row have ended at the same message, or without a confirm, the messages
-/// that were in flight are sent singly.
-const CUTS_BEFORE_SINGLES: u8 = 2;
 /// A message counts as the cause when this many connections in a row have ended at it.
 const CUTS_MAX: u8 = 4;
 /// The watchdog adds to the key `stall` the time that the oldest parcel takes at this speed, since the socket
@@ -99,7 +98,7 @@ pub(super) struct Sender {
     pub former_topics: Vec<BridgeTopic>,
     pace: Pace,
     lanes: Lanes,
-    /// Parcels that are still being filled, by queue and routing key.
+    /// Parcels that are still being filled, by queue and key.
     gathering: BTreeMap<(QueueIndex, String), Parcel>,
     /// When all parcels in `gathering` are staged, full or not.
     gather_until: Option<Mono>,
@@ -114,8 +113,8 @@ pub(super) struct Sender {
     /// Confirmed messages whose settlements may not be on flash yet, the oldest batch first.
     unsynced: VecDeque<Unsynced>,
     next_token: u64,
-    /// While the cause of an objection is sought, messages are sent singly, each after the answer to the one
-    /// before, until this many have been answered.
+    /// While the cause of an objection is sought, parcels are sent singly, each after the answer to the one
+    /// before, until this many messages have been answered.
     singles_left: usize,
     cuts: Cuts,
     /// The far end has named the message at which it ends this connection, and that was news.
@@ -150,6 +149,23 @@ impl Sender {
         self.sent.values().map(|parcel| parcel.items.len()).sum()
     }
 
+    /// True when no message is gathered, staged or in flight.
+    pub const fn is_empty(&self) -> bool {
+        self.window.messages == 0
+    }
+
+    /// True when every one of the spool's `waiting` messages has been taken from it.
+    pub const fn has_caught_up(&self, waiting: u64) -> bool {
+        waiting <= (self.window.messages + self.objections.deferred()) as u64
+    }
+
+    /// When one of the spool's `waiting` messages may next be sent.
+    pub fn work_at(&self, waiting: u64) -> Option<Mono> {
+        let has_fresh = waiting > self.objections.deferred() as u64;
+        let at = if has_fresh { Mono::ZERO } else { self.objections.due_at()? };
+        Some(at.max(self.not_before()))
+    }
+
     /// When [`Sender::send`] has something to do without any input.
     pub fn poll_timeout(&self, now: Mono) -> Option<Mono> {
         [self.gather_until, self.objections.poll_timeout(now), self.resume_at].into_iter().flatten().min()
@@ -170,7 +186,7 @@ impl Sender {
     /// How long the oldest parcel may go without an answer.
     pub fn patience(&self, config: &Uplink) -> Duration {
         match self.tally.round_trip {
-            Some(round_trip) if self.pace.expects_limit() && config.protocol.is_mqtt() => {
+            Some(round_trip) if self.pace.may_be_over_limit() && config.protocol.is_mqtt() => {
                 config.stall.min(IGNORED_AFTER + round_trip * IGNORED_AFTER_ROUND_TRIPS)
             }
             _ => config.stall,
@@ -203,8 +219,9 @@ impl Sender {
         self.throttle = None;
     }
 
-    /// Sends as much as the window, the link's credit, the throttle and the bandwidth cap allow.
-    pub fn send(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection) {
+    /// Sends as much as the window, the link's credit, the throttle and the bandwidth cap allow. Without
+    /// `takes_more` it only sends what it has taken from the spool already.
+    pub fn send(&mut self, context: &mut UplinkContext<'_>, connection: &mut Connection, takes_more: bool) {
         let now = context.now.mono;
         if self.sent.is_empty() && self.waiting_for_credit().is_none() {
             self.reset_watchdog(now);
@@ -213,13 +230,13 @@ impl Sender {
         for parcel in self.objections.take_due(context) {
             self.stage(parcel);
         }
-        if self.gather_until.is_some_and(|until| until <= now) {
+        if !takes_more || self.gather_until.is_some_and(|until| until <= now) {
             self.stage_gathered();
         }
 
         let in_flight_max = usize::from(context.config.in_flight);
         let unsynced = self.await_settlements(context);
-        let window_max = in_flight_max.saturating_sub(unsynced);
+        let window_max = if takes_more { in_flight_max.saturating_sub(unsynced) } else { 0 };
         let mut barred = 0;
         while connection.wire.output.len() < OUTPUT_BYTES_MAX {
             let not_before = self.not_before();
@@ -331,28 +348,33 @@ impl Sender {
 
     fn drop_looped(&mut self, context: &mut UplinkContext<'_>, item: &Item) {
         self.tally.looped += 1;
+        let was_spooled = true;
+        context.broker.count_looped(context.now, context.spool, &item.held.message, was_spooled);
         context.settle(std::iter::once((item.queue, item.tag)), Settlement::Withhold);
     }
 
     /// Adds a message to the parcel for its queue and key, and stages that parcel when it is full.
-    fn gather(&mut self, context: &UplinkContext<'_>, item: Item) {
+    fn gather(&mut self, context: &UplinkContext<'_>, mut item: Item) {
         let now = context.now.mono;
         let batch = context.config.batch;
-        let key = item.key(context.config, &self.former_topics);
-        let mut parcel = Parcel::of(item, key, now);
+        item.key = item.find_key(context.config, &self.former_topics);
+        let mut parcel = Parcel::of(item, now);
         if context.broker.set_aside_segment(context.spool) == Some(parcel.first().queue) {
             self.objections.recall(&mut parcel);
         }
         self.window.add(&parcel);
-        let travels_alone = batch.messages == 1 || self.singles_left > 0 || parcel.first().is_receipt();
+        let travels_alone =
+            batch.messages == 1 || self.objections.isolates(&parcel) || parcel.first().is_receipt();
         if travels_alone {
             self.staged.push_back(parcel);
             return;
         }
 
-        let group = (parcel.first().queue, parcel.key.clone());
+        let key = if context.config.batches_span_topics() { String::new() } else { parcel.key.clone() };
+        let group = (parcel.first().queue, key);
         match self.gathering.remove(&group) {
             Some(mut open) if open.bytes + parcel.bytes <= batch.bytes => {
+                open.key.clone_from(&group.1);
                 open.bytes += parcel.bytes;
                 open.items.append(&mut parcel.items);
                 parcel = open;
@@ -387,11 +409,15 @@ impl Sender {
 
     /// Offers the first staged parcel to the link, and returns it if the link took it. `None` means that
     /// nothing is staged or that the link has no credit.
-    fn offer_staged(&mut self, context: &UplinkContext<'_>, connection: &mut Connection) -> Option<Parcel> {
-        let parcel = self.staged.front()?;
+    fn offer_staged(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        connection: &mut Connection,
+    ) -> Option<Parcel> {
+        let parcel = self.staged.front_mut()?;
         let token = Token(self.next_token);
         let bytes_before = connection.wire.output.len();
-        let offer = parcel.offer(context.now, token, connection, context.config, context.shared);
+        let offer = parcel.offer(context, token, connection);
         if offer == Offer::Full {
             return None;
         }
@@ -413,214 +439,11 @@ impl Sender {
         if self.sent.is_empty() {
             self.reset_watchdog(now);
         }
+        parcel.packed = None;
         parcel.since = now;
         parcel.number = self.next_token + 1;
         self.sent.insert(Token(self.next_token), parcel);
         self.next_token += 1;
-    }
-
-    /// Acts on the far end's answer to the parcel that was sent with `token`. `is_last` says that the far end
-    /// has ended the connection together with this answer.
-    pub fn answered(
-        &mut self,
-        context: &mut UplinkContext<'_>,
-        token: Token,
-        outcome: Outcome,
-        is_last: bool,
-    ) {
-        let now = context.now.mono;
-        let is_oldest = self.sent.keys().next() == Some(&token);
-        if is_oldest {
-            self.reset_watchdog(now);
-        }
-        let Some(parcel) = self.sent.remove(&token) else { return };
-        self.window.remove(&parcel);
-        self.singles_left = self.singles_left.saturating_sub(parcel.items.len());
-        if is_oldest {
-            self.cuts.at_message = 0;
-        }
-        if let Outcome::Unroutable(reason) | Outcome::Refused(reason) = &outcome {
-            self.note_refusal(reason, &parcel);
-        }
-        if !is_last || outcome == Outcome::Confirmed {
-            self.objections.answered(&parcel);
-        }
-        match outcome {
-            Outcome::Confirmed => self.confirm(context, &parcel),
-            Outcome::Unroutable(_) => {
-                self.object(context, parcel, Objection::Unroutable);
-            }
-            Outcome::Throttled(reason, delay) => self.back_off(context, &parcel, &reason, delay),
-            Outcome::Refused(_) if parcel.items.len() > 1 => self.split(parcel),
-            Outcome::Refused(_) if is_last => {
-                // The link has only guessed which message the far end means.
-                self.singles_left = self.singles_left.max(self.in_flight());
-                self.blame(context, parcel);
-            }
-            Outcome::Refused(_) => {
-                self.object(context, parcel, Objection::Refused);
-            }
-        }
-    }
-
-    fn note_refusal(&mut self, reason: &str, parcel: &Parcel) {
-        self.tally.last_refusal = Some(printable(&format!("{reason}: {}", parcel.key)));
-    }
-
-    /// Takes a parcel as the reason why the connection ends.
-    fn blame(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel) {
-        let is_news = self.objections.hung_up(context.now.mono, &parcel);
-        let is_parked = self.object(context, parcel, Objection::HangUp);
-        self.has_found_cause |= is_news || is_parked;
-    }
-
-    /// Acts on an objection. True when the parcel was parked.
-    fn object(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, how: Objection) -> bool {
-        let messages = parcel.items.len() as u64;
-        let is_parked = self.objections.object(context, parcel, how);
-        if is_parked {
-            let reason = if how == Objection::Unroutable { "unroutable" } else { "refused" };
-            *self.tally.parked.entry(reason).or_default() += messages;
-        }
-        is_parked
-    }
-
-    /// Removes the messages of a confirmed parcel from the spool.
-    fn confirm(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) {
-        let now = context.now.mono;
-        let messages = parcel.items.len();
-        let batch = context.broker.open_batch();
-        context.settle(parcel.tags(), Settlement::Accept);
-        match self.unsynced.back_mut() {
-            Some(newest) if newest.batch == batch => newest.messages += messages,
-            _ => self.unsynced.push_back(Unsynced { batch, messages }),
-        }
-        self.tally.add_round_trip(now.since(parcel.since));
-        self.tally.confirmed += messages as u64;
-        self.cuts.fruitless = 0;
-        self.pace.confirmed(now);
-        self.objections.confirmed(context, parcel);
-        if self.throttle.as_ref().is_some_and(|throttle| throttle.ended_before(parcel)) {
-            self.throttle = None;
-        }
-    }
-
-    /// Returns a throttled parcel and all unsent ones to the spool. Sending pauses for `delay`, or for the
-    /// uplink's back-off if the far end named no delay.
-    fn back_off(
-        &mut self,
-        context: &mut UplinkContext<'_>,
-        parcel: &Parcel,
-        reason: &str,
-        delay: Option<Duration>,
-    ) {
-        context.settle(parcel.tags(), Settlement::Requeue);
-        self.release_unsent(context);
-        let repeats = match &self.throttle {
-            None => 0,
-            Some(throttle) if throttle.ended_before(parcel) => throttle.repeats.saturating_add(1),
-            // The parcel left before the present pause, so its answer does not call for another one.
-            Some(_) => return,
-        };
-        let delay = match delay {
-            Some(delay) => delay,
-            None => backoff_pause(context.config.backoff, repeats, &mut context.shared.random),
-        };
-        let until = context.now.mono + delay;
-        self.throttle = Some(Throttle { reason: printable(reason), repeats, until });
-    }
-
-    /// Stages the messages of a refused batch one by one, so that only the bad ones are parked.
-    fn split(&mut self, parcel: Parcel) {
-        self.window.add(&parcel);
-        self.singles_left = self.window.messages;
-        let Parcel { items, key, since, objections, first_objected, .. } = parcel;
-        for item in items.into_iter().rev() {
-            let single = Parcel::of(item, key.clone(), since);
-            self.staged.push_front(Parcel { objections, first_objected, ..single });
-        }
-    }
-
-    /// Returns the gathered and staged parcels to the spool, without marking them as redelivered.
-    fn release_unsent(&mut self, context: &mut UplinkContext<'_>) {
-        self.stage_gathered();
-        let staged = std::mem::take(&mut self.staged);
-        self.give_back(context, staged.into(), Settlement::Release);
-    }
-
-    /// Takes parcels out of the window. Those that were deferred are deferred again, so that their objections
-    /// still count; the others return to the spool.
-    fn give_back(&mut self, context: &mut UplinkContext<'_>, parcels: Vec<Parcel>, settlement: Settlement) {
-        let mut deliveries = Vec::new();
-        for parcel in parcels {
-            self.window.remove(&parcel);
-            let is_to_be_split = self.singles_left > 0 && parcel.items.len() > 1;
-            if parcel.number > 0 && parcel.objections > 0 && !is_to_be_split {
-                self.objections.put_back(parcel);
-            } else {
-                deliveries.extend(parcel.tags());
-            }
-        }
-        context.settle(deliveries.into_iter(), settlement);
-    }
-
-    /// Handles the end of a connection by `failure`. True when the message that causes such ends has just been
-    /// found, so that the next connection will get further.
-    pub fn failed(
-        &mut self,
-        context: &mut UplinkContext<'_>,
-        failure: &Failure,
-        connection: &Connection,
-    ) -> bool {
-        let is_cut = matches!(failure.kind, FailureKind::Broken | FailureKind::Denied)
-            && connection.blocked.is_none()
-            && !self.has_found_cause
-            && !self.sent.is_empty();
-        if is_cut {
-            self.cuts.fruitless = self.cuts.fruitless.saturating_add(u8::from(!connection.has_confirmed));
-            self.seek_cause(context, failure);
-        }
-        self.pace.disconnected(is_cut && failure.kind == FailureKind::Broken && !self.has_found_cause);
-        self.disconnected(context);
-        std::mem::take(&mut self.has_found_cause)
-    }
-
-    /// A line fails at any message, and a far end that objects by hanging up always at the same one. That one
-    /// is found by sending singly. A far end that speaks of a missing right is believed at once.
-    fn seek_cause(&mut self, context: &mut UplinkContext<'_>, failure: &Failure) {
-        let in_flight = self.in_flight();
-        let Some(oldest) = self.sent.first_entry() else { return };
-        let serial = oldest.get().first().serial();
-        if self.cuts.serial != serial {
-            serial.clone_into(&mut self.cuts.serial);
-            self.cuts.at_message = 0;
-        }
-        self.cuts.at_message = self.cuts.at_message.saturating_add(1);
-        let is_expected = oldest.get().is_alone || self.objections.suspects(oldest.get());
-        let is_certain =
-            failure.kind == FailureKind::Denied || is_expected || self.cuts.at_message >= CUTS_MAX;
-        if is_certain && in_flight == 1 {
-            let parcel = oldest.remove();
-            self.window.remove(&parcel);
-            self.singles_left = self.singles_left.saturating_sub(1);
-            self.cuts.at_message = 0;
-            self.note_refusal(&failure.reason, &parcel);
-            self.blame(context, parcel);
-        } else if is_certain || self.cuts.at_message.max(self.cuts.fruitless) >= CUTS_BEFORE_SINGLES {
-            self.singles_left = self.singles_left.max(in_flight);
-        }
-    }
-
-    /// Gives back every unconfirmed message, because the connection is gone.
-    pub fn disconnected(&mut self, context: &mut UplinkContext<'_>) {
-        self.has_waited |= !self.gathering.is_empty();
-        self.release_unsent(context);
-        let sent = std::mem::take(&mut self.sent);
-        self.give_back(context, sent.into_values().collect(), Settlement::Requeue);
-        self.objections.resume(context);
-        self.pace.disconnected(false);
-        self.unwritten_bytes = 0;
-        self.resume_at = None;
     }
 
     /// Forgets what was learned about the far end, because the uplink's settings have changed.

@@ -1,0 +1,56 @@
+//! What the headers of a message say about the gateways that have forwarded it.
+
+use gatewayd_base::message::{Message, Value};
+use gatewayd_base::time::Wall;
+use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, PATH_HEADER, TIME_HEADER};
+
+use super::Protocols;
+
+/// When a gateway received a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Arrival {
+    pub at: Wall,
+    /// That gateway's clock was not trusted.
+    pub is_estimated: bool,
+}
+
+impl Protocols {
+    /// The arrival at the first gateway, for a message that another gateway has forwarded.
+    #[must_use]
+    pub fn first_arrival(&self, message: &Message) -> Option<Arrival> {
+        self.path_of(message)?;
+        let at_ms = match (self.header)(message, TIME_HEADER)? {
+            Value::Integer(ms) => ms,
+            Value::Bytes(digits) => str::from_utf8(&digits).ok()?.parse().ok()?,
+            _ => return None,
+        };
+        let is_estimated = (self.header)(message, ESTIMATED_HEADER).is_some();
+        Some(Arrival { at: Wall(u64::try_from(at_ms).ok()?), is_estimated })
+    }
+
+    /// The identifier under which another gateway has forwarded a message.
+    #[must_use]
+    pub fn forwarded_id(&self, message: &Message) -> Option<String> {
+        self.path_of(message)?;
+        self.text(message, ID_HEADER)
+    }
+
+    /// The arrival at the first gateway, which may be this one.
+    pub(super) fn arrival(&self, message: &Message) -> Arrival {
+        let own = Arrival { at: message.received_at, is_estimated: !message.received_trusted };
+        self.first_arrival(message).unwrap_or(own)
+    }
+
+    /// The gateways that a message has passed.
+    pub(super) fn path_of(&self, message: &Message) -> Option<String> {
+        self.text(message, PATH_HEADER)
+    }
+
+    fn text(&self, message: &Message, name: &str) -> Option<String> {
+        if message.properties.is_empty() {
+            return None;
+        }
+        let Value::Bytes(bytes) = (self.header)(message, name)? else { return None };
+        String::from_utf8(bytes.into()).ok().filter(|text| !text.contains(char::is_control))
+    }
+}

@@ -1,0 +1,236 @@
+//! The HTTP link: one POST for each message or batch, to a webhook or to InfluxDB.
+//!
+//! | status | outcome |
+//! |---|---|
+//! | 2xx | confirmed |
+//! | 400, 409, 413, 415, 422 | refused: the message is at fault |
+//! | 408, 429, 5xx | throttled, for `Retry-After` |
+//! | any other | the connection is denied: a setting is at fault, and no redirect is followed |
+//!
+//! One request is in flight at a time.
+
+mod response;
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_codec::amqp091::{BasicProperties, ShortString};
+use gatewayd_config::uplink::{self as config, Password, Uplink, Url, is_free_http_header};
+use response::{Body, Head};
+use serde::de::IgnoredAny;
+
+use super::amqp091::Convert;
+use super::{
+    CONTENT_ENCODING, Failure, FailureKind, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token,
+    Verdict, Wire,
+};
+
+/// The client's side of one HTTP connection to the far end.
+#[derive(Debug)]
+pub struct HttpLink {
+    uplink: Uplink,
+    /// The request line and the headers that all requests share. It holds secrets.
+    start: Password,
+    convert: Convert,
+    is_probe: bool,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Idle,
+    /// A request has left: that of a parcel, or a probe's empty one.
+    Waiting(Option<Token>),
+    Skipping(Body),
+}
+
+impl HttpLink {
+    /// `convert` gives the publisher's content type, encoding and identifier.
+    #[must_use]
+    pub fn new(setup: LinkSetup<'_>, convert: Convert) -> Self {
+        let start = Password(request_start(setup.uplink, setup.url));
+        Self { uplink: setup.uplink.clone(), start, convert, is_probe: setup.is_probe, state: State::Idle }
+    }
+
+    fn put_request(&self, out: &mut Vec<u8>, outgoing: &Outgoing<'_>) {
+        let converted = (self.convert)(outgoing.message);
+        let own = BasicProperties::decode(&converted).unwrap_or_default();
+        let body = &outgoing.message.body;
+        let content_type = outgoing
+            .content_type
+            .or_else(|| own.content_type?.as_str())
+            .or(self.uplink.content_type.as_deref())
+            .unwrap_or_else(|| guess_content_type(body));
+        let content_encoding = outgoing
+            .content_encoding()
+            .or_else(|| own.content_encoding?.as_str())
+            .or(self.uplink.content_encoding.as_deref());
+        let kept_id = own.message_id.filter(|_| self.uplink.keeps_publisher_id).map(ShortString::as_bytes);
+        out.extend_from_slice(&self.start.0);
+        put_header(out, "Idempotency-Key", kept_id.unwrap_or(outgoing.id.as_bytes()));
+        put_header(out, "Content-Type", content_type.as_bytes());
+        content_encoding.iter().for_each(|encoding| put_header(out, "Content-Encoding", encoding.as_bytes()));
+        for (name, value) in &outgoing.headers {
+            match *name {
+                // The escapes in a topic can be undone, because its own percent signs are escaped too.
+                "x-topic" => put_header(out, name, value.to_text().replace('%', "%25").as_bytes()),
+                _ if is_free_http_header(name) && *name != CONTENT_ENCODING => {
+                    put_header(out, name, value.to_text().as_bytes());
+                }
+                _ => {}
+            }
+        }
+        put_body(out, body);
+    }
+
+    /// Handles the front of `input` and returns the bytes taken, 0 when more must come first.
+    fn take(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
+        let token = match self.state {
+            _ if input.is_empty() => return Ok(0),
+            // Some servers answer 408 when they close an idle connection.
+            State::Idle => return Err(ended()),
+            State::Skipping(mut body) => {
+                let taken = body.take(input).ok_or_else(ended)?;
+                self.skip(body);
+                return Ok(taken);
+            }
+            State::Waiting(token) => token,
+        };
+        let Some(head) = Head::read(input, now.wall).map_err(Failure::broken)? else { return Ok(0) };
+        if head.status < 200 {
+            return Ok(head.length);
+        }
+        match token {
+            Some(token) => answer(token, &head, wire)?,
+            // InfluxDB 2 finds an empty write invalid, but only after it has checked token and bucket.
+            None if matches!(head.status, 200..300 | 400) => become_ready(wire),
+            None => return Err(Failure::denied(head.text)),
+        }
+        match head.body {
+            Some(body) => self.skip(body),
+            None if self.is_probe => self.state = State::Idle,
+            None => return Err(ended()),
+        }
+        Ok(if self.is_probe { input.len() } else { head.length })
+    }
+
+    fn skip(&mut self, body: Body) {
+        self.state = if body.is_over() { State::Idle } else { State::Skipping(body) };
+    }
+}
+
+impl Link for HttpLink {
+    /// HTTP has no handshake. A probe can try an empty write, but must not set off a webhook.
+    fn open(&mut self, _: Now, wire: &mut Wire) {
+        if self.is_probe && self.uplink.body == config::Body::LineProtocol {
+            self.state = State::Waiting(None);
+            wire.output.append(|out| {
+                out.extend_from_slice(&self.start.0);
+                put_body(out, b"");
+            });
+        } else {
+            become_ready(wire);
+        }
+    }
+
+    fn receive(&mut self, now: Now, input: &[u8], wire: &mut Wire) -> Result<usize, Failure> {
+        let mut taken = 0;
+        while let count @ 1.. = self.take(now, &input[taken..], wire)? {
+            taken += count;
+        }
+        Ok(taken)
+    }
+
+    fn offer(&mut self, _: Now, token: Token, outgoing: &Outgoing<'_>, wire: &mut Wire) -> Offer {
+        if self.state != State::Idle {
+            return Offer::Full;
+        }
+        self.state = State::Waiting(Some(token));
+        wire.output.append(|out| self.put_request(out, outgoing));
+        Offer::Taken
+    }
+
+    fn settle(&mut self, _: Now, _: Token, _: Verdict, _: &mut Wire) {}
+
+    fn may_be_closed(&self) -> bool {
+        !matches!(self.state, State::Waiting(_))
+    }
+
+    fn poll_timeout(&self) -> Option<Mono> {
+        None
+    }
+
+    fn handle_timeout(&mut self, _: Now, _: &mut Wire) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    fn close(&mut self, _: &mut Wire) {}
+}
+
+fn become_ready(wire: &mut Wire) {
+    wire.tell(LinkEvent::LoggedIn);
+    wire.tell(LinkEvent::Ready);
+}
+
+fn answer(token: Token, head: &Head, wire: &mut Wire) -> Result<(), Failure> {
+    let text = head.text.clone();
+    let outcome = match head.status {
+        200..300 => Outcome::Confirmed,
+        400 | 409 | 413 | 415 | 422 => Outcome::Refused(text),
+        408 | 429 | 500..600 => Outcome::Throttled(text, head.retry_after),
+        _ => {
+            // The message goes back to the spool first, so that it is not taken for the cause.
+            wire.tell(LinkEvent::Answered(token, Outcome::Throttled(text.clone(), Some(Duration::ZERO))));
+            return Err(Failure::denied(text));
+        }
+    };
+    wire.tell(LinkEvent::Answered(token, outcome));
+    Ok(())
+}
+
+/// The ordinary end of a connection that owes no answer.
+fn ended() -> Failure {
+    Failure { kind: FailureKind::Idle, reason: "the far end closed the connection".to_owned() }
+}
+
+fn request_start(uplink: &Uplink, url: &Url) -> Vec<u8> {
+    let mut out = format!("POST /{} HTTP/1.1\r\nHost: {}\r\n", url.path, url.host_header()).into_bytes();
+    if !uplink.headers.keys().any(|name| name.eq_ignore_ascii_case("user-agent")) {
+        put_header(&mut out, "User-Agent", concat!("gatewayd/", env!("CARGO_PKG_VERSION")).as_bytes());
+    }
+    if let Some(token) = &uplink.token {
+        put_header(&mut out, "Authorization", &token.password.0);
+    } else if let Some((user, password)) = uplink.login(url) {
+        let login = STANDARD.encode([user.as_bytes(), b":", password].concat());
+        put_header(&mut out, "Authorization", format!("Basic {login}").as_bytes());
+    }
+    out
+}
+
+/// Whatever is not printable ASCII is written as a percent escape, so that no value can end its line.
+fn put_header(out: &mut Vec<u8>, name: &str, value: &[u8]) {
+    out.extend_from_slice(name.as_bytes());
+    out.extend_from_slice(b": ");
+    for byte in value {
+        match byte {
+            b' '..=b'~' => out.push(*byte),
+            _ => out.extend_from_slice(format!("%{byte:02X}").as_bytes()),
+        }
+    }
+    out.extend_from_slice(b"\r\n");
+}
+
+fn put_body(out: &mut Vec<u8>, body: &[u8]) {
+    out.extend_from_slice(format!("Content-Length: {}\r\n\r\n", body.len()).as_bytes());
+    out.extend_from_slice(body);
+}
+
+fn guess_content_type(body: &[u8]) -> &'static str {
+    match str::from_utf8(body) {
+        Ok(json) if serde_json::from_str::<IgnoredAny>(json).is_ok() => "application/json",
+        Ok(_) => "text/plain; charset=utf-8",
+        Err(_) => "application/octet-stream",
+    }
+}

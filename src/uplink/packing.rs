@@ -1,0 +1,203 @@
+//! How a parcel is put on the line: as its one message, in the protocol's own batch format, as JSON lines or
+//! as line protocol.
+
+use std::borrow::Cow;
+
+use gatewayd_base::message::{Message, swap_separators};
+use gatewayd_codec::batch::{self, ESTIMATED_HEADER, Line, PATH_HEADER, Spacing, TIME_HEADER};
+use gatewayd_config::uplink::{Body, TOPIC_PLACEHOLDER, Uplink};
+
+use super::connector::Connection;
+use super::link::{CONTENT_ENCODING, HeaderValue, LinkEvent, Offer, Outcome, Outgoing, Token};
+use super::parcel::{Item, Parcel};
+use super::{Shared, UplinkContext};
+
+/// The longest message-id that Azure Service Bus accepts.
+const ID_BYTES_MAX: usize = 128;
+
+/// A batch as the one message that it travels in.
+#[derive(Debug)]
+pub(super) struct Packed {
+    message: Message,
+    id: String,
+    content_type: &'static str,
+}
+
+impl Parcel {
+    /// Offers the parcel to the link. With batching on, a lone message is a batch of one, so that consumers
+    /// see one format.
+    pub fn offer(&mut self, context: &mut UplinkContext<'_>, token: Token, to: &mut Connection) -> Offer {
+        let Connection { link, wire, .. } = to;
+        let UplinkContext { now, config, .. } = *context;
+        let is_plain = config.batch.messages == 1 || self.first().is_receipt();
+        if is_plain && config.body == Body::Payload {
+            return link.offer(now, token, &self.first().outgoing(context), wire);
+        }
+        if self.packed.is_none() {
+            if !config.batches_span_topics() && !config.gzips {
+                let each: Vec<_> = self.items.iter().map(|item| item.outgoing(context)).collect();
+                if let Some(offer) = link.offer_batch(now, token, &each, wire) {
+                    return offer;
+                }
+            }
+            self.packed = self.pack(context).map(Box::new);
+        }
+        let Some(packed) = &self.packed else {
+            let why = "it holds no value for line protocol".to_owned();
+            wire.tell(LinkEvent::Answered(token, Outcome::Refused(why)));
+            return Offer::Taken;
+        };
+        let first = self.first();
+        let mut headers = first.common_headers(config, context.shared);
+        headers.extend(config.gzips.then(|| (CONTENT_ENCODING, HeaderValue::Text("gzip".into()))));
+        let key =
+            config.batch_topic.as_deref().map_or(Cow::Borrowed(&*self.key), |topic| key_of(topic, config));
+        let batch = Outgoing {
+            message: &packed.message,
+            key: &key,
+            id: packed.id.clone(),
+            headers,
+            content_type: Some(packed.content_type),
+            time_to_live_ms: None,
+            redelivered: first.redelivered,
+        };
+        link.offer(now, token, &batch, wire)
+    }
+
+    /// `None` when a message cannot be written as line protocol.
+    fn pack(&self, context: &mut UplinkContext<'_>) -> Option<Packed> {
+        let config = context.config;
+        let shared = &mut *context.shared;
+        let mut lines = Vec::new();
+        let content_type = match config.body {
+            Body::Payload => {
+                self.items.iter().for_each(|item| item.put_line(&mut lines, config, shared));
+                "application/x-ndjson"
+            }
+            Body::LineProtocol => {
+                for item in &self.items {
+                    let arrival = shared.protocols.arrival(&item.held.message);
+                    let text =
+                        shared.line_writer.lines(&config.name, &item.held.message, arrival, item.serial());
+                    lines.extend(Some(text).filter(|text| !text.is_empty())?.bytes());
+                }
+                "text/plain; charset=utf-8"
+            }
+        };
+        // A batch that is sent again may hold other messages, and must then not be taken for a duplicate.
+        let first = self.first();
+        let id = format!("{}+{}-{:08x}", first.id(config, shared), self.items.len(), crc32fast::hash(&lines));
+        let Message { address, assurance, received_at, .. } = first.held.message.clone();
+        let body = if config.gzips { batch::gzip(&lines) } else { lines }.into();
+        let message = Message { address, assurance, received_at, body, ..Message::default() };
+        Some(Packed { message, id: shortened(id), content_type })
+    }
+}
+
+impl Item {
+    /// `GATEWAY/UPLINK/SERIAL`. The serial of a replayed reading starts with its collection, in place of the
+    /// uplink.
+    fn id(&self, config: &Uplink, shared: &Shared) -> String {
+        let gateway = shared.gateway_id.as_str();
+        if self.is_replayed() {
+            [gateway, self.serial()].join("/")
+        } else {
+            [gateway, &config.name, self.serial()].join("/")
+        }
+    }
+
+    fn outgoing<'a>(&'a self, context: &'a UplinkContext<'_>) -> Outgoing<'a> {
+        let UplinkContext { now, config, .. } = *context;
+        let shared = &*context.shared;
+        let message = &self.held.message;
+        let mut headers = self.common_headers(config, shared);
+        if config.gateway_headers {
+            let arrival = shared.protocols.arrival(message);
+            headers.push(("x-topic", HeaderValue::Text(Cow::Borrowed(&message.address))));
+            headers.push((TIME_HEADER, HeaderValue::Integer(arrival.at.0.cast_signed())));
+            headers.extend(arrival.is_estimated.then_some((ESTIMATED_HEADER, HeaderValue::Flag(true))));
+        }
+        let knows_age = message.received_trusted && now.wall_trusted;
+        let age_ms = if knows_age { now.wall.0.saturating_sub(message.received_at.0) } else { 0 };
+        Outgoing {
+            message,
+            key: &self.key,
+            id: shortened(self.id(config, shared)),
+            headers,
+            content_type: self.is_receipt().then_some("application/json"),
+            time_to_live_ms: message.time_to_live_ms.map(|ms| ms.saturating_sub(age_ms).max(1)),
+            redelivered: self.redelivered,
+        }
+    }
+
+    /// The headers that single messages and batches have in common.
+    fn common_headers<'a>(&self, config: &'a Uplink, shared: &'a Shared) -> Vec<(&'a str, HeaderValue<'a>)> {
+        let mut headers = Vec::with_capacity(4 + config.headers.len());
+        if config.gateway_headers {
+            let own = shared.gateway_id.as_str();
+            let earlier = shared.protocols.path_of(&self.held.message);
+            let path = earlier.map_or(Cow::Borrowed(own), |path| format!("{path},{own}").into());
+            headers.push((PATH_HEADER, HeaderValue::Text(path)));
+        }
+        headers.extend(
+            config.headers.iter().map(|(name, value)| (name.as_str(), HeaderValue::Text(value.into()))),
+        );
+        headers.extend(self.is_receipt().then_some(("x-loss", HeaderValue::Flag(true))));
+        headers.extend(self.is_replayed().then_some(("x-replayed", HeaderValue::Flag(true))));
+        headers
+    }
+
+    /// Under `batch_topic` a line has the topic that the message would have had alone, since the batch's own
+    /// key no longer shows a prefix.
+    fn put_line(&self, out: &mut Vec<u8>, config: &Uplink, shared: &Shared) {
+        let message = &self.held.message;
+        let arrival = shared.protocols.arrival(message);
+        let is_for_gateway = is_for_gateway(config);
+        let is_mqtt = config.protocol.is_mqtt();
+        let shows_key =
+            config.batch_topic.is_some() && (is_mqtt || config.routing_key.contains(TOPIC_PLACEHOLDER));
+        let line = Line {
+            serial: self.serial().into(),
+            topic: if shows_key { key_of(&self.key, config) } else { Cow::Borrowed(&message.address) },
+            time_ms: arrival.at.0,
+            is_estimated: arrival.is_estimated,
+            retain: is_for_gateway && is_mqtt && config.retain && message.retain,
+            via: shared.protocols.path_of(message).map(Into::into),
+            first_id: shared.protocols.forwarded_id(message).map(Into::into),
+            body: Cow::Borrowed(&message.body),
+        };
+        line.put(out, if is_for_gateway { Spacing::Exact } else { Spacing::Joined });
+    }
+}
+
+/// True when the far end is a gateway that unpacks the batches.
+pub(super) fn is_for_gateway(config: &Uplink) -> bool {
+    config.batch_topic.as_ref().is_some_and(|topic| topic.starts_with(batch::TOPIC_PREFIX))
+}
+
+/// Turns a topic into a key of the uplink's protocol, and such a key back into a topic.
+fn key_of<'a>(topic: &'a str, config: &Uplink) -> Cow<'a, str> {
+    if config.protocol.is_mqtt() { topic.into() } else { swap_separators(topic).into() }
+}
+
+/// Replaces the front of an identifier that is too long by a checksum.
+fn shortened(id: String) -> String {
+    if id.len() <= ID_BYTES_MAX {
+        return id;
+    }
+    let (front, back) = id.split_at(id.ceil_char_boundary(id.len() - ID_BYTES_MAX / 2));
+    format!("{:08x}~{back}", crc32fast::hash(front.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_identifiers_fit_and_stay_apart() {
+        let id =
+            |gateway: &str| shortened(format!("{}/{}/1798000000000000", gateway.repeat(64), "u".repeat(64)));
+        assert!(id("a").len() <= ID_BYTES_MAX && id("a").ends_with("/1798000000000000"));
+        assert_ne!(id("a"), id("b"));
+    }
+}

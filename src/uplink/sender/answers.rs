@@ -1,0 +1,245 @@
+//! What each answer of the far end, and the end of a connection, does to the parcels in flight.
+
+use std::time::Duration;
+
+use gatewayd_broker::Settlement;
+
+use super::{CUTS_MAX, Sender, Throttle, Unsynced};
+use crate::UplinkContext;
+use crate::connector::{Connection, backoff_pause, printable};
+use crate::link::{Failure, FailureKind, Outcome, Token};
+use crate::objections::Objection;
+use crate::packing::is_for_gateway;
+use crate::parcel::Parcel;
+
+/// After this many connections in a row have ended at the same message, or without a confirm, the parcels
+/// that were in flight are sent singly.
+const CUTS_BEFORE_SINGLES: u8 = 2;
+
+impl Sender {
+    /// Acts on the far end's answer to the parcel that was sent with `token`. `is_last` says that the far end
+    /// has ended the connection together with this answer.
+    pub fn answered(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        token: Token,
+        outcome: Outcome,
+        is_last: bool,
+    ) {
+        let now = context.now.mono;
+        let is_oldest = self.sent.keys().next() == Some(&token);
+        if is_oldest {
+            self.reset_watchdog(now);
+        }
+        let Some(parcel) = self.sent.remove(&token) else { return };
+        self.window.remove(&parcel);
+        self.singles_left = self.singles_left.saturating_sub(parcel.items.len());
+        if is_oldest {
+            self.cuts.at_message = 0;
+        }
+        if let Outcome::Unroutable(reason) | Outcome::Refused(reason) = &outcome {
+            self.note_refusal(reason, &parcel);
+        }
+        if !is_last || outcome == Outcome::Confirmed {
+            self.objections.answered(&parcel);
+        }
+        match outcome {
+            Outcome::Confirmed => self.confirm(context, &parcel),
+            // A gateway judges each message of a batch, and any other far end only the batch's key.
+            Outcome::Unroutable(_) if parcel.items.len() > 1 && is_for_gateway(context.config) => {
+                self.halve(parcel)
+            }
+            Outcome::Unroutable(_) => {
+                self.object(context, parcel, Objection::Unroutable);
+            }
+            Outcome::Throttled(reason, delay) => self.back_off(context, &parcel, &reason, delay),
+            Outcome::Refused(_) if is_last => {
+                // The link has only guessed which message the far end means.
+                self.singles_left = self.singles_left.max(self.in_flight());
+                self.blame(context, parcel);
+            }
+            Outcome::Refused(_) if parcel.items.len() > 1 => self.halve(parcel),
+            Outcome::Refused(_) => {
+                self.object(context, parcel, Objection::Refused);
+            }
+        }
+    }
+
+    fn note_refusal(&mut self, reason: &str, parcel: &Parcel) {
+        let key = if parcel.key.is_empty() { "a batch" } else { &parcel.key };
+        self.tally.last_refusal = Some(printable(&format!("{reason}: {key}")));
+    }
+
+    /// Takes a parcel as the reason why the connection ends. Of a batch, one half is the reason.
+    fn blame(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel) {
+        if parcel.items.len() > 1 {
+            self.singles_left = self.singles_left.max(parcel.items.len());
+            self.has_found_cause = true;
+            self.halve(parcel);
+            return;
+        }
+        let is_news = self.objections.hung_up(context.now.mono, &parcel);
+        let is_parked = self.object(context, parcel, Objection::HangUp);
+        self.has_found_cause |= is_news || is_parked;
+    }
+
+    /// Acts on an objection. True when the parcel was parked.
+    pub(super) fn object(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, how: Objection) -> bool {
+        let messages = parcel.items.len() as u64;
+        let is_parked = self.objections.object(context, parcel, how);
+        if is_parked {
+            let reason = if how == Objection::Unroutable { "unroutable" } else { "refused" };
+            *self.tally.parked.entry(reason).or_default() += messages;
+        }
+        is_parked
+    }
+
+    /// Removes the messages of a confirmed parcel from the spool.
+    fn confirm(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) {
+        let now = context.now.mono;
+        let messages = parcel.items.len();
+        let batch = context.broker.open_batch();
+        context.settle(parcel.tags(), Settlement::Accept);
+        match self.unsynced.back_mut() {
+            Some(newest) if newest.batch == batch => newest.messages += messages,
+            _ => self.unsynced.push_back(Unsynced { batch, messages }),
+        }
+        self.tally.add_round_trip(now.since(parcel.since));
+        self.tally.confirmed += messages as u64;
+        self.cuts.fruitless = 0;
+        self.pace.confirmed(now);
+        self.objections.confirmed(context, parcel);
+        if self.throttle.as_ref().is_some_and(|throttle| throttle.ended_before(parcel)) {
+            self.throttle = None;
+        }
+    }
+
+    /// Returns a throttled parcel and all unsent ones to the spool. Sending pauses for `delay`, or for the
+    /// uplink's back-off if the far end named no delay.
+    fn back_off(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        parcel: &Parcel,
+        reason: &str,
+        delay: Option<Duration>,
+    ) {
+        context.settle(parcel.tags(), Settlement::Requeue);
+        self.release_unsent(context);
+        let repeats = match &self.throttle {
+            None => 0,
+            Some(throttle) if throttle.ended_before(parcel) => throttle.repeats.saturating_add(1),
+            // The parcel left before the present pause, so its answer does not call for another one.
+            Some(_) => return,
+        };
+        let delay = match delay {
+            Some(delay) => delay,
+            None => backoff_pause(context.config.backoff, repeats, &mut context.shared.random),
+        };
+        let until = context.now.mono + delay;
+        self.throttle = Some(Throttle { reason: printable(reason), repeats, until });
+    }
+
+    /// Stages the halves of a batch that the far end did not take, so that only the bad messages are parked.
+    fn halve(&mut self, parcel: Parcel) {
+        self.window.add(&parcel);
+        parcel.into_halves().into_iter().rev().for_each(|half| self.staged.push_front(half));
+    }
+
+    /// Returns the gathered and staged parcels to the spool, without marking them as redelivered.
+    fn release_unsent(&mut self, context: &mut UplinkContext<'_>) {
+        self.stage_gathered();
+        let staged = std::mem::take(&mut self.staged);
+        self.give_back(context, staged.into(), Settlement::Release);
+    }
+
+    /// Takes parcels out of the window. Those that were deferred are deferred again, so that their objections
+    /// still count; the others return to the spool.
+    fn give_back(&mut self, context: &mut UplinkContext<'_>, parcels: Vec<Parcel>, settlement: Settlement) {
+        let mut deliveries = Vec::new();
+        for parcel in parcels {
+            self.window.remove(&parcel);
+            if parcel.number > 0 && parcel.objections > 0 {
+                self.objections.put_back(parcel);
+            } else {
+                deliveries.extend(parcel.tags());
+            }
+        }
+        context.settle(deliveries.into_iter(), settlement);
+    }
+
+    /// Handles the end of a connection by `failure`. True when the message that causes such ends has just been
+    /// found, so that the next connection will get further.
+    pub fn failed(
+        &mut self,
+        context: &mut UplinkContext<'_>,
+        failure: &Failure,
+        connection: &Connection,
+    ) -> bool {
+        let is_cut = matches!(failure.kind, FailureKind::Broken | FailureKind::Denied)
+            && connection.blocked.is_none()
+            && !self.has_found_cause
+            && !self.sent.is_empty();
+        if is_cut {
+            self.cuts.fruitless = self.cuts.fruitless.saturating_add(u8::from(!connection.has_confirmed));
+            self.seek_cause(context, failure);
+        }
+        self.pace.disconnected(is_cut && failure.kind == FailureKind::Broken && !self.has_found_cause);
+        self.disconnected(context);
+        std::mem::take(&mut self.has_found_cause)
+    }
+
+    /// A line fails at any message, and a far end that objects by hanging up always at the same one. That one
+    /// is found by sending singly. A far end that speaks of a missing right is believed at once.
+    fn seek_cause(&mut self, context: &mut UplinkContext<'_>, failure: &Failure) {
+        let in_flight = self.in_flight();
+        let is_only = self.sent.len() == 1;
+        let Some(oldest) = self.sent.first_entry() else { return };
+        let serial = oldest.get().first().serial();
+        if self.cuts.serial != serial {
+            serial.clone_into(&mut self.cuts.serial);
+            self.cuts.at_message = 0;
+        }
+        self.cuts.at_message = self.cuts.at_message.saturating_add(1);
+        let is_expected = oldest.get().is_alone || self.objections.suspects(oldest.get());
+        let is_certain =
+            failure.kind == FailureKind::Denied || is_expected || self.cuts.at_message >= CUTS_MAX;
+        if is_certain && is_only {
+            let parcel = oldest.remove();
+            self.window.remove(&parcel);
+            self.singles_left = self.singles_left.saturating_sub(in_flight);
+            if in_flight == 1 {
+                self.cuts.at_message = 0;
+            }
+            self.note_refusal(&failure.reason, &parcel);
+            self.blame(context, parcel);
+        } else if is_certain || self.cuts.at_message.max(self.cuts.fruitless) >= CUTS_BEFORE_SINGLES {
+            self.singles_left = self.singles_left.max(in_flight);
+        }
+    }
+
+    /// Gives back the unconfirmed messages, because the connection is gone. Halves of batches stay staged.
+    pub fn disconnected(&mut self, context: &mut UplinkContext<'_>) {
+        self.has_waited |= !self.gathering.is_empty();
+        let (mut halves, sent): (Vec<_>, _) =
+            std::mem::take(&mut self.sent).into_values().partition(|parcel| parcel.is_half);
+        let (staged_halves, staged): (Vec<_>, Vec<_>) =
+            self.staged.drain(..).partition(|parcel| parcel.is_half);
+        halves.extend(staged_halves);
+        self.staged = staged.into();
+        self.release_unsent(context);
+        self.give_back(context, sent, Settlement::Requeue);
+        self.staged = halves.into();
+        self.objections.resume(context);
+        self.pace.disconnected(false);
+        self.unwritten_bytes = 0;
+        self.resume_at = None;
+    }
+
+    /// Returns every message to the spool after [`Sender::disconnected`], when no connection follows soon. Only
+    /// there do the spool's bounds reach them.
+    pub fn release(&mut self, context: &mut UplinkContext<'_>) {
+        let halves = std::mem::take(&mut self.staged);
+        self.give_back(context, halves.into(), Settlement::Requeue);
+        self.objections.release(context);
+    }
+}
