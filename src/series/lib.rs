@@ -5,12 +5,14 @@
 //! `ingest` decides which message becomes which reading, and the caller decides when readings are stored.
 
 mod encoding;
+mod name;
 mod output;
 mod query;
 mod storage;
 
 pub use encoding::chunk::Field;
 pub use encoding::document;
+pub use name::check_collection_name;
 pub use output::format::{Dialect, Format, Out, Writer, put_json};
 pub use output::gauges::{gauges, put_label_value};
 pub use output::lines::{MEASUREMENT_TAG, line_name};
@@ -18,6 +20,7 @@ pub use query::aggregate::{Aggregate, Function};
 pub use query::condition;
 pub use query::condition::{Condition, ConditionError, FieldRef};
 pub use query::fields::{FieldType, field_types};
+pub use query::memory::{Account, Charge};
 pub use query::path::{Path, elements, members};
 pub use query::permission::Allowed;
 pub use query::snapshot::{Member, Snapshot};

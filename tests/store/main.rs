@@ -12,6 +12,7 @@ mod log_power;
 mod log_starts;
 mod series;
 mod series_copy;
+mod series_counters;
 mod series_limits;
 mod series_queries;
 mod series_room;

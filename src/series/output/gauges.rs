@@ -18,6 +18,7 @@ pub fn gauges(query: &Query, source: &mut dyn Source) -> Result<String, QueryErr
     let snapshot =
         source.snapshot(query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
     let mut scan = Scan::new(&snapshot, source);
+    let mut charge = scan.charge();
     let query = Query { newest_first: true, ..query.clone() };
     let mut values = head("gatewayd_reading", "A field of the newest reading of a series.");
     let mut times = head("gatewayd_reading_timestamp_seconds", "The time of the newest reading of a series.");
@@ -43,6 +44,8 @@ pub fn gauges(query: &Query, source: &mut dyn Source) -> Result<String, QueryErr
             }
             false
         })?;
+        // The two texts are joined into a third at the end.
+        charge.set(2 * (values.len() + times.len()))?;
     }
     let cut = head("gatewayd_reading_truncated", "1 when a bound has left readings out.");
     Ok(format!("{values}{times}{cut}gatewayd_reading_truncated {}\n", u8::from(is_cut)))

@@ -34,7 +34,7 @@ pub enum Function {
     Spread,
     /// The standard deviation of a sample.
     Deviation,
-    /// The increase of a counter. One that falls has begun again at 0.
+    /// The increase of a counter. `counter` says what becomes of one that falls.
     Increase,
     /// The increase for each second.
     Rate,
@@ -95,9 +95,13 @@ impl Aggregate {
         Some(Self { function, field: field.map(|path| FieldRef::Field(vec![path])) })
     }
 
+    pub(crate) fn is_of_default_field(&self) -> bool {
+        self.field.is_none() && self.function != Function::Count
+    }
+
     /// The field that is aggregated; `None` for the count of readings.
     pub(crate) fn field_ref(&self) -> Option<FieldRef> {
-        self.field.clone().or_else(|| (self.function != Function::Count).then(FieldRef::default_field))
+        self.field.clone().or_else(|| self.is_of_default_field().then(FieldRef::default_field))
     }
 }
 
@@ -258,11 +262,11 @@ impl Cell {
         }
     }
 
-    /// Takes a counter's step from one time and value to the next.
-    pub fn add_step(&mut self, from: (i64, f64), to: (i64, f64)) {
-        self.increase += if to.1 < from.1 { to.1 } else { to.1 - from.1 };
-        let (begin, end) = self.counted.unwrap_or((from.0, to.0));
-        self.counted = Some((begin.min(from.0), end.max(to.0)));
+    /// Takes a counter's increase from one time to the next.
+    pub fn add_step(&mut self, from: i64, to: i64, increase: f64) {
+        self.increase += increase;
+        let (begin, end) = self.counted.unwrap_or((from, to));
+        self.counted = Some((begin.min(from), end.max(to)));
     }
 
     fn add_scalar(&mut self, moment: Moment, value: &Value) {

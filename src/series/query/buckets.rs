@@ -9,20 +9,16 @@ use crate::encoding::chunk::within;
 use crate::query::aggregate::{Cell, Function, Needs};
 use crate::query::batch::{Batch, Group, Projection, Values, group_bytes};
 use crate::query::condition::FieldRef;
+use crate::query::memory::Charge;
 use crate::query::merge::Merge;
 use crate::query::snapshot::Member;
+use crate::query::steps::Counters;
 use crate::query::value::Value;
 use crate::query::walk::{Context, Order};
 use crate::query::{Bucket, Query, QueryError};
-use crate::storage::registry::Origin;
 
 /// Bytes of one window's cells and of the counters' last values.
 const BYTES_MAX: usize = 32 << 20;
-/// Readings before `since` in which a counter's last value is looked for.
-const LOOK_BACK_MAX: usize = 4096;
-
-/// Time and value of each field's last number.
-type Baselines = Vec<Option<(i64, f64)>>;
 
 /// Aggregates of one group.
 struct Entry {
@@ -38,8 +34,8 @@ struct Buckets<'q> {
     field_of: Vec<Option<usize>>,
     entries: BTreeMap<Group, Entry>,
     entries_bytes: usize,
-    counters: BTreeMap<(Origin, Group), Baselines>,
-    counters_bytes: usize,
+    counters: Counters<'q>,
+    charge: Charge,
 }
 
 pub(crate) fn run(
@@ -54,7 +50,8 @@ pub(crate) fn run(
             fields.push(field_ref);
         }
     }
-    let mut buckets = Buckets::new(Projection { query, fields: &fields, payloads: false });
+    let mut buckets =
+        Buckets::new(Projection { query, fields: &fields, payloads: false }, context.source.charge());
     let Some(every_ms) = query.every_ms else {
         for member in members {
             buckets.add_series(context, member)?;
@@ -82,7 +79,7 @@ pub(crate) fn run(
 }
 
 impl<'q> Buckets<'q> {
-    fn new(projection: Projection<'q>) -> Self {
+    fn new(projection: Projection<'q>, charge: Charge) -> Self {
         let mut needs = vec![Needs::default(); projection.fields.len()];
         let field_of = projection.query.aggregates.iter().map(|aggregate| {
             let field_ref = aggregate.field_ref()?;
@@ -91,15 +88,8 @@ impl<'q> Buckets<'q> {
             Some(at)
         });
         let field_of = field_of.collect();
-        Self {
-            projection,
-            needs,
-            field_of,
-            entries: BTreeMap::new(),
-            entries_bytes: 0,
-            counters: BTreeMap::new(),
-            counters_bytes: 0,
-        }
+        let counters = Counters::new(projection, (0..needs.len()).filter(|at| needs[*at].steps).collect());
+        Self { projection, needs, field_of, entries: BTreeMap::new(), entries_bytes: 0, counters, charge }
     }
 
     /// Adds a whole series. For `first` or `last` alone it is read from that end until each field has a
@@ -153,12 +143,9 @@ impl<'q> Buckets<'q> {
         Some(())
     }
 
-    const fn check_bytes(&self) -> Result<(), QueryError> {
-        if self.entries_bytes + self.counters_bytes > BYTES_MAX {
-            Err(QueryError::TooManyGroups)
-        } else {
-            Ok(())
-        }
+    fn check_bytes(&mut self) -> Result<(), QueryError> {
+        let bytes = self.entries_bytes + self.counters.bytes;
+        if bytes > BYTES_MAX { Err(QueryError::TooManyGroups) } else { self.charge.set(bytes) }
     }
 
     fn add(
@@ -171,8 +158,9 @@ impl<'q> Buckets<'q> {
         let step = if batch.is_uniform() { rows.len() } else { 1 };
         for from in rows.step_by(step) {
             self.add_values(batch, from..from + step);
-            if self.needs.iter().any(|needs| needs.steps) {
-                self.add_steps(context, member, batch, from..from + step)?;
+            if !self.counters.is_empty() {
+                let entry = self.entries.get_mut(batch.group(from)).expect("its values were just added");
+                self.counters.add(context, member, batch, from..from + step, &mut entry.cells)?;
             }
             self.check_bytes()?;
         }
@@ -211,58 +199,6 @@ impl<'q> Buckets<'q> {
             after += cell.bytes();
         }
         self.entries_bytes = self.entries_bytes + after - before;
-    }
-
-    /// Adds the increase of the counters of one origin and group.
-    fn add_steps(
-        &mut self,
-        context: &mut Context<'_>,
-        member: &Member,
-        batch: &Batch<'_>,
-        rows: Range<usize>,
-    ) -> Result<(), QueryError> {
-        let key = (batch.origin(rows.start).clone(), batch.group(rows.start).clone());
-        let mut baselines = match self.counters.remove(&key) {
-            Some(known) => known,
-            None => {
-                self.counters_bytes += size_of::<(Origin, Baselines)>() + key.0.bytes() + group_bytes(&key.1);
-                self.look_back(context, member, &key.0, &key.1)?
-            }
-        };
-        let cells = self.open(&key.1).cells.iter_mut();
-        for ((cell, values), baseline) in cells.zip(&batch.fields).zip(&mut baselines) {
-            for now in rows.clone().filter_map(|row| Some((batch.times[row], values.at(row).number()?))) {
-                cell.add_step(baseline.replace(now).unwrap_or(now), now);
-            }
-        }
-        self.counters.insert(key, baselines);
-        Ok(())
-    }
-
-    /// The counters' last values before `since`.
-    fn look_back(
-        &self,
-        context: &mut Context<'_>,
-        member: &Member,
-        origin: &Origin,
-        group: &Group,
-    ) -> Result<Baselines, QueryError> {
-        let mut baselines: Baselines = vec![None; self.needs.len()];
-        let Some(since) = self.projection.query.since else { return Ok(baselines) };
-        let mut left = LOOK_BACK_MAX;
-        Merge::new(&[member], self.projection, Order::Newest, i64::MIN..since).each_reading(
-            context,
-            |batch, row| {
-                if batch.origin(row) == origin && batch.group(row) == group {
-                    for (baseline, values) in baselines.iter_mut().zip(&batch.fields) {
-                        *baseline = baseline.or_else(|| Some((batch.times[row], values.at(row).number()?)));
-                    }
-                }
-                left -= 1;
-                left > 0 && baselines.contains(&None)
-            },
-        )?;
-        Ok(baselines)
     }
 
     /// Hands out the window's buckets and forgets them. False when no more are wanted.

@@ -2,7 +2,8 @@
 //!
 //! Each waiting cursor may hold an equal share of the query's memory. A chunk whose readings do not fit the
 //! share is decoded again for the rest, so the number of times that it is read depends on its size and the
-//! share alone. Work that was done is never thrown away because a later series turned out to be large.
+//! share alone. Work that was done is never thrown away because a later series turned out to be large. While
+//! other queries leave little memory to spare, the shares are smaller and the merge is slower.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,6 +13,7 @@ use gatewayd_base::invariant::Sure as _;
 
 use crate::query::QueryError;
 use crate::query::batch::{Batch, Projection};
+use crate::query::memory::Charge;
 use crate::query::snapshot::Member;
 use crate::query::walk::{Context, END, Key, Order, Walk};
 
@@ -43,11 +45,19 @@ pub(crate) struct Merge<'m> {
     projection: Projection<'m>,
     order: Order,
     share_bytes: usize,
-    /// The part of [`KEPT_BYTES`] that no cursor holds.
-    spare_bytes: usize,
+    /// `None` until the first readings are taken.
+    charges: Option<Charges>,
     cursors: Vec<Cursor<'m>>,
     /// No reading of a cursor is before its key.
     heap: BinaryHeap<Reverse<(Key, usize)>>,
+}
+
+/// The memory of a merge.
+struct Charges {
+    /// The cursors with their shares.
+    _cursors: Charge,
+    /// The part of [`KEPT_BYTES`] that cursors hold.
+    kept: Charge,
 }
 
 impl<'m> Merge<'m> {
@@ -64,7 +74,7 @@ impl<'m> Merge<'m> {
         let cursors: Vec<Cursor<'m>> = members.iter().map(cursor).collect();
         let heap =
             cursors.iter().enumerate().map(|(at, cursor)| Reverse((cursor.position(order), at))).collect();
-        Self { projection, order, share_bytes, spare_bytes: KEPT_BYTES, cursors, heap }
+        Self { projection, order, share_bytes, charges: None, cursors, heap }
     }
 
     /// No reading to come is before this key; `None` when none is to come.
@@ -103,6 +113,10 @@ impl<'m> Merge<'m> {
         let end = end.unwrap_or_else(|| {
             self.position().map_or(END, |(major, minor)| (major, minor.saturating_add(1)))
         });
+        let charges = match &mut self.charges {
+            Some(charges) => charges,
+            none => none.insert(Charges::new(context, self.cursors.len(), &mut self.share_bytes)?),
+        };
         let cursor = &mut self.cursors[at];
         let order = self.order;
         while cursor.position(order) < end {
@@ -115,9 +129,22 @@ impl<'m> Merge<'m> {
                 return Ok(false);
             }
         }
-        cursor.park(order, self.share_bytes, &mut self.spare_bytes);
+        cursor.park(order, self.share_bytes, &mut charges.kept);
         self.heap.push(Reverse((cursor.position(order), at)));
         Ok(true)
+    }
+}
+
+impl Charges {
+    /// Charges the cursors, and halves their share until it is to spare or the least.
+    fn new(context: &Context<'_>, cursors: usize, share_bytes: &mut usize) -> Result<Self, QueryError> {
+        let bytes = |share_bytes: usize| cursors * (size_of::<Cursor<'_>>() + share_bytes);
+        let mut charge = context.source.charge();
+        charge.set(bytes(SHARE_BYTES_MIN))?;
+        while !charge.try_set(bytes(*share_bytes)) {
+            *share_bytes = SHARE_BYTES_MIN.max(*share_bytes / 2);
+        }
+        Ok(Self { _cursors: charge, kept: context.source.charge() })
     }
 }
 
@@ -148,7 +175,8 @@ impl Cursor<'_> {
         share_bytes: usize,
     ) -> Result<(), QueryError> {
         let Some((chunk, rows)) = self.walk.peek(context)? else { return Ok(()) };
-        let (batch, seen) = Batch::of(projection, self.member.origin(), chunk, rows, self.batch_bytes);
+        let (batch, seen) =
+            Batch::of(projection, self.member.origin(), chunk, rows, self.batch_bytes.min(share_bytes));
         self.walk.advance(seen);
         context.report.readings += seen as u64;
         self.batch = batch;
@@ -163,17 +191,19 @@ impl Cursor<'_> {
     }
 
     /// Frees the memory beyond the cursor's share while other series are next.
-    fn park(&mut self, order: Order, share_bytes: usize, spare_bytes: &mut usize) {
+    fn park(&mut self, order: Order, share_bytes: usize, kept: &mut Charge) {
         if self.done == self.batch.len() {
             self.drop_batch();
         }
         let excess = self.batch.bytes.saturating_sub(2 * share_bytes);
-        *spare_bytes += std::mem::take(&mut self.kept_bytes);
+        let others = kept.bytes() - std::mem::take(&mut self.kept_bytes);
         let wanted = excess + self.walk.bytes();
-        if wanted <= *spare_bytes {
+        if others + wanted <= KEPT_BYTES && kept.try_set(others + wanted) {
             self.kept_bytes = wanted;
-            *spare_bytes -= wanted;
-        } else if excess == 0 {
+            return;
+        }
+        kept.try_set(others);
+        if excess == 0 {
             self.walk.restart(self.walk.position());
         } else {
             // A reading larger than the share is read again when it is next.

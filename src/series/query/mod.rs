@@ -8,12 +8,16 @@ pub(crate) mod batch;
 pub(crate) mod bound;
 pub(crate) mod buckets;
 pub mod condition;
+pub(crate) mod counter;
+pub(crate) mod default_field;
 pub(crate) mod fields;
+pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod path;
 pub(crate) mod permission;
 pub(crate) mod snapshot;
 pub(crate) mod split;
+pub(crate) mod steps;
 pub(crate) mod stream;
 pub(crate) mod value;
 pub(crate) mod walk;
@@ -32,6 +36,7 @@ use crate::storage::store::SeriesStore;
 use aggregate::Aggregate;
 use batch::Projection;
 use condition::{Condition, FieldRef};
+use memory::Charge;
 use merge::Merge;
 use permission::Allowed;
 use snapshot::{Member, Snapshot};
@@ -60,7 +65,8 @@ pub struct Query {
     /// Only readings of these origins; `None`: any.
     pub origins: Option<BTreeSet<Origin>>,
     pub condition: Option<Condition>,
-    /// Aggregates for each window of so many milliseconds, rather than for all time.
+    /// Aggregates for each window of so many milliseconds, rather than for all time. Multiples of
+    /// [`Alignment::MONTH_MS`] are months of the calendar.
     pub every_ms: Option<i64>,
     pub alignment: Alignment,
     /// Empty: readings are asked for.
@@ -82,6 +88,13 @@ impl Query {
             && self.origins.as_ref().is_none_or(|origins| origins.contains(origin))
             && self.allowed.as_ref().is_none_or(|allowed| allowed.takes(&origin.topic))
             && self.condition.as_ref().is_none_or(|condition| condition.decide(origin) != Some(false))
+    }
+
+    /// Whether the query selects every reading of this origin within its span, as a deletion must know.
+    #[must_use]
+    pub fn takes_all_of(&self, origin: &Origin) -> bool {
+        self.takes(origin)
+            && self.condition.as_ref().is_none_or(|condition| condition.decide(origin) == Some(true))
     }
 
     pub(crate) fn span(&self) -> Range<i64> {
@@ -135,6 +148,11 @@ pub trait Source {
     fn check(&mut self) -> Result<(), QueryError> {
         Ok(())
     }
+
+    /// A new charge to the query's memory account.
+    fn charge(&self) -> Charge {
+        Charge::default()
+    }
 }
 
 /// For queries that the owner of the store runs itself.
@@ -157,6 +175,8 @@ pub enum QueryError {
     TimeLimit(Duration),
     /// More groups than memory is granted for.
     TooManyGroups,
+    /// The query needs more than so many bytes, which is all that one may have.
+    TooMuchMemory(usize),
 }
 
 impl fmt::Display for QueryError {
@@ -173,6 +193,9 @@ impl fmt::Display for QueryError {
                 )
             }
             Self::TooManyGroups => f.write_str("too many groups; ask for fewer with by"),
+            Self::TooMuchMemory(bytes) => {
+                write!(f, "the query needs more than {} MiB; ask for fewer series or rows", bytes >> 20)
+            }
         }
     }
 }
@@ -237,6 +260,12 @@ pub struct Scan<'s>(Context<'s>);
 impl<'s> Scan<'s> {
     pub fn new(snapshot: &'s Snapshot, source: &'s mut dyn Source) -> Self {
         Self(Context::new(&snapshot.file, source))
+    }
+
+    /// A new charge to the query's memory account.
+    #[must_use]
+    pub fn charge(&self) -> Charge {
+        self.0.source.charge()
     }
 
     /// Calls `each` with whole readings.

@@ -22,7 +22,8 @@ use crate::storage::tail::Pending;
 pub struct Snapshot {
     pub(crate) file: Arc<SeriesFile>,
     pub(crate) members: Vec<Member>,
-    pub(crate) collections: BTreeSet<Box<str>>,
+    /// All collections, each with its retention in milliseconds.
+    pub(crate) collections: BTreeSet<(Box<str>, Option<i64>)>,
 }
 
 /// One series of a snapshot.
@@ -36,7 +37,25 @@ pub struct Member {
 impl Snapshot {
     /// The names of all collections.
     pub fn collections(&self) -> impl Iterator<Item = &str> {
-        self.collections.iter().map(|name| &**name)
+        self.collections.iter().map(|(name, _)| &**name)
+    }
+
+    /// For how many milliseconds a collection keeps its readings; `None` for ever.
+    #[must_use]
+    pub fn retention_ms(&self, collection: &str) -> Option<i64> {
+        self.collections.iter().find(|(name, _)| &**name == collection)?.1
+    }
+
+    /// About the memory that it takes beside the store, with the places of its tails in a walk.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let tail_row_bytes = size_of::<Pending>() + 4 * size_of::<i64>();
+        let bytes = |member: &Member| {
+            size_of::<Member>()
+                + member.origin().map_or(0, Origin::bytes)
+                + member.tail.len() * tail_row_bytes
+        };
+        self.members.iter().map(bytes).sum()
     }
 
     #[must_use]
@@ -118,6 +137,11 @@ impl SeriesStore {
                 && series.origin.as_ref().is_none_or(|origin| query.takes(origin));
             wanted.then(|| Member { id, series: series.clone(), tail: tail.to_vec() })
         });
+        let with_retention = |name: Box<str>| {
+            let retention_ms = self.rules(&name).retention_ms;
+            (name, retention_ms)
+        };
+        let collections = collections.into_iter().map(with_retention).collect();
         Ok(Some(Snapshot { file, members: members.collect(), collections }))
     }
 }

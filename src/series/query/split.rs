@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::query::batch::{Batch, Projection};
 use crate::query::condition::FieldRef;
+use crate::query::counter::Neighbours;
 use crate::query::merge::Merge;
 use crate::query::snapshot::Member;
 use crate::query::walk::Order;
@@ -15,8 +16,8 @@ use crate::storage::registry::Origin;
 struct Part {
     member: Member,
     bytes: usize,
-    /// The counters, by position, whose last value before the span is still to be found.
-    missing: Vec<usize>,
+    /// For each counter, its values on the side of the span that is being read.
+    neighbours: Vec<Neighbours>,
 }
 
 impl Part {
@@ -27,13 +28,26 @@ impl Part {
         self.bytes += bytes;
         bytes
     }
+
+    /// Copies a reading outside the span if a counter has a new value in it.
+    fn push_neighbour(&mut self, batch: &Batch<'_>, row: usize) -> usize {
+        let mut is_needed = false;
+        for (neighbours, values) in self.neighbours.iter_mut().zip(&batch.fields) {
+            is_needed |= neighbours.add(batch.times[row], values.at(row).number());
+        }
+        if is_needed { self.push(batch, row) } else { 0 }
+    }
+
+    fn has_neighbours(&self) -> bool {
+        self.neighbours.iter().all(Neighbours::is_complete)
+    }
 }
 
 impl Scan<'_> {
     /// Copies the readings that `query` selects from a shared series, for as many of the first `groups` as
     /// fit into `bytes_max`. Returns for each of those groups a series for each of its origins. Each series
-    /// also has the last values of `counters` before the query's span, which `increase` and `rate` start
-    /// from.
+    /// also has the values of `counters` on both sides of the query's span, which `increase` and `rate` look
+    /// at.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -52,7 +66,7 @@ impl Scan<'_> {
             let part = |origin: &&Origin| Part {
                 member: Member::derived(Origin::clone(origin)),
                 bytes: 0,
-                missing: (0..counters.len()).collect(),
+                neighbours: Vec::new(),
             };
             parts.push(origins.iter().map(part).collect());
         }
@@ -71,19 +85,21 @@ impl Scan<'_> {
             }
             !parts.is_empty()
         })?;
-        let mut missing: usize = parts.iter().flatten().map(|part| part.missing.len()).sum();
-        if let Some(since) = query.since.filter(|_| missing > 0) {
-            let projection = Projection { fields: counters, ..projection };
-            let mut merge = Merge::new(&[shared], projection, Order::Newest, i64::MIN..since);
+        let before = query.since.map(|since| (Order::Newest, i64::MIN..since));
+        let after = query.until.map(|until| (Order::Oldest, until..i64::MAX));
+        for (order, span) in before.into_iter().chain(after).filter(|_| !counters.is_empty()) {
+            let mut missing = 0;
+            for part in parts.iter_mut().flatten() {
+                part.neighbours = vec![Neighbours::default(); counters.len()];
+                missing += 1;
+            }
+            let mut merge = Merge::new(&[shared], Projection { fields: counters, ..projection }, order, span);
             merge.each_reading(&mut self.0, |batch, row| {
                 let position = positions.get(batch.origin(row));
-                if let Some(part) = position.and_then(|(group, at)| parts.get_mut(*group)?.get_mut(*at)) {
-                    let before = part.missing.len();
-                    part.missing.retain(|counter| batch.fields[*counter].at(row).number().is_none());
-                    if part.missing.len() < before {
-                        missing -= before - part.missing.len();
-                        bytes += part.push(batch, row);
-                    }
+                let part = position.and_then(|(group, at)| parts.get_mut(*group)?.get_mut(*at));
+                if let Some(part) = part.filter(|part| !part.has_neighbours()) {
+                    bytes += part.push_neighbour(batch, row);
+                    missing -= usize::from(part.has_neighbours());
                 }
                 missing > 0 && bytes <= 2 * bytes_max
             })?;

@@ -1,13 +1,19 @@
 //! Windows of time for aggregates: of a fixed length, or by a zone's calendar, where a day may have 23 or 25
-//! hours.
+//! hours and a month 28 to 31 days.
 
 use std::ops::Range;
 
+use gatewayd_base::units;
 use jiff::Timestamp;
+use jiff::civil::Date;
 use jiff::tz::{Offset, TimeZone};
 
 /// Windows up to this length keep it when summer time begins or ends.
 const HOUR_MS: i64 = 3_600_000;
+
+/// The names of the calendar's units, with their months.
+const CALENDAR_UNITS: [(&str, i64); 7] =
+    [("mo", 1), ("month", 1), ("months", 1), ("y", 12), ("yr", 12), ("year", 12), ("years", 12)];
 
 /// Where windows begin. By default at multiples of their length since 1970, UTC.
 #[derive(Clone, Debug, Default)]
@@ -20,10 +26,40 @@ impl Alignment {
     /// The offset that makes weeks begin on Monday: 1970 began on a Thursday.
     pub const MONDAY_MS: i64 = 4 * 24 * HOUR_MS;
 
+    /// The mean length of a month. Windows of a multiple of it are whole months, counted from January 1970,
+    /// and have no offset.
+    pub const MONTH_MS: i64 = 2_629_746_000;
+
+    /// Reads the length of windows: a duration, or months or years of the calendar, such as `3mo` and `1y`.
+    ///
+    /// # Errors
+    /// The end of a sentence that begins with the text.
+    pub fn parse_length_ms(text: &str) -> Result<i64, String> {
+        let name = text.trim().trim_start_matches(|c: char| !c.is_alphabetic());
+        let number = text.trim().strip_suffix(name).unwrap_or_default().trim();
+        let unit = CALENDAR_UNITS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+        match (unit, number.parse::<u16>()) {
+            (Some((_, months)), Ok(count)) => Ok(i64::from(count) * months * Self::MONTH_MS),
+            (Some(_), Err(_)) => Err("is no whole number of months or years, such as \"18mo\"".to_owned()),
+            (None, Ok(count)) if name == "M" => {
+                Err(format!("may be minutes or months: write \"{count}m\" or \"{count}mo\""))
+            }
+            (None, _) => {
+                i64::try_from(units::parse_duration(text)?.as_millis()).map_err(|_| "is too large".to_owned())
+            }
+        }
+    }
+
     /// The window of `every_ms` that holds `time`.
     #[must_use]
     pub fn window(&self, every_ms: i64, time: i64) -> Range<i64> {
         let every_ms = every_ms.max(1);
+        if every_ms % Self::MONTH_MS == 0
+            && let Some(window) =
+                months(self.zone.as_ref().unwrap_or(&TimeZone::UTC), every_ms / Self::MONTH_MS, time)
+        {
+            return window;
+        }
         let zoned = self.zone.as_ref().zip(Timestamp::from_millisecond(time).ok());
         let ahead_ms = zoned.map_or(0, |(zone, at)| i64::from(zone.to_offset(at).seconds()) * 1000);
         let into = time.saturating_add(ahead_ms).saturating_sub(self.offset_ms).rem_euclid(every_ms);
@@ -33,6 +69,21 @@ impl Alignment {
             .and_then(|(zone, _)| civil_window(zone, start.saturating_add(ahead_ms), every_ms, time))
             .unwrap_or_else(|| start..start.saturating_add(every_ms))
     }
+}
+
+/// The window of `count` months that holds `time`; `None` beyond the years of the calendar. Where a zone
+/// repeats the hour before a month's first midnight, that hour belongs to the new month.
+fn months(zone: &TimeZone, count: i64, time: i64) -> Option<Range<i64>> {
+    let local = zone.to_datetime(Timestamp::from_millisecond(time).ok()?);
+    let number = ((i64::from(local.year()) - 1970) * 12 + i64::from(local.month()) - 1).div_euclid(count);
+    let border = |number: i64| {
+        let month = number * count;
+        let year = i16::try_from(1970 + month.div_euclid(12)).ok()?;
+        let first = Date::new(year, i8::try_from(month.rem_euclid(12) + 1).ok()?, 1).ok()?;
+        Some(zone.to_timestamp(first.into()).ok()?.as_millisecond())
+    };
+    let mut near = (number..=number + 1).filter_map(|number| Some(border(number)?..border(number + 1)?));
+    near.find(|window| window.contains(&time))
 }
 
 /// The window that begins at `local_ms` on the zone's clocks. In an hour that is skipped or repeated it may
@@ -49,6 +100,8 @@ fn civil_window(zone: &TimeZone, local_ms: i64, every_ms: i64, time: i64) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gatewayd_base::random::Random;
+    use gatewayd_base::time::zone;
 
     const BERLIN: &str = "CET-1CEST,M3.5.0,M10.5.0/3";
 
@@ -74,6 +127,60 @@ mod tests {
                 at(start)..at(start) + length * HOUR_MS,
                 "{time}"
             );
+        }
+    }
+
+    #[test]
+    fn months_and_years_follow_the_calendar() {
+        let alignment = Alignment { offset_ms: 0, zone: TimeZone::posix(BERLIN).ok() };
+        for (every, time, start, end) in [
+            ("1mo", "2026-03-31T21:59Z", "2026-02-28T23:00Z", "2026-03-31T22:00Z"),
+            ("1 Month", "2026-09-30T22:00Z", "2026-09-30T22:00Z", "2026-10-31T23:00Z"),
+            ("1mo", "2028-02-29T12:00Z", "2028-01-31T23:00Z", "2028-02-29T23:00Z"),
+            ("3mo", "2026-05-15T00:00Z", "2026-03-31T22:00Z", "2026-06-30T22:00Z"),
+            ("1y", "2026-12-31T23:00Z", "2026-12-31T23:00Z", "2027-12-31T23:00Z"),
+            ("2years", "1969-06-01T00:00Z", "1967-12-31T23:00Z", "1969-12-31T23:00Z"),
+        ] {
+            let every_ms = Alignment::parse_length_ms(every).unwrap();
+            assert_eq!(alignment.window(every_ms, at(time)), at(start)..at(end), "{every} {time}");
+        }
+        assert_eq!(Alignment::parse_length_ms("1h30m"), Ok(5_400_000));
+        assert!(Alignment::parse_length_ms("1M").unwrap_err().contains("\"1mo\""));
+        assert!(Alignment::parse_length_ms("1.5y").unwrap_err().contains("whole number"));
+    }
+
+    #[test]
+    fn a_window_holds_exactly_the_times_of_its_local_dates() {
+        let mut random = Random::new(31);
+        // These change their clocks at night, at midnight, by half an hour, and in the southern seasons.
+        for name in
+            ["Europe/Berlin", "America/Havana", "America/Santiago", "Asia/Beirut", "Australia/Lord_Howe"]
+        {
+            let zone = zone::named(name).unwrap();
+            let alignment = Alignment { offset_ms: 0, zone: Some(zone.clone()) };
+            let changes = zone.following("2020-01-01T00:00Z".parse().unwrap()).take(16);
+            for change in changes.map(|change| change.timestamp().as_millisecond()) {
+                for (every, months) in [("1d", None), ("1mo", Some(1)), ("3mo", Some(3)), ("1y", Some(12))] {
+                    let part = |time: i64| {
+                        let date = zone.to_datetime(Timestamp::from_millisecond(time).unwrap());
+                        (
+                            date.year(),
+                            months.map_or_else(
+                                || date.day_of_year(),
+                                |months| i16::from(date.month() - 1) / months,
+                            ),
+                        )
+                    };
+                    let near =
+                        (0..20).map(|_| change - 30 * HOUR_MS + random.below(60 * 3_600_000).cast_signed());
+                    for time in near.chain([change - 1, change]) {
+                        let window = alignment.window(Alignment::parse_length_ms(every).unwrap(), time);
+                        let edges = [window.start - 1, window.start, window.end - 1, window.end];
+                        let are_within = edges.map(|edge| part(edge) == part(time));
+                        assert_eq!(are_within, [false, true, true, false], "{every} at {time} in {name}");
+                    }
+                }
+            }
         }
     }
 

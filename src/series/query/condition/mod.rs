@@ -112,6 +112,16 @@ impl Condition {
         self
     }
 
+    /// The same condition, only for the series in which this tag has this value.
+    #[must_use]
+    pub fn and_tag(mut self, name: &str, value: &str) -> Self {
+        let tag = Operand::Place(self.field_refs.len());
+        self.field_refs.push(FieldRef::Tag(name.into()));
+        self.root =
+            Node::All(vec![Node::Compare(tag, Operator::Equal, Operand::Text(value.into())), self.root]);
+        self
+    }
+
     /// Whether it holds for all readings of an origin or for none; `None` when that depends on the reading.
     #[must_use]
     pub fn decide(&self, origin: &Origin) -> Option<bool> {

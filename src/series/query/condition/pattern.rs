@@ -32,6 +32,12 @@ impl PatternBudget {
         Self { bytes, text_bytes: TEXT_BYTES_MAX, classes: CLASSES_MAX }
     }
 
+    /// The bytes that further expressions may take.
+    #[must_use]
+    pub const fn bytes_left(&self) -> usize {
+        self.bytes
+    }
+
     /// Compiles a regular expression and charges it.
     ///
     /// # Errors

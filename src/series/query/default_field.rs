@@ -1,0 +1,112 @@
+//! Aggregates that name no field are of `value`. Where readings have no such field, they are of those that
+//! there are.
+
+use std::collections::BTreeMap;
+
+use crate::query::aggregate::{Aggregate, Function};
+use crate::query::condition::FieldRef;
+use crate::query::fields::{FieldType, field_types};
+use crate::query::path::Path;
+use crate::query::snapshot::Member;
+use crate::query::{Query, QueryError, Scan, Source};
+
+/// Readings at each end of the span from which the fields of a series are learnt.
+const SAMPLED_READINGS: usize = 16;
+/// Fields that may take the place of `value`.
+const FIELDS_MAX: usize = 64;
+
+/// What the sampled readings have.
+#[derive(Default)]
+struct Found {
+    has_value: bool,
+    /// The fields of the series without `value`.
+    others: BTreeMap<String, FieldType>,
+}
+
+impl Query {
+    /// The same query, with an aggregate for each field of the series that have no `value`. A query without
+    /// groups gains these only if no series has `value`. `None` if none has, and there are too many fields.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn with_found_fields(mut self, source: &mut dyn Source) -> Result<Option<Self>, QueryError> {
+        if !self.aggregates.iter().any(Aggregate::is_of_default_field) {
+            return Ok(Some(self));
+        }
+        let snapshot =
+            source.snapshot(&self)?.ok_or_else(|| QueryError::NoCollection(self.collection.clone()))?;
+        let mut scan = Scan::new(&snapshot, source);
+        let mut found = Found::default();
+        let mut sample = Query { condition: None, ..self.clone() };
+        for member in snapshot.members() {
+            found.add(member, &mut scan, &self, &mut sample)?;
+            if found.has_value && (self.by.is_empty() || found.others.len() > FIELDS_MAX) {
+                return Ok(Some(self));
+            }
+        }
+        if found.others.len() > FIELDS_MAX {
+            return Ok(None);
+        }
+        self.aggregates =
+            self.aggregates.into_iter().flat_map(|aggregate| found.expanded(aggregate)).collect();
+        Ok(Some(self))
+    }
+}
+
+impl Found {
+    fn add(
+        &mut self,
+        member: &Member,
+        scan: &mut Scan<'_>,
+        query: &Query,
+        sample: &mut Query,
+    ) -> Result<(), QueryError> {
+        let default = FieldRef::default_field();
+        let mut has_value = false;
+        let mut own = BTreeMap::new();
+        for newest_first in [true, false] {
+            sample.newest_first = newest_first;
+            let mut left = SAMPLED_READINGS;
+            scan.readings(&[member], sample, &mut |item| {
+                if query.takes(item.origin) {
+                    has_value = default.field(item).is_some();
+                    field_types(item.payload, &mut |name, found| add_field(&mut own, name, found));
+                }
+                left -= 1;
+                !has_value && left > 0
+            })?;
+            if has_value {
+                self.has_value = true;
+                return Ok(());
+            }
+        }
+        own.into_iter().for_each(|(name, found)| add_field(&mut self.others, &name, found));
+        Ok(())
+    }
+
+    fn expanded(&self, aggregate: Aggregate) -> Vec<Aggregate> {
+        let function = aggregate.function;
+        let fits = |found: FieldType| {
+            aggregate.is_of_default_field()
+                && (found <= FieldType::NumberInText || matches!(function, Function::First | Function::Last))
+        };
+        let of = |name: &String| {
+            let path = Path::parse(name).filter(|_| !name.contains('"')).unwrap_or_else(|| Path::name(name));
+            Aggregate { function, field: Some(FieldRef::Field(vec![path])) }
+        };
+        let mut all: Vec<_> =
+            self.others.iter().filter(|(_, found)| fits(**found)).map(|(name, _)| of(name)).collect();
+        if self.has_value || all.is_empty() {
+            all.insert(0, aggregate);
+        }
+        all
+    }
+}
+
+fn add_field(fields: &mut BTreeMap<String, FieldType>, name: &str, found: FieldType) {
+    if let Some(known) = fields.get_mut(name) {
+        *known = found.min(*known);
+    } else if fields.len() <= FIELDS_MAX {
+        fields.insert(name.to_owned(), found);
+    }
+}

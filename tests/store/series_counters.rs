@@ -1,0 +1,114 @@
+//! Properties of `increase`, on readings in chunks and in the tail.
+
+use gatewayd_base::random::Random;
+use gatewayd_series::{Query, SeriesStore};
+use gatewayd_test_support::disk::SimDisk;
+use gatewayd_test_support::effort;
+
+use crate::series_support::{NOW, aggregates, ask, flush, open, reading};
+
+/// What a meter sends, and what it has truly counted up to each of these readings.
+#[derive(Default)]
+struct Meter {
+    sent: Vec<u64>,
+    counted: Vec<u64>,
+}
+
+impl Meter {
+    /// A meter that begins at `value`, and meets one of `faults` after every 10 to 40 sound readings.
+    fn run(random: &mut Random, mut value: u64, modulus: u64, step_max: u64, faults: &[Fault]) -> Self {
+        let mut meter = Self::default();
+        let mut total = 0;
+        for _ in 0..12 {
+            for _ in 0..10 + random.below(30) {
+                let step = step_max / 2 + random.below(step_max / 2 + 1);
+                value = (value + step) % modulus;
+                total += step;
+                meter.send(value, total);
+            }
+            let fault = faults[usize::try_from(random.below(faults.len() as u64)).expect("it is small")];
+            // Close to the ends of a register, a fault cannot be told from counting.
+            if value < 8 * step_max || modulus - value < 8 * step_max {
+                continue;
+            }
+            match fault {
+                Fault::Jitter => {
+                    (0..3).for_each(|_| meter.send(value - random.below(value / 100 + 1), total))
+                }
+                Fault::DropOut => {
+                    let low = random.below(2) * random.below(value / 2);
+                    (0..=random.below(300)).for_each(|_| meter.send(low, total));
+                }
+                Fault::Spike => meter.send(value * 1000, total),
+                Fault::Reset => value = 0,
+            }
+        }
+        meter.send((value + step_max / 2) % modulus, total + step_max / 2);
+        meter
+    }
+
+    fn send(&mut self, value: u64, total: u64) {
+        self.sent.push(value);
+        self.counted.push(total);
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Fault {
+    Jitter,
+    DropOut,
+    Spike,
+    Reset,
+}
+
+fn numbers(store: &SeriesStore, query: &Query) -> Vec<u64> {
+    ask(store, query).0.iter().map(|line| line.parse().expect("a whole number")).collect()
+}
+
+/// Checks the total, every window, and a span that may begin and end within a fault.
+fn check(seed: u64, random: &mut Random, meter: &Meter) {
+    let mut store = open(&SimDisk::new(seed), None);
+    for (second, value) in (0..).zip(&meter.sent) {
+        store.push(reading(NOW + second * 1000, "meter", format!("{{\"value\":{value}}}")));
+        if random.below(200) == 0 {
+            flush(&mut store, None);
+        }
+    }
+    let count = meter.sent.len();
+    let truth =
+        |from: usize, to: usize| meter.counted[to.min(count) - 1] - meter.counted[from.saturating_sub(1)];
+    assert_eq!(numbers(&store, &aggregates("increase")), [truth(0, count)], "seed {seed}");
+    let windows = Query { every_ms: Some(5000), ..aggregates("increase") };
+    let expected: Vec<_> = (0..count).step_by(5).map(|from| truth(from, from + 5)).collect();
+    assert_eq!(numbers(&store, &windows), expected, "seed {seed}");
+    for _ in 0..10 {
+        let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).expect("it is small");
+        let from = below(count);
+        let to = from + 1 + below(count - from);
+        let time = |at: usize| Some(NOW + at as i64 * 1000);
+        let span = Query { since: time(from), until: time(to), ..aggregates("increase") };
+        assert_eq!(numbers(&store, &span), [truth(from, to)], "seed {seed}: {from} to {to}");
+    }
+}
+
+#[test]
+fn increase_is_what_was_counted_despite_jitter_drop_outs_spikes_and_resets() {
+    for seed in 0..effort(15, 300) {
+        let mut random = Random::new(seed);
+        let faults = [Fault::Jitter, Fault::DropOut, Fault::Spike, Fault::Reset];
+        let meter = Meter::run(&mut random, 5_200_000, u64::MAX, 20, &faults);
+        check(seed, &mut random, &meter);
+    }
+}
+
+#[test]
+fn increase_is_what_was_counted_by_registers_that_wrap_around() {
+    for seed in 0..effort(15, 300) {
+        let mut random = Random::new(seed);
+        let modulus = 1 << if seed % 2 == 0 { 16 } else { 32 };
+        let step_max = 2 + random.below(modulus / 32);
+        let start = modulus - 5 * step_max;
+        let meter = Meter::run(&mut random, start, modulus, step_max, &[Fault::Jitter, Fault::DropOut]);
+        check(seed, &mut random, &meter);
+    }
+}
