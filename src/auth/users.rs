@@ -2,6 +2,7 @@
 #![cfg_attr(not(test), deny(clippy::indexing_slicing, clippy::arithmetic_side_effects))]
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use super::password_hash::PasswordHash;
 use super::{LineError, LineProblem, lines};
@@ -69,6 +70,11 @@ impl Users {
     pub fn differing<'a>(&'a self, other: Option<&'a Self>) -> impl Iterator<Item = &'a str> {
         let differs = move |name: &&str| other.and_then(|other| other.entry(name)) != self.entry(name);
         self.hashes.keys().map(String::as_str).filter(differs)
+    }
+
+    /// The names from `start` on, in order.
+    pub fn names_from<'a>(&'a self, start: Bound<&str>) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.hashes.range::<str, _>((start, Bound::Unbounded)).map(|(name, _)| name.as_str())
     }
 
     /// Whether nobody can log in.

@@ -12,7 +12,7 @@
 //! | `terms` | the vocabulary: clients, bounds, options, counters |
 //! | `ledger` | what must reach flash, and in which batch |
 //! | `routing` | the topic index, exchanges and bindings |
-//! | `insight` | traces, taps and figures |
+//! | `insight` | traces, taps, figures, and the last message of each topic |
 //! | `context` | what a queue borrows for one call: events, timers, receipts, the account of chunks |
 //! | `queue` | the queues, their bounds, and how messages leave them |
 //! | `session`, `named` | the behaviour of MQTT sessions and of named queues |
@@ -48,6 +48,7 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use backlog::peek::Peeks;
 use batch::BrokerView;
 use context::agenda::Agenda;
 use context::chunks::Backlog;
@@ -67,13 +68,16 @@ use session::state::Sessions;
 use session::wills::Wills;
 use terms::allowance::Allowance;
 
+pub use backlog::peek::Peeked;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Routed};
 pub use context::receipt::LossReceipt;
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
+pub use insight::inventory::{BindingView, ExchangeView, SessionView, TopicView};
 pub use insight::status::{BrokerStatus, QueueStatus};
 pub use insight::taps::Seen;
+pub use insight::topics::LastMessage;
 pub use insight::trace::{Publisher, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch};
 pub use ledger::budget::FlashBudget;
 pub use ledger::gate::Gate;
@@ -118,6 +122,7 @@ pub struct Broker {
     losses: Losses,
     ledger: Ledger,
     backlog: Backlog,
+    peeks: Peeks,
     events: VecDeque<Event>,
     counters: Counters,
     memory: Rc<Cell<u64>>,
@@ -134,6 +139,7 @@ impl Broker {
         let backlog = Backlog::new(policy.backlog_quota_bytes);
         Self {
             backlog,
+            peeks: Peeks::default(),
             policy,
             queues: Queues::new(seed),
             routing: Routing::new(seed),

@@ -11,6 +11,7 @@ mod check_config;
 mod collection;
 mod control;
 mod doctor;
+mod document;
 mod manual;
 mod mosquitto;
 mod plot;
@@ -246,12 +247,14 @@ fn invocation(matches: &ArgMatches) -> Invocation {
         Some(("demo", verb)) => demo(verb.get_one::<String>("for")),
         Some(("doctor", _)) => Invocation::Doctor { config },
         Some(("reload", _)) => Invocation::Reload { config },
-        Some(("user", verb)) if verb.subcommand_name() != Some("unlock") => match verb.subcommand() {
-            Some((action, arguments)) => {
-                Invocation::User { config, command: user_command(action, arguments) }
+        Some(("user", verb)) if !matches!(verb.subcommand_name(), Some("ls" | "unlock")) => {
+            match verb.subcommand() {
+                Some((action, arguments)) => {
+                    Invocation::User { config, command: user_command(action, arguments) }
+                }
+                None => Invocation::Usage("the verb user needs add, passwd or rm\n".to_owned()),
             }
-            None => Invocation::Usage("the verb user needs add, passwd or rm\n".to_owned()),
-        },
+        }
         Some(("ingest", verb)) => match verb.subcommand() {
             Some((_, arguments)) => Invocation::IngestTest(IngestTest {
                 config,

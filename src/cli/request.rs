@@ -7,10 +7,12 @@ use serde_json::{Map, Value};
 
 use super::cell::about_time;
 use super::cell::cell;
+use super::document::render_document;
 use super::plot::Plot;
 use super::table::{Table, render_table};
 use super::verbs::{Kind, Verb};
-use crate::http::routes::{Operation, Route};
+use crate::documents::Shape;
+use crate::http::routes::{self, Operation, PAGE_ROWS_MAX, Route};
 use crate::text::replace_controls;
 use crate::time::calendar;
 
@@ -43,6 +45,17 @@ impl Request {
             watch: false,
             is_confirmed: false,
         }
+    }
+
+    /// A note that the answer is not all of a list of `total` rows, if that is so.
+    pub(crate) fn note_on_rest(&self, total: usize) -> Option<String> {
+        let (path, parameters) = self.target.split_once('?').unwrap_or((&self.target, ""));
+        let (route, names) = routes::find(self.method, path).ok()?;
+        let call = routes::call(route, names, parameters).ok()?;
+        let is_paged = matches!(route.operation, Operation::Inventory(_));
+        let limit = call.integer("limit").or_else(|| is_paged.then_some(PAGE_ROWS_MAX.into()))?;
+        let end = call.integer("offset").unwrap_or(0) + limit;
+        (end < total as u64).then(|| format!("there are {total} rows in all; --offset {end} shows the next"))
     }
 
     /// The request of a verb's row. An argument fills the route's parameter of the same name; other
@@ -85,6 +98,8 @@ pub enum Show {
     Usage,
     /// A list of objects, as a table with these members as columns.
     Columns(&'static [&'static str]),
+    /// An object of this shape, a line for each member.
+    Document(&'static Shape),
     /// The answer of `trace`.
     Trace,
     /// The answers of `uplink` and `replay`.
@@ -163,8 +178,15 @@ impl<'o> Printer<'o> {
             return Ok(());
         }
         self.rest.extend_from_slice(piece);
-        if matches!(self.show, Show::Usage | Show::Trace | Show::Uplinks | Show::Columns(_) | Show::Count(..))
-        {
+        if matches!(
+            self.show,
+            Show::Usage
+                | Show::Document(_)
+                | Show::Trace
+                | Show::Uplinks
+                | Show::Columns(_)
+                | Show::Count(..)
+        ) {
             return Ok(());
         }
         while let Some(end) = self.rest.iter().position(|byte| *byte == b'\n') {
@@ -217,6 +239,11 @@ impl<'o> Printer<'o> {
                 self.out.write_all(text.as_bytes())
             }
             Show::Uplinks => self.out.write_all(super::uplink::text(&self.rest).as_bytes()),
+            Show::Document(shape) => {
+                let mut text = String::new();
+                render_document(shape, &serde_json::from_slice(&self.rest).unwrap_or_default(), &mut text);
+                self.out.write_all(text.as_bytes())
+            }
             Show::Trace => {
                 let value: Value = serde_json::from_slice(&self.rest).unwrap_or_default();
                 self.out.write_all(trace_text(&value).as_bytes())

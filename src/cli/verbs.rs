@@ -5,6 +5,7 @@
 mod access;
 mod gateway;
 mod import;
+mod inventory;
 mod messaging;
 mod readings;
 mod state;
@@ -53,6 +54,8 @@ pub(super) enum Kind {
     Choice(&'static [&'static str]),
     /// A word at its place, which must be there.
     Word,
+    /// A word at its place, which may be left out.
+    OptionalWord,
     /// One of these words at its place.
     OneOf(&'static [&'static str]),
 }
@@ -80,6 +83,12 @@ pub(super) static VERBS: &[Verb] = &[
     messaging::LOSSES,
     messaging::TRACE,
     messaging::CLIENT,
+    inventory::SESSION,
+    inventory::SUBSCRIPTION,
+    inventory::TOPIC,
+    inventory::RETAINED,
+    inventory::EXCHANGE,
+    inventory::BINDING,
     gateway::RELOAD,
     readings::QUERY,
     readings::TAIL,
@@ -90,6 +99,7 @@ pub(super) static VERBS: &[Verb] = &[
     state::RESTORE,
     readings::INGEST,
     access::ACL,
+    inventory::DENIAL,
     import::IMPORT,
     super::admission::BAN,
     access::USER,
@@ -152,6 +162,7 @@ fn argument(argument: &Argument) -> Arg {
         Kind::Required => arg.long(argument.name).value_name("TEXT").allow_hyphen_values(true).required(true),
         Kind::Choice(words) => arg.long(argument.name).value_name("FORMAT").value_parser(words.to_vec()),
         Kind::Word => arg.required(true),
+        Kind::OptionalWord => arg,
         Kind::OneOf(words) => arg.required(true).value_parser(words.to_vec()),
     }
 }

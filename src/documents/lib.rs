@@ -4,22 +4,26 @@
 
 mod admission;
 mod collections;
+mod inventory;
 pub mod json;
 mod messaging;
 mod selection;
 mod shape;
 mod status;
+mod topics;
 mod trace;
 mod uplinks;
 mod workers;
 
 pub use admission::*;
 pub use collections::*;
+pub use inventory::*;
 pub use messaging::*;
-pub use selection::{Page, Selection};
+pub use selection::{Page, Pager, Selection};
 pub(crate) use shape::documents;
 pub use shape::{Document, Member, Shape};
 pub use status::*;
+pub use topics::*;
 pub use trace::*;
 pub use uplinks::*;
 pub use workers::*;

@@ -16,6 +16,14 @@ pub struct Page<T> {
     pub total: usize,
 }
 
+/// Gathers a page from the rows of a list as they come, and counts the others.
+#[derive(Debug)]
+pub struct Pager<T> {
+    page: Page<T>,
+    offset: usize,
+    limit: usize,
+}
+
 /// Words of a search that count.
 const WORDS_MAX: usize = 8;
 
@@ -32,7 +40,14 @@ impl Selection {
     /// True when each word of the search occurs in one of the texts, in any case.
     #[must_use]
     pub fn matches(&self, texts: &[&str]) -> bool {
-        self.words.iter().all(|word| texts.iter().any(|text| text.to_lowercase().contains(word)))
+        self.words.iter().all(|word| texts.iter().any(|text| contains(text, word)))
+    }
+
+    /// A pager for the selected rows.
+    #[must_use]
+    pub fn pager<T>(&self) -> Pager<T> {
+        let page = Page { rows: Vec::new(), total: 0 };
+        Pager { page, offset: self.offset, limit: self.limit.unwrap_or(usize::MAX) }
     }
 
     /// Makes documents of the selected rows alone.
@@ -40,4 +55,32 @@ impl Selection {
         let selected = rows.iter().skip(self.offset).take(self.limit.unwrap_or(usize::MAX));
         Page { rows: selected.map(document).collect(), total: rows.len() }
     }
+}
+
+impl<T> Pager<T> {
+    /// Counts the next row, and makes its document if it is on the page.
+    pub fn offer(&mut self, document: impl FnOnce() -> T) {
+        if self.page.total >= self.offset && self.page.rows.len() < self.limit {
+            self.page.rows.push(document());
+        }
+        self.page.total += 1;
+    }
+
+    /// The rows of the page so far.
+    pub fn rows_mut(&mut self) -> &mut [T] {
+        &mut self.page.rows
+    }
+
+    /// Takes the page out.
+    pub fn finish(&mut self) -> Page<T> {
+        Page { rows: std::mem::take(&mut self.page.rows), total: self.page.total }
+    }
+}
+
+/// Whether `text` in lower case contains `word`, which is not empty. Most names are ASCII and need no copy.
+fn contains(text: &str, word: &str) -> bool {
+    if text.is_ascii() {
+        return text.as_bytes().windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()));
+    }
+    text.to_lowercase().contains(word)
 }

@@ -11,7 +11,9 @@ use super::{Gateway, StoreCondition};
 impl Gateway {
     /// The next request to the backlog. The driver calls this in every round.
     pub fn backlog_request(&mut self, now: Now) -> Option<BacklogRequest> {
-        self.broker.next_backlog_request(now)
+        let request = self.broker.next_backlog_request(now);
+        self.report_peeks();
+        request
     }
 
     /// Takes the result of a change to the backlog; `None` when nothing was changed.
@@ -32,6 +34,7 @@ impl Gateway {
     /// Takes rows that were read from the backlog; `None` when they cannot be read now.
     pub fn backlog_read(&mut self, now: Now, rows: Option<ChunkRows>) {
         self.broker.backlog_read(now, rows);
+        self.report_peeks();
         self.drain(now);
         self.resume_congested(now);
     }

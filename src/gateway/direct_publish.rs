@@ -139,8 +139,7 @@ impl Gateway {
 
     /// Returns a ticket that is reported as [`Output::Kept`] when `gate` opens.
     pub(super) fn answer_behind(&mut self, now: Now, gate: Gate) -> Ticket {
-        let ticket = Ticket(self.answers.next);
-        self.answers.next += 1;
+        let ticket = self.next_ticket();
         if let Some(batch) = gate.batch() {
             self.broker.await_batch(batch, Service::Direct);
         }
@@ -148,6 +147,11 @@ impl Gateway {
         self.drain(now);
         self.release_answers();
         ticket
+    }
+
+    pub(super) const fn next_ticket(&mut self) -> Ticket {
+        self.answers.next += 1;
+        Ticket(self.answers.next - 1)
     }
 
     /// `limits.message_bytes_max`.

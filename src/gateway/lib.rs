@@ -43,10 +43,13 @@ pub use insight::figures::{
     fill, full_in_s,
 };
 pub use insight::followers::followed_json;
+pub use insight::listing::Listing;
 pub use insight::losses::LossReport;
 use insight::losses::LossWatch;
+pub use insight::peek::PendingPeek;
 use insight::system_topics::SystemTopics;
 pub use insight::tally::Tally;
+pub use insight::topics::Inspector;
 pub use insight::trace::add_series;
 use load::Load;
 use logins::Logins;
@@ -288,6 +291,7 @@ impl Gateway {
 
     /// A batch is on flash.
     pub fn persisted(&mut self, now: Now, persisted: Persisted) {
+        self.sample_load(now);
         self.store.persisted(now, persisted);
         self.broker.persisted(now, persisted);
         self.drain(now);
@@ -319,6 +323,7 @@ impl Gateway {
 
     /// Does everything that is due by `now`, and gives one waiting connection its turn.
     pub fn handle_timeout(&mut self, now: Now) {
+        self.sample_load(now);
         self.broker.handle_timeout(now);
         while let Some((checked_at, id)) = self.deadlines.pop_due(now.mono) {
             let Some(endpoint) = self.connections.get_mut(id) else { continue };
@@ -554,6 +559,7 @@ impl Gateway {
             let client = endpoint.protocol.identity();
             self.tally.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
         }
+        self.note_disconnect(now, id, &end);
         self.end_endpoint(now, id, &end);
         self.outputs.push_back(Output::Close { connection: id, end });
         self.drain(now);

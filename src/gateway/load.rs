@@ -86,7 +86,7 @@ impl Gateway {
             counters.connections,
             counters.joined,
         ];
-        self.sample_activity(self.load.sampled, now.mono);
+        self.sample_activity(self.load.sampled, now);
         self.load.sample(now.mono, counts);
     }
 }

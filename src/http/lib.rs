@@ -5,6 +5,7 @@ pub mod admission;
 pub mod collections;
 mod console;
 pub mod influx;
+mod inventory;
 mod messaging;
 pub mod metrics;
 pub mod openapi;

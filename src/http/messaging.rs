@@ -14,11 +14,12 @@ const QUALITIES: Kind = Kind::Integer { min: 0, max: 2 };
 pub(super) static ROUTES: &[Route] = &[
     Route {
         parameters: &[
-            text("kind", "Only this kind; messages is all but collections").of(Kind::OneOf(&[
+            text("kind", "Only this kind; messages is all but collections, regular also leaves out internal queues and empty clean sessions").of(Kind::OneOf(&[
                 "queue",
                 "session",
                 "collection",
                 "messages",
+"regular",
             ])),
             text("order", "Sort order [default: fill]").of(Kind::OneOf(&["fill", "rate", "oldest", "name"])),
             SEARCH,
@@ -48,7 +49,7 @@ pub(super) static ROUTES: &[Route] = &[
             },
         ],
         answer: Answer::Json(Vec::<documents::QueuedMessage>::SHAPE),
-        errors: &[BAD_PARAMETER, NOT_FOUND],
+        errors: &[BAD_PARAMETER, NOT_FOUND, (503, "The backlog cannot be read now, or there are too many queries")],
         ..PLAIN
     },
     Route {

@@ -30,7 +30,7 @@ pub fn description() -> Value {
         },
         "paths": paths,
         "components": {
-            "securitySchemes": { "users": { "type": "http", "scheme": "basic" } },
+            "securitySchemes": { "users": { "type": "http", "scheme": "basic" }, "tokens": { "type": "http", "scheme": "bearer" } },
             "schemas": schemas,
         },
     })
@@ -106,7 +106,7 @@ fn operation(route: &Route) -> Value {
         "description": who,
         "parameters": parameters,
         "responses": responses,
-        "security": if route.access == Access::Public { json!([]) } else { json!([{}, { "users": [] }]) },
+        "security": if route.access == Access::Public { json!([]) } else { json!([{}, { "users": [] }, { "tokens": [] }]) },
     });
     if let (Value::Object(members), Some(body)) = (&mut shown, route.body) {
         let schema = json!({ "type": "string", "format": "binary" });

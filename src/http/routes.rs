@@ -1,6 +1,7 @@
 //! The table of routes: method, path, who may ask, parameters and words of each. Requests are matched against
 //! it, the OpenAPI description is made from it, and verbs name their rows of it.
 
+pub use super::inventory::{InventoryOperation, PAGE_ROWS_MAX};
 pub use super::request::{Call, call, find};
 use gatewayd_auth::Role;
 use gatewayd_base::percent::encoded;
@@ -64,6 +65,9 @@ pub enum Operation {
     TailCollection,
     TailTopic,
     DeleteReadings,
+    Inventory(InventoryOperation),
+    Login,
+    Logout,
 }
 
 /// The callers that may use a route.
@@ -205,6 +209,7 @@ static TABLES: &[&[Route]] = &[
     ROUTES,
     super::messaging::ROUTES,
     super::readings::ROUTES,
+    super::inventory::ROUTES,
     super::console::ROUTES,
     super::workers::ROUTES,
     super::admission::ROUTES,

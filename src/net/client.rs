@@ -72,6 +72,8 @@ pub struct Body {
     /// The connection stays open as long as this sender exists.
     _sender: Sender,
     rest: Bytes,
+    /// The length of the list of which the body is a page.
+    total: Option<usize>,
     time_limit: Duration,
 }
 
@@ -181,14 +183,24 @@ impl Client {
         target: &str,
         piece: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<(u16, String)> {
+        self.stream_page(method, target, piece).map(|(status, body, _)| (status, body))
+    }
+
+    /// [`Client::stream`], which also returns the length of the list if the answer is a page of one.
+    pub(super) fn stream_page(
+        &self,
+        method: &str,
+        target: &str,
+        piece: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<(u16, String, Option<usize>)> {
         let (status, mut body) = self.send(method, target, &[])?;
         if status != 200 {
-            return Ok((status, body.text()?));
+            return Ok((status, body.text()?, None));
         }
         while let Some(bytes) = body.next_piece()? {
             piece(&bytes)?;
         }
-        Ok((status, String::new()))
+        Ok((status, String::new(), body.total))
     }
 
     fn exchange(
@@ -213,8 +225,10 @@ impl Client {
         let response = within(&runtime, time_limit, sender.send_request(request))?
             .map_err(|error| self.explained(&error))?;
         let status = response.status().as_u16();
+        let total =
+            response.headers().get("x-total-count").and_then(|total| total.to_str().ok()?.parse().ok());
         let body = response.into_body();
-        Ok((status, Body { runtime, body, _sender: sender, rest: Bytes::new(), time_limit }))
+        Ok((status, Body { runtime, body, _sender: sender, rest: Bytes::new(), total, time_limit }))
     }
 
     async fn connect(&self, runtime: &Runtime) -> io::Result<Sender> {

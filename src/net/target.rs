@@ -112,10 +112,16 @@ impl Target {
             began = true;
             printer.piece(bytes)
         };
-        match self.client.stream(request.method, &request.target, &mut piece) {
-            Ok((200, _)) => printer.finish().map(|()| Exit::Ok),
+        match self.client.stream_page(request.method, &request.target, &mut piece) {
+            Ok((200, _, total)) => {
+                printer.finish()?;
+                if let Some(note) = total.and_then(|total| request.note_on_rest(total)) {
+                    writeln!(io.err, "{note}")?;
+                }
+                Ok(Exit::Ok)
+            }
             Err(error) if began => writeln!(io.err, "the answer broke off: {error}").map(|()| Exit::Failed),
-            answer => self.failed(answer, io),
+            answer => self.failed(answer.map(|(status, body, _)| (status, body)), io),
         }
     }
 

@@ -91,3 +91,13 @@ fn begins_with_wildcard(filter: TopicFilter<'_>) -> bool {
 fn is_reserved(filter: TopicFilter<'_>) -> bool {
     filter.as_str().starts_with('$')
 }
+
+/// The part of `filter` with which every matching topic begins: what stands before its first wildcard, without
+/// the separator of a trailing `/#`, which also matches the parent.
+#[must_use]
+pub fn literal_beginning(filter: &str) -> &str {
+    match filter.strip_suffix("/#") {
+        Some(parent) if !parent.contains('+') => parent,
+        _ => filter.split(['+', '#']).next().unwrap_or_default(),
+    }
+}

@@ -40,7 +40,7 @@ impl Gauges<'_> {
         if backlog.quota == 0 {
             return None;
         }
-        let reads = (backlog.reading.is_none() && backlog.has_reads_due()).then_some(backlog.read_not_before);
+        let reads = (!backlog.is_reading() && backlog.has_reads_due()).then_some(backlog.read_not_before);
         let changes = if backlog.changing.is_some() {
             None
         } else if self.awaits_room() {

@@ -3,6 +3,7 @@
 mod adoption;
 mod eviction;
 pub(crate) mod gauges;
+pub(crate) mod peek;
 mod plan;
 mod pressure;
 mod read_back;

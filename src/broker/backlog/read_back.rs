@@ -32,7 +32,7 @@ impl BacklogContext<'_> {
     /// Asks the store for the rows of the next queue in line.
     pub fn request_rows(&mut self) {
         let now = self.context.now;
-        if self.context.backlog.reading.is_some() || self.context.backlog.read_not_before > now.mono {
+        if self.context.backlog.is_reading() || self.context.backlog.read_not_before > now.mono {
             return;
         }
         while let Some((index, id)) = self.context.backlog.wanted.pop_front() {

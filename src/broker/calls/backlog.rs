@@ -4,6 +4,7 @@ use gatewayd_base::time::Now;
 use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
 
 use crate::Broker;
+use crate::backlog::peek::{Peek, Peeked};
 use crate::context::chunks::{BacklogRequest, ReadPurpose};
 use crate::terms::queue::QueueIndex;
 
@@ -13,10 +14,15 @@ impl Broker {
         if self.backlog.quota == 0 {
             return None;
         }
+        if let Some(read) = self.peeks.next_read(&mut self.backlog) {
+            return Some(BacklogRequest::Read(read));
+        }
         if self.backlog.has_reads_due() {
             self.backlog_context(now).request_rows();
         }
-        self.backlog.requests.pop_front()
+        let request = self.backlog.requests.pop_front();
+        // The queues whose turn it was may not have needed a read after all.
+        request.or_else(|| self.peeks.next_read(&mut self.backlog).map(BacklogRequest::Read))
     }
 
     /// Takes the store's answer to a change of the backlog; `None` when it failed as a whole.
@@ -26,6 +32,9 @@ impl Broker {
 
     /// Takes the rows that the store has read; `None` when they cannot be read now.
     pub fn backlog_read(&mut self, now: Now, read: Option<ChunkRows>) {
+        if let Some(number) = self.backlog.peeking.take() {
+            return self.peeks.take_rows(number, read);
+        }
         let Some((reading, rows)) = self.backlog_context(now).end_read(read) else { return };
         if reading.purpose == ReadPurpose::Sift {
             self.in_sessions(now, |sessions| sessions.sift(reading.index, reading.number, rows));
@@ -45,6 +54,30 @@ impl Broker {
         };
         queue.need_rows(&mut self.backlog, self.policy.is_memory_short(self.memory.get()));
         true
+    }
+
+    /// Begins to gather the first `limit` messages of a queue, under a number that the caller chooses.
+    /// [`Broker::poll_peeked`] names it when that is done.
+    pub fn start_peek(&mut self, number: u64, index: QueueIndex, limit: usize) {
+        if let Some(queue) = self.queues.get(index) {
+            self.peeks.start(number, Peek::new(queue, limit));
+        }
+    }
+
+    /// The number of a peek that waits for the store no more.
+    pub fn poll_peeked(&mut self) -> Option<u64> {
+        self.peeks.finished.pop()
+    }
+
+    /// Ends a peek. Answers its messages in the order in which they leave, unless some have not been read.
+    pub fn end_peek(&mut self, number: u64) -> Option<Vec<Peeked>> {
+        self.peeks.end(number).filter(Peek::is_complete).map(Peek::into_messages)
+    }
+
+    /// The first `limit` messages of a queue, or fewer if the next is on flash only.
+    #[must_use]
+    pub fn first_in_memory(&self, index: QueueIndex, limit: usize) -> Vec<Peeked> {
+        self.queue(index).map(|queue| Peek::new(queue, limit).into_messages()).unwrap_or_default()
     }
 
     /// Counts bytes against the flash budget that neither a batch nor the backlog wrote.

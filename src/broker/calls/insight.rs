@@ -1,7 +1,7 @@
 //! The calls that observe the broker: status, traces, taps and the figures under `$SYS`.
 
 use gatewayd_base::message::Message;
-use gatewayd_base::time::{Now, Wall};
+use gatewayd_base::time::Now;
 use gatewayd_base::topic::matches_text;
 
 use crate::Broker;
@@ -13,7 +13,6 @@ use crate::insight::taps::Seen;
 use crate::insight::trace::{TraceStep, Watch};
 use crate::ledger::held::Held;
 use crate::queue::Queue;
-use crate::queue::named::Named;
 use crate::routing::Envelope;
 use crate::terms::queue::{QueueIndex, QueueKind};
 
@@ -176,7 +175,7 @@ impl Broker {
         named.or(session).copied()
     }
 
-    /// The messages of a queue, those in flight first, then in the order in which they leave. Each comes with
+    /// The messages of a queue that are in memory, those in flight first. Each comes with
     /// two flags: it is in flight; it may have been sent before.
     pub fn peek(&self, index: QueueIndex) -> impl Iterator<Item = (&Held, bool, bool)> {
         let queue = self.queue(index);
@@ -201,16 +200,6 @@ impl Broker {
     pub const fn take_untold_losses(&mut self) -> bool {
         std::mem::replace(&mut self.losses.untold, false)
     }
-}
-
-/// When the queue's oldest message was received. A queue with priorities answers for its highest one.
-fn oldest(queue: &Queue) -> Option<Wall> {
-    let front = match queue.named() {
-        Some(named) => Named::front(named, &queue.ready),
-        None => queue.ready.front(),
-    };
-    let oldest = queue.session().and_then(|_| queue.in_flight.front()).map(|flight| &flight.entry).or(front);
-    oldest.map(|entry| entry.held.message.received_at)
 }
 
 fn status_of(queue: &Queue) -> QueueStatus {
@@ -239,7 +228,7 @@ fn status_of(queue: &Queue) -> QueueStatus {
                 Some(named.ready_bytes).zip(settings.ready_bytes_max),
             ]
         }),
-        oldest_received_at: oldest(queue),
+        oldest_received_at: queue.oldest_received_at(),
         dropped: queue.dropped,
         entered: queue.entered,
     }

@@ -6,6 +6,7 @@ mod backlog;
 mod collections;
 mod consumers;
 mod insight;
+mod inventory;
 mod sessions;
 mod spools;
 mod streams;

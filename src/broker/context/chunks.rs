@@ -79,6 +79,8 @@ pub(crate) struct Backlog {
     /// The change that is under way.
     pub changing: Option<SentChange>,
     pub reading: Option<PendingRead>,
+    /// The peek whose read is under way instead.
+    pub peeking: Option<u64>,
     /// Queues that wait for rows.
     pub wanted: VecDeque<(QueueIndex, QueueId)>,
     /// The stream whose reader waits for rows, and the reader's offset.
@@ -195,6 +197,11 @@ impl Backlog {
     /// True when a queue or the reader of a stream waits for rows.
     pub fn has_reads_due(&self) -> bool {
         !self.wanted.is_empty() || self.stream_wanted.is_some()
+    }
+
+    /// True while the store has not answered a read.
+    pub const fn is_reading(&self) -> bool {
+        self.reading.is_some() || self.peeking.is_some()
     }
 
     /// True while rows can leave the window.

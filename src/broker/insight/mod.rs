@@ -1,15 +1,18 @@
-//! Ways to observe the broker: status, figures, traces, and taps on passing messages.
+//! Ways to observe the broker: status, lists, figures, traces, and taps on passing messages.
 
 pub(crate) mod figures;
+pub(crate) mod inventory;
 pub(crate) mod status;
 pub(crate) mod taps;
+pub(crate) mod topics;
 pub(crate) mod trace;
 
 use figures::FigureSubscribers;
 use taps::Taps;
+use topics::SeenTopics;
 use trace::Traces;
 
-/// The state of traces, taps and subscriptions to figures.
+/// The state of traces, taps and subscriptions to figures, and the topics that were seen.
 #[derive(Debug)]
 pub(crate) struct Insight {
     /// Addresses that are traced; as a rule none.
@@ -17,6 +20,7 @@ pub(crate) struct Insight {
     /// Taps on published messages; as a rule none.
     pub taps: Taps,
     pub figure_subscribers: FigureSubscribers,
+    pub topics: SeenTopics,
 }
 
 impl Insight {
@@ -25,6 +29,7 @@ impl Insight {
             traces: Traces::default(),
             taps: Taps::new(seed),
             figure_subscribers: FigureSubscribers::default(),
+            topics: SeenTopics::new(seed),
         }
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod entry;
 pub(crate) mod exits;
 pub(crate) mod lazy_box;
 pub(crate) mod named;
+mod oldest;
 mod retention;
 pub(crate) mod session;
 pub(crate) mod settlements;

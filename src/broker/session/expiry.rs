@@ -68,7 +68,7 @@ impl SessionContext<'_> {
     }
 
     /// How much longer a session waits for its client; `None` while it is connected, or for ever.
-    fn time_left(&self, index: QueueIndex) -> Option<Duration> {
+    pub fn time_left(&self, index: QueueIndex) -> Option<Duration> {
         let now = self.context.now;
         let detached = self.queues.live(index)?.session()?.detached?;
         let expiry = self.expiry_of(index)?;

@@ -116,6 +116,17 @@ impl SessionContext<'_> {
         self.on_member_detached(index);
     }
 
+    /// Ends a session and its connection at an operator's wish.
+    pub fn remove(&mut self, name: &str) {
+        let Some(index) = self.queues.sessions.get(name).copied() else { return };
+        self.displace(index);
+        // Displacing ends a session that does not outlive its connection.
+        if self.queues.sessions.contains_key(name) {
+            self.discard(index);
+            self.end(index, Urgency::Now);
+        }
+    }
+
     /// Counts the messages that are discarded with a session at its client's wish.
     pub fn discard(&mut self, index: QueueIndex) {
         let Some(queue) = self.queues.live(index) else { return };

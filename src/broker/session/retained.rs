@@ -8,7 +8,7 @@ use std::time::Duration;
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Mono;
-use gatewayd_base::topic::matches_text;
+use gatewayd_base::topic::{literal_beginning, matches_text};
 
 use crate::ledger::held::Held;
 use crate::terms::queue::NEVER;
@@ -108,6 +108,11 @@ impl Retained {
         self.values.values()
     }
 
+    /// The values from `start` on, by address.
+    pub fn values_from<'a>(&'a self, start: Bound<&str>) -> impl Iterator<Item = &'a Rc<Held>> + use<'a> {
+        self.values.range::<str, _>((start, Bound::Unbounded)).map(|(_, held)| held)
+    }
+
     /// The values from the address `from` on that may match `filter`, by address, each with whether it does.
     pub fn candidates<'a>(
         &'a self,
@@ -119,18 +124,6 @@ impl Retained {
             .range::<str, _>((Bound::Included(literal.max(from)), Bound::Unbounded))
             .take_while(move |(address, _)| address.starts_with(literal))
             .map(move |(address, held)| (held, matches_text(filter, address)))
-    }
-}
-
-/// The part of `filter` before its first wildcard, without the separator of a trailing `/#`, which also
-/// matches the parent.
-fn literal_beginning(filter: &str) -> &str {
-    let end = filter.find(['+', '#']).unwrap_or(filter.len());
-    let beginning = filter.get(..end).unwrap_or(filter);
-    if filter.ends_with('#') && end + 1 == filter.len() {
-        beginning.strip_suffix('/').unwrap_or(beginning)
-    } else {
-        beginning
     }
 }
 

@@ -49,6 +49,7 @@ pub(super) const USER: Verb = Verb {
     summary: "Manage users and passwords",
     arguments: &[],
     verbs: &[
+        super::inventory::USERS,
         Verb {
             name: "add",
             summary: "Add a user; needs a reload",

@@ -140,6 +140,7 @@ pub(super) const CLIENT: Verb = Verb {
             show: Some(Show::Columns(CLIENT_COLUMNS)),
             ..VERB
         },
+        super::inventory::DISCONNECTS,
         crate::cli::admission::RELEASE,
         Verb {
             name: "kick",

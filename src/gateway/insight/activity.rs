@@ -11,6 +11,8 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{QueueKind, QueueStatus};
 use gatewayd_documents::QueueMinute;
 
+use super::disconnects::Disconnects;
+use super::overview::TrafficHistory;
 use crate::Gateway;
 
 const MINUTE_US: u64 = 60_000_000;
@@ -48,12 +50,15 @@ struct Track {
     history: VecDeque<Minute>,
 }
 
-/// The message rates of queues and clients, and the last hour of each queue.
+/// The message rates of queues and clients, the last hour of each queue and of all traffic, and how
+/// connections ended.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     queues: BTreeMap<QueueKind, BTreeMap<Box<str>, Track>>,
     /// Messages in and out at the last sample.
     clients: BTreeMap<ConnectionId, ([u32; 2], Rates)>,
+    pub(super) traffic: TrafficHistory,
+    pub(super) disconnects: Disconnects,
 }
 
 impl Activity {
@@ -127,7 +132,9 @@ impl Gateway {
     }
 
     /// Takes a sample; the last was taken at `since`.
-    pub(crate) fn sample_activity(&mut self, since: Mono, now: Mono) {
+    pub(crate) fn sample_activity(&mut self, since: Mono, now: Now) {
+        self.sample_traffic(since, now);
+        let now = now.mono;
         self.activity.sample_queues(since, now, self.broker.queue_status());
         let counts =
             self.connections.iter().map(|(id, endpoint)| (id, [endpoint.messages_in, endpoint.messages_out]));
@@ -163,7 +170,7 @@ impl Gateway {
 
 /// The growth of a counter that wraps around. One that seems to run backwards belongs to a new queue of the
 /// same name.
-const fn increase(before: u32, now: u32) -> u32 {
+pub(super) const fn increase(before: u32, now: u32) -> u32 {
     let difference = now.wrapping_sub(before);
     if difference > u32::MAX / 2 { now } else { difference }
 }

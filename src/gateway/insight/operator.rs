@@ -1,69 +1,13 @@
-//! An operator's actions: looking into a queue, emptying it, ending a client's connection, and listing
-//! denials.
+//! An operator's actions: emptying a queue, ending a client's connection, and listing denials.
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use gatewayd_auth::{Acl, Denial, Identity, Resource, Right};
-use gatewayd_base::message::Message;
+use gatewayd_auth::{Acl, Denial};
 use gatewayd_base::time::Now;
 use gatewayd_broker::QueueKind;
-use gatewayd_documents::{self as documents, AclLines, QueuedMessage};
+use gatewayd_documents::{self as documents, AclLines};
 
 use crate::{Gateway, Ticket};
 
-/// Bytes of a payload that are shown.
-const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
-
 impl Gateway {
-    /// Up to `limit` messages of a queue or session, in the order in which they leave; `None` when there is
-    /// none of that name. `kind` is `queue` or `session`. With a `reader`, only messages that the ACL lets
-    /// that user read.
-    #[must_use]
-    pub fn peek(
-        &self,
-        name: &str,
-        kind: Option<&str>,
-        limit: usize,
-        reader: Option<Identity<'_>>,
-    ) -> Option<Vec<QueuedMessage>> {
-        let index = self.broker.find_queue(name, kind_of(kind))?;
-        let is_session = self.broker.queue_facts(index).is_none();
-        let is_readable = |message: &Message| {
-            self.acl.as_ref().zip(reader).is_none_or(|(acl, reader)| {
-                let may_open = if is_session {
-                    acl.may_read_body(reader, &message.address, &message.body)
-                } else {
-                    acl.may_use(reader, Resource::Queue, Right::Read, name)
-                };
-                may_open && acl.may_receive(reader, message)
-            })
-        };
-        let oldest = self.broker.peek(index).take(limit);
-        let messages =
-            oldest.filter(|(held, ..)| is_readable(&held.message)).map(|(held, in_flight, redelivered)| {
-                let message = &held.message;
-                let shown = message.body.get(..PAYLOAD_BYTES_MAX).unwrap_or(&message.body);
-                let (payload, encoding) = match std::str::from_utf8(shown) {
-                    Ok(text) => (text.to_owned(), None),
-                    Err(_) => (BASE64_STANDARD.encode(shown), Some("base64".to_owned())),
-                };
-                QueuedMessage {
-                    address: message.address.to_string(),
-                    payload,
-                    encoding,
-                    payload_bytes: message.body.len(),
-                    received_at_ms: message.received_at.0,
-                    received_trusted: message.received_trusted,
-                    assurance: message.assurance.code(),
-                    retain: message.retain,
-                    in_flight,
-                    redelivered,
-                    sequence: held.key().0,
-                }
-            });
-        Some(messages.collect())
-    }
-
     /// Drops the waiting messages of a queue or session; those in flight stay. Returns their number, and a
     /// ticket that is reported when the change is on flash. Returns `None` when there is no queue of that
     /// name.

@@ -88,7 +88,7 @@ impl Gateway {
     }
 
     /// The queues of a kind, the fullest first unless `order` says otherwise. The kind `messages` is all but
-    /// collections.
+    /// collections, and `regular` leaves out the gateway's own queues and empty clean sessions too.
     #[must_use]
     pub fn queues(
         &self,
@@ -99,6 +99,7 @@ impl Gateway {
     ) -> Page<documents::Queue> {
         let is_of_kind = |queue: &QueueStatus| match kind {
             Some("messages") => queue.kind != QueueKind::Collection,
+            Some("regular") => is_regular(queue),
             kind => kind.is_none_or(|kind| kind == queue.kind.name()),
         };
         let queues = self.broker.queue_status().filter(is_of_kind);
@@ -168,6 +169,20 @@ impl Gateway {
     #[must_use]
     pub fn losses(&self) -> Vec<documents::Loss> {
         self.broker.loss_receipts().map(loss_document).collect()
+    }
+}
+
+/// Whether an operator is likely to look for this queue: one that a client declared, or a session that outlives
+/// its connection or holds messages.
+fn is_regular(queue: &QueueStatus) -> bool {
+    match queue.kind {
+        QueueKind::Collection => false,
+        QueueKind::Session => queue.durable || queue.messages > 0,
+        // No client can choose a name under `amq.`, but the gateway gives these two kinds to clients.
+        QueueKind::Named => {
+            let rest = queue.name.strip_prefix("amq.");
+            rest.is_none_or(|rest| rest.starts_with("gen-") || rest.starts_with("http."))
+        }
     }
 }
 

@@ -8,6 +8,7 @@ pub(super) mod events;
 mod fair_queue;
 pub(super) mod passwords;
 pub(super) mod socket_pool;
+pub(super) mod tokens;
 
 use std::cell::{Cell, Ref, RefCell};
 use std::fmt::Display;
@@ -24,6 +25,7 @@ use crate::settings::Settings;
 use audit::{Actor, Audit, Event};
 use descriptors::Descriptors;
 use socket_pool::SocketPool;
+use tokens::Tokens;
 
 /// The settings about access that are in force, the pools that bound sockets before their login, and the
 /// audit log.
@@ -36,6 +38,7 @@ pub(super) struct Guard {
     pub http_sockets: Rc<SocketPool>,
     /// Clients that are being told why they get no connection.
     pub refusals: Rc<SocketPool>,
+    pub tokens: Tokens,
     auth: RefCell<Auth>,
     listeners: RefCell<Vec<Rc<ActiveListener>>>,
     /// The ACL for queries and followers, which run on other threads and outlive reloads.
@@ -52,6 +55,7 @@ impl Guard {
             handshakes: SocketPool::new(descriptors.handshakes),
             http_sockets: SocketPool::new(descriptors.http),
             refusals: SocketPool::new(descriptors.refusals),
+            tokens: Tokens::default(),
             auth: RefCell::default(),
             listeners: RefCell::default(),
             acl: watch::Sender::new(None),

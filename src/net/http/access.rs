@@ -9,6 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use tokio::sync::oneshot;
 
+use super::caller::Credential;
 use super::error::ApiError;
 use crate::auth::{Challenge, Login, Role, is_local_peer};
 use crate::config::{Auth, DefaultRole, Listener, LoopbackAdmin};
@@ -18,6 +19,7 @@ use crate::net::core::Core;
 use crate::net::guard::audit::{Actor, Event};
 use crate::net::guard::passwords::{Passwords, Requester};
 use crate::net::guard::socket_pool::{Phase, SlotPermit};
+use crate::net::guard::tokens::TokenId;
 use crate::net::socket::active_listener::ActiveListener;
 use crate::websocket::Site;
 
@@ -46,14 +48,21 @@ pub(super) struct Authorization {
     route: &'static Route,
     site: Site,
     pub user: Option<String>,
-    /// The entry of the password file that the request's password matched.
+    pub credential: Credential,
+    /// The entry of the password file that the request's password matched, or that of its token's login.
     password: Option<Challenge>,
 }
 
 impl Authorization {
     pub fn new(route: &'static Route, client: &HttpClient, headers: &HeaderMap) -> Self {
         let site = Site::of(|name| headers.get(name).map(HeaderValue::as_bytes));
-        Self { route, site, user: client.certified_user.clone(), password: None }
+        Self {
+            route,
+            site,
+            user: client.certified_user.clone(),
+            credential: Credential::None,
+            password: None,
+        }
     }
 
     /// Logs the request in, and returns its role.
@@ -67,10 +76,23 @@ impl Authorization {
         // The source is checked first, so that a foreign web page cannot try passwords either.
         self.check_source(core, client)?;
         if self.user.is_none() && core.gateway().users().is_some() {
-            let (user, password) = credentials(headers).ok_or(ApiError::Unauthorized)?;
-            self.password = password_entry(core, &user);
-            check_password(core, passwords, client, &user, password.as_bytes()).await?;
-            self.user = Some(user);
+            if let Some(token) = bearer_token(headers).map(TokenId::of) {
+                let redeemed = core.guard().tokens.redeem(core.now().mono, token);
+                let (user, password) = redeemed.ok_or(ApiError::Unauthorized)?;
+                self.password = Some(password);
+                self.credential = Credential::Token(token);
+                self.user = Some(user);
+            } else if let Some((user, password)) = credentials(headers) {
+                self.password = password_entry(core, &user);
+                check_password(core, passwords, client, &user, password.as_bytes()).await?;
+                self.credential = Credential::Password;
+                self.user = Some(user);
+            } else if self.route.operation == Operation::Page {
+                // The page holds no data, and must be there to show its login form.
+                return Ok(None);
+            } else {
+                return Err(ApiError::Unauthorized);
+            }
         }
         if let Some(user) = &self.user {
             log_login(core, client, user);
@@ -86,10 +108,13 @@ impl Authorization {
         Ok(role)
     }
 
-    /// Whether the request would still be admitted. A reload gets its answer even when it takes away its
-    /// caller's rights.
+    /// Whether the request would still be admitted. A reload and a logout get their answer even when they take
+    /// away their caller's rights.
     pub fn still_holds(&self, core: &Core, client: &HttpClient) -> bool {
-        self.route.operation == Operation::Reload || self.check_role(core, client).is_ok()
+        let has_logged_out =
+            matches!(self.credential, Credential::Token(id) if !core.guard().tokens.contains(id));
+        matches!(self.route.operation, Operation::Reload | Operation::Logout | Operation::Page)
+            || !has_logged_out && self.check_role(core, client).is_ok()
     }
 
     /// Returns the role of a logged-in request under the present settings, if that role suffices for its
@@ -156,18 +181,23 @@ impl Authorization {
     }
 }
 
-fn role_of(auth: &Auth, user: &str) -> Option<Role> {
+/// The users whom the configuration gives a role, those of the highest role first.
+pub(super) fn listed_roles(auth: &Auth) -> impl DoubleEndedIterator<Item = (&str, Role)> {
     let lists =
         [(Role::Admin, &auth.admins), (Role::Operator, &auth.operators), (Role::Viewer, &auth.viewers)];
-    let listed = lists.into_iter().find(|(_, users)| users.iter().any(|name| name == user));
-    listed.map(|(role, _)| role).or_else(|| default_role(auth))
+    lists.into_iter().flat_map(|(role, users)| users.iter().map(move |name| (name.as_str(), role)))
 }
 
-fn default_role(auth: &Auth) -> Option<Role> {
+fn role_of(auth: &Auth, user: &str) -> Option<Role> {
+    let listed = listed_roles(auth).find(|(name, _)| *name == user);
+    listed.map(|(_, role)| role).or_else(|| default_role(auth))
+}
+
+pub(super) fn default_role(auth: &Auth) -> Option<Role> {
     (auth.default_role == DefaultRole::Viewer).then_some(Role::Viewer)
 }
 
-fn password_entry(core: &Core, user: &str) -> Option<Challenge> {
+pub(super) fn password_entry(core: &Core, user: &str) -> Option<Challenge> {
     core.gateway().users()?.challenge(user)
 }
 
@@ -224,4 +254,11 @@ fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
     let decoded = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
     let (name, password) = decoded.split_once(':')?;
     Some((name.to_owned(), password.to_owned()))
+}
+
+/// The token of a request that has the scheme `Bearer`. It may be empty.
+pub(super) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }

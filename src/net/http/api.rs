@@ -8,7 +8,9 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::response::{HttpResponse, ok, stream_after_first_piece, whole};
 use super::state::HttpState;
-use super::{administration, admission, collections, influx, lists, messages, uplinks, workers};
+use super::{
+    administration, admission, collections, influx, inventory, lists, login, messages, uplinks, workers,
+};
 use crate::documents;
 use crate::http::routes::{Call, Operation};
 use crate::http::{Response, metrics, openapi, page};
@@ -55,7 +57,7 @@ pub(super) async fn answer(
         | Operation::AddUser
         | Operation::ChangePassword
         | Operation::RemoveUser => administration::verb(state, call, &caller, request).await?,
-        Operation::PeekQueue => messages::peek(core, call, &caller)?,
+        Operation::PeekQueue => messages::peek(state, call, &caller).await?,
         Operation::PurgeQueue => messages::purge(core, call).await?,
         Operation::Clients => lists::clients(core, call),
         Operation::KickClient => admission::disconnect_client(core, call)?,
@@ -69,6 +71,9 @@ pub(super) async fn answer(
         Operation::AclLines => ok(&core.gateway().acl_lines()),
         Operation::Trace => messages::trace(core, call, &caller).await?,
         Operation::Uplink(operation) => uplinks::answer(state, operation, call).await?,
+        Operation::Inventory(operation) => inventory::answer(core, operation, call, &caller).await?,
+        Operation::Login => login::log_in(core, caller)?,
+        Operation::Logout => login::log_out(state, &caller),
         Operation::Reload => reload(state).await?,
         Operation::Publish => messages::publish(state, call, &caller, request).await?,
         Operation::Collections => ok(&collections::all(core).await),

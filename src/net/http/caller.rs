@@ -1,8 +1,20 @@
 //! Who makes an HTTP request, as the handlers see it once the request is admitted.
 
 use crate::auth::Role;
+use crate::gateway::Inspector;
 use crate::net::core::Core;
+use crate::net::guard::tokens::TokenId;
 use crate::series::Allowed;
+
+/// What a request has shown to log in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Credential {
+    /// Nothing, or the certificate of its connection.
+    #[default]
+    None,
+    Password,
+    Token(TokenId),
+}
 
 /// The identity and the rights of an admitted request. The default is an anonymous caller without a role.
 #[derive(Debug, Default)]
@@ -11,6 +23,7 @@ pub(super) struct Caller {
     pub from_control: bool,
     pub user: Option<String>,
     pub role: Option<Role>,
+    pub credential: Credential,
     /// The name under which the request counts against the limits: the user, or without one the address.
     pub holder: Box<str>,
     /// The topics that the caller may read. `None` allows all.
@@ -18,6 +31,10 @@ pub(super) struct Caller {
 }
 
 impl Caller {
+    pub fn inspector(&self) -> Inspector {
+        Inspector { user: self.user.clone(), role: self.role }
+    }
+
     /// Whether the caller may learn the names of all collections.
     pub fn may_list(&self, core: &Core) -> bool {
         self.role.is_some() || core.gateway().acl().is_none()

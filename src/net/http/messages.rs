@@ -10,7 +10,7 @@ use super::response::{HttpResponse, ok, stream};
 use super::state::HttpState;
 use crate::auth::{Identity, Role};
 use crate::documents::{Published, Purged};
-use crate::gateway::{self, DirectPublish, PublishRefused};
+use crate::gateway::{self, DirectPublish, PendingPeek, PublishRefused};
 use crate::http::Response;
 use crate::http::routes::Call;
 use crate::limits;
@@ -82,12 +82,29 @@ pub(super) async fn publish(
 
 /// Shows the first messages of a queue. An admin sees all payloads, as a backup would show them anyway.
 /// Others see the payloads that the ACL lets them read.
-pub(super) fn peek(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+pub(super) async fn peek(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let core = state.core();
+    let _permit = state.request_limits.acquire_query(caller)?;
     let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
     let reader = (caller.role < Some(Role::Admin)).then_some(identity);
     let limit = usize::try_from(call.integer("limit").unwrap_or(PEEK_LIMIT_DEFAULT)).unwrap_or(usize::MAX);
-    let messages = core.gateway().peek(call.name(), call.parameter("kind"), limit, reader);
-    Ok(ok(&messages.ok_or_else(no_queue)?))
+    let started = core.gateway_mut().start_peek(call.name(), call.parameter("kind"), limit);
+    let open = OpenPeek { core, peek: started.ok_or_else(no_queue)? };
+    core.wait_kept(open.peek.ticket).await;
+    let messages = core.gateway_mut().end_peek(&open.peek, reader);
+    Ok(ok(&messages.ok_or_else(|| ApiError::unavailable("the backlog cannot be read now; try again"))?))
+}
+
+/// Ends a peek whose caller hangs up while it waits.
+struct OpenPeek<'a> {
+    core: &'a Core,
+    peek: PendingPeek,
+}
+
+impl Drop for OpenPeek<'_> {
+    fn drop(&mut self) {
+        self.core.gateway_mut().end_peek(&self.peek, None);
+    }
 }
 
 pub(super) async fn purge(core: &Core, call: &Call) -> Result<Response, ApiError> {

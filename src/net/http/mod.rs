@@ -12,8 +12,10 @@ pub(super) mod connections;
 mod error;
 pub(super) mod followers;
 mod influx;
+mod inventory;
 mod limits;
 mod lists;
+mod login;
 mod messages;
 mod request_body;
 mod response;
@@ -27,6 +29,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use hyper::header::HeaderValue;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode, Version, header};
@@ -78,9 +81,14 @@ where
     let state = Rc::clone(state);
     spawn_local(async move {
         let service = service_fn(|request| async {
+            let has_login_form = has_login_form(&request);
             let answered = Box::pin(answer(&state, &source, request)).await;
-            let (response, active_request) =
+            let (mut response, active_request) =
                 answered.unwrap_or_else(|error| (whole(error.into_response()), None));
+            if has_login_form && response.status() == StatusCode::UNAUTHORIZED {
+                let challenge = HeaderValue::from_static("Bearer realm=\"gatewayd\"");
+                response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
+            }
             Ok::<_, Infallible>(
                 response.map(|body| ActiveRequestBody { body, _active_request: active_request }),
             )
@@ -98,6 +106,13 @@ where
             tracing::debug!(%error, "http connection ended");
         }
     });
+}
+
+/// Whether the caller asks its user for the password by itself. A challenge to use Basic would make a browser
+/// open its own dialog, and keep the password beyond any logout.
+fn has_login_form(request: &Request<Incoming>) -> bool {
+    access::bearer_token(request.headers()).is_some()
+        || request.uri().path() == Route::of(Operation::Login).path
 }
 
 async fn answer(
@@ -127,7 +142,8 @@ async fn answer(
     let (caller, active_request) = admitted.inspect_err(|error| entry.status = Some(error.status()))?;
     let call =
         routes::call(route, names, request.uri().query().unwrap_or_default()).map_err(ApiError::Routing)?;
-    assert!(caller.role >= route.access.role(), "only a caller with the route's role is admitted");
+    let has_role = caller.role >= route.access.role() || route.operation == Operation::Page;
+    assert!(has_role, "only a caller with the route's role is admitted");
     entry.is_admitted = true;
     let answered = api::answer(state, &call, caller, request).await;
     let response = answered.unwrap_or_else(|error| whole(error.into_response()));
@@ -165,7 +181,11 @@ async fn admit(
     // A stream may outlast the reload that brings the first ACL file.
     let needs_acl = core.gateway().acl().is_some() || entry.route.answer == Answer::Readings;
     let allowed = needs_acl.then(|| core.guard().allowed(user.clone()));
-    Ok((Caller { user, role, holder, allowed, ..Caller::default() }, Some(connection.admit(authorization))))
+    let credential = authorization.credential;
+    Ok((
+        Caller { user, role, credential, holder, allowed, ..Caller::default() },
+        Some(connection.admit(authorization)),
+    ))
 }
 
 /// A request's line in the audit log. It is written on drop, so that a caller who hangs up early is on record

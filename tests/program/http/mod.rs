@@ -4,6 +4,8 @@
 mod bodies;
 mod description;
 mod guards;
+mod inventory;
+mod login;
 mod metrics;
 mod monitoring;
 mod operations;

@@ -1,0 +1,205 @@
+//! The topics that were published to since the start, each with a count and the beginning of its last payload.
+//!
+//! A message of a known topic costs one look-up and a short copy. The table is bounded in bytes. When it is
+//! full, a new topic takes the place of one that has been silent for a while, or is left out and counted.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::rc::Rc;
+use std::time::Duration;
+
+use gatewayd_base::hash_map::{self, Map};
+use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::time::{Mono, Wall};
+
+/// The table takes at most this part of `memory_max`, and never more than [`TABLE_BYTES_MAX`].
+const MEMORY_SHARE: u64 = 16;
+const TABLE_BYTES_MAX: u64 = 8 << 20;
+/// The memory of a topic without its name and payload: its places in both indexes, and two allocations.
+const ENTRY_BYTES: usize = 192;
+/// Bytes of a payload that are kept.
+const PAYLOAD_BYTES_MAX: usize = 192;
+/// Room for a payload grows in these steps, so that a value of varying length is seldom moved.
+const PAYLOAD_STEP_BYTES: usize = 16;
+/// A longer topic is left out.
+const TOPIC_BYTES_MAX: usize = 512;
+/// A full table forgets the topics that have been silent for this long.
+const SILENCE: Duration = Duration::from_mins(10);
+/// A full table is searched for silent topics at most this often, and this many topics at a time.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+const SWEEP_TOPICS: usize = 1024;
+
+/// The last message of a topic.
+#[derive(Debug, Default)]
+pub struct LastMessage {
+    /// How many messages the topic has had since it entered the table.
+    pub messages: u64,
+    pub received_at: Wall,
+    pub assurance: Assurance,
+    /// The beginning of the payload.
+    pub payload: Vec<u8>,
+    /// The length of the whole payload.
+    pub payload_bytes: usize,
+    seen_at: Mono,
+}
+
+/// The table of topics.
+#[derive(Debug)]
+pub(crate) struct SeenTopics {
+    last: Map<Rc<str>, LastMessage>,
+    /// The same topics in order, for lists. Only a new topic touches it.
+    names: BTreeSet<Rc<str>>,
+    bytes: usize,
+    /// Messages whose topic found no room.
+    pub left_out: u64,
+    sweep_at: Mono,
+    /// The topic behind which the next search for silent ones begins.
+    swept: Option<Rc<str>>,
+}
+
+impl SeenTopics {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            last: hash_map::map(seed),
+            names: BTreeSet::new(),
+            bytes: 0,
+            left_out: 0,
+            sweep_at: Mono::ZERO,
+            swept: None,
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.last.len()
+    }
+
+    pub fn get(&self, topic: &str) -> Option<&LastMessage> {
+        self.last.get(topic)
+    }
+
+    /// The topics from `start` on, in order.
+    pub fn names_from<'a>(&'a self, start: Bound<&str>) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.names.range::<str, _>((start, Bound::Unbounded)).map(|name| &**name)
+    }
+
+    /// Notes a message that was published to the exchange that all protocols share.
+    #[inline]
+    pub fn note(&mut self, now: Mono, message: &Message, memory_max: u64) {
+        match self.last.get_mut(&*message.address) {
+            Some(last) if last.payload.capacity() >= message.body.len().min(PAYLOAD_BYTES_MAX) => {
+                last.replace(now, message);
+            }
+            _ => self.note_with_more_room(now, message, memory_max),
+        }
+    }
+
+    #[cold]
+    fn note_with_more_room(&mut self, now: Mono, message: &Message, memory_max: u64) {
+        let bytes_max = usize::try_from((memory_max / MEMORY_SHARE).min(TABLE_BYTES_MAX)).unwrap_or(0);
+        let topic = &*message.address;
+        let capacity = message.body.len().min(PAYLOAD_BYTES_MAX).next_multiple_of(PAYLOAD_STEP_BYTES);
+        if let Some(last) = self.last.get_mut(topic) {
+            let grown_bytes = self.bytes - last.payload.capacity() + capacity;
+            if grown_bytes <= bytes_max {
+                self.bytes = grown_bytes;
+                last.payload = Vec::with_capacity(capacity);
+            }
+            return last.replace(now, message);
+        }
+        let charge = ENTRY_BYTES + topic.len() + capacity;
+        if self.bytes + charge > bytes_max && now >= self.sweep_at {
+            self.forget_silent(now);
+        }
+        if self.bytes + charge > bytes_max || topic.len() > TOPIC_BYTES_MAX {
+            self.left_out += 1;
+            return;
+        }
+        let mut last = LastMessage { payload: Vec::with_capacity(capacity), ..LastMessage::default() };
+        last.replace(now, message);
+        let name: Rc<str> = topic.into();
+        self.bytes += charge;
+        self.names.insert(Rc::clone(&name));
+        self.last.insert(name, last);
+    }
+
+    fn forget_silent(&mut self, now: Mono) {
+        self.sweep_at = now + SWEEP_INTERVAL;
+        let start = self.swept.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let names = self.names.range::<str, _>((start, Bound::Unbounded));
+        let names: Vec<_> = names.take(SWEEP_TOPICS).cloned().collect();
+        self.swept = names.get(SWEEP_TOPICS - 1).cloned();
+        for name in names {
+            if self.last.get(&name).is_some_and(|last| now.since(last.seen_at) >= SILENCE)
+                && let Some(last) = self.last.remove(&name)
+            {
+                self.bytes -= ENTRY_BYTES + name.len() + last.payload.capacity();
+                self.names.remove(&name);
+            }
+        }
+    }
+}
+
+impl LastMessage {
+    /// Takes as much of the payload as there is room for.
+    #[inline]
+    fn replace(&mut self, now: Mono, message: &Message) {
+        self.messages += 1;
+        self.seen_at = now;
+        self.received_at = message.received_at;
+        self.assurance = message.assurance;
+        self.payload_bytes = message.body.len();
+        self.payload.clear();
+        self.payload.extend_from_slice(message.body.get(..self.payload.capacity()).unwrap_or(&message.body));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MEMORY_MAX: u64 = 128 << 20;
+
+    fn message(topic: &str, payload_bytes: usize) -> Message {
+        Message { address: topic.into(), body: vec![b'x'; payload_bytes].into(), ..Message::default() }
+    }
+
+    #[test]
+    fn a_topic_keeps_the_beginning_of_its_last_payload() {
+        let mut topics = SeenTopics::new(1);
+        for (payload_bytes, kept) in [(0, 0), (3, 3), (100, 100), (5000, PAYLOAD_BYTES_MAX), (2, 2)] {
+            topics.note(Mono::ZERO, &message("a", payload_bytes), MEMORY_MAX);
+            let last = topics.get("a").unwrap();
+            assert_eq!((last.payload_bytes, last.payload.len()), (payload_bytes, kept));
+        }
+        assert_eq!(topics.get("a").unwrap().messages, 5);
+        assert_eq!(topics.bytes, ENTRY_BYTES + 1 + PAYLOAD_BYTES_MAX);
+    }
+
+    #[test]
+    fn twenty_thousand_topics_fit_and_ten_times_as_many_take_no_more_memory() {
+        let mut topics = SeenTopics::new(1);
+        for number in 0..200_000 {
+            let topic = format!("plant/hall/{number:06}/temp");
+            topics.note(Mono::ZERO, &message(&topic, 300), MEMORY_MAX);
+            assert!(number >= 20_000 || topics.left_out == 0);
+        }
+        assert!(topics.bytes as u64 <= TABLE_BYTES_MAX);
+        assert_eq!(topics.len() as u64 + topics.left_out, 200_000);
+    }
+
+    #[test]
+    fn silent_topics_make_room_and_lively_ones_stay() {
+        let mut topics = SeenTopics::new(1);
+        let memory_max = MEMORY_SHARE * 2000 * (ENTRY_BYTES as u64 + 5);
+        let mut note = |now, topic: &str| topics.note(now, &message(topic, 0), memory_max);
+        (0..2000).for_each(|number| note(Mono::ZERO, &format!("a{number:04}")));
+        note(Mono::ZERO + SILENCE / 2, "a0007");
+        note(Mono::ZERO + SILENCE / 2, "early");
+        for number in 0..1999 {
+            note(Mono::ZERO + SILENCE + SWEEP_INTERVAL * (number / 500), &format!("b{number:04}"));
+        }
+        assert_eq!((topics.len(), topics.left_out), (2000, 1));
+        let first: Vec<_> = topics.names_from(Bound::Unbounded).take(2).collect();
+        assert_eq!(first, ["a0007", "b0000"]);
+    }
+}

@@ -1,0 +1,147 @@
+//! How each client's last connection ended. This is kept in memory only, for a bounded number of clients.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::time::{Now, Wall};
+use gatewayd_documents::{Disconnect, Page, Selection};
+
+use crate::connections::Endpoint;
+use crate::{End, Gateway, ProtocolFamily};
+
+/// The memory for clients that have a persistent session, and for all others. They are kept apart so that tools
+/// which connect under a new name each time do not push the devices out.
+const PERSISTENT_BYTES_MAX: usize = 1536 * 1024;
+const TRANSIENT_BYTES_MAX: usize = 256 * 1024;
+/// The memory of an entry without its texts.
+const ENTRY_BYTES: usize = 240;
+
+#[derive(Debug)]
+struct Ending {
+    /// Counts the endings, so that it tells their order whatever the clock does.
+    number: u64,
+    at: Wall,
+    lasted: Duration,
+    user: Option<Box<str>>,
+    peer: Box<str>,
+    protocol: &'static str,
+    end: End,
+}
+
+/// The newest endings that fit into some bytes, one for each client.
+#[derive(Debug, Default)]
+struct Endings {
+    by_client: BTreeMap<Rc<str>, Ending>,
+    by_number: BTreeMap<u64, Rc<str>>,
+    bytes: usize,
+}
+
+/// The last disconnect of each client.
+#[derive(Debug, Default)]
+pub(crate) struct Disconnects {
+    persistent: Endings,
+    transient: Endings,
+    count: u64,
+}
+
+impl Disconnects {
+    fn note(&mut self, now: Now, endpoint: &Endpoint, end: &End, is_persistent: bool) {
+        let identity = endpoint.protocol.identity();
+        self.count += 1;
+        let ending = Ending {
+            number: self.count,
+            at: now.wall,
+            lasted: now.mono.since(endpoint.since),
+            user: identity.username.map(Into::into),
+            peer: endpoint.peer.clone(),
+            protocol: endpoint.protocol.version_name(),
+            end: end.clone(),
+        };
+        let client = identity.client_identifier;
+        self.transient.remove(client);
+        if end.family() == ProtocolFamily::Mqtt {
+            self.persistent.remove(client);
+        }
+        if is_persistent {
+            self.persistent.insert(client, ending, PERSISTENT_BYTES_MAX);
+        } else {
+            self.transient.insert(client, ending, TRANSIENT_BYTES_MAX);
+        }
+    }
+
+    /// The last disconnect of an MQTT client.
+    pub(super) fn of_session(&self, client: &str) -> Option<Disconnect> {
+        let mut endings =
+            [&self.persistent, &self.transient].into_iter().filter_map(|one| one.by_client.get(client));
+        endings
+            .find(|ending| ending.end.family() == ProtocolFamily::Mqtt)
+            .map(|ending| ending.document(client))
+    }
+}
+
+impl Endings {
+    fn insert(&mut self, client: &str, ending: Ending, bytes_max: usize) {
+        let client: Rc<str> = client.into();
+        self.bytes += ending.charge(&client);
+        self.by_number.insert(ending.number, Rc::clone(&client));
+        self.by_client.insert(client, ending);
+        while self.bytes > bytes_max
+            && let Some((_, oldest)) = self.by_number.pop_first()
+        {
+            self.remove(&oldest);
+        }
+    }
+
+    fn remove(&mut self, client: &str) {
+        if let Some(ending) = self.by_client.remove(client) {
+            self.by_number.remove(&ending.number);
+            self.bytes -= ending.charge(client);
+        }
+    }
+}
+
+impl Ending {
+    fn charge(&self, client: &str) -> usize {
+        ENTRY_BYTES + client.len() + self.peer.len() + self.user.as_deref().map_or(0, str::len)
+    }
+
+    fn document(&self, client: &str) -> Disconnect {
+        Disconnect {
+            client_identifier: client.to_owned(),
+            user_name: self.user.as_deref().map(str::to_owned),
+            protocol: self.protocol.to_owned(),
+            peer: self.peer.to_string(),
+            ended_at_ms: self.at.0,
+            lasted_ms: u64::try_from(self.lasted.as_millis()).unwrap_or(u64::MAX),
+            reason: self.end.name().to_owned(),
+            why: self.end.to_string(),
+        }
+    }
+}
+
+impl Gateway {
+    /// Notes the end of a connection if its client had joined. Call it before the session is detached.
+    pub(crate) fn note_disconnect(&mut self, now: Now, id: ConnectionId, end: &End) {
+        let Some(endpoint) = self.connections.get(id).filter(|one| one.protocol.is_joined()) else { return };
+        let client = endpoint.protocol.identity().client_identifier;
+        let is_persistent =
+            end.family() == ProtocolFamily::Mqtt && self.broker.has_persistent_session(client);
+        self.activity.disconnects.note(now, endpoint, end, is_persistent);
+    }
+
+    /// The last disconnect of one client or of each, the newest first.
+    #[must_use]
+    pub fn disconnects(&self, client: Option<&str>, selection: &Selection) -> Page<Disconnect> {
+        let Disconnects { persistent, transient, .. } = &self.activity.disconnects;
+        let endings = persistent.by_client.iter().chain(&transient.by_client).filter(|(name, ending)| {
+            client.is_none_or(|client| *client == ***name)
+                && selection.matches(&[name, ending.user.as_deref().unwrap_or_default(), &ending.peer])
+        });
+        let mut endings: Vec<_> = endings.collect();
+        endings.sort_unstable_by_key(|(_, ending)| Reverse(ending.number));
+        selection.page(&endings, |(client, ending)| ending.document(client))
+    }
+}

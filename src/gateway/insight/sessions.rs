@@ -1,0 +1,159 @@
+//! The lists of MQTT sessions and of their subscriptions, and the removal of a session.
+
+use std::cmp::Reverse;
+use std::ops::ControlFlow;
+
+use gatewayd_base::time::Now;
+use gatewayd_base::topic::{TopicFilter, TopicName, matches};
+use gatewayd_broker::{QueueIndex, QueueKind, SubscribeOptions};
+use gatewayd_documents::{Page, Selection, Session, SessionDetails, Subscription};
+
+use super::figures::age_ms;
+use super::listing::{Listing, STEP_ROWS};
+use crate::{Gateway, Ticket};
+
+/// The subscriptions that the details of a session show.
+const DETAILED_MAX: usize = 100;
+
+impl Gateway {
+    /// The sessions, by name unless `order` is `offline` (longest away first) or `waiting` (most messages
+    /// first). `connected` selects those whose client is, or is not, connected.
+    pub fn sessions(
+        &mut self,
+        now: Now,
+        connected: Option<bool>,
+        order: Option<&str>,
+        selection: &Selection,
+    ) -> Page<Session> {
+        let views = self.broker.session_views(now).filter(|view| {
+            connected.is_none_or(|connected| connected == view.connection.is_some())
+                && selection.matches(&[view.client_identifier, view.user.unwrap_or_default()])
+        });
+        let mut views: Vec<_> = views.collect();
+        match order {
+            Some("offline") => {
+                views.sort_unstable_by_key(|view| (Reverse(view.away), view.client_identifier))
+            }
+            Some("waiting") => {
+                views.sort_unstable_by_key(|view| (Reverse(view.messages), view.client_identifier));
+            }
+            _ => views.sort_unstable_by_key(|view| view.client_identifier),
+        }
+        let Page { rows, total } = selection.page(&views, |view| view.index);
+        Page { rows: rows.into_iter().filter_map(|index| self.session_document(now, index)).collect(), total }
+    }
+
+    /// One session with its first subscriptions.
+    pub fn session_details(&mut self, now: Now, client: &str) -> Option<SessionDetails> {
+        let index = self.broker.find_queue(client, Some(QueueKind::Session))?;
+        let session = self.session_document(now, index)?;
+        let first = self.broker.subscriptions_after(index, None).take(DETAILED_MAX);
+        let subscriptions = first.map(|(filter, options)| subscription(client, filter, options)).collect();
+        Some(SessionDetails { session, subscriptions })
+    }
+
+    /// Ends a session with its connection, messages and subscriptions. Its losses need no more attention, so
+    /// they are acknowledged; their receipts stay. Returns how many messages it held, and a ticket that is
+    /// reported when the change is on flash.
+    pub fn remove_session(&mut self, now: Now, client: &str) -> Option<(u64, Ticket)> {
+        let index = self.broker.find_queue(client, Some(QueueKind::Session))?;
+        let view = self.broker.session_view(now, index)?;
+        let messages = u64::from(view.messages);
+        if let Some(connection) = view.connection {
+            self.revoke(now, connection);
+        }
+        self.broker.remove_session(now, client);
+        // Receipts name a queue without its kind.
+        if self.broker.named_queue(client).is_none() {
+            self.broker.acknowledge_losses(now, Some(client));
+        }
+        let gate = self.broker.commit(now);
+        Some((messages, self.answer_behind(now, gate)))
+    }
+
+    fn session_document(&mut self, now: Now, index: QueueIndex) -> Option<Session> {
+        let expires_in = self.broker.session_expires_in(now, index);
+        let view = self.broker.session_view(now, index)?;
+        let queue = self.broker.status_of_queue(index)?;
+        let endpoint = view.connection.and_then(|id| self.connections.get(id));
+        Some(Session {
+            client_identifier: view.client_identifier.to_owned(),
+            user_name: view.user.map(str::to_owned),
+            connected: view.connection.is_some(),
+            persistent: queue.durable,
+            peer: endpoint.map(|endpoint| endpoint.peer.to_string()),
+            subscriptions: queue.subscriptions,
+            ready: queue.ready,
+            in_flight: queue.in_flight,
+            bytes: queue.bytes,
+            oldest_ms: age_ms(&queue, now),
+            dropped: queue.dropped,
+            offline_ms: view.away.map(|away| u64::try_from(away.as_millis()).unwrap_or(u64::MAX)),
+            expires_in_s: expires_in.map(|left| left.as_secs()),
+            last_disconnect: self.activity.disconnects.of_session(view.client_identifier),
+        })
+    }
+}
+
+impl Listing<Page<Subscription>> {
+    /// The subscriptions of one session or of all, by client identifier and filter. With `topic`, only those
+    /// that a message of this topic matches.
+    ///
+    /// # Errors
+    /// `topic` is not a topic name.
+    pub fn subscriptions(
+        gateway: &Gateway,
+        now: Now,
+        client: Option<&str>,
+        topic: Option<&str>,
+        selection: Selection,
+    ) -> Result<Self, String> {
+        topic.map(TopicName::parse).transpose().map_err(|error| format!("topic: {error}"))?;
+        let topic = topic.map(str::to_owned);
+        let names = gateway.broker.session_views(now).map(|view| view.client_identifier);
+        let mut clients: Vec<Box<str>> =
+            names.filter(|name| client.is_none_or(|client| client == *name)).map(Into::into).collect();
+        clients.sort_unstable_by(|a, b| b.cmp(a));
+        let mut pager = selection.pager();
+        let mut after: Option<String> = None;
+        Ok(Self::new(move |gateway, _| {
+            let mut rows_left = STEP_ROWS;
+            while let Some(client) = clients.last() {
+                let index = gateway.broker.find_queue(client, Some(QueueKind::Session));
+                let rest = index.map(|index| gateway.broker.subscriptions_after(index, after.as_deref()));
+                for (filter, options) in rest.into_iter().flatten() {
+                    if topic.as_deref().is_none_or(|topic| brings(filter, topic))
+                        && selection.matches(&[client, filter])
+                    {
+                        pager.offer(|| subscription(client, filter, options));
+                    }
+                    rows_left -= 1;
+                    if rows_left == 0 {
+                        after = Some(filter.to_owned());
+                        return ControlFlow::Continue(());
+                    }
+                }
+                clients.pop();
+                after = None;
+            }
+            ControlFlow::Break(pager.finish())
+        }))
+    }
+}
+
+/// Whether a subscription, shared or not, matches a topic.
+fn brings(filter: &str, topic: &str) -> bool {
+    let (Ok(filter), Ok(topic)) = (TopicFilter::parse(filter), TopicName::parse(topic)) else { return false };
+    matches(filter.shared().ok().flatten().map_or(filter, |(_, shared)| shared), topic)
+}
+
+fn subscription(client: &str, filter: &str, options: SubscribeOptions) -> Subscription {
+    Subscription {
+        client_identifier: client.to_owned(),
+        filter: filter.to_owned(),
+        qos: options.assurance_max.code(),
+        no_local: options.no_local,
+        retain_as_published: options.retain_as_published,
+        identifier: Some(options.identifier).filter(|identifier| *identifier != 0),
+    }
+}

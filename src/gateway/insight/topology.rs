@@ -1,0 +1,116 @@
+//! The lists of exchanges and bindings.
+
+use std::ops::{Bound, ControlFlow};
+
+use gatewayd_base::message::{Value, swap_separators};
+use gatewayd_broker::{BindingView, ExchangeKind, ExchangeView, HeaderMatch, Target};
+use gatewayd_documents::{Binding, Exchange, Page, Selection};
+
+use super::listing::{Listing, STEP_ROWS};
+use crate::Gateway;
+
+impl Gateway {
+    /// The exchanges, by name.
+    #[must_use]
+    pub fn exchanges(&self, selection: &Selection) -> Page<Exchange> {
+        let mut views: Vec<_> =
+            self.broker.exchange_views().filter(|view| selection.matches(&[view.name])).collect();
+        views.sort_unstable_by_key(|view| view.name);
+        selection.page(&views, exchange_document)
+    }
+}
+
+impl Listing<Page<Binding>> {
+    /// The bindings by the name of their exchange: all, or those from one exchange or to one queue. The default
+    /// exchange reaches every queue by its name, and those bindings are left out.
+    #[must_use]
+    pub fn bindings(
+        gateway: &Gateway,
+        exchange: Option<&str>,
+        queue: Option<&str>,
+        selection: Selection,
+    ) -> Self {
+        let names = gateway.broker.exchange_views().map(|view| view.name);
+        let is_wanted = |name: &&str| !name.is_empty() && exchange.is_none_or(|wanted| wanted == *name);
+        let mut sources: Vec<Box<str>> = names.filter(is_wanted).map(Into::into).collect();
+        sources.sort_unstable_by(|a, b| b.cmp(a));
+        let queue = queue.map(str::to_owned);
+        let mut pager = selection.pager();
+        let mut start = Bound::Unbounded;
+        Self::new(move |gateway, _| {
+            let broker = &gateway.broker;
+            let mut rows = 0;
+            while let Some(source) = sources.last() {
+                let rest = broker.exchange(source).map(|index| broker.bindings_from(index, start.clone()));
+                let mut previous = None;
+                for view in rest.into_iter().flatten() {
+                    // A step cannot end between bindings that differ in their arguments alone.
+                    if rows >= STEP_ROWS && previous != Some((view.target, view.key)) {
+                        start = Bound::Included((view.target, view.key.into()));
+                        return ControlFlow::Continue(());
+                    }
+                    rows += 1;
+                    previous = Some((view.target, view.key));
+                    let Some(destination) = view.target_name else { continue };
+                    let is_queue = matches!(view.target, Target::Queue(_));
+                    let key = swap_separators(view.key);
+                    if queue.as_deref().is_none_or(|queue| is_queue && queue == destination)
+                        && selection.matches(&[source, destination, &key])
+                    {
+                        pager.offer(|| binding_document(source, destination, key, view));
+                    }
+                }
+                sources.pop();
+                start = Bound::Unbounded;
+            }
+            ControlFlow::Break(pager.finish())
+        })
+    }
+}
+
+fn exchange_document(view: &ExchangeView<'_>) -> Exchange {
+    let options = view.options;
+    let kind = match options.kind {
+        ExchangeKind::Direct => "direct",
+        ExchangeKind::Fanout => "fanout",
+        ExchangeKind::Topic => "topic",
+        ExchangeKind::Headers => "headers",
+        ExchangeKind::ConsistentHash => "x-consistent-hash",
+    };
+    Exchange {
+        name: view.name.to_owned(),
+        kind: kind.to_owned(),
+        durable: options.durable,
+        auto_delete: options.auto_delete,
+        internal: options.internal,
+        delayed: options.delayed,
+        alternate: options.alternate.as_deref().map(str::to_owned),
+        bindings: view.bindings,
+    }
+}
+
+fn binding_document(source: &str, destination: &str, key: String, view: BindingView<'_>) -> Binding {
+    let kind = match view.target {
+        Target::Queue(_) => "queue",
+        Target::Exchange(_) => "exchange",
+    };
+    Binding {
+        exchange: source.to_owned(),
+        destination: destination.to_owned(),
+        destination_kind: kind.to_owned(),
+        key,
+        headers: headers_document(&view.arguments.headers),
+    }
+}
+
+fn headers_document(headers: &HeaderMatch) -> Vec<String> {
+    let entries = headers.entries.iter().map(|(name, value)| match value {
+        Value::Void => name.to_string(),
+        Value::Bool(flag) => format!("{name}={flag}"),
+        Value::Integer(number) => format!("{name}={number}"),
+        Value::Float(number) => format!("{name}={number}"),
+        Value::Bytes(bytes) => format!("{name}={}", String::from_utf8_lossy(bytes)),
+        Value::Other(_) => format!("{name}=(a table or an array)"),
+    });
+    entries.chain(headers.any.then(|| "x-match=any".to_owned())).collect()
+}
