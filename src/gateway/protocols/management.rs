@@ -97,7 +97,9 @@ impl<'a> Call<'a, '_> {
             arguments: arguments.table(),
         };
         let gate = self.topology.queue(self.context, &queue::Method::Declare(declare))?;
-        if stream::exists(self.context.broker, name) {
+        let wants_stream =
+            arguments.table().find("x-queue-type").and_then(FieldValue::as_text) == Some("stream");
+        if stream::means_collection(self.context.broker, name, wants_stream) {
             let options = &QueueOptions { durable: true, ..QueueOptions::default() };
             let facts = QueueFacts { name, options, owner: None, ready: 0, consumers: 0 };
             return Ok(Response { status: 200, body: describe_queue(&facts, "stream"), gate });

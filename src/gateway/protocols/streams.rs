@@ -40,6 +40,17 @@ impl Gateway {
         self.resume_links(now);
     }
 
+    /// A collection whose name a new queue has taken, for the log.
+    pub fn take_hidden_collection(&mut self) -> Option<Box<str>> {
+        self.streams.take_hidden()
+    }
+
+    /// The number of readers of collections and declared streams.
+    #[must_use]
+    pub fn stream_readers(&self) -> usize {
+        self.streams.readers()
+    }
+
     /// The readers and records of streams that were looked at since the start.
     #[must_use]
     pub const fn stream_work(&self) -> u64 {

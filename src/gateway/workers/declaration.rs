@@ -71,6 +71,9 @@ impl Gateway {
         }
         let existing = self.broker.named_queue(name).and_then(|queue| self.broker.queue_facts(queue));
         let is_new = existing.is_none();
+        if self.broker.declared_stream(name).is_some() {
+            return Err(WorkRefused::Conflict(format!("{name} exists as a stream")));
+        }
         if existing.is_some_and(|queue| {
             queue.owner.is_some() || !queue.options.durable || queue.options.settings != settings
         }) {
@@ -181,7 +184,9 @@ impl Gateway {
             return Ok(queue);
         }
         let options = QueueOptions { durable: true, settings, ..QueueOptions::default() };
-        Ok(self.broker.create_queue(now, name, options, Service::Workers)?.0)
+        let (queue, _) = self.broker.create_queue(now, name, options, Service::Workers)?;
+        self.streams.note_queue(&self.broker, name);
+        Ok(queue)
     }
 
     fn bind_to_topics(&mut self, now: Now, queue: QueueIndex, key: &str) -> Result<Gate, TopologyRefused> {

@@ -292,6 +292,11 @@ impl Gateway {
             || WorkRefused::Missing(format!("no queue {name}; PUT /api/v1/queues/NAME declares one"));
         let queue = self.broker.named_queue(name).ok_or_else(missing)?;
         let facts = self.broker.queue_facts(queue).ok_or_else(missing)?;
+        if right == Right::Read && self.broker.is_stream(queue) {
+            return Err(WorkRefused::Conflict(format!(
+                "{name} is a stream: it is read over AMQP, from an offset"
+            )));
+        }
         if facts.owner.is_some() || facts.options.auto_delete {
             return Err(WorkRefused::Conflict(format!(
                 "queue {name} is exclusive or auto-delete: it needs AMQP"

@@ -16,6 +16,13 @@ pub(in crate::net) struct PageTasks(RefCell<BTreeMap<ReaderId, AbortHandle>>);
 impl PageTasks {
     /// Starts a task for each new request of a reader, and ends the tasks that nobody waits for.
     pub fn serve(&self, core: &Rc<Core>) {
+        while let Some(name) = core.gateway_mut().take_hidden_collection() {
+            tracing::warn!(
+                %name,
+                "a new queue has the name of a collection; only consumers with a stream offset or filter still read \
+                 the collection"
+            );
+        }
         for (reader, request) in core.gateway_mut().stream_requests() {
             let mut tasks = self.0.borrow_mut();
             if let Some(request) = request {

@@ -18,7 +18,7 @@ use super::fault::{Fault, INEQUIVALENT};
 /// The longest time to live of messages and queues, as in RabbitMQ: ten years of 365 days.
 pub(super) const MILLISECONDS_MAX: u64 = 315_360_000_000;
 
-/// Queue arguments of other servers that are not supported here.
+/// Arguments that classic and quorum queues do not have here.
 const QUEUE_UNSUPPORTED: [&str; 6] = [
     "x-consumer-timeout",
     "x-max-age",
@@ -31,17 +31,17 @@ const QUEUE_UNSUPPORTED: [&str; 6] = [
 const PRIORITY_MAX: i64 = 255;
 
 /// Reads one declaration's arguments, so that each refusal names queue and argument.
-struct QueueArguments<'a> {
-    queue: &'a str,
-    arguments: FieldTable<'a>,
+pub(super) struct QueueArguments<'a> {
+    pub queue: &'a str,
+    pub arguments: FieldTable<'a>,
 }
 
 impl<'a> QueueArguments<'a> {
-    fn refuse(&self, name: &str, why: &str) -> Fault {
+    pub fn refuse(&self, name: &str, why: &str) -> Fault {
         Fault::precondition(format!("invalid arg '{name}' for queue '{}' in vhost '/': {why}", self.queue))
     }
 
-    fn number(&self, name: &str, max: u64) -> Result<Option<u64>, Fault> {
+    pub fn number(&self, name: &str, max: u64) -> Result<Option<u64>, Fault> {
         let Some(value) = self.arguments.find(name) else { return Ok(None) };
         let number = value.as_integer().ok_or_else(|| self.refuse(name, "expected an integer"))?;
         match u64::try_from(number) {
@@ -51,7 +51,7 @@ impl<'a> QueueArguments<'a> {
         }
     }
 
-    fn text(&self, name: &str) -> Result<Option<&'a str>, Fault> {
+    pub fn text(&self, name: &str) -> Result<Option<&'a str>, Fault> {
         let Some(value) = self.arguments.find(name) else { return Ok(None) };
         value.as_text().map(Some).ok_or_else(|| self.refuse(name, "expected a string"))
     }
@@ -150,7 +150,7 @@ pub(super) fn check_queue(name: &str, wanted: &QueueOptions, existing: &QueueOpt
 }
 
 /// Refuses the declaration in RabbitMQ's words unless the argument has its existing value.
-fn require_same(
+pub(super) fn require_same(
     what: &str,
     name: &str,
     argument: &str,

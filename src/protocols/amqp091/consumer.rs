@@ -11,6 +11,7 @@ use super::codec::ReplyCode;
 use super::codec::method::basic;
 use super::fault::Fault;
 use super::settlement::Unsettled;
+use super::stream_declaration::read_only;
 use super::transport::Transport;
 use crate::amqp::rights::{may_receive, may_use};
 use crate::amqp::{Context, REPLY_TO};
@@ -49,7 +50,7 @@ impl Channel {
         let replies = consume.queue == REPLY_TO;
         let queue = if replies {
             self.reply_queue(transport, context, consume.no_ack)?
-        } else if stream::exists(context.broker, self.queue_name(consume.queue)?) {
+        } else if self.reads_stream(context.broker, consume)? {
             self.open_stream(transport, context, consume)?
         } else {
             may_use(&transport.peer, context, Resource::Queue, Right::Read, self.queue_name(consume.queue)?)?;
@@ -106,7 +107,7 @@ impl Channel {
         get: basic::Get<'_>,
     ) -> Result<(), Fault> {
         may_use(&transport.peer, context, Resource::Queue, Right::Read, self.queue_name(get.queue)?)?;
-        if stream::exists(context.broker, get.queue) {
+        if stream::exists(context.broker, self.queue_name(get.queue)?) {
             return Err(Fault::not_implemented("basic.get not supported by stream queues"));
         }
         let queue = self.queue_for_use(transport, context, get.queue)?;
@@ -156,7 +157,13 @@ impl Channel {
     ) -> Result<QueueIndex, Fault> {
         let name = self.queue_name(name)?;
         let existing = if is_reply_queue(name) { None } else { context.broker.named_queue(name) };
-        let index = existing.ok_or_else(|| Fault::not_found("queue", name))?;
+        let index = existing.ok_or_else(|| {
+            if stream::is_collection(context.broker, name) {
+                read_only(name)
+            } else {
+                Fault::not_found("queue", name)
+            }
+        })?;
         let owner = context.broker.queue_facts(index).and_then(|facts| facts.owner);
         if owner.is_some_and(|owner| owner != transport.peer.id.into()) {
             return Err(locked(name));

@@ -14,9 +14,10 @@ use super::fault::Fault;
 use super::transport::Transport;
 use crate::amqp::rights::{may_dead_letter, may_use};
 use crate::amqp::{Context, GENERATED, REPLY_TO};
+use crate::stream::is_collection;
 
 /// The prefix of the names that are reserved for the gateway.
-const RESERVED: &str = "amq.";
+pub(super) const RESERVED: &str = "amq.";
 
 impl Channel {
     pub(super) fn handle_queue_declare(
@@ -25,13 +26,13 @@ impl Channel {
         context: &mut Context<'_>,
         declare: &queue::Declare<'_>,
     ) -> Result<(), Fault> {
-        let is_stream = self.confirm_stream(transport, context, declare);
-        if is_stream {
-            return Ok(());
-        }
         let name = one_line(declare.queue);
         if is_reply_queue(&name) {
             return self.reply_queue_declared(transport, context, &name, declare.no_wait);
+        }
+        let is_stream = self.declare_stream(transport, context, &name, declare)?;
+        if is_stream {
+            return Ok(());
         }
         if declare.passive {
             let index = self.queue_for_use(transport, context, &name)?;
@@ -68,6 +69,7 @@ impl Channel {
         };
         let created = context.broker.create_queue(context.now, &name, options, transport.peer.id);
         let (index, _) = created.map_err(|refused| cannot_declare("queue", &name, refused))?;
+        context.streams.note_queue(context.broker, &name);
         self.declared(transport, context, index, &name, declare.no_wait);
         Ok(())
     }
@@ -80,6 +82,9 @@ impl Channel {
     ) -> Result<(), Fault> {
         may_use(&transport.peer, context, Resource::Queue, Right::Read, self.queue_name(purge.queue)?)?;
         let index = self.queue_for_use(transport, context, purge.queue)?;
+        if context.broker.is_stream(index) {
+            return Err(Fault::not_implemented("queue.purge not supported by stream queues"));
+        }
         let (count, gate) = context.broker.purge_queue(context.now, index);
         if !purge.no_wait {
             let message_count = u32::try_from(count).unwrap_or(u32::MAX);
@@ -97,7 +102,8 @@ impl Channel {
         let name = self.queue_name(delete.queue)?.to_owned();
         may_use(&transport.peer, context, Resource::Queue, Right::Configure, &name)?;
         let mut deleted = (0, gatewayd_broker::Gate::Open);
-        if !is_reply_queue(&name) && context.broker.named_queue(&name).is_some() {
+        let exists = context.broker.named_queue(&name).is_some() || is_collection(context.broker, &name);
+        if exists && !is_reply_queue(&name) {
             let index = self.queue_for_use(transport, context, &name)?;
             deleted = context
                 .broker
@@ -251,7 +257,7 @@ impl Channel {
         Ok(())
     }
 
-    fn declared(
+    pub(super) fn declared(
         &mut self,
         transport: &mut Transport,
         context: &mut Context<'_>,
@@ -276,7 +282,7 @@ impl Channel {
     }
 }
 
-fn cannot_declare(what: &str, name: &str, refused: TopologyRefused) -> Fault {
+pub(super) fn cannot_declare(what: &str, name: &str, refused: TopologyRefused) -> Fault {
     let why = match refused {
         TopologyRefused::TooMany => format!("{what} limit in vhost '/' is reached"),
         _ => refused.to_string(),
@@ -296,7 +302,7 @@ pub(super) fn exchange_for_binding(context: &Context<'_>, name: &str) -> Result<
     context.broker.exchange(name).ok_or_else(|| Fault::not_found("exchange", name))
 }
 
-fn reserved(what: &str, name: &str) -> Fault {
+pub(super) fn reserved(what: &str, name: &str) -> Fault {
     Fault::refused(format!("{what} name '{name}' contains reserved prefix 'amq.*'"))
 }
 

@@ -18,6 +18,7 @@ mod handshake;
 mod publish;
 mod settlement;
 mod stream;
+mod stream_declaration;
 mod topology;
 mod transaction;
 mod transport;

@@ -17,10 +17,12 @@ use super::codec::{
 };
 use super::delivery::{copy_headers, send_return};
 use super::fault::Fault;
+use super::stream_declaration::read_only;
 use super::transport::Transport;
 use crate::amqp::rights::may_publish;
 use crate::amqp::{ALSO_MAX, Context, REPLY_TO, Reserved};
 use crate::batches;
+use crate::stream::means_collection;
 
 /// A publish whose content is being received.
 #[derive(Debug)]
@@ -94,6 +96,14 @@ impl Channel {
         }
         let address = swap_separators(routing_key).into_boxed_str();
         may_publish(&transport.peer, context, exchange, &address)?;
+        let wants_stream = false;
+        if exchange == ExchangeIndex::DEFAULT
+            && !publish.mandatory
+            && means_collection(context.broker, routing_key, wants_stream)
+        {
+            // The client may have declared it as a stream, and would never learn that no queue took the message.
+            return Err(read_only(routing_key));
+        }
         self.content = Some(Content {
             exchange,
             exchange_name: exchange_in_message(context, exchange),

@@ -1,40 +1,35 @@
-//! Collections as stream queues: the arguments and rules that RabbitMQ has for consuming from one.
+//! Consuming from a declared stream or a collection, with RabbitMQ's arguments and rules.
 
 use gatewayd_auth::{Resource, Right};
 use gatewayd_base::time::Now;
-use gatewayd_broker::QueueIndex;
+use gatewayd_broker::{Broker, QueueIndex};
 
 use super::channel::Channel;
 use super::codec::FieldValue;
-use super::codec::method::{basic, queue};
+use super::codec::method::basic;
 use super::fault::Fault;
 use super::transport::Transport;
 use crate::amqp::Context;
 use crate::amqp::rights::may_use;
 use crate::stream::{self, START_FORMS, Selector, StreamStart, parse_start};
 
+/// The arguments that only the consumer of a stream has.
+const ARGUMENTS: [&str; 4] =
+    ["x-stream-offset", "x-stream-filter", "x-stream-match-unfiltered", "x-stream-sql"];
+
 impl Channel {
-    /// Answers a declaration that refers to a collection, and returns false for any other. It creates
-    /// nothing, since collections come from the configuration.
-    pub(super) fn confirm_stream(
-        &mut self,
-        transport: &mut Transport,
-        context: &Context<'_>,
-        declare: &queue::Declare<'_>,
-    ) -> bool {
-        let wants_stream =
-            declare.arguments.find("x-queue-type").and_then(FieldValue::as_text) == Some("stream");
-        if !((declare.passive || wants_stream) && stream::exists(context.broker, declare.queue)) {
-            return false;
+    /// Whether a consumer reads a stream. One that has a stream's arguments never consumes from a queue, which
+    /// would remove the messages that it means to read.
+    pub(super) fn reads_stream(&self, broker: &Broker, consume: &basic::Consume<'_>) -> Result<bool, Fault> {
+        let name = self.queue_name(consume.queue)?;
+        let argument = ARGUMENTS.into_iter().find(|argument| consume.arguments.find(argument).is_some());
+        if stream::exists(broker, name) || argument.is_some() && stream::is_collection(broker, name) {
+            return Ok(true);
         }
-        self.last_queue = declare.queue.into();
-        if !declare.no_wait {
-            transport.send(
-                self.number,
-                &queue::DeclareOk { queue: declare.queue, message_count: 0, consumer_count: 0 },
-            );
+        match argument.filter(|_| broker.named_queue(name).is_some()) {
+            Some(argument) => Err(invalid(name, argument, "the queue is no stream")),
+            None => Ok(false),
         }
-        true
     }
 
     /// Makes a reader; returns its queue.
@@ -56,9 +51,10 @@ impl Channel {
                 "consumer prefetch count is not set for stream queue '{name}' in vhost '/'"
             )));
         }
-        let invalid = |argument: &str, why: &str| {
-            Fault::precondition(format!("invalid arg '{argument}' for queue '{name}' in vhost '/': {why}"))
-        };
+        let invalid = |argument: &str, why: &str| invalid(name, argument, why);
+        if consume.arguments.find("x-priority").is_some() {
+            return Err(invalid("x-priority", "each reader of a stream gets every message"));
+        }
         let start = start(consume.arguments.find("x-stream-offset"), context.now)
             .ok_or_else(|| invalid("x-stream-offset", START_FORMS))?;
         let mut selector = Selector::for_stream(context.broker, name);
@@ -83,6 +79,10 @@ impl Channel {
             .open_reader(context.broker, context.now, transport.peer.id, name, start, selector)
             .map_err(|refused| Fault::precondition(refused.to_string()))
     }
+}
+
+fn invalid(queue: &str, argument: &str, why: &str) -> Fault {
+    Fault::precondition(format!("invalid arg '{argument}' for queue '{queue}' in vhost '/': {why}"))
 }
 
 fn start(argument: Option<FieldValue<'_>>, now: Now) -> Option<StreamStart> {

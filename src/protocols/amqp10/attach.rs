@@ -145,6 +145,9 @@ impl Attachment<'_, '_> {
                 let route = Route::new(&node(address, target.capabilities).ok_or_else(bad)?);
                 route.resolve(&self.transport.peer, self.context)?;
                 if let Some(name) = route.missing_queue(self.context) {
+                    if stream::is_collection(self.context.broker, &name) {
+                        return Err(Fault::new(condition::NOT_FOUND, stream::read_only(&name)));
+                    }
                     return Err(Fault::not_found("queue", &name));
                 }
                 Destination::Fixed(route)
@@ -160,11 +163,14 @@ impl Attachment<'_, '_> {
             self.link.kind = LinkKind::Responder(Responder::default());
             return Ok(Encoded::of(source));
         }
+        let stream = self.stream_of(source)?;
         let dynamic = source.dynamic.then(|| self.create_dynamic(source.capabilities)).transpose()?;
-        let (queue, filter) = match &dynamic {
-            Some((queue, _)) => (*queue, Encoded::default()),
-            None => self.find_source(source)?,
+        let (queue, filter) = match (&dynamic, &stream) {
+            (Some((queue, _)), _) => (*queue, Encoded::default()),
+            (None, Some(name)) => self.open_stream(name, source)?,
+            (None, None) => (self.find_source(source)?, Encoded::default()),
         };
+        let is_copied = stream.is_some() && !source.distribution_mode.is_null();
         let default_outcome = source.default_outcome.unwrap_or(DeliveryState::Released);
         let terms = Terms {
             queue,
@@ -178,6 +184,7 @@ impl Attachment<'_, '_> {
             LinkKind::Consumer(Consumer::join(&self.transport.peer, self.context, self.outbox, id, terms)?);
         Ok(Encoded::of(&Source {
             address: dynamic.as_ref().map(|(_, address)| address.as_str()).or(source.address),
+            distribution_mode: if is_copied { Value::symbol("copy") } else { source.distribution_mode },
             filter: filter.value(),
             default_outcome: Some(default_outcome),
             outcomes: Encoded::symbols(&OUTCOMES).value(),
@@ -186,22 +193,36 @@ impl Attachment<'_, '_> {
         }))
     }
 
-    /// The queue to consume from, and the filters that are in force.
-    fn find_source(&mut self, source: &Source<'_>) -> Result<(QueueIndex, Encoded), Fault> {
-        let address = source.address.unwrap_or_default();
-        let queue = match node(address, source.capabilities) {
-            Some(Address::Queue(name)) if stream::exists(self.context.broker, &name) => {
-                return self.open_stream(&name, source);
+    /// The name of the stream that a source reads, if it reads one. A source with a stream's filters never
+    /// consumes from a queue, which would remove the messages that it means to read or to pass over.
+    fn stream_of(&self, source: &Source<'_>) -> Result<Option<String>, Fault> {
+        let broker = &*self.context.broker;
+        let filter = Filters::first_of_stream(source.filter);
+        if !source.dynamic
+            && let Some(Address::Queue(name)) = node(source.address.unwrap_or_default(), source.capabilities)
+        {
+            if stream::exists(broker, &name) || filter.is_some() && stream::is_collection(broker, &name) {
+                return Ok(Some(name));
             }
-            Some(Address::Queue(name)) => self.find_queue(&name, source)?,
+            if broker.named_queue(&name).is_none() {
+                return Ok(None);
+            }
+        }
+        filter.map_or(Ok(None), |filter| Err(invalid(&format!("filter '{filter}': the source is no stream"))))
+    }
+
+    /// The queue to consume from.
+    fn find_source(&mut self, source: &Source<'_>) -> Result<QueueIndex, Fault> {
+        let address = source.address.unwrap_or_default();
+        match node(address, source.capabilities) {
+            Some(Address::Queue(name)) => self.find_queue(&name, source),
             Some(Address::Exchange { name, key })
                 if name == SHARED_EXCHANGE && source.capabilities.contains("topic") =>
             {
-                self.subscribe(&key, source)?
+                self.subscribe(&key, source)
             }
-            _ => return Err(invalid(&format!("bad address '{address}': use /queues/NAME"))),
-        };
-        Ok((queue, Encoded::default()))
+            _ => Err(invalid(&format!("bad address '{address}': use /queues/NAME"))),
+        }
     }
 
     fn find_queue(&self, name: &str, source: &Source<'_>) -> Result<QueueIndex, Fault> {
@@ -224,10 +245,14 @@ impl Attachment<'_, '_> {
         Ok(queue)
     }
 
+    /// Makes a reader. Returns its queue, and the filters that are in force.
     fn open_stream(&mut self, name: &str, source: &Source<'_>) -> Result<(QueueIndex, Encoded), Fault> {
         let peer = &self.transport.peer;
         let context = &mut *self.context;
         may_use(peer, context, Resource::Queue, Right::Read, name)?;
+        if !self.attach.properties.get("rabbitmq:priority").is_null() {
+            return Err(invalid("rabbitmq:priority: each reader of a stream gets every message"));
+        }
         let Filters { start, selector, in_force } =
             Filters::read(source.filter, Selector::for_stream(context.broker, name), context.now)
                 .map_err(|why| invalid(&why))?;

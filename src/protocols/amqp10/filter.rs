@@ -25,14 +25,48 @@ pub(super) struct Filters {
     pub in_force: Encoded,
 }
 
+/// The filters that streams have.
+#[derive(Clone, Copy)]
+enum Kind {
+    Start,
+    Values,
+    MatchUnfiltered,
+    Sql,
+    Properties,
+    ApplicationProperties,
+}
+
+impl Kind {
+    /// The kind and the value of an entry of a filter set; `None` for a filter that is unknown.
+    fn of<'a>(name: Value<'a>, filter: Value<'a>) -> Option<(Self, Value<'a>)> {
+        let (kind, value) = filter.as_described().unwrap_or((name, filter));
+        let kind = match (kind.as_str(), kind.as_descriptor()) {
+            (Some("rabbitmq:stream-offset-spec"), _) => Self::Start,
+            (Some("rabbitmq:stream-filter"), _) => Self::Values,
+            (Some("rabbitmq:stream-match-unfiltered"), _) => Self::MatchUnfiltered,
+            (_, Some(descriptor::SQL_FILTER)) => Self::Sql,
+            (_, Some(descriptor::PROPERTIES_FILTER)) => Self::Properties,
+            (_, Some(descriptor::APPLICATION_PROPERTIES_FILTER)) => Self::ApplicationProperties,
+            _ => return None,
+        };
+        Some((kind, value))
+    }
+}
+
 impl Filters {
+    /// The name of the first filter of a set that only a stream has.
+    pub fn first_of_stream(set: Value<'_>) -> Option<&str> {
+        let (name, _) = set.entries().find(|(name, filter)| Kind::of(*name, *filter).is_some())?;
+        Some(name.as_str().unwrap_or_default())
+    }
+
     /// A known filter that is malformed is an error.
     pub fn read(set: Value<'_>, selector: Selector, now: Now) -> Result<Self, String> {
         let mut filters = Self { start: StreamStart::Next, selector, in_force: Encoded::default() };
         let mut known = Vec::new();
         for (name, filter) in set.entries() {
-            let (kind, value) = filter.as_described().unwrap_or((name, filter));
-            if let Some(applied) = filters.apply(kind, value, now) {
+            if let Some((kind, value)) = Kind::of(name, filter) {
+                let applied = filters.apply(kind, value, now);
                 applied.map_err(|why| format!("filter '{}': {why}", name.as_str().unwrap_or_default()))?;
                 known.push((name, filter));
             }
@@ -40,23 +74,18 @@ impl Filters {
         Ok(Self { in_force: Encoded::map(known), ..filters })
     }
 
-    fn apply(&mut self, kind: Value<'_>, value: Value<'_>, now: Now) -> Option<Result<(), String>> {
-        Some(match (kind.as_str(), kind.as_descriptor()) {
-            (Some("rabbitmq:stream-offset-spec"), _) => {
-                start(value, now).map(|start| self.start = start).ok_or_else(|| START_FORMS.into())
+    fn apply(&mut self, kind: Kind, value: Value<'_>, now: Now) -> Result<(), String> {
+        match kind {
+            Kind::Start => self.start = start(value, now).ok_or(START_FORMS)?,
+            Kind::Values => self.selector.any_of(value.multiple().map(Value::as_str))?,
+            Kind::MatchUnfiltered => {
+                self.selector.matches_unfiltered = value.as_bool().ok_or("expected a boolean")?
             }
-            (Some("rabbitmq:stream-filter"), _) => self.selector.any_of(value.multiple().map(Value::as_str)),
-            (Some("rabbitmq:stream-match-unfiltered"), _) => value
-                .as_bool()
-                .map(|matches| self.selector.matches_unfiltered = matches)
-                .ok_or_else(|| "expected a boolean".into()),
-            (_, Some(descriptor::SQL_FILTER)) => self.selector.sql(value.as_str().unwrap_or_default(), now),
-            (_, Some(descriptor::PROPERTIES_FILTER)) => self.all_equal("properties", value),
-            (_, Some(descriptor::APPLICATION_PROPERTIES_FILTER)) => {
-                self.all_equal("application_properties", value)
-            }
-            _ => return None,
-        })
+            Kind::Sql => self.selector.sql(value.as_str().unwrap_or_default(), now)?,
+            Kind::Properties => self.all_equal("properties", value)?,
+            Kind::ApplicationProperties => self.all_equal("application_properties", value)?,
+        }
+        Ok(())
     }
 
     /// Requires each field of a section to have the given value. A field that is null is ignored.

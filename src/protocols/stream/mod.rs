@@ -98,6 +98,8 @@ pub struct Streams {
     /// The readers that try again at `retry_at`.
     paused: BTreeSet<ReaderId>,
     retry_at: Option<Mono>,
+    /// The collections whose name a queue has taken since the driver last asked.
+    hidden: BTreeSet<Box<str>>,
     work: u64,
 }
 
@@ -111,6 +113,22 @@ pub fn exists(broker: &Broker, name: &str) -> bool {
 #[must_use]
 pub fn is_collection(broker: &Broker, name: &str) -> bool {
     broker.collections().any(|(_, collection)| collection == name)
+}
+
+/// Whether a client means the collection of this name. A queue of the same name comes first, unless the client
+/// asks for a stream and the queue is none.
+#[must_use]
+pub fn means_collection(broker: &Broker, name: &str, wants_stream: bool) -> bool {
+    is_collection(broker, name)
+        && broker.named_queue(name).is_none_or(|queue| wants_stream && !broker.is_stream(queue))
+}
+
+/// Tells a client that a collection cannot be changed or published to like a queue.
+pub(crate) fn read_only(name: &str) -> String {
+    format!(
+        "no queue '{name}' in vhost '/': it is a collection, which can only be read; publish to its topics on \
+         amq.topic, or declare a stream of another name"
+    )
 }
 
 /// The valid forms of a start, for error messages.
@@ -203,6 +221,22 @@ impl Streams {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.readers.is_empty()
+    }
+
+    /// Notes a new queue, which may hide a collection from readers that do not ask for a stream.
+    pub fn note_queue(&mut self, broker: &Broker, name: &str) {
+        self.hidden.extend(is_collection(broker, name).then(|| name.into()));
+    }
+
+    /// A collection whose name a new queue has taken, for the log.
+    pub fn take_hidden(&mut self) -> Option<Box<str>> {
+        self.hidden.pop_first()
+    }
+
+    /// The number of readers that clients have.
+    #[must_use]
+    pub fn readers(&self) -> usize {
+        self.by_queue.len()
     }
 
     /// The readers and records that were looked at since the start.

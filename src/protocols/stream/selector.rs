@@ -89,11 +89,10 @@ impl Selector {
     /// reading their chunks.
     pub fn any_of<'a>(&mut self, values: impl Iterator<Item = Option<&'a str>>) -> Result<(), String> {
         let choices = self.choices.get_or_insert_default();
+        let form = || format!("expected a string, or 1 to {VALUES_MAX} strings");
         for value in values {
             self.values += 1;
-            let value = value
-                .filter(|_| self.values <= VALUES_MAX)
-                .ok_or_else(|| format!("expected a string, or up to {VALUES_MAX} strings"))?;
+            let value = value.filter(|_| self.values <= VALUES_MAX).ok_or_else(form)?;
             self.budget.charge(value)?;
             choices.push(is_text(self.field_refs.filter_value(), value.into()));
             if let FieldRefs::Readings(known) = &mut self.field_refs {
@@ -104,7 +103,7 @@ impl Selector {
                 }
             }
         }
-        Ok(())
+        if choices.is_empty() { Err(form()) } else { Ok(()) }
     }
 
     /// One field of a property filter, named as in SQL. A text may begin with `&p:` for a prefix or `&s:` for
