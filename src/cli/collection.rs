@@ -2,16 +2,17 @@
 
 use std::io::{self, Write};
 use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::ArgMatches;
 
 use super::cell::printable;
 use super::request::{Request, Show};
 use super::verbs::{Argument, Kind};
-use crate::config::Config;
+use crate::config::{Config, show_duration};
 use crate::http::routes::Operation;
 use crate::ingest::{Collector, Taken};
-use crate::series::{EstimatedBy, Item, put_json};
+use crate::series::{Reading, put_json};
 use crate::topic::matches_text;
 
 const fn option(name: &'static str, summary: &'static str) -> Argument {
@@ -126,11 +127,11 @@ pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> i
         Ok(bytes) => bytes,
         Err(why) => return writeln!(out, "{why}").map(|()| false),
     };
-    // The time is marked as estimated, so that no time in the payload counts as too far ahead.
+    let now_ms = now_ms();
     let message = Taken {
         topic: test.topic.as_str().into(),
         payload: payload.into(),
-        estimated: Some(EstimatedBy::ThisStart),
+        received_at: now_ms,
         ..Taken::default()
     };
     let mut collector = Collector::new(config.routes.clone());
@@ -141,26 +142,51 @@ pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> i
             continue;
         }
         taken.push(&route.collection);
-        let decoded = collector
-            .decode(&Taken { collection: route.collection.as_str().into(), ..message.clone() }, None);
-        for reading in &decoded.readings {
+        let (readings, faults) =
+            collector.rehearse(&Taken { collection: route.collection.as_str().into(), ..message.clone() });
+        let heading = format!("route {} -> collection {}", route.name, route.collection);
+        for reading in &readings {
             let mut text = Vec::new();
-            put_json(&mut text, &Item { estimated: false, ..reading.item() });
-            let text =
-                String::from_utf8_lossy(&text).replace("\"_received_at\": 0", "\"_received_at\": (now)");
-            writeln!(out, "route {} -> collection {}: {}", route.name, route.collection, printable(&text))?;
+            put_json(&mut text, &reading.item());
+            let text = String::from_utf8_lossy(&text)
+                .replace(&format!("\"_received_at\": {now_ms}"), "\"_received_at\": (now)");
+            writeln!(out, "{heading}: {}", printable(&text))?;
         }
-        match decoded.fault {
-            Some(("not_json", why)) => writeln!(
-                out,
-                "  the payload looks like JSON and is none ({why}): it is kept as text and counted"
-            )?,
-            Some((name, why)) => writeln!(out, "  {}: it is kept, and counted as {name}", printable(&why))?,
-            None => {}
+        if readings.is_empty() {
+            writeln!(out, "{heading}: no reading")?;
         }
+        for (name, why) in faults {
+            writeln!(out, "  error lane, {name}: {}", printable(&why))?;
+        }
+        if let Some(expired) = expired(config, &route.collection, &readings, now_ms) {
+            writeln!(out, "  {expired}")?;
+        }
+    }
+    if message.payload.is_empty() && !taken.is_empty() {
+        writeln!(out, "  a retained message that is empty clears its topic, and makes no reading")?;
     }
     if taken.is_empty() {
         writeln!(out, "no route takes {}", test.topic)?;
     }
     Ok(!taken.is_empty())
+}
+
+/// Says how many of the readings are too old for their collection, if any are.
+fn expired(config: &Config, collection: &str, readings: &[Reading], now_ms: i64) -> Option<String> {
+    let retention = config.collections.get(collection)?.retention?;
+    let earliest_ms = now_ms.saturating_sub(i64::try_from(retention.as_millis()).ok()?);
+    let count =
+        readings.iter().filter(|reading| reading.measured_at.is_some_and(|time| time < earliest_ms)).count();
+    (count > 0).then(|| {
+        format!(
+            "{count} of these would not be stored: they are older than collection.{collection}.retention, which is {}",
+            show_duration(retention)
+        )
+    })
+}
+
+#[expect(clippy::disallowed_methods, reason = "the times of a payload are judged as if it arrived now")]
+fn now_ms() -> i64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }

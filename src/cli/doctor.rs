@@ -111,6 +111,7 @@ pub fn findings(
             write_rate(status, &mut found);
             routes(config, ask, &mut found);
             collections::check(config, &status.collections, &mut found);
+            collections::check_payloads(&status.collections, ask, &mut found);
             uplinks::check(config, ask, &mut found);
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),

@@ -6,15 +6,17 @@ use std::time::Duration;
 use gatewayd_base::time::zone;
 use gatewayd_base::units::{DAY, HOUR, KIB, MIB, MINUTE, TIB, parse_duration, show_duration};
 use gatewayd_ingest::route::{
-    Durability, Filter, Path, Pattern, PayloadFormat, Route, TimeFormat, Zone, parse_pattern, references,
+    Decimal, Durability, Filter, Path, Pattern, PayloadFormat, Route, TimeFormat, TimePattern, Zone,
+    parse_pattern, references, tag_name,
 };
 
 use super::Config;
 use super::findings::{Findings, join};
 use super::form::{
-    Count, Flag, Labels, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words, check_name,
+    Count, Description, Flag, Form, Labels, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words,
+    check_name,
 };
-use super::reader::Reader;
+use super::reader::{Reader, Written};
 use super::table::{Shape, keys, table};
 
 /// The route that exists while none is written, and its filter.
@@ -43,8 +45,11 @@ const FORMAT: Words<PayloadFormat> = Words(&[
     ("cbor", PayloadFormat::Cbor),
     ("sparkplug-b", PayloadFormat::SparkplugB),
     ("csv", PayloadFormat::Csv),
+    ("senml", PayloadFormat::Senml),
 ]);
-const TIME_FORMAT: Words<TimeFormat> = Words(&[
+const DECIMAL: Words<Decimal> =
+    Words(&[("auto", Decimal::Auto), (".", Decimal::Point), (",", Decimal::Comma)]);
+const TIME_FORMATS: Words<TimeFormat> = Words(&[
     ("auto", TimeFormat::Auto),
     ("rfc3339", TimeFormat::Rfc3339),
     ("s", TimeFormat::Unix { unit_ns: 1_000_000_000 }),
@@ -52,6 +57,35 @@ const TIME_FORMAT: Words<TimeFormat> = Words(&[
     ("us", TimeFormat::Unix { unit_ns: 1000 }),
     ("ns", TimeFormat::Unix { unit_ns: 1 }),
 ]);
+
+const TIME_PATTERN: Text<TimePattern> =
+    Text("a pattern such as \"%d/%m/%Y %H:%M\"", TimePattern::parse, |pattern| pattern.as_str().to_owned());
+
+/// The form of the key `time_format`. A text with `%` in it is a pattern.
+struct WordOrPattern;
+
+impl Form<TimeFormat> for WordOrPattern {
+    fn read(&self, written: &mut Written<'_>) -> Option<TimeFormat> {
+        match written.value().as_str() {
+            Some(text) if text.contains('%') => TIME_PATTERN.read(written).map(TimeFormat::Pattern),
+            Some(text) if text.to_lowercase().contains("yy") || text.contains("2006") => {
+                written.bad_value(format!("is not written as for strptime: write {}", TIME_PATTERN.0))
+            }
+            _ => TIME_FORMATS.read(written),
+        }
+    }
+
+    fn show(&self, format: &TimeFormat) -> Option<String> {
+        match format {
+            TimeFormat::Pattern(pattern) => TIME_PATTERN.show(pattern),
+            _ => TIME_FORMATS.show(format),
+        }
+    }
+
+    fn describe(&self) -> Description {
+        Description::of(format!("{}, or {}", TIME_FORMATS.describe().takes, TIME_PATTERN.0))
+    }
+}
 
 keys! {
     for Route {
@@ -61,6 +95,8 @@ keys! {
         collection: String, NAME;
         /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
         tags: BTreeMap<String, String>, Labels;
+        /// Payload fields that are tags too, to tell apart sensors that share a topic.
+        tag_fields: Vec<Path>, List(FIELD);
         /// An object field whose members become tags, in place of fields.
         tags_from: Option<Path>, OrEmpty(FIELD, "none");
         /// Regular expression whose groups `(?P<name>...)` become tags.
@@ -72,12 +108,14 @@ keys! {
         format: PayloadFormat, FORMAT;
         /// CSV column names, if payloads have no header line.
         columns: Vec<String>, List(TEXT);
+        /// Decimal sign of numbers that come as text, where the payload leaves it in doubt.
+        decimal: Decimal, DECIMAL;
         /// Array field to split into readings; `"payload"` for a top-level array.
         each: Option<Path>, OrEmpty(FIELD, "none");
-        /// Timestamp fields; the first found replaces the arrival time.
+        /// Timestamp fields; the first found replaces the arrival time. A date and a time of day are joined.
         time: Vec<Path>, List(FIELD);
         /// Timestamp format.
-        time_format: TimeFormat, TIME_FORMAT;
+        time_format: TimeFormat, WordOrPattern;
         /// Zone of timestamps without an offset: `"Europe/Berlin"`.
         time_zone: Zone, ZONE;
         /// A reading with the topic, tags and time of an earlier one revises its fields.
@@ -129,7 +167,10 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
     for route in &config.routes {
         config.collections.entry(route.collection.clone()).or_default();
         let key = |name| join(&join("ingest", &route.name), name);
-        let has_own_times = matches!(route.format, PayloadFormat::LineProtocol | PayloadFormat::SparkplugB);
+        let has_own_times = matches!(
+            route.format,
+            PayloadFormat::LineProtocol | PayloadFormat::SparkplugB | PayloadFormat::Senml
+        );
         if has_own_times && !route.time.is_empty() {
             findings.refuse(&key("time"), "this format has times of its own");
         }
@@ -147,6 +188,24 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
         }
         if route.format != PayloadFormat::Csv && !route.columns.is_empty() {
             findings.refuse(&key("columns"), "columns need format = \"csv\"");
+        }
+        if has_own_times && route.decimal != Decimal::Auto {
+            findings.refuse(&key("decimal"), "this format has numbers of its own");
+        }
+        if matches!(route.time_format, TimeFormat::Pattern(_))
+            && route.time.is_empty()
+            && findings.is_sound(&key("time"))
+        {
+            findings
+                .refuse(&key("time_format"), "a pattern needs `time`, which names the field that it reads");
+        }
+        let of_topic =
+            if route.tags.is_empty() { route.capture_names() } else { route.tags.keys().cloned().collect() };
+        if let Some(name) = route.tag_fields.iter().map(tag_name).find(|name| of_topic.contains(name)) {
+            findings.refuse(
+                &key("tag_fields"),
+                format!("{name} is a tag of the topic already, which would hide it"),
+            );
         }
         if route.filters.is_empty() {
             findings.refuse(&key("topics"), "[] is an empty list");

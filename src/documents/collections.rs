@@ -43,7 +43,7 @@ documents! {
     pub struct Series {
         /// The topic; null for the shared series.
         pub topic: Option<String>,
-        /// Tags that the ingest route takes from the topic.
+        /// Tags that the ingest route takes from the topic and from the payload.
         pub tags: BTreeMap<String, String>,
         /// Readings that it holds.
         pub readings: u64,
@@ -65,6 +65,20 @@ documents! {
         pub counts: BTreeMap<String, u64>,
         /// The last ones, oldest first.
         pub examples: Vec<MalformedPayload>,
+        /// The routes whose last payloads were mostly malformed.
+        pub failing_routes: Option<Vec<FailingRoute>>,
+    }
+
+    /// A route whose last payloads were mostly malformed.
+    pub struct FailingRoute {
+        /// Name of the route.
+        pub route: String,
+        /// The payloads that it is judged by: its last 100 at most.
+        pub payloads: u32,
+        /// How many of them were malformed.
+        pub malformed: u32,
+        /// The first malformed payload since all were sound; null if the caller may not read its topic.
+        pub first: Option<MalformedPayload>,
     }
 
     /// A payload that could not be parsed.

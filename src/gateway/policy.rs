@@ -1,6 +1,6 @@
 //! Translates the configuration into the policies of the gateway and of the broker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_base::limits;
@@ -23,6 +23,8 @@ pub struct GatewayPolicy {
     /// For each collection whose acknowledgements do not wait for flash, the time within which its readings
     /// are written to the row log.
     pub keep_intervals: BTreeMap<Box<str>, Duration>,
+    /// The collections whose messages are split into many readings.
+    pub split_collections: BTreeSet<Box<str>>,
 }
 
 impl GatewayPolicy {
@@ -44,6 +46,7 @@ impl GatewayPolicy {
             id,
             timestamp_header: config.gateway.timestamp_header,
             keep_intervals: super::readings::collections::keep_intervals(config),
+            split_collections: super::readings::collections::split_collections(config),
         }
     }
 }

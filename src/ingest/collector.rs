@@ -1,22 +1,21 @@
-//! The collector: messages of collections in, readings into the series store. Owns routes, and an error lane
-//! for each collection: how many payloads looked like a document and were none, and the last of them.
+//! The collector: messages of collections in, readings into the series store. Owns the routes and the error
+//! lanes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use gatewayd_series::document::{Malformed, Payload};
 use gatewayd_series::{EstimatedBy, Origin, Reading, SeriesStore, Twins};
 
-use super::decoder::{Decoded, Decoder, Fault};
+pub use super::decoder::fault;
+use super::decoder::{Decoded, Decoder, Outcome};
+use super::faults::{Fault, Noted, is_remark};
 use super::is_write_to;
+use super::lane::Record;
+pub use super::lane::{Example, Lane};
 use super::route::Route;
 use super::sparkplug::Births;
 
-/// Examples that a lane keeps.
-const EXAMPLES_MAX: usize = 16;
-/// Bytes of a payload that an example shows.
-const EXAMPLE_BYTES: usize = 256;
 /// Topics whose tags are remembered.
 const TOPICS_MAX: usize = 4096;
 /// Bytes of these topics and their tags.
@@ -57,50 +56,45 @@ impl Taken {
 /// Where a reading comes from, and the position of its route.
 type Routed = (Origin, Option<usize>);
 
-/// A faulty payload, as the error lane shows it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Example {
-    pub topic: Box<str>,
-    pub received_at: i64,
-    pub why: Box<str>,
-    /// The beginning of the payload; bytes that are no text are escaped.
-    pub payload: Box<str>,
-}
-
-/// The error lane of a collection.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Lane {
-    /// The number of faulty payloads, by fault.
-    pub counts: BTreeMap<&'static str, u64>,
-    /// The last faulty payloads, oldest first.
-    pub examples: VecDeque<Example>,
-}
-
 /// Turns messages into readings by the configured routes, and keeps each collection's error lane.
 #[derive(Debug)]
 pub struct Collector {
     routes: Vec<Route>,
+    /// One for each route.
+    records: Vec<Record>,
+    /// At most one for each route, by its position.
+    warnings: BTreeMap<usize, String>,
     origins: BTreeMap<(Arc<str>, Box<str>), Routed>,
     births: Births,
     /// Bytes of the origins.
     origins_bytes: usize,
     lanes: BTreeMap<Box<str>, Lane>,
+    malformed: BTreeMap<Arc<str>, u64>,
 }
 
 impl Collector {
     #[must_use]
     pub fn new(routes: Vec<Route>) -> Self {
         Self {
+            records: routes.iter().map(|_| Record::default()).collect(),
+            warnings: BTreeMap::new(),
             routes,
             births: Births::default(),
             origins: BTreeMap::new(),
             origins_bytes: 0,
             lanes: BTreeMap::new(),
+            malformed: BTreeMap::new(),
         }
     }
 
-    /// Replaces the routes. The tags of each topic are decided anew.
+    /// Replaces the routes. The tags of each topic are decided anew, and a route that has changed is judged
+    /// anew.
     pub fn set_routes(&mut self, routes: Vec<Route>) {
+        let mut record = |route: &Route| {
+            let unchanged = self.routes.iter().position(|old| old == route);
+            unchanged.map(|at| std::mem::take(&mut self.records[at])).unwrap_or_default()
+        };
+        self.records = routes.iter().map(&mut record).collect();
         self.routes = routes;
         self.forget_origins();
     }
@@ -117,46 +111,43 @@ impl Collector {
 
     /// As [`Collector::take`], and calls `show` with each reading first.
     pub fn take_and_show(&mut self, taken: &Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
-        let (decoded, fractions_ns) = self.decode_exactly(taken, Some(store));
-        if let Some(fault) = decoded.fault {
-            self.note(taken, fault);
-        }
-        decoded.readings.iter().for_each(show);
+        let (outcome, route) = self.outcome(taken, Some(store));
+        self.note(taken, route, &outcome.faults);
+        outcome.readings.iter().for_each(show);
         let twins = if is_write_to(&taken.collection, &taken.topic) { Twins::Merged } else { Twins::Kept };
-        store.push_message(decoded.readings, &fractions_ns, twins);
+        store.push_message(outcome.readings, &outcome.fractions_ns, twins);
     }
 
-    /// The readings of a message. A fault of its payload goes to the error lane.
+    /// The readings of a message. The faults of its payload go to the error lane.
     pub fn readings(&mut self, taken: &Taken, store: &SeriesStore) -> Vec<Reading> {
-        let decoded = self.decode(taken, Some(store));
-        if let Some(fault) = decoded.fault {
-            self.note(taken, fault);
-        }
-        decoded.readings
+        let (outcome, route) = self.outcome(taken, Some(store));
+        self.note(taken, route, &outcome.faults);
+        outcome.readings
     }
 
     /// Decodes a message without touching the error lane. The store has the birth messages of Sparkplug from
     /// before this start.
     pub fn decode(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> Decoded {
-        self.decode_exactly(taken, store).0
+        let (Outcome { readings, faults, .. }, _) = self.outcome(taken, store);
+        let gravest = faults.into_iter().min_by_key(|noted| is_remark(noted.name));
+        Decoded { readings, fault: gravest.map(|noted| (noted.name, noted.why)) }
     }
 
-    /// As [`Collector::decode`], with the fractions of the times that [`SeriesStore::push_message`] takes.
-    fn decode_exactly(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Decoded, Vec<u32>) {
-        let newest = |topic: &str| {
-            let on_topic = store?.series().filter(|(_, series)| {
-                *series.collection == *taken.collection
-                    && series.origin.as_ref().is_some_and(|origin| *origin.topic == *topic)
-            });
-            on_topic.filter_map(|(id, _)| store?.newest(id)).max().map(|(_, payload)| payload)
-        };
+    /// The readings of a message, and all that the error lane would show of it. Nothing is counted.
+    pub fn rehearse(&mut self, taken: &Taken) -> (Vec<Reading>, Vec<Fault>) {
+        let (Outcome { readings, faults, .. }, _) = self.outcome(taken, None);
+        (readings, faults.into_iter().map(|noted| (noted.name, noted.why)).collect())
+    }
+
+    /// What a message is decoded to, and the position of its route.
+    fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
         let (mut origin, route) = self.origin(&taken.collection, &taken.topic);
         if let Some((name, value)) = &taken.tag
             && let Err(at) = origin.tags.binary_search_by(|(known, _)| (**known).cmp(name))
         {
             origin.tags.insert(at, ((*name).into(), value.clone()));
         }
-        Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, &newest)
+        (Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, store), route)
     }
 
     fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Routed {
@@ -182,23 +173,41 @@ impl Collector {
         self.lanes.get(collection).cloned().unwrap_or_default()
     }
 
-    fn note(&mut self, taken: &Taken, fault: Fault) {
-        let (name, why) = fault;
-        let lane = self.lanes.entry((&*taken.collection).into()).or_default();
-        *lane.counts.entry(name).or_default() += 1;
-        if lane.examples.len() >= EXAMPLES_MAX {
-            lane.examples.pop_front();
+    /// How many payloads of a collection were malformed. Those with nothing but remarks do not count.
+    pub(super) fn malformed(&self, collection: &str) -> u64 {
+        self.malformed.get(collection).copied().unwrap_or(0)
+    }
+
+    /// The routes of a collection whose last payloads were mostly malformed.
+    pub(super) fn failing_routes(&self, collection: &str) -> impl Iterator<Item = (&Route, &Record)> {
+        let routes = self.routes.iter().zip(&self.records);
+        routes.filter(move |(route, record)| route.collection == collection && record.is_mostly_malformed())
+    }
+
+    /// What the log is to say since the last call. It has no part of any payload.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings).into_values().collect()
+    }
+
+    fn note(&mut self, taken: &Taken, route: Option<usize>, faults: &[Noted]) {
+        if !faults.is_empty() {
+            self.lanes.entry((&*taken.collection).into()).or_default().note(taken, faults);
         }
-        let beginning = taken.payload.get(..taken.payload.len().min(EXAMPLE_BYTES)).unwrap_or_default();
-        lane.examples.push_back(Example {
-            topic: taken.topic.clone(),
-            received_at: taken.received_at,
-            why: why.into(),
-            payload: beginning
-                .utf8_chunks()
-                .map(|part| format!("{}{}", part.valid(), part.invalid().escape_ascii()))
-                .collect(),
-        });
+        if faults.iter().any(|noted| !is_remark(noted.name)) {
+            *self.malformed.entry(Arc::clone(&taken.collection)).or_default() += 1;
+        }
+        let Some(at) = route else { return };
+        let record = &mut self.records[at];
+        if let Some(fault) = record.note(taken, faults) {
+            let warning = format!(
+                "route {}: {} of its last {} payloads are malformed ({}); gatewayd doctor shows the first",
+                self.routes[at].name,
+                record.malformed(),
+                record.payloads,
+                fault.name
+            );
+            self.warnings.insert(at, warning);
+        }
     }
 }
 
@@ -207,25 +216,6 @@ fn origin_of(routes: &[Route], collection: &str, topic: &str) -> Routed {
     let mut of_collection = routes.iter().enumerate().filter(|(_, route)| route.collection == collection);
     let (route, tags) = of_collection.find_map(|(at, route)| Some((at, route.tags_of(topic)?))).unzip();
     (Origin { topic: topic.into(), tags: tags.unwrap_or_default() }, route)
-}
-
-/// Why a payload that looks like a document is none: a name for the count, and a text.
-#[must_use]
-pub fn fault(payload: &[u8]) -> Option<(&'static str, String)> {
-    match Payload::of(payload) {
-        Payload::Text(_, Some(why)) => {
-            let name = match why {
-                Malformed::Syntax(_) => "not_json",
-                Malformed::Deep => "too_deep",
-                Malformed::Large => "too_large",
-            };
-            Some((name, why.to_string()))
-        }
-        Payload::Binary(bytes) if matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'[')) => {
-            Some(("not_utf8", "not UTF-8".to_owned()))
-        }
-        Payload::Object(_) | Payload::Json(_) | Payload::Text(..) | Payload::Binary(_) => None,
-    }
 }
 
 #[cfg(test)]
@@ -259,23 +249,21 @@ mod tests {
         let collection: Arc<str> = "readings".into();
         let bad: [&[u8]; 3] = [b"{\"v\": NaN}", b"{\"v\": \"\xff\"}", &[b'['; 200]];
         for (sequence, payload) in (0..).zip((0..20).flat_map(|_| bad)) {
-            collector.note(
-                &Taken {
-                    collection: Arc::clone(&collection),
-                    sequence,
-                    topic: "s/a".into(),
-                    received_at: sequence.cast_signed(),
-                    estimated: None,
-                    replayed: false,
-                    tag: None,
-                    payload: Bytes::copy_from_slice(payload),
-                },
-                fault(payload).unwrap(),
-            );
+            let taken = Taken {
+                collection: Arc::clone(&collection),
+                sequence,
+                topic: "s/a".into(),
+                received_at: sequence.cast_signed(),
+                payload: Bytes::copy_from_slice(payload),
+                ..Taken::default()
+            };
+            let (outcome, route) = collector.outcome(&taken, None);
+            assert_eq!(outcome.faults[0].name, fault(payload).unwrap().0);
+            collector.note(&taken, route, &outcome.faults);
         }
         let lane = collector.lane("readings");
         assert_eq!(lane.counts, BTreeMap::from([("not_json", 20), ("not_utf8", 20), ("too_deep", 20)]));
-        assert_eq!(lane.examples.len(), EXAMPLES_MAX);
+        assert_eq!(lane.examples.len(), 16);
         assert!(lane.examples.iter().map(|example| example.received_at).eq(44..60), "the newest stay");
         for fine in [&b"18.9"[..], b"on", b"\xff", b"{}", b""] {
             assert_eq!(fault(fine), None);

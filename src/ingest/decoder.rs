@@ -1,47 +1,54 @@
-//! From a message to its readings, as its route says: the payload's format, `each`, and the time that it
-//! names.
+//! From a message to its readings, as its route says: the payload's format, `each`, the tags from its fields,
+//! and the time that it names.
 //!
 //! The same message always makes the same readings, also when it comes out of the row log after a power cut.
-//! A payload that cannot be decoded is kept whole as one reading, and a fault says why.
+//! A payload, or a line of one, that cannot be decoded is kept as one reading, and a fault says why.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use gatewayd_documents::json::Object;
-use gatewayd_series::document::Payload;
-use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, elements, members};
+use gatewayd_series::document::{Payload, check};
+use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, members};
 
-use super::collector::{Taken, fault};
-use super::route::{PayloadFormat, Route, TimeFormat};
-use super::sparkplug::{self, Births, Newest};
-use super::{cbor, csv, is_write_to, line_protocol, timestamp};
+use super::collector::Taken;
+use super::csv::{Row, Table};
+use super::faults::{Fault, Faults, Noted};
+use super::route::{Decimal, PayloadFormat, Route, TimeFormat};
+use super::senml::{self, Bases, Resolved, When};
+use super::sparkplug::{self, Births, Filed};
+use super::text::{self, Text};
+use super::time::{self, Moment};
+use super::{cbor, is_write_to, json, line_protocol, tags};
 
 /// 2000-01-01. A sensor that reports an earlier time has no clock.
 const MEASURED_MS_MIN: i64 = 946_684_800_000;
 /// How far a sensor may be ahead of a trusted clock.
 const AHEAD_MS_MAX: i64 = 86_400_000;
 /// The readings of a message may take so many times its size in memory, and so many bytes at most. The bound
-/// on messages that wait for a flush thus bounds their readings too.
-const GROWTH_MAX: usize = 48;
+/// on messages that wait for a flush thus bounds their readings too. An element of one digit leaves room for
+/// 256 bytes of topic, tags and shared members.
+const GROWTH_MAX: usize = 192;
 const READINGS_BYTES_MAX: usize = 16 << 20;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-
-/// A fault of a payload: the name under which the error lane counts it, and a message.
-pub type Fault = (&'static str, String);
+/// What a reading is charged beyond its texts. It is the same on all targets, so that they split alike.
+const READING_BYTES: usize = 128;
 
 /// The readings that were made of one message.
 #[derive(Debug, Default)]
 pub struct Decoded {
     pub readings: Vec<Reading>,
-    /// The first fault of the payload.
+    /// The first fault of the payload, or else the first remark on it.
     pub fault: Option<Fault>,
 }
 
-/// The way on which a payload of line protocol came.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum LineSource {
-    /// A write to InfluxDB's HTTP API.
-    InfluxWrite,
-    /// A message whose route has this format.
-    Route,
+/// All that was made of one message.
+pub(super) struct Outcome {
+    pub readings: Vec<Reading>,
+    /// For each reading of line protocol, the nanoseconds that its millisecond leaves out.
+    pub fractions_ns: Vec<u32>,
+    pub faults: Vec<Noted>,
 }
 
 /// Makes the readings of one message, within a bound on their memory.
@@ -49,206 +56,389 @@ pub(super) struct Decoder<'d> {
     taken: &'d Taken,
     route: Option<&'d Route>,
     origin: Origin,
-    decoded: Decoded,
-    /// For each reading of line protocol, the nanoseconds that its millisecond leaves out.
+    /// The message is a write to InfluxDB's HTTP API.
+    is_write: bool,
+    readings: Vec<Reading>,
     fractions_ns: Vec<u32>,
+    faults: Faults,
+    /// The readings whose local time comes twice: their positions, and their times.
+    twice: BTreeMap<usize, Moment>,
     bytes_left: usize,
 }
 
 impl<'d> Decoder<'d> {
     pub fn new(taken: &'d Taken, route: Option<&'d Route>, origin: Origin) -> Self {
-        let bytes_left = if is_write_to(&taken.collection, &taken.topic) {
+        let is_write = is_write_to(&taken.collection, &taken.topic);
+        let bytes_left = if is_write {
             // The writes that wait for a flush have a tighter bound of their own.
             READINGS_BYTES_MAX
         } else {
-            (taken.payload.len() + size_of::<Reading>() + origin.bytes())
+            (taken.payload.len() + READING_BYTES + origin.bytes())
                 .saturating_mul(GROWTH_MAX)
                 .min(READINGS_BYTES_MAX)
         };
-        Self { taken, route, origin, decoded: Decoded::default(), fractions_ns: Vec::new(), bytes_left }
-    }
-
-    /// The readings, and the fractions of their times if the payloads do not hold them.
-    pub fn decode(mut self, births: &mut Births, newest: &Newest<'_>) -> (Decoded, Vec<u32>) {
-        let Taken { collection, topic, payload, .. } = self.taken;
-        let has_mark = payload.starts_with(BYTE_ORDER_MARK) && std::str::from_utf8(payload).is_ok();
-        let payload = payload.slice(if has_mark { BYTE_ORDER_MARK.len() } else { 0 }..);
-        let done = match self.route.map(|route| (route.format, route)) {
-            _ if is_write_to(collection, topic) => self.lines(&payload, LineSource::InfluxWrite),
-            Some((PayloadFormat::LineProtocol, _)) => self.lines(&payload, LineSource::Route),
-            Some((PayloadFormat::Cbor, route)) => cbor::to_json(&payload)
-                .map_err(|why| ("not_cbor", why))
-                .and_then(|json| self.document(route, &json)),
-            Some((PayloadFormat::Csv, route)) => self.csv(route, &payload),
-            Some((PayloadFormat::SparkplugB, _)) if !sparkplug::is_state(topic) => {
-                self.sparkplug(births, newest)
-            }
-            Some((_, route))
-                if route.each.is_some() || route.tags_from.is_some() || !route.time.is_empty() =>
-            {
-                match Payload::of(&payload) {
-                    Payload::Object(json) | Payload::Json(json) => self.document(route, json),
-                    _ => Err(fault(&payload).unwrap_or_else(|| ("not_json", "not JSON".to_owned()))),
-                }
-            }
-            _ => return (self.whole(fault(&payload), payload), Vec::new()),
-        };
-        match done {
-            Ok(()) => (self.decoded, self.fractions_ns),
-            Err(fault) => (self.whole(Some(fault), payload), Vec::new()),
+        Self {
+            taken,
+            route: route.filter(|_| !is_write),
+            origin,
+            is_write,
+            readings: Vec::new(),
+            fractions_ns: Vec::new(),
+            faults: Faults::default(),
+            twice: BTreeMap::new(),
+            bytes_left,
         }
     }
 
-    fn whole(self, fault: Option<Fault>, payload: Bytes) -> Decoded {
-        Decoded { readings: vec![self.taken.reading(self.origin, payload, None)], fault }
+    /// The store has the birth messages of Sparkplug from before this start.
+    pub fn decode(mut self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
+        let taken = self.taken;
+        let done = match self.route.map(|route| (route.format, route)) {
+            _ if self.is_write => self.lines(TimeFormat::Unix { unit_ns: 1 }),
+            Some((PayloadFormat::LineProtocol, route)) => self.lines(route.time_format),
+            Some((PayloadFormat::Cbor, _)) => {
+                from_cbor(&taken.payload).and_then(|json| self.document(json.into()))
+            }
+            Some((PayloadFormat::Csv, route)) => self.csv(route),
+            Some((PayloadFormat::Senml, _)) => self.senml(),
+            Some((PayloadFormat::SparkplugB, _)) => self.sparkplug(births, store),
+            Some((PayloadFormat::Json, _)) | None => self.json(),
+        };
+        if let Err((name, why)) = done {
+            let mut faults = Faults::default();
+            faults.note(name, &taken.payload, || why);
+            let readings = vec![taken.reading(self.origin, text::without_mark(&taken.payload), None)];
+            return Outcome { readings, fractions_ns: Vec::new(), faults: faults.into_list() };
+        }
+        self.settle_times_that_come_twice();
+        Outcome { readings: self.readings, fractions_ns: self.fractions_ns, faults: self.faults.into_list() }
+    }
+
+    /// A payload is a document, several lines of them, a bare value or text, or binary data.
+    fn json(&mut self) -> Result<(), Fault> {
+        let payload = &self.taken.payload;
+        let Text { text, not_utf8_at } = text::read(payload);
+        let is_document = text.trim_start().starts_with(['{', '[']);
+        let malformed = match check(&text) {
+            Ok(()) if is_document || not_utf8_at.is_none() => {
+                self.note_encoding(not_utf8_at);
+                return self.document(text);
+            }
+            Err(malformed) if is_document => malformed,
+            _ if not_utf8_at.is_some() => return self.bare(payload.clone()),
+            _ => return self.bare_text(text),
+        };
+        let Some(lines) = json::lines(&text) else {
+            return Err(not_utf8_at.map_or_else(|| json::fault(&text, malformed), not_utf8));
+        };
+        self.note_encoding(not_utf8_at);
+        for line in lines {
+            match check(line) {
+                Ok(()) => self.document(line.to_owned().into())?,
+                Err(malformed) => self.keep_as_text(line, json::fault(line, malformed))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn note_encoding(&mut self, not_utf8_at: Option<usize>) {
+        if let Some((name, why)) = not_utf8_at.map(not_utf8) {
+            self.faults.note(name, &self.taken.payload, || format!("{why}, so it was read as Windows-1252"));
+        }
+    }
+
+    /// Text that is no JSON stays text, unless it is a number with a comma and the route names its decimal
+    /// sign: `21,5` may also be two values.
+    fn bare_text(&mut self, text: Cow<'d, str>) -> Result<(), Fault> {
+        match json::number_with_comma(&text, self.decimal()) {
+            Some(_) if self.decimal() == Decimal::Auto => self.note_comma(&text, &text),
+            Some(number) => return self.document(number.into()),
+            None => {}
+        }
+        // One character and some NULs are rather an integer.
+        let is_binary = text::is_binary(&text) || text.chars().nth(1).is_none();
+        self.bare(if is_binary { self.taken.payload.clone() } else { self.bytes(text) })
+    }
+
+    /// Keeps a payload that has no fields.
+    fn bare(&mut self, payload: Bytes) -> Result<(), Fault> {
+        if self
+            .route
+            .is_some_and(|route| route.each.is_some() || route.tags_from.is_some() || !route.time.is_empty())
+        {
+            return Err(("not_json", "not JSON".to_owned()));
+        }
+        self.add(self.origin.clone(), payload, None)
+    }
+
+    fn decimal(&self) -> Decimal {
+        self.route.map_or(Decimal::Auto, |route| route.decimal)
+    }
+
+    fn note_comma(&mut self, number: &str, part: &str) {
+        self.faults.note("ambiguous_number", part, || {
+            format!(
+                "{number:.40} stays text, which aggregates skip: set decimal of the route to \",\" if that is its \
+                 decimal sign, and else to \".\""
+            )
+        });
     }
 
     /// A JSON text is one reading, or with `each` one for each element, which gets the document's other
     /// members too.
-    fn document(&mut self, route: &Route, json: &str) -> Result<(), Fault> {
-        let Some(each) = &route.each else { return self.timed(route, json.to_owned()) };
-        let Some((list, items)) = each.text_in(json).and_then(|list| Some((list, elements(list)?))) else {
-            self.note("no_array", || format!("no array at {each}"));
-            return self.timed(route, json.to_owned());
+    fn document(&mut self, mut json: Cow<'d, str>) -> Result<(), Fault> {
+        if self.decimal() != Decimal::Auto {
+            json = json::with_numbers(&json, self.decimal()).map_or(json, Cow::Owned);
+        } else if let Some((range, _)) = json::strings_with_comma(&json, Decimal::Auto).next() {
+            self.note_comma(json.get(range).unwrap_or_default(), &json);
+        }
+        let Some(each) = self.route.and_then(|route| route.each.as_ref()) else { return self.fields(json) };
+        let Some((list, items)) = each.text_in(&json).and_then(|list| Some((list, elements(list)?))) else {
+            self.faults.note("no_array", &*json, || format!("no array at {each}"));
+            return self.fields(json.clone());
         };
         let holds_list = |value: &str| value.as_bytes().as_ptr_range().contains(&list.as_ptr());
-        let shared: Vec<_> =
-            members(json).into_iter().flatten().filter(|(_, value)| !holds_list(value)).collect();
-        // An element may override all members of one name, which then cost work but add no bytes.
-        let names: std::collections::BTreeSet<_> = shared.iter().map(|(name, _)| name).collect();
-        let repeats = shared.len() - names.len();
+        let mut shared: Vec<_> =
+            members(&json).into_iter().flatten().filter(|(_, value)| !holds_list(value)).collect();
+        // Of members with one name the last counts. The others would cost work for each element.
+        let mut names = BTreeSet::new();
+        shared.reverse();
+        shared.retain(|(name, _)| names.insert(name.clone()));
+        shared.reverse();
         for item in items {
-            self.spend(repeats)?;
-            self.timed(route, joined(item, &shared))?;
+            self.fields(joined(item, &shared).into())?;
         }
         Ok(())
     }
 
-    fn timed(&mut self, route: &Route, json: String) -> Result<(), Fault> {
-        let written = route.time.iter().find_map(|path| path.text_in(&json));
-        let time = written.and_then(|text| timestamp::read(text, route.time_format, &route.time_zone.rules));
-        match (route.time.first(), written, time) {
-            (Some(path), None, _) => self.note("no_time", || format!("no time at {path}")),
-            (_, Some(text), None) => {
-                self.note("bad_time", || format!("{text:.40} is no time of the route's time_format"))
+    /// Adds a JSON text as one reading, with the time and the tags that the route takes from its fields.
+    fn fields(&mut self, json: Cow<'d, str>) -> Result<(), Fault> {
+        let time = match self.route.and_then(|route| time::of_reading(&json, route, &mut self.faults)) {
+            Some(Moment::At(time) | Moment::Skipped(time)) => Some(time),
+            Some(twice @ Moment::Twice { first, .. }) => {
+                self.twice.insert(self.readings.len(), twice);
+                Some(first)
             }
-            _ => {}
-        }
-        let (origin, json) = self.with_own_tags(route, json);
-        self.add(origin, json, time)
+            None => None,
+        };
+        let moved = self.route.and_then(|route| tags::moved_out(&json, route));
+        let (tags, json) = moved.map_or((Vec::new(), json), |(tags, rest)| (tags, rest.into()));
+        let origin = self.origin_of(&json, tags.iter().map(|(name, value)| (&**name, &**value)));
+        self.add(origin, self.bytes(json), time)
     }
 
-    /// Moves the members of the object at `tags_from` out of a reading and into its tags.
-    fn with_own_tags(&self, route: &Route, json: String) -> (Origin, String) {
-        let found =
-            route.tags_from.as_ref().and_then(|path| Some((path.single()?, members(path.text_in(&json)?)?)));
-        let tags = found.map(|(name, tags)| {
-            let text = |value: &str| serde_json::from_str(value).unwrap_or_else(|_| value.to_owned());
-            (name, tags.map(|(name, value)| (name, text(value))).collect::<Vec<(String, String)>>())
-        });
-        let Some((holder, tags)) = tags else { return (self.origin.clone(), json) };
-        let mut rest = Object::default();
-        for (name, value) in members(&json).into_iter().flatten().filter(|(name, _)| name != holder) {
-            rest.raw(&name, value);
+    fn csv(&mut self, route: &Route) -> Result<(), Fault> {
+        let text = text::read(&self.taken.payload).text;
+        if text.starts_with("PK\u{3}\u{4}") {
+            return Err(("not_csv", "a workbook or a ZIP archive: save the sheet as CSV".to_owned()));
         }
-        (self.tagged(tags.iter().map(|(name, value)| (name.as_str(), value.as_str()))), rest.into_string())
-    }
-
-    fn csv(&mut self, route: &Route, payload: &[u8]) -> Result<(), Fault> {
-        let text = std::str::from_utf8(payload).map_err(|_| ("not_utf8", "not UTF-8".to_owned()))?;
-        for object in csv::objects(text, &route.columns) {
-            self.timed(route, object.map_err(|why| ("not_csv", why))?)?;
+        let mut table = Table::new(&text, route, &mut self.faults);
+        let mut has_good_row = false;
+        while let Some(row) = table.next_row(&mut self.faults) {
+            has_good_row |= matches!(row, Row::Object(_));
+            match row {
+                Row::Object(json) => self.fields(json.into())?,
+                Row::Bad(line) => self.add(self.origin.clone(), line.to_owned().into(), None)?,
+            }
         }
-        if self.decoded.readings.is_empty() && route.columns.is_empty() {
-            return Err(("not_csv", "CSV without a line of names: set `columns` of the route".to_owned()));
+        if !has_good_row && text::is_binary(&text) {
+            return Err(("not_csv", "binary data".to_owned()));
+        }
+        if self.readings.is_empty() && route.columns.is_empty() {
+            let why = "CSV without a row below its names: if this line is data, set `columns` of the route";
+            return Err(("not_csv", why.to_owned()));
         }
         Ok(())
+    }
+
+    /// A pack is an array, in JSON or in CBOR.
+    fn senml(&mut self) -> Result<(), Fault> {
+        let payload = &self.taken.payload;
+        let is_cbor = matches!(payload.first(), Some(0x80..=0x9f));
+        let pack = if is_cbor { from_cbor(payload)?.into() } else { text::read(payload).text };
+        check(&pack).map_err(|malformed| json::fault(&pack, malformed))?;
+        let mut bases = Bases::default();
+        let records: Vec<&str> = elements(&pack).map_or_else(|| vec![&*pack], Iterator::collect);
+        for (number, record) in (1..).zip(records) {
+            match bases.resolve(record) {
+                Ok(Some(Resolved { name, json, when })) => {
+                    let time = self.senml_time(&when, record);
+                    let origin = self.origin_of(&json, [(senml::NAME, name.as_str())]);
+                    self.add(origin, json.into(), time)?;
+                }
+                Ok(None) => {}
+                Err(why) => self.keep_as_text(record, ("not_senml", format!("record {number}: {why}")))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn senml_time(&mut self, when: &When, record: &str) -> Option<i64> {
+        match *when {
+            When::At(time) => Some(time),
+            When::Relative(0) => None,
+            When::Relative(after_ms) if self.taken.estimated.is_none() => {
+                Some(self.taken.received_at.saturating_add(after_ms))
+            }
+            When::Relative(_) => {
+                let why = || "a relative time needs a trusted clock, so the arrival time is used".to_owned();
+                self.faults.note("bad_time", record, why);
+                None
+            }
+        }
     }
 
     /// The readings of a write get the measurement as one more level of their topic, for the ACL to go by.
-    fn lines(&mut self, payload: &[u8], source: LineSource) -> Result<(), Fault> {
-        let is_write = source == LineSource::InfluxWrite;
-        let text = std::str::from_utf8(payload).map_err(|_| ("not_utf8", "not UTF-8".to_owned()))?;
-        let format = self
-            .route
-            .filter(|_| !is_write)
-            .map_or(TimeFormat::Unix { unit_ns: 1 }, |route| route.time_format);
-        for (line, point) in line_protocol::points(text) {
+    fn lines(&mut self, format: TimeFormat) -> Result<(), Fault> {
+        let Text { text, not_utf8_at } = text::read(&self.taken.payload);
+        if let Some(at) = not_utf8_at {
+            return Err(not_utf8(at));
+        }
+        for (line, point) in line_protocol::points(&text) {
             let point = match point {
                 Ok(point) => point,
                 Err(why) => {
-                    self.note("not_line_protocol", || format!("not line protocol: {why}: {line:.80}"));
-                    self.add(self.origin.clone(), line.to_owned(), None)?;
+                    self.keep_as_text(
+                        line,
+                        ("not_line_protocol", format!("not line protocol: {why}: {line:.80}")),
+                    )?;
                     self.fractions_ns.push(0);
                     continue;
                 }
             };
             let tags = point.tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            let mut origin =
-                self.tagged([(MEASUREMENT_TAG, point.measurement.as_str())].into_iter().chain(tags));
-            if is_write {
+            let measurement = (MEASUREMENT_TAG, point.measurement.as_str());
+            let mut origin = self.origin_of(&point.fields, [measurement].into_iter().chain(tags));
+            if self.is_write {
                 origin.topic =
                     format!("{}/{}", origin.topic, point.measurement.replace(['/', '+', '#', '\0'], "_"))
                         .into();
             }
-            let time = point.time.map(|time| timestamp::split(time, format));
-            self.add(origin, point.fields, time.map(|(time_ms, _)| time_ms))?;
+            let time = point.time.map(|time| time::split(time, format));
+            self.add(origin, point.fields.into(), time.map(|(time_ms, _)| time_ms))?;
             self.fractions_ns.push(time.map_or(0, |(_, fraction_ns)| fraction_ns));
         }
         Ok(())
     }
 
-    fn sparkplug(&mut self, births: &mut Births, newest: &Newest<'_>) -> Result<(), Fault> {
-        let Taken { topic, payload, .. } = self.taken;
-        let metrics = births
-            .decode(topic, payload, newest)
-            .ok_or_else(|| ("not_sparkplug", "not Sparkplug B".to_owned()))?;
-        if let Some(alias) = metrics.unknown {
-            self.note("unknown_alias", || {
-                format!("no birth message has named alias {alias}; the route must take births too")
-            });
+    fn sparkplug(&mut self, births: &mut Births, store: Option<&SeriesStore>) -> Result<(), Fault> {
+        let taken = self.taken;
+        if !sparkplug::is_measured(&taken.topic) {
+            return Ok(());
         }
-        let origin = self.tagged(sparkplug::tags(topic));
-        metrics.objects.into_iter().try_for_each(|(time, object)| {
-            self.add(origin.clone(), object.into_string(), time.map(u64::cast_signed))
-        })
+        for (json, filed) in births.decode(taken, store, self.plausible_times(), &mut self.faults)? {
+            let origin = self.origin_of(&json, sparkplug::tags(&taken.topic));
+            match filed {
+                Filed::AsSent(time) => self.add(origin, json.into(), time)?,
+                Filed::At(time) => self.add_at(origin, json.into(), Some(time))?,
+            }
+        }
+        Ok(())
     }
 
-    /// The origin with more tags. The route's tags take precedence: a payload cannot claim another site.
-    fn tagged<'t>(&self, more: impl Iterator<Item = (&'t str, &'t str)>) -> Origin {
+    /// The origin of a reading, with the tags of its format and those from its fields. The tags from the
+    /// topic take precedence: a payload cannot claim another site.
+    fn origin_of<'t>(&mut self, json: &str, tags: impl IntoIterator<Item = (&'t str, &'t str)>) -> Origin {
         let mut origin = self.origin.clone();
-        origin.tags.extend(more.map(|(name, value)| (name.into(), value.into())));
+        origin.tags.extend(tags.into_iter().map(|(name, value)| (name.into(), value.into())));
+        if let Some(route) = self.route {
+            origin.tags.extend(tags::of_fields(json, route, &mut self.faults));
+        }
         origin.tags.sort_by(|one, other| one.0.cmp(&other.0));
         origin.tags.dedup_by(|one, other| one.0 == other.0);
         origin
     }
 
-    fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
-        let left = self.bytes_left.checked_sub(bytes);
-        self.bytes_left = left.ok_or_else(|| ("too_large", "too many readings in one message".to_owned()))?;
-        Ok(())
-    }
-
-    fn add(&mut self, origin: Origin, payload: String, time: Option<i64>) -> Result<(), Fault> {
-        self.spend(size_of::<Reading>() + origin.bytes() + payload.len())?;
-        let latest = if self.taken.estimated.is_some() {
-            jiff::Timestamp::MAX.as_millisecond()
-        } else {
-            self.taken.received_at.saturating_add(AHEAD_MS_MAX)
-        };
-        // The point of a write keeps any time, as in InfluxDB.
-        let is_write = is_write_to(&self.taken.collection, &self.taken.topic);
-        let plausible = time.filter(|time| is_write || (MEASURED_MS_MIN..=latest).contains(time));
-        if plausible != time {
-            self.note("implausible_time", || "the time is before 2000 or more than a day ahead".to_owned());
+    /// A text as a reading's payload. One that is a part of the message is not copied.
+    fn bytes(&self, text: Cow<'d, str>) -> Bytes {
+        match text {
+            Cow::Borrowed(part) => self.taken.payload.slice_ref(part.as_bytes()),
+            Cow::Owned(text) => text.into(),
         }
-        self.decoded.readings.push(self.taken.reading(origin, payload.into(), plausible));
+    }
+
+    fn keep_as_text(&mut self, part: &str, (name, why): Fault) -> Result<(), Fault> {
+        self.faults.note(name, part, || why);
+        self.add(self.origin.clone(), part.to_owned().into(), None)
+    }
+
+    fn plausible_times(&self) -> RangeInclusive<i64> {
+        match self.taken.estimated {
+            Some(_) => MEASURED_MS_MIN..=jiff::Timestamp::MAX.as_millisecond(),
+            None => MEASURED_MS_MIN..=self.taken.received_at.saturating_add(AHEAD_MS_MAX),
+        }
+    }
+
+    /// Adds a reading. One whose time cannot be right gets the arrival time.
+    fn add(&mut self, origin: Origin, payload: Bytes, time: Option<i64>) -> Result<(), Fault> {
+        // The point of a write keeps any time, as in InfluxDB.
+        let plausible = time.filter(|time| self.is_write || self.plausible_times().contains(time));
+        if plausible != time {
+            let why = || "the time is before 2000 or more than a day ahead".to_owned();
+            self.faults.note("implausible_time", &payload, why);
+        }
+        self.add_at(origin, payload, plausible)
+    }
+
+    fn add_at(&mut self, origin: Origin, payload: Bytes, time: Option<i64>) -> Result<(), Fault> {
+        self.spend(READING_BYTES + origin.bytes() + payload.len())?;
+        self.readings.push(self.taken.reading(origin, payload, time));
         Ok(())
     }
 
-    fn note(&mut self, name: &'static str, why: impl FnOnce() -> String) {
-        self.decoded.fault.get_or_insert_with(|| (name, why()));
+    fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
+        let too_large = || {
+            let why = format!(
+                "its readings would take more than 16 MiB or {GROWTH_MAX} times its size, so it is not split: \
+                 send fewer in one message, or fewer members beside the array"
+            );
+            ("too_large", why)
+        };
+        self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(too_large)?;
+        Ok(())
     }
+
+    /// Decides the times that come twice by the order of each series' readings.
+    fn settle_times_that_come_twice(&mut self) {
+        if self.twice.is_empty() {
+            return;
+        }
+        let mut by_series: BTreeMap<&Origin, (Vec<usize>, Vec<Moment>)> = BTreeMap::new();
+        for (at, reading) in self.readings.iter().enumerate() {
+            let Some(time) = reading.measured_at else { continue };
+            let (positions, moments) = by_series.entry(&reading.origin).or_default();
+            positions.push(at);
+            moments.push(self.twice.get(&at).copied().unwrap_or(Moment::At(time)));
+        }
+        for (positions, moments) in by_series.into_values().collect::<Vec<_>>() {
+            for (at, time) in positions.into_iter().zip(time::settle(&moments, self.taken.received_at)) {
+                self.readings[at].measured_at = Some(time);
+            }
+        }
+    }
+}
+
+/// Why a payload that looks like a document is none: a name for the count, and a text.
+#[must_use]
+pub fn fault(payload: &[u8]) -> Option<Fault> {
+    let Text { text, not_utf8_at } = text::read(payload);
+    if let Some(at) = not_utf8_at {
+        return text.trim_start().starts_with(['{', '[']).then(|| not_utf8(at));
+    }
+    let fault_of = |text: &str| match Payload::of(text.as_bytes()) {
+        Payload::Text(_, Some(malformed)) => Some(json::fault(text, malformed)),
+        _ => None,
+    };
+    let whole = fault_of(&text)?;
+    json::lines(&text).map_or(Some(whole), |mut lines| lines.find_map(fault_of))
+}
+
+fn not_utf8(at: usize) -> Fault {
+    ("not_utf8", format!("not UTF-8 at byte {at}"))
+}
+
+fn from_cbor(payload: &[u8]) -> Result<String, Fault> {
+    cbor::to_json(payload).map_err(|why| ("not_cbor", why))
 }
 
 /// An element with the shared members that it does not have itself.
@@ -257,7 +447,7 @@ fn joined(item: &str, shared: &[(String, &str)]) -> String {
         return item.to_owned();
     }
     let own: Vec<_> = members(item).map_or_else(|| vec![("value".to_owned(), item)], Iterator::collect);
-    let names: std::collections::BTreeSet<_> = own.iter().map(|(name, _)| name).collect();
+    let names: BTreeSet<_> = own.iter().map(|(name, _)| name).collect();
     let mut object = Object::default();
     for (name, value) in own.iter().chain(shared.iter().filter(|(name, _)| !names.contains(name))) {
         object.raw(name, value);

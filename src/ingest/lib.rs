@@ -1,23 +1,30 @@
 //! Ingest: which message becomes a reading of which collection, with which tags.
 //!
-//! `route` holds the configured routes. `collector` turns messages into readings, and keeps an error lane for
-//! payloads that look like a document and are none. Nothing is refused: such a payload is stored too, as
-//! text.
+//! `route` holds the configured routes. `collector` turns messages into readings through `decoder`, which has
+//! a module for each format. What cannot be read goes to the error `lane` with its cause. Nothing is refused:
+//! such a payload, or line of one, is stored too, as text.
 
 mod cbor;
 pub mod collector;
 mod csv;
 mod decoder;
+mod faults;
+mod json;
+mod lane;
 pub mod last_values;
 pub mod line_protocol;
 mod number;
 pub mod overview;
 pub mod route;
+mod senml;
 mod sparkplug;
-mod timestamp;
+mod tags;
+mod text;
+mod time;
 
 pub use collector::{Collector, Lane, Taken, fault};
-pub use decoder::{Decoded, Fault};
+pub use decoder::Decoded;
+pub use faults::Fault;
 pub use route::{Durability, Route};
 
 /// A write to InfluxDB's API is a message on this topic and the name of its database.

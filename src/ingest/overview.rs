@@ -1,9 +1,9 @@
 //! Collections as the HTTP API shows them: what each holds, series by series, and its error lane.
 
-use gatewayd_documents::{Collection, ErrorLane, MalformedPayload, Series};
+use gatewayd_documents::{Collection, ErrorLane, FailingRoute, MalformedPayload, Series};
 use gatewayd_series::{Extent, Limit, Outlook, SeriesStore};
 
-use super::collector::Collector;
+use super::collector::{Collector, Example};
 
 /// Series that are listed one by one.
 const LISTED_MAX: usize = 10_000;
@@ -44,14 +44,27 @@ pub fn collection(store: &SeriesStore, collector: &Collector, name: &str) -> Opt
 
 fn errors(collector: &Collector, name: &str) -> ErrorLane {
     let lane = collector.lane(name);
-    let examples = lane.examples.iter().map(|example| MalformedPayload {
+    let counts = lane.counts.iter().map(|(cause, count)| ((*cause).to_owned(), *count));
+    let failing = collector.failing_routes(name).map(|(route, record)| FailingRoute {
+        route: route.name.clone(),
+        payloads: record.payloads,
+        malformed: record.malformed(),
+        first: record.first.as_ref().map(malformed_payload),
+    });
+    ErrorLane {
+        counts: counts.collect(),
+        examples: lane.examples.iter().map(malformed_payload).collect(),
+        failing_routes: Some(failing.collect()),
+    }
+}
+
+fn malformed_payload(example: &Example) -> MalformedPayload {
+    MalformedPayload {
         topic: example.topic.to_string(),
         received_at: example.received_at,
         why: example.why.to_string(),
         payload: example.payload.to_string(),
-    });
-    let counts = lane.counts.iter().map(|(cause, count)| ((*cause).to_owned(), *count));
-    ErrorLane { counts: counts.collect(), examples: examples.collect() }
+    }
 }
 
 fn summary(store: &SeriesStore, collector: &Collector, name: &str, outlook: Option<&Outlook>) -> Collection {
@@ -78,7 +91,7 @@ fn summary(store: &SeriesStore, collector: &Collector, name: &str, outlook: Opti
         series_count: count,
         unflushed: store.pending_of(name),
         shared: store.shared_of(name),
-        malformed: collector.lane(name).counts.values().sum(),
+        malformed: collector.malformed(name),
         overdue: store.overdue_of(name),
         holds_ms: outlook.map(|outlook| outlook.holds_ms),
         limited_by: outlook.map(|outlook| key_of(outlook.limit, name)),

@@ -10,6 +10,9 @@ use gatewayd_base::topic;
 pub use gatewayd_series::Path;
 pub use gatewayd_series::condition::Pattern;
 
+pub use super::tags::name_of as tag_name;
+pub use super::time::TimePattern;
+
 /// Bytes of a filter, a tag's template or a pattern.
 const TEXT_BYTES_MAX: usize = 1024;
 
@@ -76,6 +79,8 @@ pub struct Route {
     pub collection: String,
     /// By name: a text in which `{x}` stands for what was captured as x. Empty: each capture is a tag.
     pub tags: BTreeMap<String, String>,
+    /// Fields of a reading that are tags too.
+    pub tag_fields: Vec<Path>,
     /// The member of a reading that holds further tags.
     pub tags_from: Option<Path>,
     pub topic_regex: Option<Pattern>,
@@ -83,9 +88,11 @@ pub struct Route {
     pub format: PayloadFormat,
     /// Names of the columns of CSV.
     pub columns: Vec<String>,
+    pub decimal: Decimal,
     /// An array whose elements are the readings.
     pub each: Option<Path>,
-    /// Fields that may hold a reading's time; the first that it has counts.
+    /// Fields that may hold a reading's time; the first that it has counts. A day and a time of day are
+    /// joined.
     pub time: Vec<Path>,
     pub time_format: TimeFormat,
     pub time_zone: Zone,
@@ -101,11 +108,13 @@ impl Default for Route {
             filters: Vec::new(),
             collection: "NAME".to_owned(),
             tags: BTreeMap::new(),
+            tag_fields: Vec::new(),
             tags_from: None,
             topic_regex: None,
             durability: Durability::Ack,
             format: PayloadFormat::Json,
             columns: Vec::new(),
+            decimal: Decimal::Auto,
             each: None,
             time: Vec::new(),
             time_format: TimeFormat::Auto,
@@ -122,6 +131,16 @@ pub enum PayloadFormat {
     Cbor,
     SparkplugB,
     Csv,
+    Senml,
+}
+
+/// The decimal sign of numbers that come as text.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Decimal {
+    /// Whichever the payload shows beyond doubt.
+    Auto,
+    Point,
+    Comma,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -132,6 +151,7 @@ pub enum TimeFormat {
     Unix {
         unit_ns: i64,
     },
+    Pattern(TimePattern),
 }
 
 /// A time zone with the name that the configuration has for it.

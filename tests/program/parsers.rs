@@ -38,6 +38,42 @@ const CASES: &[Case] = &[
     ("CSV: blanks, then quotes", csv, |n| join(&format!("a\nx{}", " ".repeat(n)), "\" ", n, ""), 1000),
     ("CSV: empty lines", csv, |n| join("a,b\n", " \n", n, "1,2"), 1000),
     ("CSV: a long name", csv, |n| join(&"a".repeat(n), "\n1", n, ""), 1000),
+    ("CSV: titles", csv, |n| join("", "title\n", n, "a,b\n1,2"), 300),
+    ("CSV: comments", csv, |n| join("", "#a\r", n, "1,2"), 300),
+    ("CSV: open quotes", csv, |n| join("a,b\n", "1,\"x\n", n, ""), 300),
+    ("CSV: quotes over many lines", csv, |n| join("a,b\n\"", "\n\",\"", n, ""), 80),
+    ("CSV: equal names", csv, |n| join(&"a,".repeat(n), "\n1,", 1, ""), 80),
+    ("CSV: repeated headers", csv, |n| join("a,b\n1,2\n", "b,a\n", n, ""), 200),
+    ("CSV: groups of thousands", csv, |n| join("a;b\n1", ".234", n, ",5;1"), 1000),
+    ("CSV: Windows-1252", csv, |n| [&b"a\n"[..], &b"\xb0".repeat(n)].concat(), 1000),
+    ("CSV: UTF-16", csv, |n| [&b"\xff\xfea\0\n\0"[..], &b"b\0".repeat(n)].concat(), 1000),
+    (
+        "CSV: the hour that comes twice",
+        csv,
+        |n| join("ts\n", "26.10.2025 02:30\n26.10.2025 00:00\n", n, ""),
+        50,
+    ),
+    ("SenML: records", senml, |n| join("[", "{\"n\":\"a\",\"v\":1},", n, "{}]"), 100),
+    (
+        "SenML: a long base name",
+        senml,
+        |n| join(&format!("[{{\"bn\":\"{}\"}}", "a".repeat(n)), ",{\"v\":1}", n, "]"),
+        2000,
+    ),
+    (
+        "SenML: a long base value",
+        senml,
+        |n| join(&format!("[{{\"bn\":\"a\",\"bv\":0.{}}}", "1".repeat(10 * n)), ",{\"v\":1}", n, "]"),
+        200,
+    ),
+    ("JSON: lines", json, |n| join("", "{}\n", n, ""), 300),
+    ("JSON: commas in texts", json, |n| join("[", "\"1,a1,2\" ,", n, "1]"), 300),
+    (
+        "Sparkplug: templates",
+        sparkplug,
+        |n| b"\x12\x0d\x0a\x01t\x92\x01\x07\x12\x05\x0a\x01m\x50\x05".repeat(n),
+        200,
+    ),
     ("lines: open quotes", lines, |n| join("", "m a=\"\n", n, ""), 300),
     ("lines: texts over many lines", lines, |n| join("m a=\"", "\n\",k=\" a=\",b=\"\",c=\"", n, ""), 200),
     ("lines: escapes", lines, |n| join("m", "\\ \\,", n, " v=1"), 1000),
@@ -161,14 +197,19 @@ fn text(input: &[u8]) -> &str {
 fn decode(format: PayloadFormat, each: Option<Path>, input: &[u8]) {
     let filters = vec![Filter::parse("#").unwrap()];
     let time = vec![Path::name("ts")];
-    let route = Route { filters, collection: String::new(), format, each, time, ..Route::default() };
-    let message =
-        Taken { topic: "spBv1.0/g/NDATA/n".into(), payload: input.to_vec().into(), ..Taken::default() };
+    let mut route = Route { filters, collection: String::new(), format, each, time, ..Route::default() };
+    route.time_zone.rules = gatewayd::time::zone::named("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+    let (topic, payload) = ("spBv1.0/g/NDATA/n".into(), input.to_vec().into());
+    let message = Taken { topic, payload, received_at: 1_764_000_000_000, ..Taken::default() };
     assert!(!Collector::new(vec![route]).decode(&message, None).readings.is_empty());
 }
 
 fn csv(input: &[u8]) {
     decode(PayloadFormat::Csv, None, input);
+}
+
+fn senml(input: &[u8]) {
+    decode(PayloadFormat::Senml, None, input);
 }
 
 fn lines(input: &[u8]) {

@@ -195,7 +195,7 @@ impl Machine {
             memory_max: 128 << 20,
             id: "sim".into(),
             timestamp_header: false,
-            keep_intervals: GatewayPolicy::new(&crate::series::config(plan), String::new()).keep_intervals,
+            ..GatewayPolicy::new(&crate::series::config(plan), String::new())
         };
         Ok((store, series, Gateway::new(policy, None, None, broker, summary, seed, now), findings))
     }

@@ -1,9 +1,10 @@
-//! The doctor's findings about the limits of collections.
+//! The doctor's findings about the limits of collections, and about routes whose payloads cannot be read.
 
-use super::{Findings, Level};
+use super::{AskGateway, Findings, Level};
 use crate::cli::cell::about_time;
 use crate::config::{Config, show_duration};
-use crate::documents::Collection;
+use crate::documents::{Collection, FailingRoute};
+use crate::percent::encoded;
 use crate::series::Rules;
 
 pub(super) fn check(config: &Config, collections: &[Collection], found: &mut Findings) {
@@ -23,6 +24,26 @@ pub(super) fn check(config: &Config, collections: &[Collection], found: &mut Fin
             let text = format!(
                 "collection {name}: {overdue} stored readings are beyond its new retention and go within a \
                  day; to keep them, make collection.{name}.retention longer and reload"
+            );
+            found.push((Level::Problem, text));
+        }
+    }
+}
+
+/// Finds the routes whose last payloads were mostly malformed.
+pub(super) fn check_payloads(collections: &[Collection], ask: &AskGateway<'_>, found: &mut Findings) {
+    for collection in collections.iter().filter(|collection| collection.malformed > 0) {
+        let shown = ask(&format!("/api/v1/collections/{}", encoded(&collection.name))).ok();
+        let shown = shown.and_then(|shown| serde_json::from_value::<Collection>(shown).ok());
+        let failing = shown.and_then(|shown| shown.errors?.failing_routes);
+        for FailingRoute { route, payloads, malformed, first } in failing.into_iter().flatten() {
+            let first = first.map(|first| {
+                format!("; the first was {:.80} on {}: {}", first.payload, first.topic, first.why)
+            });
+            let text = format!(
+                "route {route}: {malformed} of its last {payloads} payloads are malformed{}; try a payload with \
+                 gatewayd ingest test",
+                first.unwrap_or_default()
             );
             found.push((Level::Problem, text));
         }

@@ -1,13 +1,13 @@
 //! Collections at the start: their settings, and the readings that both the row log and `series.redb` hold.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, CollectionPlan, Overflow, QueueBounds};
 use gatewayd_config::{Config, OnCorrupt};
-use gatewayd_ingest::route::Durability;
+use gatewayd_ingest::route::{Durability, PayloadFormat, Route};
 use gatewayd_series::{self as series, Rules, SeriesOptions, Start};
 
 /// A reading is charged at least so much of the window.
@@ -48,6 +48,12 @@ pub(crate) fn keep_intervals(config: &Config) -> BTreeMap<Box<str>, Duration> {
         }
     }
     intervals
+}
+
+/// The collections with a route that may make a reading of each few bytes of a message.
+pub(crate) fn split_collections(config: &Config) -> BTreeSet<Box<str>> {
+    let splits = |route: &&Route| route.each.is_some() || route.format != PayloadFormat::Json;
+    config.routes.iter().filter(splits).map(|route| route.collection.as_str().into()).collect()
 }
 
 /// How the series store is to be opened.

@@ -27,6 +27,8 @@ const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 const WAITING_MAX: u32 = 16_384;
 /// Readings are also flushed earlier when this many bytes wait.
 const WAITING_BYTES_MAX: u64 = 2 << 20;
+/// The same for a collection whose messages are split, since their readings take many times their size.
+const WAITING_SPLIT_BYTES_MAX: u64 = 512 << 10;
 /// The interval at which expired readings are removed from collections that are not flushed.
 const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
 /// Publishers are held back while a flush is under way and the waiting readings exceed their limits by this
@@ -282,6 +284,10 @@ impl Gateway {
         if self.broker.is_watched(&message.address) {
             self.trace_parsed(now, &collection, message);
         }
+        // An empty retained message only clears its topic. The next flush settles it like any other.
+        if message.retain && message.body.is_empty() {
+            return;
+        }
         self.readings.delivered.push(SeriesRequest::Take(Taken {
             collection,
             sequence: delivery.tag,
@@ -296,7 +302,7 @@ impl Gateway {
 
     fn hand_over(&mut self, now: Now, requests: &mut Vec<SeriesRequest>) {
         let lost = self.broker.counters().lost;
-        if self.readings.lost_seen == lost && self.readings.delivered.is_empty() {
+        if self.readings.lost_seen == lost && self.readings.fresh.is_empty() {
             return;
         }
         self.readings.lost_seen = lost;
@@ -337,7 +343,7 @@ impl Gateway {
                 let (messages, bytes, pressed) = self.broker.unsettled_readings(*index);
                 pressed
                     || messages >= CONGESTED * WAITING_MAX
-                    || bytes >= u64::from(CONGESTED) * WAITING_BYTES_MAX
+                    || bytes >= u64::from(CONGESTED) * self.waiting_bytes_max(*index)
             };
             // While a flush is being repeated, none of its readings may be dropped.
             let congested = self.readings.failing.is_some() || flushing.iter().any(is_under_pressure);
@@ -349,16 +355,16 @@ impl Gateway {
             return;
         }
         let indexes: Vec<QueueIndex> = self.broker.collections().map(|(index, _)| index).collect();
-        let is_under_pressure = |index: &QueueIndex| {
+        let is_under_pressure = indexes.iter().any(|index| {
             let (messages, bytes, pressed) = self.broker.unsettled_readings(*index);
-            pressed || messages >= WAITING_MAX || bytes >= WAITING_BYTES_MAX
-        };
+            pressed || messages >= WAITING_MAX || bytes >= self.waiting_bytes_max(*index)
+        });
         let broker = &self.broker;
         self.readings.due.retain(|index, _| broker.unsettled_readings(*index).0 > 0);
         let is_due = self.readings.due.values().any(|at| *at <= now.mono);
         let is_retried = self.readings.retry_due.take().is_some();
         let is_wanted = self.readings.wanted || self.readings.rekeyed || is_retried;
-        if !is_due && !is_wanted && !indexes.iter().any(is_under_pressure) {
+        if !is_due && !is_wanted && !is_under_pressure {
             return;
         }
         self.readings.wanted = false;
@@ -434,6 +440,15 @@ impl Gateway {
                 self.readings.keep_due.remove(&index);
             }
         }
+    }
+
+    fn waiting_bytes_max(&self, index: QueueIndex) -> u64 {
+        let is_split = self
+            .readings
+            .names
+            .get(&index)
+            .is_some_and(|name| self.policy.split_collections.contains(&**name));
+        if is_split { WAITING_SPLIT_BYTES_MAX } else { WAITING_BYTES_MAX }
     }
 
     /// The interval after which a collection's readings are kept, unless a flush comes as soon.

@@ -29,6 +29,9 @@ pub(super) async fn one(core: &Core, call: &Call, caller: &Caller) -> Result<Res
     {
         series.retain(|series| series.topic.as_ref().is_some_and(|topic| allowed.takes(topic)));
         errors.examples.retain(|example| allowed.takes(&example.topic));
+        for route in errors.failing_routes.iter_mut().flatten() {
+            route.first.take_if(|example| !allowed.takes(&example.topic));
+        }
     }
     Ok(ok(&shown))
 }

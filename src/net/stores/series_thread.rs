@@ -414,6 +414,7 @@ impl SeriesWorker {
     fn take(&mut self, taken: &Taken) {
         let followers = &mut self.followers;
         self.collector.take_and_show(taken, &mut self.store, &mut |reading| send_to(followers, reading));
+        log_warnings(self.collector.take_warnings());
     }
 
     /// Logs a failure and opens the file again, so that stored readings can be read at once.

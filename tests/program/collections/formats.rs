@@ -12,7 +12,7 @@ use crate::support::mqtt::Client;
 use crate::support::verbs::{printed, rows};
 
 /// 2025-11-24T16:00:00Z.
-const THEN: i64 = 1_764_000_000_000;
+pub const THEN: i64 = 1_764_000_000_000;
 const CBOR: &[u8] =
     b"\xa4\x62ts\xc1\x1a\x69\x24\x81\x00\x61v\xf9\x3e\x00\x01\x9f\x29\xf5\x41\xff\xff\x61s\x7f\x61a\x61b\xff";
 /// Time, then a metric `temp` with alias 7, an Int16 of 5.
@@ -20,23 +20,23 @@ const BIRTH: &[u8] = b"\x08\x80\xd0\xdf\xb4\xab\x33\x12\x0c\x0a\x04temp\x10\x07\
 /// Alias 7 a millisecond later: -2.
 const DATA: &[u8] = b"\x12\x0f\x10\x07\x18\x81\xd0\xdf\xb4\xab\x33\x50\xfe\xff\xff\xff\x0f";
 
-fn route(format: PayloadFormat) -> Route {
+pub fn route(format: PayloadFormat) -> Route {
     let (filters, time) = (vec![Filter::parse("#").unwrap()], vec![Path::name("ts")]);
     let mut route = Route { filters, collection: String::new(), format, time, ..Route::default() };
     route.time_zone.rules = gatewayd::time::zone::named("Europe/Berlin").unwrap();
     route
 }
 
-fn message(payload: &[u8]) -> Taken {
+pub fn message(payload: &[u8]) -> Taken {
     Taken { topic: "a".into(), received_at: THEN, payload: payload.to_vec().into(), ..Taken::default() }
 }
 
-fn decoded(route: &Route, message: &Taken) -> String {
+pub fn decoded(route: &Route, message: &Taken) -> String {
     shown(Collector::new(vec![route.clone()]).decode(message, None))
 }
 
 /// Each reading as its time after [`THEN`] and its payload, then the fault.
-fn shown(decoded: Decoded) -> String {
+pub fn shown(decoded: Decoded) -> String {
     let shown = decoded.readings.iter().map(|reading| {
         let time = reading.measured_at.map_or_else(|| "-".to_owned(), |time| (time - THEN).to_string());
         format!("{time} {}", String::from_utf8_lossy(&reading.payload))

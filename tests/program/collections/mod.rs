@@ -2,12 +2,16 @@
 //! input, deletion, exports, every option of a query on the command line and over HTTP.
 
 mod bad_input;
+mod csv;
 mod formats;
 
 mod ingest;
 mod limits;
 
+mod payloads;
 mod queries;
 mod repeats;
+mod sparkplug;
 mod starts;
+mod times;
 mod writes;

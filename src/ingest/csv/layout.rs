@@ -1,0 +1,237 @@
+//! Finds the table in a CSV payload from its first records: its separator, the lines above it, and the names
+//! of its columns.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::records::{Record, Records, after_line_end, first_line};
+use crate::faults::{COLUMN_NAMES, Faults, SKIPPED_LINE};
+use crate::number::Numeral;
+use crate::route::Decimal;
+use crate::time;
+
+/// The separators, of which the first wins a tie.
+const SEPARATORS: [char; 4] = [';', '\t', ',', '|'];
+/// The table must begin within so many records.
+const SAMPLE_RECORDS: usize = 64;
+/// Lines of units and the like between the names and the data.
+const UNIT_LINES_MAX: usize = 3;
+/// What programs write for a missing value.
+const MISSING: [&str; 8] = ["-", "--", "na", "n/a", "#n/a", "nan", "null", "none"];
+
+/// Where a table stands in its payload.
+pub(super) struct Layout<'t> {
+    pub separator: char,
+    /// The records from the first row of data on.
+    pub rows: Records<'t>,
+    /// The line of names, if there is one.
+    pub header: Option<Record<'t>>,
+    pub names: Vec<String>,
+}
+
+impl<'t> Layout<'t> {
+    /// `columns` are the names that the route gives. Lines that are left out go to `faults`.
+    pub fn of(text: &'t str, columns: &[String], decimal: Decimal, faults: &mut Faults) -> Self {
+        let (text, separator, line) = match declared_separator(text) {
+            Some((separator, rest)) => (rest, separator, 2),
+            None => (text, likely_separator(text, columns, decimal), 1),
+        };
+        let mut rows = Records::new(text, separator, line);
+        let mut sample = sample(rows.clone());
+        let start = table_start(&sample);
+        let has_header =
+            sample.get(start).is_some_and(|first| is_header(first, sample.get(start + 1), columns));
+        let mut data_start = start + usize::from(has_header);
+        if has_header {
+            data_start += unit_lines(sample.get(data_start..).unwrap_or_default());
+        }
+        for (at, record) in sample.iter().enumerate().take(data_start) {
+            if at != start {
+                let (line, text) = (record.line, record.text);
+                faults.note(SKIPPED_LINE, text, || {
+                    format!("line {line} is no row of the table, and is not stored")
+                });
+            }
+            rows.find(|passed| passed.line == record.line);
+        }
+        // Columns at the end that are empty in every line come from a separator that ends each line.
+        let cells = sample.get(start).map_or(0, |first| first.cells.len());
+        let alike = sample.iter().skip(start).filter(|record| record.cells.len() == cells);
+        let width = alike.map(Record::width).max().unwrap_or(0);
+        let names = match sample.get(start) {
+            Some(header) if has_header => names_by_header(header, width, columns, faults),
+            Some(first) if columns.is_empty() => names_without_header(rows.clone(), first, width, faults),
+            _ => columns.to_vec(),
+        };
+        let header = has_header.then(|| sample.swap_remove(start));
+        Self { separator, rows, header, names }
+    }
+}
+
+/// Reads Excel's first line `sep=;`, and returns the separator and the rest.
+fn declared_separator(text: &str) -> Option<(char, &str)> {
+    let (line, rest) = text.split_at(first_line(text).len());
+    let (key, value) = line.trim_start_matches('"').split_once('=')?;
+    let separator = value.chars().next().filter(|sign| key.eq_ignore_ascii_case("sep") && *sign != '"')?;
+    Some((separator, after_line_end(rest)))
+}
+
+/// The separator that yields the most numbers and times, and then the one that splits the most lines.
+fn likely_separator(text: &str, columns: &[String], decimal: Decimal) -> char {
+    let may_be_one_column = columns.len() == 1 || (columns.is_empty() && decimal == Decimal::Comma);
+    let merit = |separator: &char| {
+        let sample = sample(Records::new(text, *separator, 1));
+        let is_split = |record: &&Record<'_>| record.cells.len() > 1;
+        let split = || sample.iter().filter(is_split);
+        let splits_numbers =
+            may_be_one_column && split().all(|record| Numeral::of(record.text.trim()).is_number());
+        let values = split().flat_map(Record::filled).filter(|cell| is_value(cell)).count();
+        if splits_numbers { (0, 0) } else { (values, split().count()) }
+    };
+    let used = SEPARATORS.into_iter().filter(|separator| *separator == ';' || text.contains(*separator));
+    used.rev().max_by_key(merit).unwrap_or(';')
+}
+
+fn sample(records: Records<'_>) -> Vec<Record<'_>> {
+    records.filter(|record| !record.is_comment()).take(SAMPLE_RECORDS).collect()
+}
+
+fn is_value(cell: &str) -> bool {
+    Numeral::of(cell).is_number() || time::looks_like_one(cell)
+}
+
+fn has_value(record: &Record<'_>) -> bool {
+    record.filled().any(is_value)
+}
+
+/// Whether `row` has a cell for each of the cells of `names`, and no value beyond them.
+fn fits(row: &Record<'_>, names: &Record<'_>) -> bool {
+    row.mistake.is_none() && row.cells.len() >= names.width() && row.width() <= names.width()
+}
+
+/// The position of the table's first line. A line begins the table anew if the next one fits it, while it
+/// does not continue what stands above it.
+fn table_start(sample: &[Record<'_>]) -> usize {
+    let mut start = 0;
+    for (at, record) in sample.iter().enumerate().skip(1) {
+        let above = &sample[start];
+        let next = sample.get(at + 1);
+        // Lines above a table are titles, or names with one value each. A wider row of data is the table's.
+        if above.width() > 2 && fits(record, above) && has_value(record) {
+            break;
+        }
+        let is_below_titles =
+            sample[start..at].iter().all(|line| line.filled().count() == 1 && !has_value(line));
+        let begins_table = match next {
+            _ if has_value(record) => is_below_titles && record.filled().count() > 1 && !fits(record, above),
+            None => is_below_titles && record.width() > above.width(),
+            Some(next) => {
+                let is_set_apart = record.follows_empty_line && !next.follows_empty_line;
+                let is_below_remark =
+                    at == start + 1 && above.text.starts_with('#') && !above.text.starts_with("#,");
+                let continues = fits(record, above) && (fits(next, above) || !has_value(next));
+                let is_wide_enough = record.width() > 1 && next.cells.len() >= record.width();
+                let has_rows =
+                    is_wide_enough && (fits(next, record) || next.cells.len() == record.cells.len());
+                has_rows && (!continues || ((is_set_apart || is_below_remark) && has_value(next)))
+            }
+        };
+        if begins_table {
+            start = at;
+        }
+    }
+    start
+}
+
+/// Whether the first line of a table holds names.
+fn is_header(first: &Record<'_>, next: Option<&Record<'_>>, columns: &[String]) -> bool {
+    let is_word =
+        |cell: &str| !cell.is_empty() && !is_value(cell) && !MISSING.contains(&&*cell.to_lowercase());
+    let mut pairs = next.into_iter().flat_map(|next| first.cells.iter().zip(&next.cells));
+    let names_a_value = pairs.any(|(name, cell)| is_word(name) && is_value(cell));
+    if first.mistake.is_some() {
+        return false;
+    }
+    if columns.is_empty() {
+        // Channels may be numbered, as in `time,1,2`.
+        let is_name = |cell: &str| !is_value(cell) || cell.parse::<u16>().is_ok();
+        return !has_value(first) || (names_a_value && first.filled().all(is_name));
+    }
+    let known: BTreeSet<String> = columns.iter().map(|name| name.to_lowercase()).collect();
+    first.filled().all(|cell| known.contains(&cell.to_lowercase())) || (names_a_value && !has_value(first))
+}
+
+/// How many of the lines below the names hold units or the like: words that stand only above values.
+fn unit_lines(below: &[Record<'_>]) -> usize {
+    let Some(count) = below.iter().take(UNIT_LINES_MAX + 1).position(has_value) else { return 0 };
+    let is_units = |line: &Record<'_>| {
+        let mut pairs = line.cells.iter().zip(&below[count].cells);
+        line.mistake.is_none()
+            && line.width() <= below[count].cells.len()
+            && !line.filled().all(|cell| MISSING.contains(&&*cell.to_lowercase()))
+            && pairs.all(|(unit, cell)| unit.is_empty() || cell.is_empty() || is_value(cell))
+    };
+    if below[..count].iter().all(is_units) { count } else { 0 }
+}
+
+/// The names of a header, spelled as in `columns` where they are among them. Any other column gets the name
+/// that `columns` has at its position, if that is still free.
+pub(super) fn names_by_header(
+    header: &Record<'_>,
+    width: usize,
+    columns: &[String],
+    faults: &mut Faults,
+) -> Vec<String> {
+    let known: BTreeMap<String, &String> = columns.iter().map(|name| (name.to_lowercase(), name)).collect();
+    let in_header: BTreeSet<String> = header.filled().map(str::to_lowercase).collect();
+    let cells = header.cells.iter().take(width);
+    let name = |(at, cell): (usize, &str)| {
+        let free = columns.get(at).filter(|name| !in_header.contains(&name.to_lowercase()));
+        match known.get(&cell.to_lowercase()).copied().or(free) {
+            Some(name) => name.clone(),
+            None if cell.is_empty() => numbered(at),
+            None => cell.to_owned(),
+        }
+    };
+    let names: Vec<String> = cells.map(|cell| &**cell).enumerate().map(name).collect();
+    if has_value(header) && columns.is_empty() {
+        let why =
+            || format!("line {} is taken for the names, though it has numbers: set columns", header.line);
+        faults.note(COLUMN_NAMES, header.text, why);
+    }
+    distinct(names)
+}
+
+/// The names in the comment above the first row, as numpy and gnuplot have them. Without one the columns are
+/// numbered.
+fn names_without_header(
+    rows: Records<'_>,
+    first: &Record<'_>,
+    width: usize,
+    faults: &mut Faults,
+) -> Vec<String> {
+    let comment = rows.take_while(Record::is_comment).last();
+    let comment = comment.map_or("", |comment| comment.text.trim_start_matches(['#', '/', ' ']));
+    let names: Vec<String> = comment.split(SEPARATORS).map(|name| name.trim().to_owned()).collect();
+    let is_name = |name: &String| !name.is_empty() && !name.contains(' ') && !is_value(name);
+    if names.len() == width && names.iter().all(is_name) {
+        return distinct(names);
+    }
+    let why = || "no line names the columns, so they are numbered: set columns of the route".to_owned();
+    faults.note(COLUMN_NAMES, first.text, why);
+    (0..width).map(numbered).collect()
+}
+
+fn numbered(at: usize) -> String {
+    format!("column_{}", at + 1)
+}
+
+/// Appends its column's number to a name that came before, since it would hide the earlier column.
+fn distinct(mut names: Vec<String>) -> Vec<String> {
+    let mut used = BTreeSet::new();
+    for (number, name) in (1..).zip(&mut names) {
+        while !name.is_empty() && !used.insert(name.clone()) {
+            *name = format!("{name}_{number}");
+        }
+    }
+    names
+}

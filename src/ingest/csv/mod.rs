@@ -1,0 +1,215 @@
+//! CSV payloads: each row of the table becomes an object with the names of the columns.
+//!
+//! `records` cuts the text into cells, and `layout` finds the table among them. This file decides what each
+//! cell is worth.
+
+mod layout;
+mod records;
+
+use std::collections::BTreeSet;
+
+use gatewayd_documents::json::Object;
+
+use super::faults::{Faults, NUMBER_WITH_UNIT};
+use super::number::Numeral;
+use super::route::{Decimal, Route};
+use super::text::is_binary;
+use layout::{Layout, names_by_header};
+use records::{Record, Records};
+
+/// DOS and some loggers end a file with Ctrl-Z.
+const END_OF_FILE: char = '\u{1a}';
+/// The characters of a unit behind a number, such as `kWh`.
+const UNIT_CHARS_MAX: usize = 5;
+
+/// A row of a table.
+pub(super) enum Row<'t> {
+    Object(String),
+    /// The text of a row that does not fit the table.
+    Bad(&'t str),
+}
+
+/// The decimal signs that numbers show beyond doubt: `21,5` shows a comma, and `1,234` shows nothing.
+#[derive(Clone, Copy, Default)]
+struct Shown {
+    point: bool,
+    comma: bool,
+}
+
+impl Shown {
+    fn add(&mut self, cell: &str) {
+        let numeral = Numeral::of(cell);
+        // Two groups of thousands may as well be a version.
+        self.point |= numeral.with_point.is_some() && numeral.with_comma.is_none() && cell.contains('.');
+        self.comma |= numeral.with_comma.is_some() && numeral.with_point.is_none() && cell.contains(',');
+    }
+
+    const fn sign(self) -> Option<Decimal> {
+        match (self.point, self.comma) {
+            (true, false) => Some(Decimal::Point),
+            (false, true) => Some(Decimal::Comma),
+            _ => None,
+        }
+    }
+}
+
+/// A table that is being read.
+pub(super) struct Table<'t> {
+    route: &'t Route,
+    rows: Records<'t>,
+    separator: char,
+    names: Vec<String>,
+    /// The cells of the header, or else the route's columns, in lower case.
+    header_cells: BTreeSet<String>,
+    shown_by_column: Vec<Shown>,
+    shown_by_table: Shown,
+}
+
+impl<'t> Table<'t> {
+    pub fn new(text: &'t str, route: &'t Route, faults: &mut Faults) -> Self {
+        let text = text.trim_end_matches(END_OF_FILE);
+        let Layout { separator, rows, header, names } =
+            Layout::of(text, &route.columns, route.decimal, faults);
+        let header_cells = match &header {
+            Some(header) => header.filled().map(str::to_lowercase).collect(),
+            None => route.columns.iter().map(|name| name.to_lowercase()).collect(),
+        };
+        let mut shown_by_column = vec![Shown::default(); names.len()];
+        for record in rows.clone() {
+            let cells = shown_by_column.iter_mut().zip(&record.cells);
+            cells.filter(|(_, cell)| cell.contains(['.', ','])).for_each(|(shown, cell)| shown.add(cell));
+        }
+        let shown_by_table = Shown {
+            point: shown_by_column.iter().any(|shown| shown.point),
+            comma: shown_by_column.iter().any(|shown| shown.comma),
+        };
+        Self { route, rows, separator, names, header_cells, shown_by_column, shown_by_table }
+    }
+
+    /// The next row. What is wrong with it goes to `faults`.
+    pub fn next_row(&mut self, faults: &mut Faults) -> Option<Row<'t>> {
+        loop {
+            let record = self.rows.find(|record| !record.is_comment())?;
+            if self.repeats_header(&record) {
+                self.names = names_by_header(
+                    &record,
+                    record.width().max(self.names.len()),
+                    &self.route.columns,
+                    faults,
+                );
+                continue;
+            }
+            let Some(mistake) = self.mistake(&record) else {
+                return Some(Row::Object(self.object(&record, faults)));
+            };
+            faults
+                .note("not_csv", record.text, || format!("line {} is kept as text: {mistake}", record.line));
+            return Some(Row::Bad(record.text));
+        }
+    }
+
+    /// A logger writes its header again after each start, perhaps in another order.
+    fn repeats_header(&self, record: &Record<'_>) -> bool {
+        let cells = || record.filled().map(|cell| cell.trim_start_matches('\u{feff}').to_lowercase());
+        cells().next().is_some_and(|first| self.header_cells.contains(&first))
+            && cells().collect::<BTreeSet<_>>() == self.header_cells
+    }
+
+    fn mistake(&self, record: &Record<'_>) -> Option<String> {
+        let columns = self.names.len();
+        if let Some(mistake) = record.mistake {
+            return Some(mistake.to_owned());
+        }
+        if is_binary(record.text) {
+            return Some("it has control characters".to_owned());
+        }
+        if record.cells.len() < columns {
+            return Some(format!("it has {} values for {columns} columns", record.cells.len()));
+        }
+        let advice = if self.separator == ',' { "; a number with a decimal comma needs quotes" } else { "" };
+        (record.width() > columns)
+            .then(|| format!("it has {} values for {columns} columns{advice}", record.width()))
+    }
+
+    fn object(&self, record: &Record<'_>, faults: &mut Faults) -> String {
+        let mut object = Object::default();
+        for (at, (name, cell)) in self.names.iter().zip(&record.cells).enumerate() {
+            // A route leaves a column out by an empty name.
+            if name.is_empty() || cell.is_empty() {
+                continue;
+            }
+            match self.json(at, cell, record, faults) {
+                Some(json) => object.raw(name, &json),
+                None => object.string(name, cell),
+            }
+        }
+        object.into_string()
+    }
+
+    /// The boolean or the number in a cell. `None` for a text.
+    fn json(&self, column: usize, cell: &str, record: &Record<'_>, faults: &mut Faults) -> Option<String> {
+        if let Some(word) = ["true", "false"].into_iter().find(|word| cell.eq_ignore_ascii_case(word)) {
+            return Some(word.to_owned());
+        }
+        // A serial number keeps its zeros.
+        if matches!(cell.as_bytes(), [b'0', b'0'..=b'9', ..]) && !cell.contains(['.', ',']) {
+            return None;
+        }
+        let mut note = |name, what: &str| {
+            faults.note(name, record.text, || format!("line {}: {cell:.40} {what}", record.line));
+        };
+        let numeral = Numeral::of(cell);
+        if !numeral.is_number() {
+            if has_unit(cell) {
+                note(
+                    NUMBER_WITH_UNIT,
+                    "stays text, which aggregates skip; a unit belongs in the column's name",
+                );
+            }
+            return None;
+        }
+        let is_plain = numeral.with_point.is_some() != numeral.with_comma.is_some()
+            || numeral.with_point == numeral.with_comma;
+        let decimal = match self.route.decimal {
+            // A number that only a decimal point explains has one, whatever the route says.
+            Decimal::Comma if is_plain => Decimal::Auto,
+            Decimal::Auto if is_plain && (cell.matches('.').count() < 2 || cell.contains(',')) => {
+                Decimal::Auto
+            }
+            Decimal::Auto => {
+                let explains = |sign: &Decimal| *sign == Decimal::Comma || numeral.with_point.is_some();
+                let Some(decimal) = self.likely_sign(column, cell).filter(explains) else {
+                    note(
+                        "ambiguous_number",
+                        "stays text, because its sign may part thousands or decimals: set decimal to \".\" or \",\"",
+                    );
+                    return None;
+                };
+                decimal
+            }
+            decimal => decimal,
+        };
+        numeral.under(decimal)
+    }
+
+    /// The decimal sign for a number such as `1,234`. Its column tells. Otherwise its own sign is taken for
+    /// the decimal one, unless the rest of the table or the separator speaks against that.
+    fn likely_sign(&self, column: usize, cell: &str) -> Option<Decimal> {
+        let own = if cell.contains(',') { Decimal::Comma } else { Decimal::Point };
+        let is_usual = own == Decimal::Point || self.separator != ',';
+        let is_unopposed = self.shown_by_table.sign().map_or(is_usual, |sign| sign == own);
+        self.shown_by_column
+            .get(column)
+            .and_then(|shown| shown.sign())
+            .or_else(|| is_unopposed.then_some(own))
+    }
+}
+
+/// Whether a cell is a number with a unit, such as `21,5 °C` or `40%`.
+fn has_unit(cell: &str) -> bool {
+    let number = cell.trim_end_matches(|sign: char| !sign.is_ascii_digit());
+    let unit = cell.get(number.len()..).unwrap_or_default();
+    unit.starts_with([' ', '\u{a0}', '%', '°'])
+        && unit.trim().chars().count() <= UNIT_CHARS_MAX
+        && Numeral::of(number).is_number()
+}

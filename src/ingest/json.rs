@@ -1,0 +1,101 @@
+//! JSON as devices write it: why a text is none, and numbers that were written with a decimal comma.
+
+use std::ops::Range;
+
+use gatewayd_series::document::{Malformed, Payload};
+
+use super::faults::Fault;
+use super::number::Numeral;
+use super::route::Decimal;
+
+/// The fault of a text that begins like a document and is none.
+pub(super) fn fault(text: &str, malformed: Malformed) -> Fault {
+    match malformed {
+        Malformed::Deep => ("too_deep", malformed.to_string()),
+        Malformed::Large => ("too_large", malformed.to_string()),
+        Malformed::Syntax(at) => match cause(text, at) {
+            Some(cause) => ("not_json", format!("{malformed}: {cause}")),
+            None => ("not_json", malformed.to_string()),
+        },
+    }
+}
+
+/// The usual mistake that stands at byte `at`, if it is one.
+fn cause(text: &str, at: usize) -> Option<&'static str> {
+    let (before, rest) = text.as_bytes().split_at_checked(at)?;
+    let begins_with =
+        |word: &str| rest.get(..word.len()).is_some_and(|found| found.eq_ignore_ascii_case(word.as_bytes()));
+    Some(match (before.trim_ascii_end(), rest) {
+        (_, []) => "it ends too early; the sender's buffer may be too small",
+        _ if ["nan", "inf", "ovf", "none"].into_iter().any(begins_with) => "write null for a missing value",
+        _ if ["true", "false"].into_iter().any(begins_with) => "write true and false in lower case",
+        (_, [b'\'', ..] | [0xe2, 0x80, ..]) => "texts and names need straight double quotes",
+        (_, [b'/', b'/' | b'*', ..] | [b'#', ..]) => "JSON has no comments",
+        (_, [0, ..]) => "more bytes follow a NUL; send only the length of the text",
+        ([.., b','], [b'}' | b']', ..]) => "a comma stands before the closing bracket",
+        ([.., b'0'..=b'9', b','], [b'0'..=b'9', ..]) => "numbers need a decimal point, not a comma",
+        ([.., b'0'], [b'0'..=b'9', ..]) => "numbers have no leading zeros",
+        ([.., b'{' | b','], [b'A'..=b'Z' | b'a'..=b'z', ..]) => "names and texts need double quotes",
+        _ => return None,
+    })
+}
+
+/// The lines of a text whose first line is a whole object, as in JSON Lines. `None` for any other text.
+pub(super) fn lines(text: &str) -> Option<impl Iterator<Item = &str>> {
+    let lines = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
+    matches!(Payload::of(lines.clone().next()?.as_bytes()), Payload::Object(_)).then_some(lines)
+}
+
+/// The number that a text with a comma stands for, such as `21,5` or `1.234,5`. Under [`Decimal::Auto`] it is
+/// one of the numbers that the text may stand for.
+pub(super) fn number_with_comma(text: &str, decimal: Decimal) -> Option<String> {
+    let text = Some(text.trim()).filter(|text| text.contains(',') && !text.ends_with(','))?;
+    let numeral = Numeral::of(text);
+    match decimal {
+        Decimal::Auto => numeral.with_comma.or(numeral.with_point),
+        Decimal::Point | Decimal::Comma => numeral.under(decimal),
+    }
+}
+
+/// The strings of a valid JSON text that hold a number with a comma: where each stands with its quotes, and
+/// the number. Names of members are left out.
+pub(super) fn strings_with_comma(
+    json: &str,
+    decimal: Decimal,
+) -> impl Iterator<Item = (Range<usize>, String)> {
+    // Most documents have no comma between two digits, and cost only this one pass.
+    let is_candidate = |three: &[u8]| matches!(three, [b'0'..=b'9', b',', b'0'..=b'9']);
+    let has_candidate = json.as_bytes().windows(3).any(is_candidate);
+    strings(if has_candidate { json } else { "" }).filter_map(move |range| {
+        let is_name = json.get(range.end..)?.trim_start().starts_with(':');
+        let inside = json.get(range.start + 1..range.end - 1).filter(|_| !is_name)?;
+        Some((range, number_with_comma(inside, decimal)?))
+    })
+}
+
+/// Where the strings of a valid JSON text stand, with their quotes.
+fn strings(json: &str) -> impl Iterator<Item = Range<usize>> {
+    let mut bytes = json.bytes().enumerate();
+    std::iter::from_fn(move || {
+        let (start, _) = bytes.find(|(_, byte)| *byte == b'"')?;
+        loop {
+            match bytes.next()? {
+                (end, b'"') => return Some(start..end + 1),
+                (_, b'\\') => drop(bytes.next()),
+                _ => {}
+            }
+        }
+    })
+}
+
+/// The text with numbers in place of the strings that [`strings_with_comma`] finds. `None` if it finds none.
+pub(super) fn with_numbers(json: &str, decimal: Decimal) -> Option<String> {
+    let mut changed = String::new();
+    let mut copied = 0;
+    for (range, number) in strings_with_comma(json, decimal) {
+        changed.push_str(json.get(copied..range.start)?);
+        changed.push_str(&number);
+        copied = range.end;
+    }
+    (copied > 0).then(|| changed + json.get(copied..).unwrap_or_default())
+}

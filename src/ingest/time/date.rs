@@ -1,0 +1,190 @@
+//! Dates as standards, firmware and spreadsheets write them. A date is read only where its parts can be told
+//! apart in one way.
+
+use jiff::Timestamp;
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
+
+use super::{Moment, Unread};
+
+const MONTHS: [&str; 12] = [
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
+const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+
+/// Reads a date with or without a time of day. `zone` is for one without an offset.
+pub(super) fn read(text: &str, zone: &TimeZone) -> Result<Moment, Unread> {
+    if let Ok(time) = text.parse::<Timestamp>() {
+        return Ok(Moment::At(time.as_millisecond()));
+    }
+    if let Ok(local) = text.parse::<DateTime>() {
+        return in_zone(local, zone).ok_or(Unread::NoTime);
+    }
+    let text = text.to_ascii_lowercase();
+    let Some((before, time, after)) = around_time_of_day(&text) else {
+        return in_zone(day(&text)?.to_datetime(Time::MIN), zone).ok_or(Unread::NoTime);
+    };
+    let (word, rest) = zone_word(after);
+    // The year follows the time in C's `asctime`, and the whole day does in some locales.
+    let local = day(&format!("{} {rest}", before.strip_suffix('t').unwrap_or(before)))?.to_datetime(time);
+    let moment = match offset(word) {
+        _ if word.is_empty() => in_zone(local, zone),
+        Some(offset) => at_offset(local, offset).map(Moment::At),
+        None => by_abbreviation(local, word, zone),
+    };
+    moment.ok_or(Unread::NoTime)
+}
+
+/// Reads `20261226025153` and its kin: a day, then perhaps minutes, seconds and milliseconds. As Unix times,
+/// numbers of these lengths that begin with 20 lie before 1977 or after 2600.
+pub(super) fn compact(text: &str, zone: &TimeZone) -> Option<Moment> {
+    let is_compact = text.starts_with("20") && matches!(text.len(), 8 | 12 | 14 | 17);
+    if !is_compact || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let padded = format!("{text:0<17}");
+    let iso = format!("{}T{}.{}", padded.get(..8)?, padded.get(8..14)?, padded.get(14..)?);
+    in_zone(iso.parse().ok()?, zone)
+}
+
+/// The moment, or the two, at which the clocks of `zone` show `local`.
+pub(super) fn in_zone(local: DateTime, zone: &TimeZone) -> Option<Moment> {
+    Some(match zone.to_ambiguous_timestamp(local).offset() {
+        AmbiguousOffset::Unambiguous { offset } => Moment::At(at_offset(local, offset)?),
+        AmbiguousOffset::Gap { before, .. } => Moment::Skipped(at_offset(local, before)?),
+        AmbiguousOffset::Fold { before, after } => {
+            Moment::Twice { first: at_offset(local, before)?, second: at_offset(local, after)? }
+        }
+    })
+}
+
+/// Whether a text is a time of day without a day, such as `10:00` or `2:51:53 PM`.
+pub(super) fn is_time_of_day(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    around_time_of_day(&text)
+        .is_some_and(|(before, _, after)| before.is_empty() && zone_word(after).1.is_empty())
+}
+
+/// Whether a text that was read as a time names only a day.
+pub(super) fn is_day_alone(text: &str) -> bool {
+    !text.contains(':') && (text.len() == 8 || day(&text.to_ascii_lowercase()).is_ok())
+}
+
+fn at_offset(local: DateTime, offset: Offset) -> Option<i64> {
+    Some(offset.to_timestamp(local).ok()?.as_millisecond())
+}
+
+/// Abbreviations such as CST name several zones, so only those of the route's own zone are known.
+fn by_abbreviation(local: DateTime, word: &str, zone: &TimeZone) -> Option<Moment> {
+    let candidates = zone.to_ambiguous_timestamp(local);
+    let mut candidates = [candidates.earlier(), candidates.later()].into_iter().flatten();
+    let time =
+        candidates.find(|time| zone.to_offset_info(*time).abbreviation().eq_ignore_ascii_case(word))?;
+    Some(Moment::At(time.as_millisecond()))
+}
+
+/// Finds the time of day in a text of lower case. Returns it with what stands before and after it.
+fn around_time_of_day(text: &str) -> Option<(&str, Time, &str)> {
+    let (head, rest) = text.split_once(':')?;
+    let (before, hour) = head.split_at(head.trim_end_matches(|sign: char| sign.is_ascii_digit()).len());
+    let (minute, rest) = leading_digits(rest);
+    let (second, rest) = rest.strip_prefix(':').map_or(("0", rest), leading_digits);
+    let (fraction, rest) = rest.strip_prefix(['.', ',']).map_or(("", rest), leading_digits);
+    let rest = rest.trim_start_matches([' ', '\u{a0}', '\u{202f}']);
+    let hour: i8 = hour.parse().ok()?;
+    let half = |words: [&str; 2]| words.into_iter().find_map(|word| rest.strip_prefix(word));
+    let (hour, after) = match (half(["am", "a.m."]), half(["pm", "p.m."])) {
+        (Some(after), _) if hour <= 12 => (hour % 12, after),
+        (_, Some(after)) if hour <= 12 => (hour % 12 + 12, after),
+        _ => (hour, rest),
+    };
+    let nanosecond = format!("{fraction:0<9.9}").parse().ok()?;
+    let time = Time::new(hour, minute.parse().ok()?, second.parse().ok()?, nanosecond).ok()?;
+    Some((before, time, after.trim()))
+}
+
+fn leading_digits(text: &str) -> (&str, &str) {
+    text.split_at(text.find(|sign: char| !sign.is_ascii_digit()).unwrap_or(text.len()))
+}
+
+/// Splits what follows a time of day into the word that names its zone, if there is one, and the rest.
+fn zone_word(after: &str) -> (&str, &str) {
+    let (word, rest) = after.split_once(' ').unwrap_or((after, ""));
+    if word.starts_with(|first: char| first.is_ascii_digit()) || month(word).is_some() {
+        return ("", after);
+    }
+    // Go and JavaScript follow an offset with the zone's name.
+    let is_name = offset(word).is_some() && !rest.contains(|sign: char| sign.is_ascii_digit());
+    (word, if is_name { "" } else { rest })
+}
+
+/// Reads `z`, `utc`, `+01`, `+0100`, `+01:00` or `gmt+1`.
+fn offset(word: &str) -> Option<Offset> {
+    let number = ["utc", "gmt", "z"].into_iter().find_map(|name| word.strip_prefix(name));
+    if number == Some("") {
+        return Some(Offset::UTC);
+    }
+    let (sign, digits) = number.unwrap_or(word).split_at_checked(1)?;
+    let (hours, minutes) = match digits.split_once(':') {
+        Some(parts) => parts,
+        None if digits.len() == 4 => digits.split_at_checked(2)?,
+        None => (digits, "0"),
+    };
+    let seconds = i32::from(hours.parse::<u8>().ok()?) * 3600 + i32::from(minutes.parse::<u8>().ok()?) * 60;
+    match sign {
+        "+" => Offset::from_seconds(seconds).ok(),
+        "-" => Offset::from_seconds(-seconds).ok(),
+        _ => None,
+    }
+}
+
+/// Reads a day. A year has four digits. Numbers between points begin with the day, as wherever points are
+/// used; between other signs the day must be above 12 to be told from the month.
+fn day(text: &str) -> Result<Date, Unread> {
+    let words = text.split([' ', ',', '.', '/', '-', '_']).filter(|word| !word.is_empty());
+    let words: Vec<&str> = words.filter(|word| !WEEKDAYS.iter().any(|day| abbreviates(word, day))).collect();
+    let number = |word: &str| word.parse::<i8>().map_err(|_| Unread::NoTime);
+    let is_year = |word: &str| word.len() == 4 && month(word).is_none();
+    let (year, month, day) = match *words.as_slice() {
+        [whole] if whole.len() == 8 => return whole.parse().map_err(|_| Unread::NoTime),
+        [year, name, day] if is_year(year) => {
+            (year, month(name).map_or_else(|| number(name), Ok)?, number(day)?)
+        }
+        [one, other, year] if is_year(year) => match (month(one), month(other)) {
+            (Some(month), _) => (year, month, number(other)?),
+            (_, Some(month)) => (year, month, number(one)?),
+            (None, None) => match (number(one)?, number(other)?) {
+                (day, month) if text.contains('.') || day > 12 || day == month => (year, month, day),
+                (month, day) if day > 12 => (year, month, day),
+                _ => return Err(Unread::Ambiguous),
+            },
+        },
+        [one, name, other] if one.len() <= 2 && other.len() == 2 => {
+            let is_day = number(one).is_ok()
+                && number(other).is_ok()
+                && (number(name).is_ok() || month(name).is_some());
+            return Err(if is_day { Unread::Ambiguous } else { Unread::NoTime });
+        }
+        _ => return Err(Unread::NoTime),
+    };
+    Date::new(year.parse().map_err(|_| Unread::NoTime)?, month, day).map_err(|_| Unread::NoTime)
+}
+
+fn month(word: &str) -> Option<i8> {
+    (1..).zip(MONTHS).find(|(_, name)| abbreviates(word, name)).map(|(number, _)| number)
+}
+
+fn abbreviates(word: &str, name: &str) -> bool {
+    word.len() >= 3 && name.starts_with(word)
+}

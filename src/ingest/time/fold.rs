@@ -1,0 +1,84 @@
+//! Decides local times of the hour that comes twice when clocks go back.
+//!
+//! A reading by itself gets the moment that is nearer to its arrival. A logger may send the whole night at
+//! once, and then the order of its readings tells: their times step back where the second pass begins.
+
+use super::Moment;
+
+/// A smaller step back is the jitter between sensors that share a table.
+const STEP_BACK_MS_MIN: i64 = 60_000;
+/// How far a sender's clock may be ahead before a decision counts as lying in the future.
+const AHEAD_MS_MAX: i64 = 600_000;
+
+/// The two moments of a local time.
+type Pair = (i64, i64);
+
+/// The times of one series' readings in one message, which stand oldest first or newest first.
+pub(crate) fn settle(moments: &[Moment], arrival_ms: i64) -> Vec<i64> {
+    let pair = |moment: &Moment| match *moment {
+        Moment::At(time) | Moment::Skipped(time) => (time, time),
+        Moment::Twice { first, second } => (first, second),
+    };
+    let mut pairs: Vec<Pair> = moments.iter().map(pair).collect();
+    let is_newest_first = is_newest_first(&pairs);
+    if is_newest_first {
+        pairs.reverse();
+    }
+    let mut times = Vec::with_capacity(pairs.len());
+    for run in pairs.chunk_by(|one, other| is_twice(*one) == is_twice(*other)) {
+        let before = times.last().copied();
+        let after = pairs.get(times.len() + run.len()).map(|(time, _)| *time);
+        let (first_pass, second_pass) = run.split_at(second_pass_at(run, before, after, arrival_ms));
+        times.extend(first_pass.iter().map(|(first, _)| first));
+        times.extend(second_pass.iter().map(|(_, second)| second));
+    }
+    if is_newest_first {
+        times.reverse();
+    }
+    times
+}
+
+const fn is_twice((first, second): Pair) -> bool {
+    first != second
+}
+
+/// Steps that begin or end at a certain time tell the order. Where there are none, most steps do.
+fn is_newest_first(pairs: &[Pair]) -> bool {
+    let mut certain = 0;
+    let mut uncertain = 0;
+    for (one, next) in pairs.iter().zip(pairs.iter().skip(1)) {
+        let direction = next.0.cmp(&one.0) as i64;
+        if !is_twice(*one) || !is_twice(*next) {
+            certain += direction;
+        } else if 2 * (one.0 - next.0) < one.1 - one.0 {
+            // A long step back is the change of the clock, and tells nothing.
+            uncertain += direction;
+        }
+    }
+    (certain, uncertain) < (0, 0)
+}
+
+/// The position in `run` at which the second pass begins. `before` and `after` are the neighbouring times.
+fn second_pass_at(run: &[Pair], before: Option<i64>, after: Option<i64>, arrival_ms: i64) -> usize {
+    let (Some(&start), Some(&end)) = (run.first(), run.last()) else { return 0 };
+    let length_ms = start.1 - start.0;
+    let steps_back = run.iter().zip(run.iter().skip(1)).map(|(one, next)| one.0 - next.0);
+    let largest = steps_back.zip(1..).max().filter(|(step_ms, _)| *step_ms >= STEP_BACK_MS_MIN);
+    // An arrival before the first pass is that of a gateway whose own clock is not set.
+    let would_be_ahead = (start.0..end.1 - AHEAD_MS_MAX).contains(&arrival_ms);
+    if let Some((_, at)) = largest.filter(|_| !would_be_ahead) {
+        return at;
+    }
+    let follows_first_pass = before.is_some_and(|before| (0..=length_ms).contains(&(start.0 - before)));
+    let precedes_end = after.is_some_and(|after| (0..=length_ms).contains(&(after - end.1)));
+    let is_hourly = start == end && run.len().is_multiple_of(2);
+    match (follows_first_pass, precedes_end) {
+        (true, true) if is_hourly => run.len() / 2,
+        (true, false) if is_hourly && before == Some(start.0 - length_ms) && run.len() == 2 => 1,
+        (false, true) if is_hourly && after == Some(end.1 + length_ms) && run.len() == 2 => 1,
+        (true, _) => run.len(),
+        (false, true) => 0,
+        (false, false) if arrival_ms.abs_diff(end.0) <= arrival_ms.abs_diff(end.1) => run.len(),
+        (false, false) => 0,
+    }
+}

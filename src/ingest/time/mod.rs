@@ -1,0 +1,174 @@
+//! Times in payloads: numbers since 1970 in any unit, and dates with or without an offset.
+
+mod date;
+mod fold;
+mod pattern;
+
+use gatewayd_series::members;
+use jiff::tz::TimeZone;
+
+pub(super) use fold::settle;
+pub use pattern::TimePattern;
+
+use super::faults::Faults;
+use super::route::{Route, TimeFormat};
+use super::tags::text_of;
+
+const NS_PER_MS: i128 = 1_000_000;
+/// A longer text is no time.
+const TEXT_BYTES_MAX: usize = 128;
+
+/// A time that a payload names, in milliseconds since 1970.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Moment {
+    At(i64),
+    /// A local time of the hour that comes twice when clocks go back.
+    Twice {
+        first: i64,
+        second: i64,
+    },
+    /// A local time of the hour that is left out when clocks go forward, read as if they had not.
+    Skipped(i64),
+}
+
+/// Why a text gives no time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Unread {
+    NoTime,
+    /// Day, month and year can be told apart in more than one way.
+    Ambiguous,
+}
+
+/// The time of a reading, from the fields that its route names. What is wrong with it goes to `faults`.
+pub(super) fn of_reading(json: &str, route: &Route, faults: &mut Faults) -> Option<Moment> {
+    let path = route.time.first()?;
+    let found: Vec<String> = route.time.iter().filter_map(|path| path.text_in(json)).map(unquoted).collect();
+    let Some(first) = found.first() else {
+        faults.note("no_time", json, || format!("no time at {path}"));
+        return None;
+    };
+    let read = |text: &str| read(text, route.time_format, &route.time_zone.rules);
+    let joined = joined(&found, route.time_format);
+    let moment = match &joined {
+        Some(joined) => read(joined).or_else(|unread| read(first).map_err(|_| unread)),
+        None => read(first),
+    };
+    let text = joined.as_ref().unwrap_or(first);
+    match moment {
+        Ok(Moment::Skipped(_)) => faults.note("skipped_hour", json, || {
+            format!(
+                "{text:.40} does not exist in the time_zone {}; for a device without summer time, name a zone \
+                 without it, such as Etc/GMT-1",
+                route.time_zone.name
+            )
+        }),
+        Ok(_) if joined.is_none() && date::is_day_alone(first) => note_time_apart(json, route, faults),
+        Ok(_) => {}
+        Err(Unread::Ambiguous) => faults.note("ambiguous_time", json, || {
+            format!(
+                "{text:.40} does not show the order of day, month and year: set time_format to a pattern such as \
+                 \"%d/%m/%Y %H:%M\" or \"%m/%d/%y %I:%M %p\""
+            )
+        }),
+        Err(Unread::NoTime) => faults.note("bad_time", json, || {
+            format!("{text:.40} is no time of the route's time_format, which may be a pattern such as \"%d.%m.%Y %H:%M\"")
+        }),
+    }
+    moment.ok()
+}
+
+/// Whether a text is a date or a time of day, in whichever order its parts stand.
+pub(super) fn looks_like_one(text: &str) -> bool {
+    text.len() <= TEXT_BYTES_MAX
+        && text.bytes().any(|byte| byte.is_ascii_digit())
+        && (date::is_time_of_day(text) || date::read(text, &TimeZone::UTC) != Err(Unread::NoTime))
+}
+
+fn unquoted(json: &str) -> String {
+    text_of(json).trim().to_owned()
+}
+
+/// The fields as one text, if they are parts of one time: a day and a time of day, or whatever a pattern
+/// describes.
+fn joined(found: &[String], format: TimeFormat) -> Option<String> {
+    if let TimeFormat::Pattern(_) = format {
+        return (found.len() > 1).then(|| found.join(" "));
+    }
+    let day = found.iter().find(|text| !date::is_time_of_day(text))?;
+    let time_of_day = found.iter().find(|text| date::is_time_of_day(text))?;
+    Some(format!("{day} {time_of_day}"))
+}
+
+/// Says so if a reading that is filed at midnight has its time of day in a field that the route does not
+/// name.
+fn note_time_apart(json: &str, route: &Route, faults: &mut Faults) {
+    const WORDS: [&str; 6] = ["time", "zeit", "heure", "hora", "ora", "tijd"];
+    let is_time_of_day = |(name, value): &(String, &str)| {
+        let name = name.to_lowercase();
+        WORDS.iter().any(|word| name.contains(word)) && date::is_time_of_day(&unquoted(value))
+    };
+    let apart = members(json).into_iter().flatten().find(is_time_of_day);
+    if let Some(((name, _), day)) = apart.zip(route.time.first()) {
+        faults.note("time_apart", json, || {
+            format!("the reading is filed at midnight: to add its time of day, set time = [\"{day}\", \"{name:.40}\"]")
+        });
+    }
+}
+
+/// The time of a line: milliseconds since 1970, and the nanoseconds that remain. It is 1970 for a time beyond
+/// all milliseconds, and for a format that has no numbers.
+pub(super) fn split(time: i64, format: TimeFormat) -> (i64, u32) {
+    let unit_ns = match format {
+        TimeFormat::Auto => unit_ns_of(time.unsigned_abs()),
+        TimeFormat::Rfc3339 | TimeFormat::Pattern(_) => 0,
+        TimeFormat::Unix { unit_ns } => unit_ns,
+    };
+    let time_ns = i128::from(time) * i128::from(unit_ns);
+    let time_ms = i64::try_from(time_ns.div_euclid(NS_PER_MS)).unwrap_or(0);
+    (time_ms, u32::try_from(time_ns.rem_euclid(NS_PER_MS)).unwrap_or(0))
+}
+
+/// Reads a time. `zone` is for dates without an offset.
+fn read(text: &str, format: TimeFormat, zone: &TimeZone) -> Result<Moment, Unread> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(Unread::NoTime);
+    }
+    match format {
+        TimeFormat::Auto => match date::compact(text, zone) {
+            Some(moment) => Ok(moment),
+            None => number(text, None).or_else(|| dot_net(text)).map_or_else(|| date::read(text, zone), Ok),
+        },
+        TimeFormat::Rfc3339 => date::read(text, zone),
+        TimeFormat::Unix { unit_ns } => number(text, Some(unit_ns)).ok_or(Unread::NoTime),
+        TimeFormat::Pattern(pattern) => pattern.read(text, zone).ok_or(Unread::NoTime),
+    }
+}
+
+/// Reads `/Date(1764000000000+0100)/`, as .NET and Windows PowerShell write JSON. The number is in UTC.
+fn dot_net(text: &str) -> Option<Moment> {
+    let inside = text.strip_prefix("/Date(")?.strip_suffix(")/")?;
+    inside.split(['+', '-']).next()?.parse().ok().map(Moment::At)
+}
+
+/// Reads a Unix time. Without `unit_ns` its size tells the unit. The arithmetic is in integers: a double does
+/// not hold today's nanoseconds.
+fn number(text: &str, unit_ns: Option<i64>) -> Option<Moment> {
+    let plain =
+        if text.contains(['e', 'E']) { text.parse::<f64>().ok()?.to_string() } else { text.to_owned() };
+    let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
+    let whole = whole.parse::<u64>().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()))?;
+    let thousandths = format!("{fraction:0<3.3}").parse::<u16>().ok()?;
+    let unit_ns = unit_ns.unwrap_or_else(|| unit_ns_of(whole));
+    let time_ms = (i128::from(whole) * 1000 + i128::from(thousandths)) * i128::from(unit_ns) / 1_000_000_000;
+    i64::try_from(time_ms).ok().map(Moment::At)
+}
+
+/// The unit in which a Unix time of this size is near the present.
+fn unit_ns_of(time: u64) -> i64 {
+    match time.checked_ilog10().unwrap_or(0) {
+        ..11 => 1_000_000_000,
+        11..14 => 1_000_000,
+        14..17 => 1000,
+        _ => 1,
+    }
+}
