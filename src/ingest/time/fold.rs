@@ -3,12 +3,16 @@
 //! A reading by itself gets the moment that is nearer to its arrival. A logger may send the whole night at
 //! once, and then the order of its readings tells: their times step back where the second pass begins.
 
+use std::cmp::Reverse;
+
 use super::Moment;
 
 /// A smaller step back is the jitter between sensors that share a table.
 const STEP_BACK_MS_MIN: i64 = 60_000;
 /// How far a sender's clock may be ahead before a decision counts as lying in the future.
 const AHEAD_MS_MAX: i64 = 600_000;
+/// A reading that is further from the hour says nothing about it.
+const NEIGHBOUR_MS_MAX: i64 = 3_600_000;
 
 /// The two moments of a local time.
 type Pair = (i64, i64);
@@ -20,7 +24,7 @@ pub(crate) fn settle(moments: &[Moment], arrival_ms: i64) -> Vec<i64> {
         Moment::Twice { first, second } => (first, second),
     };
     let mut pairs: Vec<Pair> = moments.iter().map(pair).collect();
-    let is_newest_first = is_newest_first(&pairs);
+    let is_newest_first = is_newest_first(&pairs, arrival_ms);
     if is_newest_first {
         pairs.reverse();
     }
@@ -43,7 +47,7 @@ const fn is_twice((first, second): Pair) -> bool {
 }
 
 /// Steps that begin or end at a certain time tell the order. Where there are none, most steps do.
-fn is_newest_first(pairs: &[Pair]) -> bool {
+fn is_newest_first(pairs: &[Pair], arrival_ms: i64) -> bool {
     let mut certain = 0;
     let mut uncertain = 0;
     for (one, next) in pairs.iter().zip(pairs.iter().skip(1)) {
@@ -55,13 +59,17 @@ fn is_newest_first(pairs: &[Pair]) -> bool {
             uncertain += direction;
         }
     }
-    (certain, uncertain) < (0, 0)
+    if (certain, uncertain) != (0, -1) {
+        return (certain, uncertain) < (0, 0);
+    }
+    // One step back may as well be the change of the clock. The newest reading is the nearest to the arrival.
+    let distance = |(first, second): &Pair| arrival_ms.abs_diff(*first).min(arrival_ms.abs_diff(*second));
+    pairs.first().map(distance) < pairs.last().map(distance)
 }
 
 /// The position in `run` at which the second pass begins. `before` and `after` are the neighbouring times.
 fn second_pass_at(run: &[Pair], before: Option<i64>, after: Option<i64>, arrival_ms: i64) -> usize {
     let (Some(&start), Some(&end)) = (run.first(), run.last()) else { return 0 };
-    let length_ms = start.1 - start.0;
     let steps_back = run.iter().zip(run.iter().skip(1)).map(|(one, next)| one.0 - next.0);
     let largest = steps_back.zip(1..).max().filter(|(step_ms, _)| *step_ms >= STEP_BACK_MS_MIN);
     // An arrival before the first pass is that of a gateway whose own clock is not set.
@@ -69,16 +77,20 @@ fn second_pass_at(run: &[Pair], before: Option<i64>, after: Option<i64>, arrival
     if let Some((_, at)) = largest.filter(|_| !would_be_ahead) {
         return at;
     }
-    let follows_first_pass = before.is_some_and(|before| (0..=length_ms).contains(&(start.0 - before)));
-    let precedes_end = after.is_some_and(|after| (0..=length_ms).contains(&(after - end.1)));
-    let is_hourly = start == end && run.len().is_multiple_of(2);
-    match (follows_first_pass, precedes_end) {
-        (true, true) if is_hourly => run.len() / 2,
-        (true, false) if is_hourly && before == Some(start.0 - length_ms) && run.len() == 2 => 1,
-        (false, true) if is_hourly && after == Some(end.1 + length_ms) && run.len() == 2 => 1,
-        (true, _) => run.len(),
-        (false, true) => 0,
-        (false, false) if arrival_ms.abs_diff(end.0) <= arrival_ms.abs_diff(end.1) => run.len(),
-        (false, false) => 0,
+    // A neighbour tells only if it is near.
+    let before = before.filter(|before| (0..=NEIGHBOUR_MS_MAX).contains(&(start.0 - before)));
+    let after = after.filter(|after| (0..=NEIGHBOUR_MS_MAX).contains(&(after - end.1)));
+    let is_first_nearer = arrival_ms.abs_diff(end.0) <= arrival_ms.abs_diff(end.1);
+    if before.is_none() && after.is_none() {
+        return if is_first_nearer { run.len() } else { 0 };
     }
+    // Hourly readings have no step back, only one time twice. The most even steps win.
+    let unevenness = |at: &usize| {
+        let inside =
+            run.iter().enumerate().map(|(position, pair)| if position < *at { pair.0 } else { pair.1 });
+        let times: Vec<i64> = before.into_iter().chain(inside).chain(after).collect();
+        let steps = || times.iter().zip(times.iter().skip(1)).map(|(one, next)| next - one);
+        (steps().max(), Reverse(steps().min()))
+    };
+    [run.len(), 0, run.len() / 2].into_iter().min_by_key(unevenness).unwrap_or(0)
 }
