@@ -7,6 +7,7 @@ use super::context::chunks::{Backlog, put_adopted};
 use super::context::receipt::Losses;
 use super::ledger::rows::RecordKey;
 use super::ledger::view::{DurableQueue, LedgerView};
+use super::memos::Memos;
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord, RecordedTarget};
 use super::queue::cold::put_cold_record;
 use super::queue::table::Queues;
@@ -23,6 +24,7 @@ pub(crate) struct BrokerView<'a> {
     pub wills: &'a Wills,
     pub backlog: &'a Backlog,
     pub losses: &'a Losses,
+    pub memos: &'a Memos,
 }
 
 impl LedgerView for BrokerView<'_> {
@@ -51,6 +53,7 @@ impl LedgerView for BrokerView<'_> {
                 Some(out)
             }
             RecordKey::Loss(number) => self.losses.record(number),
+            RecordKey::Memo(number) => self.memos.contents.get(&number).map(|content| content.to_vec()),
             RecordKey::Queue(id) => {
                 let queue = self.queues.by_id(id)?;
                 let named = queue.named()?;

@@ -32,6 +32,7 @@ mod dead_letters;
 mod import;
 mod insight;
 mod ledger;
+mod memos;
 pub mod mutation;
 mod named;
 mod publish;
@@ -60,6 +61,7 @@ use insight::Insight;
 use ledger::Ledger;
 use ledger::rows::RecordKey;
 use ledger::view::LedgerView;
+use memos::Memos;
 use queue::Queue;
 use queue::table::Queues;
 use routing::Routing;
@@ -120,6 +122,7 @@ pub struct Broker {
     readings_congested: bool,
     retained: Retained,
     losses: Losses,
+    memos: Memos,
     ledger: Ledger,
     backlog: Backlog,
     peeks: Peeks,
@@ -150,6 +153,7 @@ impl Broker {
             readings_congested: false,
             retained: Retained::default(),
             losses: Losses::default(),
+            memos: Memos::default(),
             ledger: Ledger::new(last, seed ^ 2, budget),
             events: VecDeque::new(),
             counters: Counters::default(),
@@ -263,14 +267,14 @@ impl Broker {
     }
 
     fn write_batch(&mut self) -> Option<Batch> {
-        let Self { queues, routing, wills, backlog, losses, ledger, .. } = self;
-        ledger.close(&BrokerView { queues, routing, wills, backlog, losses })
+        let Self { queues, routing, wills, backlog, losses, memos, ledger, .. } = self;
+        ledger.close(&BrokerView { queues, routing, wills, backlog, losses, memos })
     }
 
     /// The content of a record now.
     fn record(&self, key: RecordKey) -> Option<Vec<u8>> {
-        let Self { queues, routing, wills, backlog, losses, .. } = self;
-        LedgerView::record(&BrokerView { queues, routing, wills, backlog, losses }, key)
+        let Self { queues, routing, wills, backlog, losses, memos, .. } = self;
+        LedgerView::record(&BrokerView { queues, routing, wills, backlog, losses, memos }, key)
     }
 
     fn queue(&self, index: QueueIndex) -> Option<&Queue> {

@@ -1,1 +1,308 @@
 //! Rules: each reads a collection, keeps a few bytes for each series, and publishes ordinary messages.
+//!
+//! | module | owns |
+//! |---|---|
+//! | `plan` | what a rule's settings mean: its readings, its topic, its fields |
+//! | `alarm`, `deadband`, `summary` | the state machine of each kind of rule, without a broker |
+//! | `table`, `memo` | the state of each series, and its place in the row log |
+//! | `reader`, `clock` | the place of a collection's rules in its readings and in time |
+//! | `turn` | publishing, and the bound on the work of one call |
+//! | `trial` | the same state machines on stored readings |
+//! | `presence` | messages about clients that come and go |
+//!
+//! A rule's messages, the state that they change and the offset of their reading reach flash in one batch.
+
+mod alarm;
+mod clock;
+mod deadband;
+mod history;
+mod memo;
+mod plan;
+mod presence;
+mod reader;
+mod retirement;
+mod rule;
+mod status;
+mod step;
+mod summary;
+mod table;
+mod trial;
+mod turn;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use gatewayd_base::limits::PENDING_RECORDS_MAX;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::Broker;
+use gatewayd_config::Config;
+use gatewayd_documents::json::Object;
+use gatewayd_series::{Origin, StreamPage, StreamStart};
+
+use clock::Uptime;
+use memo::Group;
+use plan::Plan;
+pub use presence::{Presence, Visitor};
+use reader::Reader;
+use retirement::Retirement;
+use rule::{Machine, Rule, identity};
+pub use status::AlarmFilter;
+pub use step::Output;
+pub use summary::{SummaryJob, SummaryPage};
+pub use trial::{ReplayRefused, Trial};
+use turn::Turn;
+
+/// Brings the readings of collections, a page at a time and in the order of their offsets.
+pub trait Feed {
+    /// Follows a collection from `start` on, in place of any earlier start. The first page comes even if it is
+    /// empty, and the pages up to the first that has caught up hold all readings that were taken before.
+    fn follow(&mut self, collection: &str, start: StreamStart);
+
+    /// The next page; `None` while there is nothing new.
+    fn next_page(&mut self, collection: &str) -> Option<StreamPage>;
+
+    fn unfollow(&mut self, collection: &str);
+}
+
+/// All rules of a gateway.
+#[derive(Debug)]
+pub struct Rules {
+    readers: Vec<Reader>,
+    retirement: Retirement,
+    uptime: Uptime,
+    /// When [`Rules::work`] has something to do, as of its last call.
+    due: Option<Mono>,
+    /// The last turn was not taken, because the broker could not take its messages.
+    is_waiting: bool,
+    last_ticket: u64,
+    seed: u64,
+}
+
+impl Rules {
+    /// No rules. Memos of earlier starts stay untouched until [`Rules::configure`].
+    #[must_use]
+    pub fn new(now: Now, seed: u64) -> Self {
+        Self {
+            readers: Vec::new(),
+            retirement: Retirement::default(),
+            uptime: Uptime::new(now.mono),
+            due: None,
+            is_waiting: false,
+            last_ticket: 0,
+            seed,
+        }
+    }
+
+    /// Makes the rules those of the configuration. A rule keeps its state while its name, its collection and
+    /// its kind stay the same.
+    pub fn configure(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        feed: &mut dyn Feed,
+        config: &Config,
+        gateway_id: &str,
+    ) {
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        let mut plans: BTreeMap<&str, Vec<Arc<Plan>>> = BTreeMap::new();
+        for (name, settings) in &config.rules {
+            let plan = Arc::new(Plan::new(config, gateway_id, name, settings));
+            plans.entry(&settings.collection).or_default().push(plan);
+        }
+        let mut known = std::mem::take(&mut self.readers);
+        for reader in &mut known {
+            // The alarms of a rule that goes are found by their memos.
+            reader.save(turn.broker, now);
+        }
+        for (collection, plans) in plans {
+            let mut reader = match known.iter().position(|reader| *reader.collection == *collection) {
+                Some(at) => known.swap_remove(at),
+                None => {
+                    Reader::open(collection, self.reader_index(turn.broker, collection, &known), turn, feed)
+                }
+            };
+            let mut running = std::mem::take(&mut reader.rules);
+            for plan in plans {
+                let same = running.iter().position(|rule| identity(&rule.plan) == identity(&plan));
+                let mut rule = match same {
+                    Some(at) => running.swap_remove(at),
+                    None => self.load_rule(turn, &reader, &plan),
+                };
+                rule.configure(plan);
+                rule.save(turn.broker, now);
+                reader.rules.push(rule);
+            }
+            reader.wake(turn);
+            self.readers.push(reader);
+        }
+        known.iter().for_each(|reader| feed.unfollow(&reader.collection));
+        self.retire_others(turn);
+        self.due = (!self.is_idle()).then_some(Mono::ZERO);
+    }
+
+    /// The index of the collection's memo, or a free one.
+    fn reader_index(&self, broker: &Broker, collection: &str, others: &[Reader]) -> u32 {
+        let saved =
+            || broker.memos(Group::READERS.memos()).map(|(memo, content)| (Group::of(memo).1, content));
+        let own = saved().find(|(_, content)| Reader::collection_of(content) == Some(collection));
+        let used = self
+            .readers
+            .iter()
+            .chain(others)
+            .map(|reader| reader.index)
+            .chain(saved().map(|(index, _)| index));
+        own.map_or_else(|| used.max().map_or(0, |last| last.wrapping_add(1)), |(index, _)| index)
+    }
+
+    /// The rule with its saved state, or a new one.
+    fn load_rule(&self, turn: &Turn<'_>, reader: &Reader, plan: &Arc<Plan>) -> Rule {
+        let broker = &*turn.broker;
+        let saved =
+            || broker.memos(Group::RULES.memos()).map(|(memo, content)| (Group(Group::of(memo).1), content));
+        let own = saved().find(|(_, content)| content.starts_with(&identity(plan))).map(|(group, _)| group);
+        let last_series = broker.memos(..).next_back().map(|(memo, _)| Group::of(memo).0);
+        let used = saved().map(|(group, _)| group).chain(last_series).chain(self.retirement.groups());
+        let free = used.map(|group| Group(group.0.wrapping_add(1))).fold(Group::FIRST_SERIES, Group::max);
+        let listened_ms =
+            if own.is_some() { reader.clock.listened_ms } else { reader.present(turn).listened_ms };
+        Rule::new(Arc::clone(plan), own.unwrap_or(free), Some(broker), listened_ms, self.seed)
+    }
+
+    /// Deletes the memos of readers that are gone, and begins to remove the state of rules that are.
+    fn retire_others(&mut self, turn: &mut Turn<'_>) {
+        let is_live =
+            |memo: &u64| self.readers.iter().any(|reader| Group::READERS.memo(reader.index) == *memo);
+        let saved = turn.broker.memos(Group::READERS.memos()).map(|(memo, _)| memo);
+        for memo in saved.filter(|memo| !is_live(memo)).collect::<Vec<_>>() {
+            turn.broker.put_memo(turn.now, memo, None);
+        }
+        let live: Vec<Group> = self.rules().map(|(_, rule)| rule.group).collect();
+        self.retirement.begin(turn, &live);
+    }
+
+    /// True when there is neither a rule nor anything left of one.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.readers.is_empty() && self.retirement.groups().next().is_none()
+    }
+
+    /// Does one turn of work. The driver calls this in every round, and runs the job that it may return.
+    pub fn work(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) -> Option<SummaryJob> {
+        self.uptime.set_held(now.mono, broker.is_congested());
+        self.is_waiting = must_wait(broker);
+        if self.is_waiting {
+            if broker.pending_records() >= PENDING_RECORDS_MAX {
+                broker.demand_batch();
+            }
+            return None;
+        }
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        // A new rule may publish on the topics of one that is gone, so those are cleared first.
+        self.retirement.work(turn);
+        for reader in &mut self.readers {
+            reader.work(turn, feed);
+        }
+        if turn.is_spent() {
+            // A busy collection must not keep the others from their turns.
+            let first = usize::from(!self.readers.is_empty());
+            self.readers.rotate_left(first);
+            self.due = Some(Mono::ZERO);
+        } else {
+            let due_ms = self.readers.iter().filter_map(|reader| reader.due_ms(turn)).min();
+            self.due = due_ms.map(|due_ms| self.uptime.mono(due_ms));
+        }
+        self.start_job()
+    }
+
+    /// When [`Rules::work`] has something to do, apart from pages and the answers to jobs.
+    #[must_use]
+    pub fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
+        if self.is_idle() || must_wait(broker) {
+            None
+        } else if self.is_waiting {
+            Some(Mono::ZERO)
+        } else {
+            self.due
+        }
+    }
+
+    /// One job runs at a time. The rules take turns, beginning behind the one that had the last.
+    fn start_job(&mut self) -> Option<SummaryJob> {
+        let rules = self.readers.iter_mut().flat_map(|reader| &mut reader.rules);
+        let mut waiting = Vec::new();
+        for rule in rules {
+            match &mut rule.machine {
+                Machine::Summaries(summaries) if summaries.is_running() => return None,
+                Machine::Summaries(summaries) if summaries.wants_job() => {
+                    waiting.push((summaries, &rule.plan))
+                }
+                _ => {}
+            }
+        }
+        let (summaries, plan) = waiting.into_iter().min_by_key(|(summaries, _)| summaries.last_ticket)?;
+        self.last_ticket += 1;
+        Some(summaries.start_job(plan, self.last_ticket))
+    }
+
+    /// Takes the result of a job, or why it has failed. The next turn publishes it.
+    pub fn finish_job(&mut self, now: Now, ticket: u64, result: Result<SummaryPage, String>) {
+        let uptime_ms = self.uptime.ms(now.mono);
+        self.due = Some(Mono::ZERO);
+        for Reader { rules, clock, .. } in &mut self.readers {
+            for Rule { machine, counters, .. } in rules {
+                if let Machine::Summaries(summaries) = machine
+                    && summaries.awaits(ticket)
+                {
+                    summaries.finish_job(result, clock.at_uptime(uptime_ms), counters);
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Makes a rule forget the series whose topics match a filter, and returns their number. `None` when there
+    /// is no such rule.
+    pub fn forget(&mut self, now: Now, broker: &mut Broker, name: &str, filter: &str) -> Option<usize> {
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        let (reader, at) = self.find_mut(name)?;
+        let forgotten = reader.with_rule(turn, at, |rule, around| rule.forget(around, filter));
+        reader.save(turn.broker, now);
+        self.due = Some(Mono::ZERO);
+        Some(forgotten)
+    }
+
+    /// Saves the timers for a clean stop, and ends all work.
+    pub fn shut_down(&mut self, now: Now, broker: &mut Broker, feed: &mut dyn Feed) {
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        for mut reader in self.readers.drain(..) {
+            reader.stop(turn);
+            feed.unfollow(&reader.collection);
+        }
+        self.retirement = Retirement::default();
+    }
+
+    fn rules(&self) -> impl Iterator<Item = (&Reader, &Rule)> {
+        self.readers.iter().flat_map(|reader| reader.rules.iter().map(move |rule| (reader, rule)))
+    }
+
+    /// The reader of a rule, and the rule's position in it.
+    fn find_mut(&mut self, name: &str) -> Option<(&mut Reader, usize)> {
+        self.readers.iter_mut().find_map(|reader| {
+            let at = reader.rules.iter().position(|rule| rule.plan.name == name)?;
+            Some((reader, at))
+        })
+    }
+}
+
+/// Rules are held back like any publisher of durable messages. They also wait while many records are unwritten,
+/// so that a turn's memos always fit the batch of its messages.
+fn must_wait(broker: &Broker) -> bool {
+    broker.is_congested() || broker.pending_records() >= PENDING_RECORDS_MAX
+}
+
+/// Appends the tags of a series as a JSON object.
+fn put_tags(out: &mut Vec<u8>, origin: &Origin) {
+    let mut tags = Object::compact(out);
+    origin.tags.iter().for_each(|(name, value)| tags.string(name, value));
+    tags.end();
+}

@@ -60,6 +60,8 @@ pub(crate) enum RecordKey {
     Backlog,
     /// The totals of a queue's messages in the backlog, as of the last change.
     Cold(QueueId),
+    /// The state of a service, which the broker does not read.
+    Memo(u64),
 }
 
 impl RecordKey {
@@ -73,6 +75,7 @@ impl RecordKey {
             Self::Binding(number) => (6, number),
             Self::Backlog => (7, 0),
             Self::Cold(id) => (8, id.0),
+            Self::Memo(number) => (12, number),
         }
     }
 
@@ -86,6 +89,7 @@ impl RecordKey {
             6 => Self::Binding(id),
             7 => Self::Backlog,
             8 => Self::Cold(QueueId(id)),
+            12 => Self::Memo(id),
             _ => return None,
         })
     }

@@ -264,7 +264,7 @@ impl Recovered {
         // Queues may name an exchange that they delay for, and bindings name both.
         let pass = |key: &RecordKey| match key {
             RecordKey::Session(_) | RecordKey::Will(_) | RecordKey::Loss(_) | RecordKey::Exchange(_) => 0,
-            RecordKey::Backlog | RecordKey::Cold(_) => 0,
+            RecordKey::Backlog | RecordKey::Cold(_) | RecordKey::Memo(_) => 0,
             RecordKey::Queue(_) => 1,
             RecordKey::Binding(_) => 2,
         };
@@ -287,6 +287,10 @@ impl Recovered {
                 RecordKey::Loss(number) => broker.losses.recover(*number, content),
                 RecordKey::Backlog => Adopted::read(content).map(|adopted| self.cold.adopted = adopted),
                 RecordKey::Cold(id) => self.cold.take_cold_record(*id, content),
+                RecordKey::Memo(number) => {
+                    broker.hold_memo(*number, Some(content));
+                    Some(())
+                }
                 RecordKey::Will(number) => {
                     broker.wills.last = broker.wills.last.max(*number);
                     read_will(content).map(|will| wills.push((*number, will)))

@@ -61,6 +61,7 @@ impl Broker {
         let mut records = self.topology_records();
         records.extend(self.wills.by_number.keys().map(|number| RecordKey::Will(*number)));
         records.extend(self.losses.numbers().map(RecordKey::Loss));
+        records.extend(self.memos.contents.keys().copied().map(RecordKey::Memo));
         records.push(RecordKey::Backlog);
         for record in records {
             self.ledger.touch(now.mono, record, Urgency::Now);

@@ -36,7 +36,7 @@ fn key(rule: &str, name: &str) -> String {
 /// Gives each rule with `keep` a route and a collection of its name. Written tables of that name come first.
 pub(crate) fn add_summary_collections(config: &mut Config, findings: &mut Findings) {
     let file_bytes = readings_bytes_max(config);
-    for (name, rule) in config.rules.iter().filter(|(_, rule)| rule.every.is_some()) {
+    for (name, rule) in config.rules.iter().filter(|(_, rule)| rule.every_ms.is_some()) {
         let Some(keep) = rule.keep else { continue };
         if let Err(at) = config.routes.binary_search_by(|route| route.name.cmp(name)) {
             config.routes.insert(at, summary_route(name, rule));
@@ -155,7 +155,7 @@ impl Check<'_> {
         let defaults = Rule::default();
         let kinds = [
             ("deadband", !rule.deadband.is_empty()),
-            ("every", rule.every.is_some()),
+            ("every", rule.every_ms.is_some()),
             (if rule.raise.is_some() { "raise" } else { "silent" }, rule.kind() == RuleKind::Alarm),
         ];
         let mut set = kinds.into_iter().filter(|(_, is_set)| *is_set).map(|(name, _)| name);
@@ -165,9 +165,9 @@ impl Check<'_> {
         }
         for (name, is_set, needed, has_needed) in [
             ("repeat", rule.repeat != defaults.repeat, "deadband", !rule.deadband.is_empty()),
-            ("zone", rule.zone.is_some(), "every", rule.every.is_some()),
-            ("wait", rule.wait != defaults.wait, "every", rule.every.is_some()),
-            ("keep", rule.keep.is_some(), "every", rule.every.is_some()),
+            ("zone", rule.zone.is_some(), "every", rule.every_ms.is_some()),
+            ("wait", rule.wait != defaults.wait, "every", rule.every_ms.is_some()),
+            ("keep", rule.keep.is_some(), "every", rule.every_ms.is_some()),
             ("clear", rule.clear.is_some(), "raise", rule.raise.is_some()),
             ("for", rule.hold.is_some(), "raise", rule.raise.is_some()),
             ("expect", !rule.expect.is_empty(), "silent", rule.silent.is_some()),
@@ -187,7 +187,7 @@ impl Check<'_> {
         }
         for (name, formula) in &rule.fields {
             let text = &formula.text;
-            let mistake = match (&formula.value, rule.every) {
+            let mistake = match (&formula.value, rule.every_ms) {
                 (_, Some(_)) if [SUMMARY_TIME, SUMMARY_REVISION, SUMMARY_TAGS].contains(&name.as_str()) => {
                     format!("every summary has a field {name} already: choose another name")
                 }
@@ -290,7 +290,7 @@ impl Check<'_> {
 
     /// Refuses `keep` where a written route has taken the place of the rule's own.
     fn check_kept(&mut self, inputs: &[Topics]) {
-        if self.rule.keep.is_none() || self.rule.every.is_none() {
+        if self.rule.keep.is_none() || self.rule.every_ms.is_none() {
             return;
         }
         let name = self.name;

@@ -1,10 +1,12 @@
 //! The forms of the values that only rules have: conditions, formulas and deadbands.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use gatewayd_base::topic::TopicName;
+use gatewayd_base::units::show_duration;
 use gatewayd_series::condition::Expression;
-use gatewayd_series::{Aggregate, Condition, ConditionError, FieldRef};
+use gatewayd_series::{Aggregate, Alignment, Condition, ConditionError, FieldRef};
 use toml::de::DeValue;
 
 use super::template::Template;
@@ -22,6 +24,8 @@ pub(super) const CONDITION: Text<Parsed<Condition>> = Text(
 );
 
 pub(super) const TOPIC: Text<Template> = Text("a topic", Template::parse, Template::to_string);
+
+pub(super) const WINDOW: Text<i64> = Text("1s to 31d, or 1mo to 12mo", parse_window_ms, show_window);
 
 /// A value with the text that it was read from. Two are equal when their texts are.
 #[derive(Clone, Debug)]
@@ -111,6 +115,24 @@ fn read_band(written: &mut Written<'_>) -> Option<Band> {
     };
     let number = digits.parse().ok().filter(|number: &f64| number.is_finite() && *number >= 0.0);
     number.map(Band).or_else(|| written.bad_value("is out of range: 0 or more"))
+}
+
+fn parse_window_ms(text: &str) -> Result<i64, String> {
+    let length_ms = Alignment::parse_length_ms(text)?;
+    let max_ms =
+        if length_ms % Alignment::MONTH_MS == 0 { 12 * Alignment::MONTH_MS } else { 31 * 86_400_000 };
+    if (1000..=max_ms).contains(&length_ms) {
+        Ok(length_ms)
+    } else {
+        Err(format!("is out of range: {}", WINDOW.0))
+    }
+}
+
+fn show_window(length_ms: &i64) -> String {
+    if length_ms % Alignment::MONTH_MS == 0 {
+        return format!("{}mo", length_ms / Alignment::MONTH_MS);
+    }
+    show_duration(Duration::from_millis(length_ms.unsigned_abs()))
 }
 
 pub(super) fn parse_topic(text: &str) -> Result<String, String> {

@@ -16,7 +16,7 @@ use gatewayd_series::Condition;
 
 pub(super) use checks::{add_summary_collections, check, warnings};
 pub use forms::{Band, Formula, Parsed};
-use forms::{Bands, CONDITION, Formulas, TOPIC};
+use forms::{Bands, CONDITION, Formulas, TOPIC, WINDOW};
 pub use template::Template;
 pub use topics::has_payload_tags;
 
@@ -51,8 +51,8 @@ table! {
         deadband: BTreeMap<String, Band> = BTreeMap::new(), Bands;
         /// With `deadband`, the first reading after this long passes anyway.
         repeat: Option<Duration> = Some(15 * MINUTE), OrEmpty(TIMER, "never");
-        /// Publishes a summary for each window of this length.
-        every: Option<Duration> = None, OrEmpty(Time(SECOND, 31 * DAY), "none");
+        /// Publishes a summary for each window of this length. `"1mo"` is a month of the calendar.
+        every_ms as "every": Option<i64> = None, OrEmpty(WINDOW, "none");
         /// The time zone whose calendar the windows follow: `"Europe/Berlin"`.
         zone: Option<Zone> = None, OrEmpty(ZONE, "UTC");
         /// How long after its end a window is summarised.
@@ -111,7 +111,7 @@ impl Rule {
     pub fn kind(&self) -> RuleKind {
         if self.raise.is_some() || self.silent.is_some() {
             RuleKind::Alarm
-        } else if self.every.is_some() {
+        } else if self.every_ms.is_some() {
             RuleKind::Summary
         } else if self.deadband.is_empty() {
             RuleKind::Filter

@@ -1,0 +1,92 @@
+//! Memos: records that a service keeps in the row log, so that its state and the messages that it publishes
+//! reach flash in one batch. The broker knows their numbers and sizes, not their meaning.
+
+use std::collections::BTreeMap;
+use std::ops::RangeBounds;
+use std::time::Duration;
+
+use gatewayd_base::ids::RowKey;
+use gatewayd_base::time::Now;
+
+use super::Broker;
+use super::context::receipt::LostRun;
+use super::ledger::Urgency;
+use super::ledger::rows::RecordKey;
+use super::terms::counters::LossReason;
+
+/// The part of the flash quota, and of `memory_max`, that all memos may take.
+const SHARE: u64 = 8;
+/// The bytes that a memo takes on flash beside its content.
+const ROW_BYTES: u64 = 32;
+/// A memo's content is in memory here and, decoded, with its service. So many bytes come on top of both.
+const MEMORY_BYTES: u64 = 256;
+/// A memo that no other batch has carried is written after this.
+const WRITE_AFTER: Duration = Duration::from_secs(60);
+
+/// All memos, by number.
+#[derive(Debug, Default)]
+pub(crate) struct Memos {
+    pub contents: BTreeMap<u64, Box<[u8]>>,
+    content_bytes: u64,
+}
+
+impl Memos {
+    const fn memory_bytes(&self, count: u64) -> u64 {
+        2 * self.content_bytes + count * MEMORY_BYTES
+    }
+}
+
+impl Broker {
+    /// Sets or deletes a memo. The change is in the same batch as all that was published since the last one
+    /// closed, and causes no commit of its own for a minute.
+    pub fn put_memo(&mut self, now: Now, number: u64, content: Option<&[u8]>) {
+        if self.memos.contents.get(&number).map(|known| &**known) != content {
+            self.hold_memo(number, content);
+            self.ledger.touch(now.mono, RecordKey::Memo(number), Urgency::Lazy(WRITE_AFTER));
+        }
+    }
+
+    /// Has the memos written within a second.
+    pub fn write_memos_soon(&mut self, now: Now) {
+        if self.ledger.pending_records() > 0 {
+            self.ledger.request_commit_soon(now.mono);
+        }
+    }
+
+    /// The memos with these numbers, in ascending order.
+    pub fn memos(&self, numbers: impl RangeBounds<u64>) -> impl DoubleEndedIterator<Item = (u64, &[u8])> {
+        self.memos.contents.range(numbers).map(|(number, content)| (*number, &**content))
+    }
+
+    /// False when services must not add to their memos.
+    #[must_use]
+    pub fn has_room_for_memos(&self) -> bool {
+        let count = self.memos.contents.len() as u64;
+        self.memos.content_bytes + count * ROW_BYTES < self.policy.flash_quota_bytes / SHARE
+            && self.memos.memory_bytes(count) < self.policy.memory_max / SHARE
+    }
+
+    /// Gives the service `name` a receipt for a message that it could not read or publish.
+    pub fn report_service_loss(&mut self, now: Now, name: &str, reason: LossReason, bytes: u64) {
+        let at = (RowKey(0), now.wall);
+        for record in
+            self.losses.add_run(name, None, reason, LostRun { messages: 1, bytes, first: at, last: at })
+        {
+            self.ledger.touch_soon(now.mono, record);
+        }
+    }
+
+    /// Changes a memo in memory only.
+    pub(super) fn hold_memo(&mut self, number: u64, content: Option<&[u8]>) {
+        let memos = &mut self.memos;
+        let before = memos.memory_bytes(memos.contents.len() as u64);
+        let old = match content {
+            Some(content) => memos.contents.insert(number, content.into()),
+            None => memos.contents.remove(&number),
+        };
+        memos.content_bytes += content.map_or(0, |content| content.len() as u64);
+        memos.content_bytes -= old.map_or(0, |old| old.len() as u64);
+        let after = memos.memory_bytes(memos.contents.len() as u64);
+        self.memory.set(self.memory.get() + after - before);
+    }
+}

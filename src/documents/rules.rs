@@ -1,0 +1,117 @@
+//! Documents about rules and their alarms.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::documents;
+
+documents! {
+    /// A rule. Counts are since the start.
+    pub struct RuleStatus {
+        /// The name of its table.
+        pub name: String,
+        /// alarm, deadband, summary or filter.
+        pub kind: String,
+        /// The collection that it reads.
+        pub collection: String,
+        /// The topic of its messages, with placeholders.
+        pub publish: String,
+        /// running, catching_up, held_back, stalled, or waiting_for_clock.
+        pub state: String,
+        /// How long it has been waiting to judge readings; 0 when it has judged them all.
+        pub lag_ms: u64,
+        /// Readings that met its topics and its condition.
+        pub readings: u64,
+        /// Bytes of their topics and payloads.
+        pub readings_bytes: u64,
+        /// Messages that it published.
+        pub messages: u64,
+        /// Bytes of their topics and payloads.
+        pub messages_bytes: u64,
+        /// Readings that lacked the fields that it needs.
+        pub unreadable: u64,
+        /// Readings that came after newer ones of their series, or after the summary of their window.
+        pub late: u64,
+        /// Readings and messages that it could not handle as it should.
+        pub faults: u64,
+        /// The last of these faults since the last reload, with its remedy.
+        pub fault: Option<String>,
+        /// Series whose state it keeps.
+        pub series: usize,
+        /// Alarms that are raised now.
+        pub raised: usize,
+        /// Series that are silent now.
+        pub silent: usize,
+    }
+
+    /// An open alarm, or a change of an alarm's state.
+    pub struct Alarm {
+        /// The rule's name.
+        pub rule: String,
+        /// The topic of the readings.
+        pub topic: String,
+        /// The tags of their series.
+        pub tags: BTreeMap<String, String>,
+        /// raised or silent; in the history also ok, or forgotten when the series or the rule was removed.
+        pub state: String,
+        /// The state before.
+        pub was: String,
+        /// When the condition or the silence began.
+        pub since_ms: i64,
+        /// When the gateway changed the state.
+        pub time_ms: i64,
+        /// The clock was not trusted then, so both times are estimates.
+        pub estimated: bool,
+        /// The reading that decided the change; null for silence.
+        pub reading: Value,
+        /// The topic on which the alarm is retained.
+        pub published_on: String,
+    }
+
+    /// The open alarms of all rules.
+    pub struct Alarms {
+        /// Alarms that are raised.
+        pub raised: usize,
+        /// Series that are silent.
+        pub silent: usize,
+        /// The five that changed last, of those that the caller may read.
+        pub newest: Vec<Alarm>,
+    }
+
+    /// What a rule made of stored readings.
+    pub struct RuleRun {
+        /// The rule's name.
+        pub rule: String,
+        /// Readings that met its topics and its condition.
+        pub readings: u64,
+        /// Bytes of their topics and payloads.
+        pub readings_bytes: u64,
+        /// Readings that lacked the fields that it needs.
+        pub unreadable: u64,
+        /// Messages that it made.
+        pub messages: u64,
+        /// Bytes of their topics and payloads.
+        pub messages_bytes: u64,
+        /// The last thing that it could not handle as it should.
+        pub fault: Option<String>,
+        /// The first of the messages; a replay lists none.
+        pub first: Vec<RuleMessage>,
+    }
+
+    /// A message that a rule would have published.
+    pub struct RuleMessage {
+        /// The time of the reading, of the alarm, or of the window's start.
+        pub time_ms: i64,
+        /// Its topic.
+        pub topic: String,
+        /// Its payload as text.
+        pub payload: String,
+    }
+
+    /// The result of making a rule forget series.
+    pub struct Forgotten {
+        /// The series that it has forgotten.
+        pub forgotten: usize,
+    }
+}

@@ -1,0 +1,199 @@
+//! Report by exception: a reading passes when it differs enough from the last one that was sent. Comparing
+//! with that one, and not with the previous reading, lets a slow drift through.
+
+use gatewayd_base::message::record::{Reader, put_integer};
+use gatewayd_series::condition::Expression;
+use gatewayd_series::{FieldRef, Item, Path, Value};
+
+use crate::memo::{put_signed, read_signed};
+use crate::plan::{Plan, millis, text_of};
+use crate::step::Step;
+use crate::table::{Row, Table};
+
+/// The type of a field. A field whose type differs from before has changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Type {
+    Missing,
+    Number,
+    NumberInText,
+    Text,
+    /// A boolean, `null`, an object or an array.
+    Other,
+}
+
+const TYPES: [Type; 5] = [Type::Missing, Type::Number, Type::NumberInText, Type::Text, Type::Other];
+
+/// As much of a field's value as is needed to tell that it has changed.
+#[derive(Clone, Copy, PartialEq, Debug)]
+struct Sample {
+    kind: Type,
+    number: f64,
+    /// The checksum of what `number` does not hold: a text, or the digits of a large number.
+    checksum: u32,
+}
+
+impl Sample {
+    fn of<'t>(value: &Value, whole: impl FnOnce() -> Option<&'t [u8]>) -> Self {
+        let number = value.number();
+        let (kind, bytes) = match value {
+            Value::Missing => (Type::Missing, &[][..]),
+            Value::Number(_) => (Type::Number, &[][..]),
+            Value::Large(digits) => (Type::Number, digits.as_bytes()),
+            Value::Text(_) if number.is_some() => (Type::NumberInText, &[][..]),
+            Value::Text(text) => (Type::Text, text.as_bytes()),
+            Value::Truth(true) => (Type::Other, &b"true"[..]),
+            Value::Truth(false) => (Type::Other, &b"false"[..]),
+            Value::Null => (Type::Other, &b"null"[..]),
+            _ => (Type::Other, whole().unwrap_or_default()),
+        };
+        let checksum = if bytes.is_empty() { 0 } else { crc32fast::hash(bytes) };
+        Self { kind, number: number.unwrap_or(0.0), checksum }
+    }
+
+    fn has_moved(self, sent: Self, band: f64) -> bool {
+        let is_measured = band > 0.0 && matches!(self.kind, Type::Number | Type::NumberInText);
+        self.kind != sent.kind
+            || (self.number - sent.number).abs() > band
+            || !is_measured && self.checksum != sent.checksum
+    }
+}
+
+/// The last reading of a series that was sent.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    /// The checksum of the settings under which it was sent.
+    checksum: u32,
+    listened_ms: i64,
+    /// The time of the series' newest reading, sent or not.
+    newest_ms: i64,
+    samples: Box<[Sample]>,
+}
+
+impl Row for Sent {
+    const KIND: u8 = 1;
+
+    fn put(&self, out: &mut Vec<u8>) {
+        put_integer(out, self.checksum.into());
+        put_signed(out, self.listened_ms);
+        put_signed(out, self.newest_ms);
+        for sample in &self.samples {
+            out.push(sample.kind as u8);
+            out.extend(sample.number.to_le_bytes());
+            put_integer(out, sample.checksum.into());
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let checksum = reader.integer32()?;
+        let listened_ms = read_signed(reader)?;
+        let newest_ms = read_signed(reader)?;
+        let mut samples = Vec::new();
+        while !reader.is_empty() {
+            let kind = *TYPES.get(usize::from(reader.byte()?))?;
+            let number = f64::from_le_bytes(reader.take(8)?.try_into().ok()?);
+            samples.push(Sample { kind, number, checksum: reader.integer32()? });
+        }
+        Some(Self { checksum, listened_ms, newest_ms, samples: samples.into() })
+    }
+}
+
+/// Where the value of a name in `deadband` comes from.
+#[derive(Debug)]
+enum Watched {
+    /// The name is one of the rule's `fields`.
+    Formula(Expression),
+    Field(FieldRef),
+}
+
+impl Watched {
+    fn sample(&self, item: &Item<'_>) -> Sample {
+        let (value, field) = match self {
+            Self::Formula(expression) => (expression.value(item), expression.field_refs().first()),
+            Self::Field(field) => (field.value(item), Some(field)),
+        };
+        Sample::of(&value, || Some(text_of(field?, item).map_or(item.payload, str::as_bytes)))
+    }
+}
+
+/// The state of a rule with `deadband`.
+#[derive(Debug)]
+pub(crate) struct Deadband {
+    pub table: Table<Sent>,
+    bands: Vec<(Watched, f64)>,
+    /// The samples of the present reading. The buffer is kept, so that a quiet reading allocates nothing.
+    samples: Vec<Sample>,
+}
+
+impl Deadband {
+    pub const fn new(table: Table<Sent>) -> Self {
+        Self { table, bands: Vec::new(), samples: Vec::new() }
+    }
+
+    pub fn configure(&mut self, plan: &Plan) {
+        let watched = |name: &String| {
+            let formula = plan.settings.fields.get(name).and_then(|formula| formula.value.1.clone().ok());
+            let field = || match name.as_str() {
+                "value" => FieldRef::default_field(),
+                _ => FieldRef::parse(name).unwrap_or_else(|| FieldRef::At(Path::name(name))),
+            };
+            formula.map_or_else(|| Watched::Field(field()), Watched::Formula)
+        };
+        self.bands = plan.settings.deadband.iter().map(|(name, band)| (watched(name), band.0)).collect();
+    }
+
+    pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>) {
+        self.samples.clear();
+        self.samples.extend(self.bands.iter().map(|(watched, _)| watched.sample(item)));
+        let index = self.table.find(item.origin);
+        if let Some((_, sent)) = index.and_then(|index| self.table.get_mut(index)) {
+            if step.moment.is_late(item.time, sent.newest_ms) {
+                step.counters.late += 1;
+                return;
+            }
+            sent.newest_ms = item.time;
+            let mut pairs = self.samples.iter().zip(&sent.samples).zip(&self.bands);
+            let has_moved = pairs.any(|((sample, sent), (_, band))| sample.has_moved(*sent, *band));
+            if !has_moved && !is_stale(sent, step.plan, step.moment.listened_ms) {
+                step.counters.unreadable +=
+                    u64::from(self.samples.iter().all(|one| one.kind == Type::Missing));
+                return;
+            }
+        }
+        if step.pass_on(item) {
+            self.remember(step, index, item);
+        }
+    }
+
+    /// A series for which there is no room is not remembered, so all of its readings pass.
+    fn remember(&mut self, step: &mut Step<'_>, index: Option<u32>, item: &Item<'_>) {
+        let sent = Sent {
+            checksum: step.plan.checksum,
+            listened_ms: step.moment.listened_ms,
+            newest_ms: item.time,
+            samples: self.samples.as_slice().into(),
+        };
+        if let Some(index) = index
+            && let Some((_, row)) = self.table.get_mut(index)
+        {
+            *row = sent;
+            self.table.touch(index);
+        } else if step.admits(item.origin, self.table.len()) {
+            self.table.insert(item.origin.clone(), sent);
+        }
+    }
+
+    /// Makes room in a full table by removing the series whose next reading would pass anyway.
+    pub fn tidy(&mut self, plan: &Plan, listened_ms: i64) {
+        if self.table.len() >= plan.series_max {
+            for index in self.table.select(|_, sent| is_stale(sent, plan, listened_ms)) {
+                self.table.remove(index);
+            }
+        }
+    }
+}
+
+/// Whether the next reading passes whatever its values are.
+fn is_stale(sent: &Sent, plan: &Plan, listened_ms: i64) -> bool {
+    let is_due = |repeat| listened_ms.saturating_sub(sent.listened_ms) >= millis(repeat);
+    sent.checksum != plan.checksum || plan.settings.repeat.is_some_and(is_due)
+}

@@ -1,0 +1,321 @@
+//! The reader of one collection, which all rules on that collection share.
+//!
+//! Its memo has its offset and its clock. A turn that publishes also saves these and every changed series, so
+//! all of it reaches flash in one batch or not at all. After a power cut the reader goes on from the saved
+//! offset, and makes the same messages again that the cut has taken. Without messages it saves once a minute.
+//!
+//! No timer fires on the monotonic clock alone, because a reading that ends it may still be on its way through
+//! the series store. The reader first *probes*: it asks the store anew, and the answer proves that every
+//! reading from before the question was judged.
+
+use gatewayd_base::message::record::{self, put_bytes, put_integer};
+use gatewayd_base::time::Now;
+use gatewayd_broker::{Broker, LossReason};
+use gatewayd_series::{Item, StreamPage, StreamReading, StreamStart};
+
+use crate::Feed;
+use crate::alarm::Timers;
+use crate::clock::{Clock, wall};
+use crate::memo::{Group, put_signed, read_signed};
+use crate::rule::{Machine, Rule, Surroundings};
+use crate::step::{Moment, Output};
+use crate::turn::{Turn, receipt_name};
+
+/// The time between two checkpoints, while readings come or timers run.
+const CHECKPOINT_INTERVAL_MS: i64 = 60_000;
+/// The most changed series that wait for a checkpoint. More are saved at once, so that a save is short.
+const UNSAVED_MAX: usize = 1024;
+
+/// The moment at which the store was asked.
+#[derive(Clone, Copy, Debug)]
+struct Probe {
+    now: Now,
+    uptime_ms: i64,
+}
+
+/// The rest of a page.
+#[derive(Debug)]
+struct Page {
+    readings: std::vec::IntoIter<StreamReading>,
+    next: u64,
+    is_last: bool,
+}
+
+/// The rules of one collection, and their place in it.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    pub collection: Box<str>,
+    /// The index of its memo.
+    pub index: u32,
+    pub rules: Vec<Rule>,
+    pub clock: Clock,
+    /// The offset of the next reading. `None` until the store has told a new reader where the end is.
+    offset: Option<u64>,
+    page: Option<Page>,
+    /// The probe whose answer is awaited.
+    probe: Option<Probe>,
+    /// A probe that was answered, while the timers that were due by then fire.
+    proof: Option<Probe>,
+    /// The uptime since which readings wait that were not judged.
+    pub behind_since_ms: Option<i64>,
+    /// The uptime at which the store was last asked, or last answered.
+    answered_ms: i64,
+    /// The uptime at which the next checkpoint is due.
+    checkpoint_due_ms: Option<i64>,
+    /// The turn has done something that must not reach flash without the state that goes with it.
+    must_save: bool,
+    outputs: Vec<Output>,
+}
+
+impl Reader {
+    /// The collection that a reader's memo is about.
+    pub fn collection_of(content: &[u8]) -> Option<&str> {
+        record::Reader::new(content).string()
+    }
+
+    /// A reader that goes on from its memo, or begins at the end of the collection.
+    pub fn open(collection: &str, index: u32, turn: &Turn<'_>, feed: &mut dyn Feed) -> Self {
+        let memo = Group::READERS.memo(index);
+        let saved = turn.broker.memos(memo..=memo).next().and_then(|(_, content)| {
+            let mut reader = record::Reader::new(content);
+            reader.string()?;
+            Some((reader.integer()?, (read_signed(&mut reader)?, read_signed(&mut reader)?)))
+        });
+        let (offset, moment) = saved.unzip();
+        let mut reader = Self {
+            collection: collection.into(),
+            index,
+            rules: Vec::new(),
+            clock: Clock::resume(moment.unwrap_or_else(|| (0, wall(turn.now))), turn.now, turn.uptime_ms),
+            offset,
+            page: None,
+            probe: None,
+            proof: None,
+            behind_since_ms: None,
+            answered_ms: 0,
+            checkpoint_due_ms: None,
+            must_save: false,
+            outputs: Vec::new(),
+        };
+        reader.start_probe(turn, feed);
+        reader
+    }
+
+    /// The present moment, which the readings may not have reached.
+    pub fn present(&self, turn: &Turn<'_>) -> Moment {
+        turn.moment(self.clock.at_uptime(turn.uptime_ms))
+    }
+
+    /// Brings the clock up to date before new settings start timers.
+    pub fn wake(&mut self, turn: &Turn<'_>) {
+        if self.behind_since_ms.is_none() {
+            self.clock.catch_up(turn.uptime_ms, wall(turn.now));
+        }
+    }
+
+    /// For how long the store has owed a page.
+    pub fn unanswered_ms(&self, uptime_ms: i64) -> i64 {
+        self.probe.filter(|_| self.page.is_none()).map_or(0, |_| uptime_ms - self.answered_ms)
+    }
+
+    /// Works until nothing is left or the turn is spent.
+    pub fn work(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed) {
+        while !turn.is_spent() && self.step(turn, feed) {}
+        let unsaved: usize = self.rules.iter().map(|rule| rule.series().1).sum();
+        let is_checkpoint_due = self.checkpoint_due_ms.is_some_and(|due_ms| due_ms <= turn.uptime_ms);
+        // A probe under way brings the clock up to date, unless the reader is too far behind to wait for it.
+        if is_checkpoint_due && (self.probe.is_none() || self.page.is_some()) {
+            self.checkpoint(turn);
+        } else if self.must_save || unsaved >= UNSAVED_MAX {
+            self.save(turn.broker, turn.now);
+        }
+        if self.rules.iter().any(Rule::is_timing) {
+            self.plan_checkpoint(turn);
+        }
+    }
+
+    /// Does the next piece of work. False when there is none.
+    fn step(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed) -> bool {
+        let timers = if self.proof.is_some() { Timers::All } else { Timers::Pending };
+        if self.advance_rules(turn, timers) {
+            return true;
+        }
+        if let Some(proof) = self.proof.take() {
+            self.close_windows(turn, proof);
+        } else if self.page.is_some() {
+            self.read_next(turn);
+        } else if let Some(page) = feed.next_page(&self.collection) {
+            self.take_page(turn, page);
+        } else {
+            if self.due_ms(turn).is_some_and(|due_ms| due_ms <= turn.uptime_ms) {
+                self.start_probe(turn, feed);
+            }
+            return false;
+        }
+        true
+    }
+
+    /// Lets the first rule that has work without a reading do one piece of it.
+    fn advance_rules(&mut self, turn: &mut Turn<'_>, timers: Timers) -> bool {
+        let advance = |rule: &mut Rule, around: &mut Surroundings<'_>| rule.advance(around, timers);
+        let has_advanced = (0..self.rules.len()).any(|at| self.with_rule(turn, at, advance));
+        turn.spend(has_advanced.into());
+        has_advanced
+    }
+
+    /// Calls the rule at a position, and publishes what it has made.
+    pub fn with_rule<T>(
+        &mut self,
+        turn: &mut Turn<'_>,
+        at: usize,
+        call: impl FnOnce(&mut Rule, &mut Surroundings<'_>) -> T,
+    ) -> T {
+        let rule = &mut self.rules[at];
+        let mut around = Surroundings {
+            moment: turn.moment(self.clock.listened_ms),
+            has_room: turn.broker.has_room_for_memos(),
+            outputs: &mut self.outputs,
+        };
+        let result = call(rule, &mut around);
+        if !self.outputs.is_empty() {
+            self.must_save = true;
+            self.outputs
+                .drain(..)
+                .for_each(|output| turn.publish(&rule.plan.name, output, &mut rule.counters));
+        }
+        result
+    }
+
+    fn take_page(&mut self, turn: &mut Turn<'_>, page: StreamPage) {
+        self.answered_ms = turn.uptime_ms;
+        if page.skipped {
+            for rule in &self.rules {
+                turn.broker.report_service_loss(
+                    turn.now,
+                    &receipt_name(&rule.plan.name),
+                    LossReason::Expired,
+                    0,
+                );
+            }
+            // The offset behind the gap is saved with the receipt, so that the gap is reported once.
+            self.must_save = true;
+        }
+        if !page.readings.is_empty() {
+            self.behind_since_ms.get_or_insert(turn.uptime_ms);
+            self.plan_checkpoint(turn);
+        }
+        self.page =
+            Some(Page { readings: page.readings.into_iter(), next: page.next, is_last: page.caught_up });
+        self.reach_next_reading(turn);
+    }
+
+    /// Moves the clock to the next reading, so that the timers that ended before it fire first.
+    fn reach_next_reading(&mut self, turn: &Turn<'_>) {
+        if let Some(reading) = self.page.as_ref().and_then(|page| page.readings.as_slice().first()) {
+            self.offset = Some(reading.offset);
+            self.clock.reach_reading(reading, turn.now, turn.uptime_ms);
+        }
+    }
+
+    /// Has the rules judge the page's next reading, or ends the page.
+    fn read_next(&mut self, turn: &mut Turn<'_>) {
+        let Some(page) = &mut self.page else { return };
+        let Some(reading) = page.readings.next() else {
+            let Page { next, is_last, .. } = *page;
+            self.end_page(turn, next, is_last);
+            return;
+        };
+        let StreamReading { time, estimated, measured, .. } = reading;
+        let item = Item { time, estimated, measured, origin: &reading.origin, payload: &reading.payload };
+        for at in 0..self.rules.len() {
+            self.with_rule(turn, at, |rule, around| rule.read(around, &item));
+        }
+        turn.spend(self.rules.len() as u64 * (1 + reading.payload.len() as u64 / 256));
+        self.offset = Some(reading.offset + 1);
+        self.reach_next_reading(turn);
+    }
+
+    fn end_page(&mut self, turn: &mut Turn<'_>, next: u64, is_last: bool) {
+        self.page = None;
+        if self.offset.replace(next).is_none() {
+            // Readings that are acknowledged from now on must find a new reader's memo after a power cut.
+            self.save(turn.broker, turn.now);
+        }
+        if is_last {
+            self.behind_since_ms = None;
+            self.proof = self.probe.take();
+        }
+        if let Some(proof) = self.proof {
+            self.clock.catch_up(proof.uptime_ms, wall(proof.now));
+        }
+    }
+
+    fn start_probe(&mut self, turn: &Turn<'_>, feed: &mut dyn Feed) {
+        self.probe = Some(Probe { now: turn.now, uptime_ms: turn.uptime_ms });
+        self.behind_since_ms.get_or_insert(turn.uptime_ms);
+        self.answered_ms = turn.uptime_ms;
+        feed.follow(&self.collection, self.offset.map_or(StreamStart::Next, StreamStart::Offset));
+    }
+
+    /// Ends a probe: begins the summaries and makes the checkpoint that were due when the store was asked.
+    fn close_windows(&mut self, turn: &mut Turn<'_>, proof: Probe) {
+        let listened_ms = self.clock.at_uptime(proof.uptime_ms);
+        let moment = Moment { listened_ms, wall_ms: wall(proof.now), is_trusted: proof.now.wall_trusted };
+        for rule in &mut self.rules {
+            if let Machine::Summaries(summaries) = &mut rule.machine {
+                // A rule's first window is saved at once, or a long power cut would skip it.
+                self.must_save |= summaries.is_new() && moment.is_trusted;
+                summaries.close_windows(moment);
+            }
+        }
+        if self.checkpoint_due_ms.is_some_and(|due_ms| due_ms <= turn.uptime_ms) {
+            self.checkpoint(turn);
+        }
+    }
+
+    /// The uptime at which the next probe is due. `None` while one is under way, since its answer wakes the
+    /// gateway.
+    pub fn due_ms(&self, turn: &Turn<'_>) -> Option<i64> {
+        if self.probe.is_some() {
+            return None;
+        }
+        let present = self.present(turn);
+        let rules = self.rules.iter().filter_map(|rule| rule.due_ms(present));
+        rules.map(|due_ms| self.clock.uptime_at(due_ms)).chain(self.checkpoint_due_ms).min()
+    }
+
+    fn plan_checkpoint(&mut self, turn: &Turn<'_>) {
+        self.checkpoint_due_ms.get_or_insert(turn.uptime_ms + CHECKPOINT_INTERVAL_MS);
+    }
+
+    fn checkpoint(&mut self, turn: &mut Turn<'_>) {
+        self.checkpoint_due_ms = None;
+        let listened_ms = self.clock.listened_ms;
+        for rule in &mut self.rules {
+            rule.prepare_checkpoint(listened_ms, listened_ms - CHECKPOINT_INTERVAL_MS);
+        }
+        self.save(turn.broker, turn.now);
+        turn.broker.write_memos_soon(turn.now);
+    }
+
+    /// Saves the time that has passed, for a clean stop.
+    pub fn stop(&mut self, turn: &mut Turn<'_>) {
+        self.wake(turn);
+        self.checkpoint(turn);
+    }
+
+    /// Puts the offset, the clock and all changed state into the open batch.
+    pub fn save(&mut self, broker: &mut Broker, now: Now) {
+        self.must_save = false;
+        for rule in &mut self.rules {
+            rule.save(broker, now);
+        }
+        let Some(offset) = self.offset else { return };
+        let mut content = Vec::new();
+        put_bytes(&mut content, self.collection.as_bytes());
+        put_integer(&mut content, offset);
+        put_signed(&mut content, self.clock.listened_ms);
+        put_signed(&mut content, self.clock.wall_ms);
+        broker.put_memo(now, Group::READERS.memo(self.index), Some(&content));
+    }
+}

@@ -1,0 +1,201 @@
+//! One rule at work: its plan, its counts, and the state machine of its kind.
+
+use std::sync::Arc;
+
+use gatewayd_base::message::record::{Reader, put_bytes};
+use gatewayd_base::time::Now;
+use gatewayd_base::topic::matches_text;
+use gatewayd_broker::Broker;
+use gatewayd_config::rules::RuleKind;
+use gatewayd_series::{Condition, Item, Query, wants};
+
+use crate::alarm::{Alarms, Timers};
+use crate::deadband::Deadband;
+use crate::memo::Group;
+use crate::plan::Plan;
+use crate::step::{Counters, Moment, Output, Step};
+use crate::summary::{Progress, Summaries};
+use crate::table::{Row, Table};
+
+/// The state machine of each kind of rule.
+#[derive(Debug)]
+pub(crate) enum Machine {
+    Filter,
+    Deadband(Deadband),
+    Alarms(Alarms),
+    Summaries(Box<Summaries>),
+}
+
+/// A rule with its state.
+#[derive(Debug)]
+pub(crate) struct Rule {
+    pub plan: Arc<Plan>,
+    /// The group of the memos of its series.
+    pub group: Group,
+    pub counters: Counters,
+    pub machine: Machine,
+    /// A query that has only the rule's `where`, so that rules and queries agree on every reading.
+    selection: Option<Query>,
+}
+
+/// The surroundings that the steps of all rules share.
+pub(crate) struct Surroundings<'s> {
+    pub moment: Moment,
+    pub has_room: bool,
+    pub outputs: &'s mut Vec<Output>,
+}
+
+/// The beginning of a rule's memo. State is carried over only to a rule that has the same one.
+pub(crate) fn identity(plan: &Plan) -> Vec<u8> {
+    let mut out = Vec::new();
+    for text in [&plan.name, &plan.settings.collection, plan.kind.name()] {
+        put_bytes(&mut out, text.as_bytes());
+    }
+    out
+}
+
+impl Rule {
+    /// The rule with the state that `saved` has in its group, or with none.
+    pub fn new(plan: Arc<Plan>, group: Group, saved: Option<&Broker>, listened_ms: i64, seed: u64) -> Self {
+        fn table<R: Row>(saved: Option<&Broker>, group: Group, seed: u64) -> Table<R> {
+            saved.map_or_else(|| Table::new(seed), |broker| Table::load(broker, group, seed))
+        }
+        let machine = match plan.kind {
+            RuleKind::Filter => Machine::Filter,
+            RuleKind::Deadband => Machine::Deadband(Deadband::new(table(saved, group, seed))),
+            RuleKind::Alarm => Machine::Alarms(Alarms::new(table(saved, group, seed), listened_ms)),
+            RuleKind::Summary => {
+                let memo = Group::RULES.memo(group.0);
+                let content = saved.and_then(|broker| broker.memos(memo..=memo).next());
+                let rest = content.and_then(|(_, content)| content.strip_prefix(&*identity(&plan)));
+                let progress = rest.and_then(|rest| Progress::read(&mut Reader::new(rest)));
+                let progress = progress.unwrap_or_else(|| Progress::new(listened_ms));
+                Machine::Summaries(Box::new(Summaries::new(table(saved, group, seed), progress)))
+            }
+        };
+        let counters = Counters::default();
+        let mut rule = Self { plan: Arc::clone(&plan), group, counters, machine, selection: None };
+        rule.configure(plan);
+        rule
+    }
+
+    /// Takes a plan of the same [`identity`].
+    pub fn configure(&mut self, plan: Arc<Plan>) {
+        let condition: Option<Condition> =
+            plan.settings.condition.as_ref().map(|parsed| parsed.value.clone());
+        self.selection = condition.is_some().then(|| Query { condition, ..Query::default() });
+        self.counters.fault = None;
+        match &mut self.machine {
+            Machine::Filter => {}
+            Machine::Deadband(deadband) => deadband.configure(&plan),
+            Machine::Alarms(alarms) => alarms.configure(),
+            Machine::Summaries(summaries) => summaries.configure(&plan),
+        }
+        self.plan = plan;
+    }
+
+    fn step<'s>(&'s mut self, around: &'s mut Surroundings<'_>) -> (&'s mut Machine, Step<'s>) {
+        let Surroundings { moment, has_room, outputs } = around;
+        let counters = &mut self.counters;
+        (
+            &mut self.machine,
+            Step { plan: &self.plan, moment: *moment, has_room: *has_room, counters, outputs },
+        )
+    }
+
+    /// Judges one reading of the rule's collection.
+    pub fn read(&mut self, around: &mut Surroundings<'_>, item: &Item<'_>) {
+        if !self.plan.takes_topic(&item.origin.topic)
+            || self.selection.as_ref().is_some_and(|query| !wants(query, item))
+        {
+            return;
+        }
+        self.counters.readings += 1;
+        self.counters.readings_bytes += (item.origin.topic.len() + item.payload.len()) as u64;
+        let (machine, mut step) = self.step(around);
+        match machine {
+            Machine::Filter => drop(step.pass_on(item)),
+            Machine::Deadband(deadband) => deadband.read(&mut step, item),
+            Machine::Alarms(alarms) => alarms.read(&mut step, item),
+            Machine::Summaries(summaries) => summaries.read(&mut step, item),
+        }
+    }
+
+    /// Does one piece of the work that needs no reading: a review after new settings, a timer that is due, or
+    /// the publication of a summary. False when there is none.
+    pub fn advance(&mut self, around: &mut Surroundings<'_>, timers: Timers) -> bool {
+        let (machine, mut step) = self.step(around);
+        match machine {
+            Machine::Filter | Machine::Deadband(_) => false,
+            Machine::Alarms(alarms) => alarms.review_next(&mut step) || alarms.fire_next(&mut step, timers),
+            Machine::Summaries(summaries) => summaries.publish_next(&mut step),
+        }
+    }
+
+    /// When the rule has something to do without a reading, on the clock of its timers.
+    pub fn due_ms(&self, now: Moment) -> Option<i64> {
+        match &self.machine {
+            Machine::Filter | Machine::Deadband(_) => None,
+            Machine::Alarms(alarms) => alarms.due_ms(&self.plan),
+            Machine::Summaries(summaries) => summaries.due_ms(now),
+        }
+    }
+
+    /// True while an alarm's timer runs, so that the time that passes must be saved.
+    pub fn is_timing(&self) -> bool {
+        matches!(&self.machine, Machine::Alarms(alarms) if alarms.due_ms(&self.plan).is_some())
+    }
+
+    /// Forgets the series whose topics match a filter, and returns their number. An expected topic begins its
+    /// silence anew.
+    pub fn forget(&mut self, around: &mut Surroundings<'_>, filter: &str) -> usize {
+        let (machine, mut step) = self.step(around);
+        match machine {
+            Machine::Filter | Machine::Summaries(_) => 0,
+            Machine::Deadband(Deadband { table, .. }) => {
+                let indexes = table.select(|origin, _| matches_text(filter, &origin.topic));
+                indexes.into_iter().filter_map(|index| table.remove(index)).count()
+            }
+            Machine::Alarms(alarms) => {
+                let indexes = alarms.table.select(|origin, _| matches_text(filter, &origin.topic));
+                indexes.iter().for_each(|index| alarms.forget(&mut step, *index));
+                alarms.configure();
+                indexes.len()
+            }
+        }
+    }
+
+    /// The numbers of the series that have state, and of those whose memo is out of date.
+    pub fn series(&self) -> (usize, usize) {
+        match &self.machine {
+            Machine::Filter => (0, 0),
+            Machine::Deadband(Deadband { table, .. }) => (table.len(), table.unsaved()),
+            Machine::Alarms(Alarms { table, .. }) => (table.len(), table.unsaved()),
+            Machine::Summaries(summaries) => (summaries.table.len(), summaries.table.unsaved()),
+        }
+    }
+
+    /// Prepares a checkpoint at `listened_ms`. Series that were last heard by `quiet_ms` count as quiet.
+    pub fn prepare_checkpoint(&mut self, listened_ms: i64, quiet_ms: i64) {
+        match &mut self.machine {
+            Machine::Filter | Machine::Summaries(_) => {}
+            Machine::Deadband(deadband) => deadband.tidy(&self.plan, listened_ms),
+            Machine::Alarms(alarms) => alarms.save_quiet(&self.plan, quiet_ms),
+        }
+    }
+
+    /// Puts all that has changed into the open batch.
+    pub fn save(&mut self, broker: &mut Broker, now: Now) {
+        let mut content = identity(&self.plan);
+        match &mut self.machine {
+            Machine::Filter => {}
+            Machine::Deadband(Deadband { table, .. }) => table.save(broker, now, self.group),
+            Machine::Alarms(Alarms { table, .. }) => table.save(broker, now, self.group),
+            Machine::Summaries(summaries) => {
+                summaries.table.save(broker, now, self.group);
+                summaries.progress.put(&mut content);
+            }
+        }
+        broker.put_memo(now, Group::RULES.memo(self.group.0), Some(&content));
+    }
+}

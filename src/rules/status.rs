@@ -1,0 +1,120 @@
+//! The rules and their alarms as `status`, the HTTP API and the metrics show them.
+
+use std::cmp::Reverse;
+
+use gatewayd_base::time::Now;
+use gatewayd_broker::Broker;
+use gatewayd_documents::{Alarm, Alarms, Page, RuleStatus, Selection};
+use gatewayd_series::Allowed;
+
+use crate::reader::Reader;
+use crate::rule::{Machine, Rule};
+use crate::{Rules, history};
+
+/// A rule that has been behind for this long counts as catching up.
+const BEHIND_MS: i64 = 1000;
+/// A rule whose store has not answered for this long counts as stalled.
+const STALLED_MS: i64 = 30_000;
+/// The number of open alarms that `status` names.
+const NEWEST: usize = 5;
+
+/// The alarms that a caller asks for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct AlarmFilter<'f> {
+    pub rule: Option<&'f str>,
+    pub state: Option<&'f str>,
+    /// The topics that the caller may read. An alarm shows a reading, so it follows that reading's topic.
+    pub allowed: Option<&'f Allowed>,
+}
+
+impl AlarmFilter<'_> {
+    fn takes(&self, selection: &Selection, [rule, topic, state]: [&str; 3]) -> bool {
+        self.rule.is_none_or(|wanted| wanted == rule)
+            && self.state.is_none_or(|wanted| wanted == state)
+            && self.allowed.is_none_or(|allowed| allowed.takes(topic))
+            && selection.matches(&[rule, topic])
+    }
+}
+
+impl Rules {
+    /// Each rule, by name.
+    #[must_use]
+    pub fn status(&self, now: Now) -> Vec<RuleStatus> {
+        let mut all: Vec<_> = self.rules().map(|(reader, rule)| self.status_of(now, reader, rule)).collect();
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all
+    }
+
+    fn status_of(&self, now: Now, reader: &Reader, rule: &Rule) -> RuleStatus {
+        let Rule { plan, counters, machine, .. } = rule;
+        let uptime_ms = self.uptime.ms(now.mono);
+        let lag_ms = reader.behind_since_ms.map_or(0, |since_ms| uptime_ms - since_ms);
+        let state = match machine {
+            _ if self.uptime.is_held() => "held_back",
+            _ if reader.unanswered_ms(uptime_ms) >= STALLED_MS => "stalled",
+            _ if lag_ms >= BEHIND_MS => "catching_up",
+            Machine::Summaries(_) if !now.wall_trusted => "waiting_for_clock",
+            _ => "running",
+        };
+        let (raised, silent) = open_counts(rule);
+        RuleStatus {
+            name: plan.name.clone(),
+            kind: plan.kind.name().to_owned(),
+            collection: plan.settings.collection.clone(),
+            publish: plan.template.to_string(),
+            state: state.to_owned(),
+            lag_ms: lag_ms.max(0).cast_unsigned(),
+            readings: counters.readings,
+            readings_bytes: counters.readings_bytes,
+            messages: counters.messages,
+            messages_bytes: counters.messages_bytes,
+            unreadable: counters.unreadable,
+            late: counters.late,
+            faults: counters.faults,
+            fault: counters.fault.clone(),
+            series: rule.series().0,
+            raised,
+            silent,
+        }
+    }
+
+    /// The numbers of open alarms, and the newest of those that `allowed` lets the caller read.
+    #[must_use]
+    pub fn alarm_overview(&self, allowed: Option<&Allowed>) -> Alarms {
+        let filter = AlarmFilter { allowed, ..AlarmFilter::default() };
+        Alarms {
+            raised: self.rules().map(|(_, rule)| open_counts(rule).0).sum(),
+            silent: self.rules().map(|(_, rule)| open_counts(rule).1).sum(),
+            newest: self.open_alarms(filter, &Selection::new("", 0, Some(NEWEST))).rows,
+        }
+    }
+
+    /// The alarms that are raised or silent, the one that changed last first.
+    #[must_use]
+    pub fn open_alarms(&self, filter: AlarmFilter<'_>, selection: &Selection) -> Page<Alarm> {
+        let mut open = Vec::new();
+        for (_, rule) in self.rules().filter(|(_, rule)| open_counts(rule) != (0, 0)) {
+            let Machine::Alarms(alarms) = &rule.machine else { continue };
+            let name = rule.plan.name.as_str();
+            let rows = alarms.table.rows_from(0).filter(|(_, origin, watch)| {
+                watch.is_open() && filter.takes(selection, [name, &origin.topic, watch.state_name()])
+            });
+            open.extend(rows.map(|(_, origin, watch)| (name, origin, watch)));
+        }
+        open.sort_unstable_by_key(|(name, origin, watch)| (Reverse(watch.changed_ms()), *name, *origin));
+        selection.page(&open, |(name, origin, watch)| watch.document(name, origin))
+    }
+
+    /// The last changes of all alarms, the newest first.
+    #[must_use]
+    pub fn alarm_history(broker: &Broker, filter: AlarmFilter<'_>, selection: &Selection) -> Page<Alarm> {
+        let is_wanted =
+            |change: &Alarm| filter.takes(selection, [&change.rule, &change.topic, &change.state]);
+        let changes: Vec<Alarm> = history::changes(broker).filter(is_wanted).collect();
+        selection.page(&changes, Alarm::clone)
+    }
+}
+
+fn open_counts(rule: &Rule) -> (usize, usize) {
+    if let Machine::Alarms(alarms) = &rule.machine { alarms.open() } else { (0, 0) }
+}

@@ -1,0 +1,118 @@
+//! What a rule's state machine is given for one step, and what it gives back.
+
+use bytes::Bytes;
+use gatewayd_documents::Alarm;
+use gatewayd_series::{Item, Origin};
+
+use crate::plan::Plan;
+
+/// A message that a rule wants published.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Output {
+    pub topic: Box<str>,
+    pub payload: Bytes,
+    /// The time of the reading, of the alarm, or of the window's start.
+    pub time_ms: i64,
+    /// The message passes a reading on, and `time_ms` is that reading's true time.
+    pub(crate) is_reading: bool,
+    pub(crate) retain: bool,
+    /// The entry for the history of alarms.
+    pub(crate) change: Option<Box<Alarm>>,
+}
+
+/// The counts of one rule since the start.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counters {
+    pub readings: u64,
+    pub readings_bytes: u64,
+    pub messages: u64,
+    pub messages_bytes: u64,
+    pub unreadable: u64,
+    pub late: u64,
+    pub faults: u64,
+    pub fault: Option<String>,
+}
+
+impl Counters {
+    pub fn count_message(&mut self, output: &Output) {
+        self.messages += 1;
+        self.messages_bytes += (output.topic.len() + output.payload.len()) as u64;
+    }
+
+    pub fn note_fault(&mut self, fault: String) {
+        self.faults += 1;
+        self.fault = Some(fault);
+    }
+}
+
+/// The two clocks of a rule at one moment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    /// The time for which the gateway has listened, in all its starts. Timers run on this clock.
+    pub listened_ms: i64,
+    pub wall_ms: i64,
+    pub is_trusted: bool,
+}
+
+impl Moment {
+    /// Whether a reading is older than the newest of its series. A newest time that lies in the future is a
+    /// wrong clock's, the device's or the gateway's, and holds nothing back.
+    pub const fn is_late(self, time_ms: i64, newest_ms: i64) -> bool {
+        time_ms < newest_ms && newest_ms <= self.wall_ms
+    }
+}
+
+/// The surroundings of one step of a rule.
+pub(crate) struct Step<'s> {
+    pub plan: &'s Plan,
+    pub moment: Moment,
+    /// The store and the memory can take the state of another series.
+    pub has_room: bool,
+    pub counters: &'s mut Counters,
+    pub outputs: &'s mut Vec<Output>,
+}
+
+impl Step<'_> {
+    pub fn emit(&mut self, output: Output) {
+        self.counters.count_message(&output);
+        self.outputs.push(output);
+    }
+
+    /// The topic of the output for a series. If there is none, that is noted as a fault.
+    pub fn topic_for(&mut self, origin: &Origin) -> Option<Box<str>> {
+        self.plan.topic_for(origin).map_err(|fault| self.counters.note_fault(fault)).ok()
+    }
+
+    /// Whether a rule that has so many series may keep one more. If not, that is noted as a fault.
+    pub fn admits(&mut self, origin: &Origin, count: usize) -> bool {
+        let remedy = if origin.is_long() {
+            "its topic and tags have over 1 KiB".to_owned()
+        } else if count >= self.plan.series_max {
+            let collection = &self.plan.settings.collection;
+            format!("raise collection.{collection}.series_max, or use gatewayd rule forget")
+        } else if !self.has_room {
+            "raise storage.gateway_bytes_max and limits.memory_max".to_owned()
+        } else {
+            return true;
+        };
+        self.counters.note_fault(format!("no state is kept for {:.80}: {remedy}", origin.topic));
+        false
+    }
+
+    /// Publishes a reading, or the fields that the rule makes of it. False when nothing could be published.
+    pub fn pass_on(&mut self, item: &Item<'_>) -> bool {
+        let payload = if self.plan.settings.fields.is_empty() {
+            Some(Bytes::copy_from_slice(item.payload))
+        } else {
+            self.plan.mapped(item).map(Bytes::from)
+        };
+        let Some(payload) = payload else {
+            self.counters.unreadable += 1;
+            return false;
+        };
+        let Some(topic) = self.topic_for(item.origin) else { return false };
+        let is_reading = !item.estimated;
+        self.emit(Output { topic, payload, time_ms: item.time, is_reading, ..Output::default() });
+        true
+    }
+}

@@ -1,0 +1,266 @@
+//! The query behind summaries. It reads a snapshot beside the store's owner, series by series and window by
+//! window, and stops after a bounded number of summaries.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
+use gatewayd_documents::json::Object;
+use gatewayd_series::{
+    Aggregate, Bucket, FieldRef, FieldType, Function, Member, Origin, Path, Query, QueryError, Scan, Source,
+    Value, field_types,
+};
+
+use super::windows::Windows;
+use crate::plan::Plan;
+use crate::step::Output;
+
+/// The most summaries that one job makes.
+const SUMMARIES_MAX: usize = 1024;
+/// The most numbers of one series that a rule without `fields` summarises.
+const NUMBERS_MAX: usize = 64;
+/// The aggregates of each number, by the ending of their names. The mean has the number's own name, so a
+/// query for raw readings works on their summaries too.
+const DEFAULT_AGGREGATES: [(&str, Function); 3] =
+    [("", Function::Average), ("_min", Function::Min), ("_max", Function::Max)];
+const COUNT: &str = "count";
+
+/// The windows of every series within a span of time, and how far their summaries were published.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Pass {
+    pub span: Range<i64>,
+    /// The series of the last summary, and the end of its window.
+    pub after: Option<(Origin, i64)>,
+}
+
+/// The windows that a job summarises.
+#[derive(Debug)]
+pub(crate) enum Scope {
+    Pass(Pass),
+    Revision(BTreeMap<Origin, Vec<Range<i64>>>),
+}
+
+impl Scope {
+    /// The spans of a series that are still to be summarised, in ascending order.
+    fn spans(&self, origin: &Origin) -> Vec<Range<i64>> {
+        let rest = |span: &Range<i64>, from: i64| std::iter::once(from..span.end).collect();
+        match self {
+            Self::Pass(Pass { after: Some((last, _)), .. }) if origin < last => Vec::new(),
+            Self::Pass(Pass { span, after: Some((last, end)) }) if origin == last => rest(span, *end),
+            Self::Pass(Pass { span, .. }) => rest(span, span.start),
+            Self::Revision(spans) => spans.get(origin).cloned().unwrap_or_default(),
+        }
+    }
+}
+
+/// The message for one series and window.
+#[derive(Debug)]
+pub(crate) struct Summary {
+    pub origin: Origin,
+    pub end_ms: i64,
+    pub output: Output,
+}
+
+/// The result of a [`SummaryJob`].
+#[derive(Debug, Default)]
+pub struct SummaryPage {
+    pub(crate) summaries: Vec<Summary>,
+    /// No summary of the job's scope follows these.
+    pub(crate) is_last: bool,
+    pub(crate) fault: Option<String>,
+}
+
+/// A query that a rule asks its driver to run, on any thread.
+#[derive(Debug)]
+pub struct SummaryJob {
+    /// The number under which the answer is expected.
+    pub ticket: u64,
+    pub(crate) plan: Arc<Plan>,
+    pub(crate) scope: Scope,
+    /// 0 for the first summary of a window.
+    pub(crate) revision: u64,
+}
+
+impl SummaryJob {
+    /// Makes the next summaries.
+    ///
+    /// # Errors
+    /// The collection cannot be read.
+    pub fn run(&self, source: &mut dyn Source) -> Result<SummaryPage, QueryError> {
+        let settings = &self.plan.settings;
+        let windows = Windows::of(&self.plan);
+        let mut query = Query {
+            collection: settings.collection.as_str().into(),
+            condition: settings.condition.as_ref().map(|condition| condition.value.clone()),
+            every_ms: Some(windows.every_ms),
+            alignment: windows.alignment.clone(),
+            ..Query::default()
+        };
+        if let Scope::Revision(spans) = &self.scope {
+            query.origins = Some(spans.keys().cloned().collect());
+        }
+        let snapshot =
+            source.snapshot(&query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
+        query.origins = None;
+        let mut page = SummaryPage::default();
+        if snapshot.members().iter().any(|member| member.origin().is_none()) {
+            let remedy = format!("raise collection.{}.series_max", settings.collection);
+            page.fault = Some(format!("the collection's shared series is not summarised: {remedy}"));
+        }
+        let members = snapshot.members().iter().filter_map(|member| Some((member.origin()?, member)));
+        let mut members: Vec<_> =
+            members.filter(|(origin, _)| self.plan.takes_topic(&origin.topic)).collect();
+        members.sort_unstable_by_key(|(origin, _)| *origin);
+        let mut scan = Scan::new(&snapshot, source);
+        for (origin, member) in members {
+            for span in self.scope.spans(origin).into_iter().filter(|span| !span.is_empty()) {
+                query.since = Some(windows.containing(span.start).start);
+                query.until = Some(windows.containing(span.end - 1).end);
+                self.summarise(&mut scan, (origin, member), &mut query, &mut page)?;
+                if page.summaries.len() >= SUMMARIES_MAX {
+                    return Ok(page);
+                }
+            }
+        }
+        page.is_last = true;
+        Ok(page)
+    }
+
+    /// Adds the summaries of one series within the query's span, until the page is full.
+    fn summarise(
+        &self,
+        scan: &mut Scan<'_>,
+        (origin, member): (&Origin, &Member),
+        query: &mut Query,
+        page: &mut SummaryPage,
+    ) -> Result<(), QueryError> {
+        let topic = match self.plan.topic_for(origin) {
+            Ok(topic) => topic,
+            Err(fault) => {
+                page.fault = Some(fault);
+                return Ok(());
+            }
+        };
+        let fields = &self.plan.settings.fields;
+        let named: Vec<(String, Aggregate)> = if fields.is_empty() {
+            default_fields(&self.numbers(scan, member, query, page)?)
+        } else {
+            fields
+                .iter()
+                .filter_map(|(name, formula)| Some((name.clone(), formula.value.0.clone()?)))
+                .collect()
+        };
+        let (names, aggregates): (Vec<String>, _) = named.into_iter().unzip();
+        query.aggregates = aggregates;
+        let windows = Windows::of(&self.plan);
+        scan.buckets(&[member], query, &mut |bucket| {
+            let time_ms = bucket.start.unwrap_or_default();
+            let payload = self.payload(origin, &names, bucket);
+            let output = Output { topic: topic.clone(), payload, time_ms, ..Output::default() };
+            page.summaries.push(Summary {
+                origin: origin.clone(),
+                end_ms: windows.containing(time_ms).end,
+                output,
+            });
+            page.summaries.len() < SUMMARIES_MAX
+        })
+    }
+
+    /// The names of the numbers in those windows of a series for which the page has room.
+    fn numbers(
+        &self,
+        scan: &mut Scan<'_>,
+        member: &Member,
+        query: &Query,
+        page: &mut SummaryPage,
+    ) -> Result<BTreeSet<String>, QueryError> {
+        let windows = Windows::of(&self.plan);
+        let mut windows_left = SUMMARIES_MAX - page.summaries.len();
+        let mut window_end_ms = i64::MIN;
+        let mut numbers = BTreeSet::new();
+        let mut previous = Vec::new();
+        scan.readings(&[member], query, &mut |item| {
+            if item.time >= window_end_ms {
+                let Some(left) = windows_left.checked_sub(1) else { return false };
+                windows_left = left;
+                window_end_ms = windows.containing(item.time).end;
+            }
+            if !differs_only_in_values(item.payload, &previous) {
+                item.payload.clone_into(&mut previous);
+                field_types(item.payload, &mut |name, kind| {
+                    let is_number = matches!(kind, FieldType::Number | FieldType::NumberInText);
+                    if !is_number
+                        || numbers.contains(name)
+                        || self.plan.time_fields.iter().any(|time| time == name)
+                    {
+                        return;
+                    }
+                    if numbers.len() < NUMBERS_MAX {
+                        numbers.insert(name.to_owned());
+                    } else {
+                        let topic = &item.origin.topic;
+                        page.fault = Some(format!(
+                            "{topic:.80} has over {NUMBERS_MAX} numbers: choose some with fields"
+                        ));
+                    }
+                });
+            }
+            true
+        })?;
+        Ok(numbers)
+    }
+
+    fn payload(&self, origin: &Origin, names: &[String], bucket: &Bucket<'_>) -> Bytes {
+        let mut object = Object::default();
+        object.integer(SUMMARY_TIME, bucket.start.unwrap_or_default());
+        for (name, value) in names.iter().zip(bucket.values).filter(|(_, value)| **value != Value::Missing) {
+            object.raw(name, &value.json());
+        }
+        if self.revision > 0 {
+            object.integer(SUMMARY_REVISION, self.revision);
+        }
+        if !origin.tags.is_empty() {
+            crate::put_tags(object.member(SUMMARY_TAGS), origin);
+        }
+        object.end().into()
+    }
+}
+
+/// The mean, the minimum and the maximum of each number, and the count of readings. Where two would get one
+/// name, the later takes `_` in front.
+fn default_fields(numbers: &BTreeSet<String>) -> Vec<(String, Aggregate)> {
+    let mut taken: BTreeSet<String> =
+        [SUMMARY_TIME, SUMMARY_REVISION, SUMMARY_TAGS, COUNT].map(str::to_owned).into();
+    let mut fields = Vec::new();
+    for number in numbers {
+        let field = if number == "value" {
+            FieldRef::default_field()
+        } else {
+            FieldRef::Field(vec![Path::name(number)])
+        };
+        for (ending, function) in DEFAULT_AGGREGATES {
+            let mut name = format!("{number}{ending}");
+            while !taken.insert(name.clone()) {
+                name.insert(0, '_');
+            }
+            fields.push((name, Aggregate { function, field: Some(field.clone()) }));
+        }
+    }
+    fields.push((COUNT.to_owned(), Aggregate { function: Function::Count, field: None }));
+    fields
+}
+
+/// True when two JSON texts are equal but for the numbers outside their strings, so that they have the same
+/// fields. That is far cheaper than listing the fields of every reading.
+fn differs_only_in_values(one: &[u8], other: &[u8]) -> bool {
+    fn skeleton(json: &[u8]) -> impl Iterator<Item = &u8> {
+        let mut is_in_string = false;
+        json.iter().filter(move |byte| {
+            is_in_string ^= **byte == b'"';
+            is_in_string || !matches!(byte, b'0'..=b'9' | b'.' | b'-')
+        })
+    }
+    one.starts_with(b"{") && !one.contains(&b'\\') && skeleton(one).eq(skeleton(other))
+}

@@ -1,0 +1,351 @@
+//! Summaries: a window is a query, so no open window is kept or saved.
+//!
+//! The rule knows the border before which all windows were begun to be summarised, and that border only rises.
+//! A reading from before it marks its series and window, and marked windows are summarised again with a
+//! higher revision. So a clock that was set back closes nothing twice, and one that has leapt ahead and
+//! returned leaves no window out.
+
+mod job;
+mod windows;
+
+use std::sync::Arc;
+
+use gatewayd_base::message::record::{Reader, put_integer};
+use gatewayd_series::Item;
+
+use crate::memo::{put_option, put_origin, put_signed, read_option, read_origin, read_signed};
+use crate::plan::{Plan, millis};
+use crate::step::{Counters, Moment, Step};
+use crate::table::{Row, Table};
+use job::Summary;
+pub(crate) use job::{Pass, Scope};
+pub use job::{SummaryJob, SummaryPage};
+use windows::Spans;
+pub(crate) use windows::Windows;
+
+/// The shortest time between two revisions.
+const REVISION_INTERVAL_MS: i64 = 60_000;
+/// The pause before a job that has failed is run again.
+const RETRY_PAUSE_MS: i64 = 10_000;
+
+/// The windows of one series that got readings after their summary.
+#[derive(Debug, Default)]
+pub(crate) struct Marked {
+    waiting: Spans,
+    /// Those that belong to the revision under way.
+    revising: Spans,
+}
+
+impl Row for Marked {
+    const KIND: u8 = 3;
+
+    fn put(&self, out: &mut Vec<u8>) {
+        for Spans(spans) in [&self.waiting, &self.revising] {
+            put_integer(out, spans.len() as u64);
+            spans.iter().flat_map(|span| [span.start, span.end]).for_each(|border| put_signed(out, border));
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let mut spans = || {
+            let spans = (0..reader.integer()?).map(|_| Some(read_signed(reader)?..read_signed(reader)?));
+            spans.collect::<Option<_>>().map(Spans)
+        };
+        Some(Self { waiting: spans()?, revising: spans()? })
+    }
+}
+
+/// The part of a summary rule's state that its own memo holds.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The start of the first window that was not begun. `None` until the clock was first trusted.
+    next_ms: Option<i64>,
+    /// When the rule was made, on the clock of its timers.
+    began_ms: i64,
+    pass: Option<Pass>,
+    /// The number of the last revision.
+    revision: u64,
+    /// No revision begins before this moment on the clock of the timers.
+    revise_from_ms: i64,
+}
+
+impl Progress {
+    pub fn new(listened_ms: i64) -> Self {
+        Self { began_ms: listened_ms, ..Self::default() }
+    }
+
+    pub fn put(&self, out: &mut Vec<u8>) {
+        put_option(out, self.next_ms, put_signed);
+        put_signed(out, self.began_ms);
+        put_integer(out, self.revision);
+        put_signed(out, self.revise_from_ms);
+        put_option(out, self.pass.as_ref(), |out, pass| {
+            put_signed(out, pass.span.start);
+            put_signed(out, pass.span.end);
+            put_option(out, pass.after.as_ref(), |out, (origin, end_ms)| {
+                put_origin(out, origin);
+                put_signed(out, *end_ms);
+            });
+        });
+    }
+
+    pub fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        Some(Self {
+            next_ms: read_option(reader, read_signed)?,
+            began_ms: read_signed(reader)?,
+            revision: reader.integer()?,
+            revise_from_ms: read_signed(reader)?,
+            pass: read_option(reader, |reader| {
+                let span = read_signed(reader)?..read_signed(reader)?;
+                let after = read_option(reader, |reader| Some((read_origin(reader)?, read_signed(reader)?)))?;
+                Some(Pass { span, after })
+            })?,
+        })
+    }
+}
+
+/// What the rule's query is doing.
+#[derive(Debug)]
+enum Work {
+    Idle,
+    Running,
+    /// The job has failed, and is run again from this moment on.
+    Paused(i64),
+    Publishing {
+        summaries: std::vec::IntoIter<Summary>,
+        is_last: bool,
+    },
+}
+
+/// The state of a rule with `every`.
+#[derive(Debug)]
+pub(crate) struct Summaries {
+    pub table: Table<Marked>,
+    pub progress: Progress,
+    windows: Windows,
+    wait_ms: i64,
+    /// The end of the window that begins at [`Progress::next_ms`].
+    next_end_ms: Option<i64>,
+    /// The end of the oldest window that waits for a revision.
+    marked_end_ms: Option<i64>,
+    is_revising: bool,
+    /// The ticket of its last job.
+    pub last_ticket: u64,
+    work: Work,
+}
+
+impl Summaries {
+    pub fn new(table: Table<Marked>, progress: Progress) -> Self {
+        let is_revising = table.rows_from(0).any(|(.., marked)| !marked.revising.0.is_empty());
+        Self {
+            is_revising,
+            table,
+            progress,
+            windows: Windows::default(),
+            wait_ms: 0,
+            next_end_ms: None,
+            marked_end_ms: None,
+            last_ticket: 0,
+            work: Work::Idle,
+        }
+    }
+
+    /// Takes new settings. If the windows have changed, the next one is the new window that holds the border.
+    pub fn configure(&mut self, plan: &Plan) {
+        self.windows = Windows::of(plan);
+        self.wait_ms = millis(plan.settings.wait);
+        self.work = Work::Idle;
+        let Some(old_ms) = self.progress.next_ms else { return };
+        let next_ms = self.set_next(old_ms);
+        if next_ms != old_ms {
+            if let Some(pass) = &mut self.progress.pass {
+                pass.span.end = pass.span.end.min(next_ms);
+            }
+            self.change_marks(|marked| {
+                marked.waiting = marked.waiting.take_before(next_ms);
+                marked.revising = marked.revising.take_before(next_ms);
+            });
+        }
+        self.find_oldest_mark();
+    }
+
+    /// Makes the window that holds `time_ms` the next one, and returns its start.
+    fn set_next(&mut self, time_ms: i64) -> i64 {
+        let window = self.windows.containing(time_ms);
+        self.progress.next_ms = Some(window.start);
+        self.next_end_ms = Some(window.end);
+        window.start
+    }
+
+    /// Marks the window of a late reading. A reading with an estimated time is corrected to a later window.
+    pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>) {
+        if item.estimated || self.progress.next_ms.is_none_or(|next_ms| item.time >= next_ms) {
+            return;
+        }
+        step.counters.late += 1;
+        let index = match self.table.find(item.origin) {
+            Some(index) => index,
+            None if step.admits(item.origin, self.table.len()) => {
+                self.table.insert(item.origin.clone(), Marked::default())
+            }
+            None => return,
+        };
+        let unmarked = self.table.get_mut(index).filter(|(_, marked)| !marked.waiting.contains(item.time));
+        let Some((_, marked)) = unmarked else { return };
+        let window = self.windows.containing(item.time);
+        if self.marked_end_ms.is_none() {
+            // Late readings come in runs, which one revision should cover.
+            let settled_ms = step.moment.listened_ms + self.wait_ms.min(REVISION_INTERVAL_MS);
+            self.progress.revise_from_ms = self.progress.revise_from_ms.max(settled_ms);
+        }
+        self.marked_end_ms = Some(self.marked_end_ms.map_or(window.end, |end_ms| end_ms.min(window.end)));
+        marked.waiting.add(window);
+        self.table.touch(index);
+    }
+
+    const fn has_windows_due(&self) -> bool {
+        self.progress.pass.is_some() || self.is_revising
+    }
+
+    /// When [`Summaries::close_windows`] has something to do, on the clock of the timers.
+    pub fn due_ms(&self, now: Moment) -> Option<i64> {
+        if let Work::Paused(until_ms) = self.work {
+            return Some(until_ms);
+        }
+        if self.has_windows_due() || !now.is_trusted {
+            return None;
+        }
+        let Some(next_end_ms) = self.next_end_ms else { return Some(now.listened_ms) };
+        let due = |end_ms: i64| {
+            end_ms.saturating_add(self.wait_ms).saturating_sub(now.wall_ms).saturating_add(now.listened_ms)
+        };
+        let revision = self.marked_end_ms.map(|end_ms| due(end_ms).max(self.progress.revise_from_ms));
+        revision.into_iter().chain([due(next_end_ms)]).min()
+    }
+
+    /// True until the clock was first trusted.
+    pub const fn is_new(&self) -> bool {
+        self.progress.next_ms.is_none()
+    }
+
+    /// Begins the summaries that are due. All readings that came before `now` must have been read.
+    pub fn close_windows(&mut self, now: Moment) {
+        if matches!(self.work, Work::Paused(until_ms) if until_ms <= now.listened_ms) {
+            self.work = Work::Idle;
+        }
+        if self.has_windows_due() || !now.is_trusted {
+            return;
+        }
+        let began_ms = now.wall_ms.saturating_sub(now.listened_ms.saturating_sub(self.progress.began_ms));
+        let next_ms = self.progress.next_ms.unwrap_or_else(|| self.set_next(began_ms));
+        let border_ms = self.windows.containing(now.wall_ms.saturating_sub(self.wait_ms)).start;
+        if border_ms > next_ms {
+            self.set_next(border_ms);
+            self.progress.pass = Some(Pass { span: next_ms..border_ms, after: None });
+        }
+        let has_marks = self.marked_end_ms.is_some_and(|end_ms| end_ms <= border_ms);
+        if has_marks && now.listened_ms >= self.progress.revise_from_ms {
+            self.progress.revision += 1;
+            self.progress.revise_from_ms = now.listened_ms + REVISION_INTERVAL_MS;
+            self.is_revising = true;
+            self.change_marks(|marked| marked.revising = marked.waiting.take_before(border_ms));
+            self.find_oldest_mark();
+        }
+    }
+
+    /// A number for a replay of stored windows, and the border before which it must stay. `None` before the
+    /// clock was first trusted.
+    pub fn reserve_revision(&mut self) -> Option<(u64, i64)> {
+        let next_ms = self.progress.next_ms?;
+        self.progress.revision += 1;
+        Some((self.progress.revision, next_ms))
+    }
+
+    pub const fn is_running(&self) -> bool {
+        matches!(self.work, Work::Running | Work::Publishing { .. })
+    }
+
+    pub const fn wants_job(&self) -> bool {
+        self.has_windows_due() && matches!(self.work, Work::Idle)
+    }
+
+    /// The job that makes the next summaries. First summaries come before revisions.
+    pub fn start_job(&mut self, plan: &Arc<Plan>, ticket: u64) -> SummaryJob {
+        self.work = Work::Running;
+        self.last_ticket = ticket;
+        let (scope, revision) = match &self.progress.pass {
+            Some(pass) => (Scope::Pass(pass.clone()), 0),
+            None => {
+                let spans = self.table.rows_from(0).map(|(_, origin, marked)| (origin, &marked.revising.0));
+                let spans = spans.filter(|(_, spans)| !spans.is_empty());
+                let spans = spans.map(|(origin, spans)| (origin.clone(), spans.clone()));
+                (Scope::Revision(spans.collect()), self.progress.revision)
+            }
+        };
+        SummaryJob { ticket, plan: Arc::clone(plan), scope, revision }
+    }
+
+    pub fn awaits(&self, ticket: u64) -> bool {
+        matches!(self.work, Work::Running) && self.last_ticket == ticket
+    }
+
+    /// Takes the result of the job, or why it has failed.
+    pub fn finish_job(
+        &mut self,
+        result: Result<SummaryPage, String>,
+        listened_ms: i64,
+        counters: &mut Counters,
+    ) {
+        self.work = match result {
+            Ok(page) => {
+                counters.fault = None;
+                page.fault.into_iter().for_each(|fault| counters.note_fault(fault));
+                Work::Publishing { summaries: page.summaries.into_iter(), is_last: page.is_last }
+            }
+            Err(why) => {
+                counters.note_fault(format!("its query has failed and will be run again: {why}"));
+                Work::Paused(listened_ms + RETRY_PAUSE_MS)
+            }
+        };
+    }
+
+    /// Publishes the next summary of the job's result, and notes it as done. False when there is no result.
+    pub fn publish_next(&mut self, step: &mut Step<'_>) -> bool {
+        let Work::Publishing { summaries, is_last } = &mut self.work else { return false };
+        let Some(Summary { origin, end_ms, output }) = summaries.next() else {
+            if *is_last && self.progress.pass.take().is_none() {
+                self.is_revising = false;
+                self.change_marks(|marked| marked.revising.0.clear());
+            }
+            self.work = Work::Idle;
+            return true;
+        };
+        step.emit(output);
+        if let Some(pass) = &mut self.progress.pass {
+            pass.after = Some((origin, end_ms));
+        } else if let Some(index) = self.table.find(&origin)
+            && let Some((_, marked)) = self.table.get_mut(index)
+        {
+            marked.revising.take_before(end_ms);
+            self.table.touch(index);
+        }
+        true
+    }
+
+    /// Changes the marks of every series, and removes the series that have none left.
+    fn change_marks(&mut self, change: impl Fn(&mut Marked)) {
+        for index in self.table.select(|_, _| true) {
+            let Some((_, marked)) = self.table.get_mut(index) else { continue };
+            change(marked);
+            if marked.waiting.0.is_empty() && marked.revising.0.is_empty() {
+                self.table.remove(index);
+            }
+            self.table.touch(index);
+        }
+    }
+
+    fn find_oldest_mark(&mut self) {
+        let starts = self.table.rows_from(0).filter_map(|(.., marked)| Some(marked.waiting.0.first()?.start));
+        self.marked_end_ms = starts.min().map(|start_ms| self.windows.containing(start_ms).end);
+    }
+}

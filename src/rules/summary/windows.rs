@@ -1,0 +1,94 @@
+//! The windows of a rule, and sets of them.
+
+use std::ops::Range;
+
+use gatewayd_base::units::DAY;
+use gatewayd_series::Alignment;
+
+use crate::plan::{Plan, millis};
+
+/// The most separate spans that a set keeps. Beyond that the two closest are joined, with the windows between.
+const SPANS_MAX: usize = 8;
+
+/// The length and the calendar of a rule's windows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Windows {
+    pub every_ms: i64,
+    pub alignment: Alignment,
+}
+
+impl Windows {
+    /// Whole weeks begin on Monday.
+    pub fn of(plan: &Plan) -> Self {
+        let every_ms = plan.settings.every_ms.unwrap_or(1);
+        let offset_ms = if every_ms % millis(7 * DAY) == 0 { Alignment::MONDAY_MS } else { 0 };
+        let zone = plan.settings.zone.as_ref().map(|zone| zone.rules.clone());
+        Self { every_ms, alignment: Alignment { offset_ms, zone } }
+    }
+
+    pub fn containing(&self, time_ms: i64) -> Range<i64> {
+        self.alignment.window(self.every_ms, time_ms)
+    }
+}
+
+/// A set of windows, as ascending spans that do not touch.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Spans(pub Vec<Range<i64>>);
+
+impl Spans {
+    pub fn contains(&self, time_ms: i64) -> bool {
+        self.0.iter().any(|span| span.contains(&time_ms))
+    }
+
+    pub fn add(&mut self, window: Range<i64>) {
+        let spans = &mut self.0;
+        spans.insert(spans.partition_point(|span| span.start < window.start), window);
+        spans.dedup_by(|next, span| {
+            let touches = next.start <= span.end;
+            if touches {
+                span.end = span.end.max(next.end);
+            }
+            touches
+        });
+        if spans.len() > SPANS_MAX
+            && let Some(at) =
+                (1..spans.len()).min_by_key(|at| spans[*at].start.saturating_sub(spans[at - 1].end))
+        {
+            spans[at - 1].end = spans.remove(at).end;
+        }
+    }
+
+    /// Removes and returns all that lies before a border between two windows.
+    pub fn take_before(&mut self, border_ms: i64) -> Self {
+        let before = self.0.iter().map(|span| span.start..span.end.min(border_ms));
+        let before = Self(before.filter(|span| !span.is_empty()).collect());
+        self.0.retain_mut(|span| {
+            span.start = span.start.max(border_ms);
+            span.start < span.end
+        });
+        before
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::random::Random;
+
+    use super::*;
+
+    #[test]
+    fn a_set_stays_small_and_loses_no_window() {
+        let mut random = Random::new(1);
+        for _ in 0..50 {
+            let mut spans = Spans::default();
+            let starts: Vec<i64> =
+                (0..random.below(30)).map(|_| random.below(60).cast_signed() * 10).collect();
+            starts.iter().for_each(|start| spans.add(*start..start + 10));
+            assert!(spans.0.len() <= SPANS_MAX && spans.0.is_sorted_by(|one, next| one.end < next.start));
+            let before = spans.take_before(300);
+            for start in starts {
+                assert_eq!((before.contains(start), spans.contains(start)), (start < 300, start >= 300));
+            }
+        }
+    }
+}

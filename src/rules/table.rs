@@ -1,0 +1,139 @@
+//! The state that one rule keeps for each series, and which of it has changed since it was last saved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use gatewayd_base::hash_map::{self, Map};
+use gatewayd_base::message::record::Reader;
+use gatewayd_base::time::Now;
+use gatewayd_broker::Broker;
+use gatewayd_series::Origin;
+
+use crate::memo::{Group, put_origin, read_origin};
+
+/// The state of one series, as a memo holds it after its kind and its origin.
+pub(crate) trait Row: Sized {
+    /// The first byte of the memo.
+    const KIND: u8;
+
+    fn put(&self, out: &mut Vec<u8>);
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self>;
+
+    /// Reads a whole memo; `None` when it is of another kind or damaged.
+    fn of_memo(content: &[u8]) -> Option<(Origin, Self)> {
+        let mut reader = Reader::new(content);
+        reader.byte().filter(|kind| *kind == Self::KIND)?;
+        Some((read_origin(&mut reader)?, Self::read(&mut reader)?))
+    }
+}
+
+/// Rows by the index of their memo, and by their series.
+#[derive(Debug)]
+pub(crate) struct Table<R> {
+    rows: BTreeMap<u32, (Rc<Origin>, R)>,
+    indexes: Map<Rc<Origin>, u32>,
+    /// The rows that were added, changed or removed since the last save.
+    unsaved: BTreeSet<u32>,
+    next_index: u32,
+}
+
+impl<R: Row> Table<R> {
+    pub fn new(seed: u64) -> Self {
+        Self { rows: BTreeMap::new(), indexes: hash_map::map(seed), unsaved: BTreeSet::new(), next_index: 0 }
+    }
+
+    /// The table that was saved in a group. A memo that cannot be read is deleted with the next save.
+    pub fn load(broker: &Broker, group: Group, seed: u64) -> Self {
+        let mut table = Self::new(seed);
+        for (memo, content) in broker.memos(group.memos()) {
+            let (_, index) = Group::of(memo);
+            table.next_index = index.wrapping_add(1);
+            match R::of_memo(content).filter(|(origin, _)| table.find(origin).is_none()) {
+                Some((origin, row)) => table.place(index, origin, row),
+                None => table.touch(index),
+            }
+        }
+        table
+    }
+
+    pub fn save(&mut self, broker: &mut Broker, now: Now, group: Group) {
+        let mut content = Vec::new();
+        for index in std::mem::take(&mut self.unsaved) {
+            content.clear();
+            if let Some((origin, row)) = self.rows.get(&index) {
+                content.push(R::KIND);
+                put_origin(&mut content, origin);
+                row.put(&mut content);
+            }
+            broker.put_memo(now, group.memo(index), (!content.is_empty()).then_some(&content));
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.rows.len()
+    }
+
+    pub fn unsaved(&self) -> usize {
+        self.unsaved.len()
+    }
+
+    pub fn find(&self, origin: &Origin) -> Option<u32> {
+        self.indexes.get(origin).copied()
+    }
+
+    pub fn get(&self, index: u32) -> Option<(&Origin, &R)> {
+        self.rows.get(&index).map(|(origin, row)| (&**origin, row))
+    }
+
+    /// A change is saved only after [`Table::touch`].
+    pub fn get_mut(&mut self, index: u32) -> Option<(&Origin, &mut R)> {
+        self.rows.get_mut(&index).map(|(origin, row)| (&**origin, row))
+    }
+
+    pub fn touch(&mut self, index: u32) {
+        self.unsaved.insert(index);
+    }
+
+    /// The rows from an index on.
+    pub fn rows_from(&self, first: u32) -> impl Iterator<Item = (u32, &Origin, &R)> {
+        self.rows.range(first..).map(|(index, (origin, row))| (*index, &**origin, row))
+    }
+
+    /// The indexes of the rows that `is_wanted` accepts.
+    pub fn select(&self, is_wanted: impl Fn(&Origin, &R) -> bool) -> Vec<u32> {
+        self.rows_from(0).filter(|(_, origin, row)| is_wanted(origin, row)).map(|(index, ..)| index).collect()
+    }
+
+    /// Adds the row of a series that has none.
+    pub fn insert(&mut self, origin: Origin, row: R) -> u32 {
+        while self.rows.contains_key(&self.next_index) {
+            self.next_index = self.next_index.wrapping_add(1);
+        }
+        let index = self.next_index;
+        self.next_index = index.wrapping_add(1);
+        self.place(index, origin, row);
+        self.touch(index);
+        index
+    }
+
+    pub fn remove(&mut self, index: u32) -> Option<(Rc<Origin>, R)> {
+        let (origin, row) = self.rows.remove(&index)?;
+        self.indexes.remove(&origin);
+        self.touch(index);
+        Some((origin, row))
+    }
+
+    /// Gives a row to a series that has none.
+    pub fn reassign(&mut self, index: u32, origin: Origin) {
+        if let Some((_, row)) = self.remove(index) {
+            self.place(index, origin, row);
+        }
+    }
+
+    fn place(&mut self, index: u32, origin: Origin, row: R) {
+        let origin = Rc::new(origin);
+        self.indexes.insert(Rc::clone(&origin), index);
+        self.rows.insert(index, (origin, row));
+    }
+}

@@ -1,0 +1,238 @@
+//! A rule on stored readings, for `rule test` and `rule replay`. It has a state of its own, and its clock is
+//! the time of the readings.
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use gatewayd_base::time::Now;
+use gatewayd_broker::Broker;
+use gatewayd_config::Config;
+use gatewayd_documents::RuleRun;
+use gatewayd_series::{Allowed, Member, Query, QueryError, Scan, Snapshot, Source};
+
+use crate::Rules;
+use crate::alarm::Timers;
+use crate::memo::Group;
+use crate::plan::Plan;
+use crate::rule::{Machine, Rule, Surroundings};
+use crate::step::{Moment, Output};
+use crate::summary::{Pass, Scope, SummaryJob, Windows};
+use crate::turn::Turn;
+
+/// Why a rule cannot be replayed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReplayRefused {
+    NoRule,
+    Alarm,
+    NoClock,
+}
+
+impl fmt::Display for ReplayRefused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoRule => "no rule of this name is running",
+            Self::Alarm => "old alarms would replace the present ones; gatewayd rule test shows them",
+            Self::NoClock => "summaries wait for a trusted clock",
+        })
+    }
+}
+
+/// A rule and a span of stored readings. It can be run on any thread.
+#[derive(Debug)]
+pub struct Trial {
+    plan: Arc<Plan>,
+    span: Range<i64>,
+    revision: u64,
+    seed: u64,
+    /// The topics that the caller may read; `None`: all.
+    pub allowed: Option<Allowed>,
+}
+
+impl Rules {
+    /// A test of a rule of any configuration, running or not. `None` when it has no such rule.
+    #[must_use]
+    pub fn test(&self, config: &Config, gateway_id: &str, name: &str, span: Range<i64>) -> Option<Trial> {
+        let plan = Arc::new(Plan::new(config, gateway_id, name, config.rules.get(name)?));
+        Some(Trial { plan, span, revision: 0, seed: self.seed, allowed: None })
+    }
+
+    /// A trial of a running rule, whose messages are for [`Rules::publish_replayed`]. Summaries get a new
+    /// revision, and end before the first window that the rule has yet to summarise.
+    ///
+    /// # Errors
+    /// See [`ReplayRefused`].
+    pub fn replay(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        name: &str,
+        mut span: Range<i64>,
+    ) -> Result<Trial, ReplayRefused> {
+        let seed = self.seed;
+        let (reader, at) = self.find_mut(name).ok_or(ReplayRefused::NoRule)?;
+        let rule = &mut reader.rules[at];
+        let plan = Arc::clone(&rule.plan);
+        let revision = match &mut rule.machine {
+            Machine::Filter | Machine::Deadband(_) => 0,
+            Machine::Alarms(_) => return Err(ReplayRefused::Alarm),
+            Machine::Summaries(summaries) => {
+                let (revision, next_ms) = summaries.reserve_revision().ok_or(ReplayRefused::NoClock)?;
+                span.end =
+                    span.end.min(next_ms).min(Windows::of(&plan).containing(crate::clock::wall(now)).start);
+                revision
+            }
+        };
+        reader.save(broker, now);
+        Ok(Trial { plan, span, revision, seed, allowed: None })
+    }
+
+    /// Publishes messages of a replay for one turn, and leaves the rest. It publishes nothing while the broker
+    /// holds publishers back. False when the rule is gone.
+    pub fn publish_replayed(
+        &mut self,
+        now: Now,
+        broker: &mut Broker,
+        name: &str,
+        outputs: &mut std::vec::IntoIter<Output>,
+    ) -> bool {
+        let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
+        let Some((reader, at)) = self.find_mut(name) else { return false };
+        let counters = &mut reader.rules[at].counters;
+        while !turn.is_spent()
+            && !turn.broker.is_congested()
+            && let Some(output) = outputs.next()
+        {
+            counters.count_message(&output);
+            turn.publish(name, output, counters);
+        }
+        true
+    }
+}
+
+impl Trial {
+    /// Calls `each` with every message that the rule makes, until that returns false.
+    ///
+    /// # Errors
+    /// The collection cannot be read.
+    pub fn run(
+        &self,
+        source: &mut dyn Source,
+        each: &mut dyn FnMut(Output) -> bool,
+    ) -> Result<RuleRun, QueryError> {
+        let source = &mut Restricted { source, allowed: &self.allowed };
+        let mut rule = Rule::new(Arc::clone(&self.plan), Group::FIRST_SERIES, None, 0, self.seed);
+        let mut span = self.span.clone();
+        if matches!(rule.machine, Machine::Summaries(_)) && !span.is_empty() {
+            let windows = Windows::of(&self.plan);
+            span = windows.containing(span.start).start..windows.containing(span.end - 1).end;
+            self.summarise(source, &mut rule, span.clone(), each)?;
+        }
+        self.read(source, &mut rule, span, each)?;
+        let counters = rule.counters;
+        Ok(RuleRun {
+            rule: self.plan.name.clone(),
+            readings: counters.readings,
+            readings_bytes: counters.readings_bytes,
+            unreadable: counters.unreadable,
+            messages: counters.messages,
+            messages_bytes: counters.messages_bytes,
+            fault: counters.fault,
+            first: Vec::new(),
+        })
+    }
+
+    fn read(
+        &self,
+        source: &mut dyn Source,
+        rule: &mut Rule,
+        span: Range<i64>,
+        each: &mut dyn FnMut(Output) -> bool,
+    ) -> Result<(), QueryError> {
+        let collection = self.plan.settings.collection.as_str().into();
+        let allowed = self.allowed.clone();
+        let query =
+            Query { collection, since: Some(span.start), until: Some(span.end), allowed, ..Query::default() };
+        let snapshot =
+            source.snapshot(&query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
+        let is_taken = |member: &&Member| member.origin().is_none_or(|origin| self.plan.takes_series(origin));
+        let members: Vec<&Member> = snapshot.members().iter().filter(is_taken).collect();
+        let mut outputs = Vec::new();
+        let mut is_wanted = true;
+        Scan::new(&snapshot, source).readings(&members, &query, &mut |item| {
+            pass_time(rule, item.time, &mut outputs);
+            rule.read(&mut at(item.time, &mut outputs), item);
+            is_wanted = outputs.drain(..).all(&mut *each);
+            is_wanted
+        })?;
+        if is_wanted && rule.counters.readings > 0 {
+            pass_time(rule, span.end, &mut outputs);
+            is_wanted = outputs.into_iter().all(each);
+        }
+        if is_wanted { Ok(()) } else { Err(QueryError::Abandoned) }
+    }
+
+    fn summarise(
+        &self,
+        source: &mut dyn Source,
+        rule: &mut Rule,
+        span: Range<i64>,
+        each: &mut dyn FnMut(Output) -> bool,
+    ) -> Result<(), QueryError> {
+        let mut pass = Pass { span, after: None };
+        loop {
+            let scope = Scope::Pass(pass.clone());
+            let page = SummaryJob { ticket: 0, plan: Arc::clone(&self.plan), scope, revision: self.revision }
+                .run(source)?;
+            page.fault.into_iter().for_each(|fault| rule.counters.note_fault(fault));
+            for summary in page.summaries {
+                pass.after = Some((summary.origin, summary.end_ms));
+                rule.counters.count_message(&summary.output);
+                if !each(summary.output) {
+                    return Err(QueryError::Abandoned);
+                }
+            }
+            if page.is_last {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// Fires the timers that end by `until_ms`, each at its own time.
+fn pass_time(rule: &mut Rule, until_ms: i64, outputs: &mut Vec<Output>) {
+    if !matches!(rule.machine, Machine::Alarms(_)) {
+        return;
+    }
+    loop {
+        let due_ms =
+            rule.due_ms(at(until_ms, outputs).moment).map_or(until_ms, |due_ms| due_ms.min(until_ms));
+        if !rule.advance(&mut at(due_ms, outputs), Timers::All) {
+            return;
+        }
+    }
+}
+
+const fn at(time_ms: i64, outputs: &mut Vec<Output>) -> Surroundings<'_> {
+    Surroundings {
+        moment: Moment { listened_ms: time_ms, wall_ms: time_ms, is_trusted: true },
+        has_room: true,
+        outputs,
+    }
+}
+
+/// Gives only the series that the caller may read.
+struct Restricted<'r> {
+    source: &'r mut dyn Source,
+    allowed: &'r Option<Allowed>,
+}
+
+impl Source for Restricted<'_> {
+    fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        self.source.snapshot(&Query { allowed: self.allowed.clone(), ..query.clone() })
+    }
+
+    fn check(&mut self) -> Result<(), QueryError> {
+        self.source.check()
+    }
+}

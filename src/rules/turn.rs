@@ -1,0 +1,83 @@
+//! One turn of the rules: a bounded share of work, whose messages and memos go into the broker's open batch.
+
+use gatewayd_base::limits::STEP_WORK;
+use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::time::{Now, Wall};
+use gatewayd_broker::{Broker, Envelope, LossReason};
+
+use crate::clock::wall;
+use crate::history;
+use crate::step::{Counters, Moment, Output};
+
+/// The work of a turn, in which one rule's look at one reading counts 1. That is about 2 ms on a server.
+const WORK_MAX: u64 = 4096;
+/// The work of a message with the memo that goes with it.
+const MESSAGE_WORK: u64 = 32;
+
+/// Lends the broker to the rules for one turn, and counts their work.
+pub(crate) struct Turn<'t> {
+    pub now: Now,
+    /// The time for which the gateway has listened since this start.
+    pub uptime_ms: i64,
+    pub broker: &'t mut Broker,
+    work: u64,
+    /// The broker's work at which the turn ends.
+    broker_work_end: u64,
+}
+
+impl<'t> Turn<'t> {
+    pub const fn new(now: Now, uptime_ms: i64, broker: &'t mut Broker) -> Self {
+        Self { now, uptime_ms, broker_work_end: broker.work() + STEP_WORK, broker, work: 0 }
+    }
+
+    pub const fn spend(&mut self, work: u64) {
+        self.work += work;
+    }
+
+    pub const fn is_spent(&self) -> bool {
+        self.work >= WORK_MAX || self.broker.work() >= self.broker_work_end
+    }
+
+    pub fn moment(&self, listened_ms: i64) -> Moment {
+        Moment { listened_ms, wall_ms: wall(self.now), is_trusted: self.now.wall_trusted }
+    }
+
+    /// Publishes a message of the rule `name` with QoS 1. A queue that refuses it cannot make the rule wait,
+    /// since other queues have taken it, so that is a loss.
+    pub fn publish(&mut self, name: &str, output: Output, counters: &mut Counters) {
+        let now = self.now;
+        let bytes = (output.topic.len() + output.payload.len()) as u64;
+        self.spend(MESSAGE_WORK + bytes / 1024);
+        if let Some(change) = &output.change {
+            history::add(self.broker, now, change);
+        }
+        // A reading that is passed on keeps its time, or an old value would arrive as a fresh one.
+        let time_ms = u64::try_from(output.time_ms).ok().filter(|_| output.is_reading);
+        let message = Message {
+            address: output.topic,
+            body: output.payload,
+            assurance: Assurance::AtLeastOnce,
+            retain: output.retain,
+            received_at: time_ms
+                .filter(|_| now.wall_trusted)
+                .map_or(now.wall, |time_ms| now.wall.min(Wall(time_ms))),
+            received_trusted: now.wall_trusted,
+            ..Message::default()
+        };
+        let routed = self.broker.publish(now, message, Envelope::default());
+        if self.broker.is_tracing() {
+            self.broker.name_publisher(now, "rule", None, name);
+        }
+        if routed.kept == Some(false) {
+            counters.note_fault("a message was not retained: raise limits.retained_max".to_owned());
+        }
+        if routed.refused {
+            self.broker.report_service_loss(now, &receipt_name(name), LossReason::QueueBound, bytes);
+        }
+    }
+}
+
+/// The name under which a rule's losses are listed.
+pub(crate) fn receipt_name(rule: &str) -> String {
+    format!("rule.{rule}")
+}
