@@ -44,6 +44,10 @@ const PAGE_READINGS_MAX: u64 = 1024;
 const PAGE_READINGS_MIN: u64 = 128;
 const READ_AHEAD_READINGS: u64 = 8192;
 
+/// The reader of a declared stream begins after this time. Blocking clients, such as RabbitMQ's for Python, rely
+/// on reading the answer to their attach before the first delivery.
+const FIRST_DELIVERY_AFTER: Duration = Duration::from_millis(20);
+
 /// Names a reader, or the tail that some readers share; never used twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReaderId(u64);
@@ -95,7 +99,7 @@ pub struct Streams {
     /// The reader whose chunk is being read from the backlog, and those that wait for their turn there.
     fetching: Option<ReaderId>,
     chunk_line: VecDeque<ReaderId>,
-    /// The readers that try again at `retry_at`.
+    /// The readers that go on at `retry_at`.
     paused: BTreeSet<ReaderId>,
     retry_at: Option<Mono>,
     /// The collections whose name a queue has taken since the driver last asked.
@@ -214,7 +218,7 @@ impl Streams {
         let offset = StreamStart::Offset(offset_of(broker, stream, start));
         let since_ms = if let StreamStart::Time(time_ms) = start { Some(time_ms) } else { None };
         self.readers.insert(id, Reader { since_ms, ..Reader::new(feed, Some(queue), wanted, offset) });
-        self.tasks.push_back(Task::Serve(id));
+        self.pause(id, now.mono + FIRST_DELIVERY_AFTER);
         Ok(queue)
     }
 

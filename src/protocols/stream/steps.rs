@@ -113,7 +113,7 @@ impl Streams {
         }
         if reader.refused_bytes.is_some_and(|bytes| !broker.reader_has_room(queue, bytes)) {
             broker.await_settlements(queue);
-            return self.pause(now, id);
+            return self.pause(id, now.mono + RETRY_AFTER);
         }
         reader.refused_bytes = None;
         let Some(feed) = self.feeds.get(&reader.feed) else { return };
@@ -170,7 +170,7 @@ impl Streams {
 
     /// Takes a reader's own page; `None` when the store has failed.
     pub(super) fn take_page(&mut self, broker: &mut Broker, now: Now, id: ReaderId, page: Option<Page>) {
-        let Some(page) = page else { return self.pause(now, id) };
+        let Some(page) = page else { return self.pause(id, now.mono + RETRY_AFTER) };
         let Some(reader) = self.readers.get_mut(&id) else { return };
         reader.follows_gap |= page.follows_gap;
         let is_filtered = matches!(reader.wanted, Wanted::Readings(_));
@@ -193,11 +193,12 @@ impl Streams {
         }
     }
 
-    fn pause(&mut self, now: Now, id: ReaderId) {
+    /// Has a reader go on at a time, or earlier with another one.
+    pub(super) fn pause(&mut self, id: ReaderId, until: Mono) {
         if self.readers.contains_key(&id) {
             self.set_state(id, State::Client);
             self.paused.insert(id);
-            self.retry_at.get_or_insert(now.mono + RETRY_AFTER);
+            self.retry_at = Some(self.retry_at.map_or(until, |at| at.min(until)));
         }
     }
 
