@@ -3,11 +3,11 @@
 use super::documents;
 
 documents! {
-    /// An AMQP queue, an MQTT session, or the intake of a collection.
+    /// An AMQP queue or stream, an MQTT session, or the intake of a collection.
     pub struct Queue {
         /// Queue name, or client identifier of the session.
         pub name: String,
-        /// `queue` (AMQP), `session` (MQTT) or `collection`.
+        /// `queue` or `stream` (AMQP), `session` (MQTT) or `collection`.
         pub kind: String,
         /// Consumers that take messages from it.
         pub consumers: usize,
@@ -17,7 +17,7 @@ documents! {
         pub connected: bool,
         /// Topic filters of the session.
         pub subscriptions: usize,
-        /// Messages that wait for delivery.
+        /// Messages that wait for delivery, or that a stream keeps.
         pub ready: usize,
         /// Messages delivered and not acknowledged yet.
         pub in_flight: usize,
@@ -27,6 +27,10 @@ documents! {
         pub messages_max: u32,
         /// Its limit in bytes.
         pub bytes_max: u64,
+        /// Offset of a stream's oldest message.
+        pub first_offset: Option<u64>,
+        /// Offset that a stream's next message will get.
+        pub next_offset: Option<u64>,
         /// Share of its limit in messages or bytes, whichever is nearer.
         pub fill_percent: u64,
         /// Age of the oldest message.

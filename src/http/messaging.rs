@@ -16,6 +16,7 @@ pub(super) static ROUTES: &[Route] = &[
         parameters: &[
             text("kind", "Only this kind; messages is all but collections, regular also leaves out internal queues and empty clean sessions").of(Kind::OneOf(&[
                 "queue",
+                "stream",
                 "session",
                 "collection",
                 "messages",
@@ -30,7 +31,7 @@ pub(super) static ROUTES: &[Route] = &[
             Operation::Queues,
             "/api/v1/queues",
             "queues",
-            "List queues, sessions and collections, fullest first",
+            "List queues, streams, sessions and collections, fullest first",
         )
     },
     Route {

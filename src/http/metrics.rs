@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use gatewayd_auth::Denied;
 use gatewayd_base::time::Now;
-use gatewayd_broker::QueueKind;
+use gatewayd_broker::{QueueKind, StreamFacts};
 use gatewayd_documents::Collection;
 use gatewayd_gateway::{ClassFigures, Figures, Gateway, ProtocolFamily, StoreCondition, age_ms, fill};
 use gatewayd_series::{SeriesCounters, put_label_value};
@@ -75,6 +75,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_queue_bytes", Gauge, &["class"], "Size of waiting and unacknowledged messages"),
     Family("gatewayd_queue_oldest_age_seconds", Gauge, &["class"], "Oldest message's age"),
     Family("gatewayd_queue_fill_ratio_max", Gauge, &["class"], "Fullest queue's fill level"),
+    Family("gatewayd_stream_readers", Gauge, &[], "Readers of streams and collections"),
     Family("gatewayd_one_queue_messages", Gauge, &["class", "queue"], "Queue length"),
     Family("gatewayd_one_queue_bytes", Gauge, &["class", "queue"], "Queue size"),
     Family("gatewayd_one_queue_oldest_age_seconds", Gauge, &["class", "queue"], "Oldest message's age"),
@@ -193,7 +194,7 @@ pub fn render(
     scrape.family(named!("gatewayd_losses_unacknowledged_messages")).one(gateway.unacknowledged_losses());
     scrape.family(named!("gatewayd_queues_dropping")).one(gateway.dropping_queues(now).len());
     flash_metrics(&mut scrape, &figures);
-    class_metrics(&mut scrape, &gateway.class_figures(now));
+    class_metrics(&mut scrape, gateway, now);
     if per_queue {
         queue_metrics(&mut scrape, gateway, now);
     }
@@ -279,11 +280,13 @@ fn flash_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     scrape.family(named!("gatewayd_flash_quota_bytes")).one(figures.broker.flash_quota_bytes);
 }
 
-fn class_metrics(scrape: &mut Scrape, classes: &[(QueueKind, ClassFigures)]) {
+fn class_metrics(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
+    let mut classes = Vec::from(gateway.class_figures(now).map(|(kind, class)| (kind.name(), class)));
+    classes.push((StreamFacts::KIND_NAME, gateway.stream_figures(now)));
     let mut each = |name, value: &dyn Fn(&ClassFigures) -> f64| {
         let mut family = scrape.family(name);
-        for (kind, class) in classes {
-            family.with(&[kind.name()], value(class));
+        for (name, class) in &classes {
+            family.with(&[name], value(class));
         }
     };
     each(named!("gatewayd_queues_full"), &|class| float(class.full));
@@ -293,6 +296,7 @@ fn class_metrics(scrape: &mut Scrape, classes: &[(QueueKind, ClassFigures)]) {
     each(named!("gatewayd_queue_bytes"), &|class| float(class.bytes));
     each(named!("gatewayd_queue_oldest_age_seconds"), &|class| float(class.oldest_ms) / 1000.0);
     each(named!("gatewayd_queue_fill_ratio_max"), &|class| class.fill_max);
+    scrape.family(named!("gatewayd_stream_readers")).one(gateway.stream_readers());
 }
 
 fn queue_metrics(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
@@ -300,7 +304,7 @@ fn queue_metrics(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
     let mut each = |name, value: &dyn Fn(&gatewayd_broker::QueueStatus) -> f64| {
         let mut family = scrape.family(name);
         for queue in &queues {
-            family.with(&[queue.kind.name(), &queue.name], value(queue));
+            family.with(&[queue.kind_name(), &queue.name], value(queue));
         }
     };
     each(named!("gatewayd_one_queue_messages"), &|queue| f64::from(queue.messages));

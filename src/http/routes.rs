@@ -170,7 +170,7 @@ pub(super) const fn text(name: &'static str, summary: &'static str) -> Parameter
 
 pub(super) const QUEUE_KIND: Parameter = Parameter {
     name: "kind",
-    kind: Kind::OneOf(&["queue", "session"]),
+    kind: Kind::OneOf(&["queue", "stream", "session"]),
     required: false,
     summary: "Which, when a queue and a session have this name [default: the queue]",
 };

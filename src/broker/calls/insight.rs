@@ -13,6 +13,7 @@ use crate::insight::taps::Seen;
 use crate::insight::trace::{TraceStep, Watch};
 use crate::ledger::held::Held;
 use crate::queue::Queue;
+use crate::queue::named::Named;
 use crate::routing::Envelope;
 use crate::terms::queue::{QueueIndex, QueueKind};
 
@@ -141,7 +142,7 @@ impl Broker {
             retained: self.retained.len(),
             retained_bytes: self.retained.bytes(),
             waiting: queues()
-                .filter(|queue| queue.kind() != QueueKind::Collection)
+                .filter(|queue| queue.kind() != QueueKind::Collection && queue.log().is_none())
                 .map(Queue::owed_copies)
                 .sum(),
             memory_bytes: self.memory.get(),
@@ -207,10 +208,8 @@ fn status_of(queue: &Queue) -> QueueStatus {
         name: queue.name.clone(),
         kind: queue.kind(),
         durable: queue.durable,
-        connected: queue.owner().is_some() || queue.named().is_some_and(|named| !named.consumers.is_empty()),
-        consumers: queue
-            .named()
-            .map_or_else(|| usize::from(queue.consumer().is_some()), |named| named.consumers.len()),
+        connected: queue.owner().is_some() || queue.named().is_some_and(|named| named.takers() > 0),
+        consumers: queue.named().map_or_else(|| usize::from(queue.consumer().is_some()), Named::takers),
         subscriptions: queue
             .collection()
             .map_or_else(|| queue.subscriptions().len(), |collection| collection.filters.len()),
@@ -231,5 +230,6 @@ fn status_of(queue: &Queue) -> QueueStatus {
         oldest_received_at: queue.oldest_received_at(),
         dropped: queue.dropped,
         entered: queue.entered,
+        stream: queue.stream_facts(),
     }
 }

@@ -41,10 +41,7 @@ impl Broker {
     /// A read-only view of a declared stream; `None` for any other queue.
     #[must_use]
     pub fn stream_facts(&self, index: QueueIndex) -> Option<StreamFacts> {
-        let stream = self.queue(index)?;
-        let log = stream.log()?;
-        let first_offset = stream.first_offset().unwrap_or(log.next);
-        Some(StreamFacts { limits: log.limits, first_offset, next_offset: log.next })
+        self.queue(index)?.stream_facts()
     }
 
     /// The declared stream of this name.

@@ -5,6 +5,7 @@ use gatewayd_base::time::Wall;
 use crate::ledger::budget::FlashBudget;
 use crate::terms::counters::{Counters, LossReason};
 use crate::terms::queue::{Overflow, QueueKind};
+use crate::terms::stream::StreamFacts;
 
 /// Figures of the whole broker.
 #[derive(Clone, Debug)]
@@ -18,7 +19,7 @@ pub struct BrokerStatus {
     pub retained: usize,
     pub retained_bytes: u64,
     /// Copies that wait for a client or are in flight to one. Readings on their way into a collection do not
-    /// count, nor do retained values to be replayed at most once.
+    /// count, nor do the messages of streams, or retained values to be replayed at most once.
     pub waiting: u64,
     pub memory_bytes: u64,
     pub commits: u64,
@@ -56,4 +57,14 @@ pub struct QueueStatus {
     pub dropped: u64,
     /// Copies that it took since the start, those that went straight to a consumer included. Wraps.
     pub entered: u32,
+    /// Set for a declared stream, whose `kind` is that of a named queue.
+    pub stream: Option<StreamFacts>,
+}
+
+impl QueueStatus {
+    /// The name of its kind in `status` and metrics.
+    #[must_use]
+    pub const fn kind_name(&self) -> &'static str {
+        if self.stream.is_some() { StreamFacts::KIND_NAME } else { self.kind.name() }
+    }
 }

@@ -187,6 +187,11 @@ impl Named {
         &self.options.settings
     }
 
+    /// The number of its consumers or, for a stream, of its readers.
+    pub fn takers(&self) -> usize {
+        self.log.as_ref().map_or(self.consumers.len(), |log| log.readers.len())
+    }
+
     /// Messages that overtake the queue's own.
     pub fn overtaking_len(&self) -> usize {
         self.overtaking.iter().map(VecDeque::len).sum()

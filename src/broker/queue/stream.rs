@@ -25,7 +25,7 @@ use crate::ledger::held::Held;
 use crate::ledger::rows::RecordKey;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::QueueIndex;
-use crate::terms::stream::{StreamLimits, StreamNews, StreamRun};
+use crate::terms::stream::{StreamFacts, StreamLimits, StreamNews, StreamRun};
 
 /// The most messages and bytes that one read copies out of memory.
 const RUN_MESSAGES_MAX: usize = 256;
@@ -221,10 +221,16 @@ impl Queue {
         chunks.map(|part| part.offsets().start).chain(entry.map(Entry::offset)).min()
     }
 
-    /// The offset of the oldest message.
-    pub fn first_offset(&self) -> Option<u64> {
+    /// `None` for a queue that is no stream.
+    pub fn stream_facts(&self) -> Option<StreamFacts> {
+        let log = self.log()?;
         let entry = self.entries_from(0).next().map(Entry::offset);
-        self.chunks().map(|part| part.offsets().start).chain(entry).min()
+        let first = self.chunks().map(|part| part.offsets().start).chain(entry).min();
+        Some(StreamFacts {
+            limits: log.limits,
+            first_offset: first.unwrap_or(log.next),
+            next_offset: log.next,
+        })
     }
 
     /// Has the next offset written, since a start could not tell it from the messages that are left.

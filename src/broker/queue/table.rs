@@ -126,7 +126,7 @@ impl Queues {
             options: &named.options,
             owner: named.owner,
             ready: queue.ready_len(),
-            consumers: named.log.as_ref().map_or(named.consumers.len(), |log| log.readers.len()),
+            consumers: named.takers(),
         })
     }
 

@@ -23,6 +23,11 @@ pub struct StreamFacts {
     pub next_offset: u64,
 }
 
+impl StreamFacts {
+    /// The name of this kind of queue in `status` and metrics.
+    pub const KIND_NAME: &'static str = "stream";
+}
+
 /// Messages of a declared stream with consecutive offsets. All of them are on flash.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StreamRun {

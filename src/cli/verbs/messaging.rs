@@ -80,7 +80,7 @@ pub(super) const QUEUES: Verb = Verb {
     verbs: &[
         Verb {
             name: "ls",
-            summary: "List queues, sessions and collections, fullest first",
+            summary: "List queues, streams, sessions and collections, fullest first",
             arguments: &[SEARCH, JSON],
             asks: Some(Operation::Queues),
             show: Some(Show::Columns(QUEUE_COLUMNS)),

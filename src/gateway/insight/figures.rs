@@ -226,25 +226,41 @@ impl Gateway {
         }
     }
 
-    /// The totals for each kind of queue.
+    /// The totals for each kind of queue, without the declared streams.
     #[must_use]
     pub fn class_figures(&self, now: Now) -> [(QueueKind, ClassFigures); 3] {
         let mut all = QueueKind::ALL.map(|kind| (kind, ClassFigures::default()));
-        for queue in self.broker.queue_status() {
+        for queue in self.broker.queue_status().filter(|queue| queue.stream.is_none()) {
             let Some((_, class)) =
                 all.iter_mut().find(|(kind, _)| *kind == queue.kind).sure("every kind has its figures")
             else {
                 continue;
             };
-            class.queues += 1;
-            class.full += u64::from(is_full(&queue));
-            class.ready += queue.ready as u64;
-            class.in_flight += queue.in_flight as u64;
-            class.bytes += queue.bytes;
-            class.oldest_ms = class.oldest_ms.max(age_ms(&queue, now).unwrap_or(0));
-            class.fill_max = class.fill_max.max(fill(&queue));
+            class.add(&queue, now);
         }
         all
+    }
+
+    /// The totals of the declared streams.
+    #[must_use]
+    pub fn stream_figures(&self, now: Now) -> ClassFigures {
+        let mut class = ClassFigures::default();
+        for stream in self.broker.queue_status().filter(|queue| queue.stream.is_some()) {
+            class.add(&stream, now);
+        }
+        class
+    }
+}
+
+impl ClassFigures {
+    fn add(&mut self, queue: &QueueStatus, now: Now) {
+        self.queues += 1;
+        self.full += u64::from(is_full(queue));
+        self.ready += queue.ready as u64;
+        self.in_flight += queue.in_flight as u64;
+        self.bytes += queue.bytes;
+        self.oldest_ms = self.oldest_ms.max(age_ms(queue, now).unwrap_or(0));
+        self.fill_max = self.fill_max.max(fill(queue));
     }
 }
 

@@ -26,7 +26,9 @@ impl Gateway {
             self.broker.queue_status().filter(|queue| queue.messages > 0).collect();
         sort_by_fill(&mut queues);
         let problems = self.problems(&figures, &queues);
-        let fullest = queues.iter().filter(|queue| queue.kind != QueueKind::Collection).take(FULLEST);
+        let is_waited_in =
+            |queue: &&QueueStatus| queue.kind != QueueKind::Collection && queue.stream.is_none();
+        let fullest = queues.iter().filter(is_waited_in).take(FULLEST);
         let fullest = fullest.map(|queue| fill_document(queue, self.activity.of_queue(queue), now)).collect();
         documents::Status {
             id: figures.id.to_string(),
@@ -100,7 +102,7 @@ impl Gateway {
         let is_of_kind = |queue: &QueueStatus| match kind {
             Some("messages") => queue.kind != QueueKind::Collection,
             Some("regular") => is_regular(queue),
-            kind => kind.is_none_or(|kind| kind == queue.kind.name()),
+            kind => kind.is_none_or(|kind| kind == queue.kind_name()),
         };
         let queues = self.broker.queue_status().filter(is_of_kind);
         let mut queues: Vec<_> = queues.filter(|queue| selection.matches(&[&queue.name])).collect();
@@ -306,7 +308,7 @@ pub(super) fn percent(queue: &QueueStatus) -> u64 {
 fn fill_document(queue: &QueueStatus, rates: Rates, now: Now) -> documents::QueueFill {
     documents::QueueFill {
         name: queue.name.to_string(),
-        kind: queue.kind.name().to_string(),
+        kind: queue.kind_name().to_string(),
         fill_percent: percent(queue),
         messages: queue.messages,
         bytes: queue.bytes,
@@ -318,6 +320,10 @@ fn fill_document(queue: &QueueStatus, rates: Rates, now: Now) -> documents::Queu
 /// Seconds until the queue is full at its present growth. Without a consumer, the growth since the oldest
 /// message is used, which is steadier.
 fn time_to_full_s(queue: &QueueStatus, rates: Rates, now: Now) -> Option<u64> {
+    if queue.stream.is_some() {
+        // Making room is what a stream does.
+        return None;
+    }
     if !queue.connected || queue.ready == 0 {
         return full_in_s(queue, now);
     }
@@ -336,7 +342,7 @@ fn queue_document(queue: &QueueStatus, rates: Rates, is_dropping: bool, now: Now
     };
     documents::Queue {
         name: queue.name.to_string(),
-        kind: queue.kind.name().to_string(),
+        kind: queue.kind_name().to_string(),
         consumers: queue.consumers,
         durable: queue.durable,
         connected: queue.connected,
@@ -345,7 +351,13 @@ fn queue_document(queue: &QueueStatus, rates: Rates, is_dropping: bool, now: Now
         in_flight: queue.in_flight,
         bytes: queue.bytes,
         messages_max: queue.messages_max,
-        bytes_max: queue.bytes_max,
+        bytes_max: queue
+            .stream
+            .and_then(|stream| stream.limits.bytes_max)
+            .unwrap_or(u64::MAX)
+            .min(queue.bytes_max),
+        first_offset: queue.stream.map(|stream| stream.first_offset),
+        next_offset: queue.stream.map(|stream| stream.next_offset),
         fill_percent: percent(queue),
         oldest_ms: age_ms(queue, now),
         full_in_s: time_to_full_s(queue, rates, now),

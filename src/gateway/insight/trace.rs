@@ -304,6 +304,7 @@ fn key_of(reason: &str) -> &'static str {
 fn advice_of(taker: &QueueStatus) -> Vec<String> {
     let mut advice = Vec::new();
     let key = match taker.kind {
+        _ if taker.stream.is_some() => return advice,
         QueueKind::Session => "queue.session",
         QueueKind::Named => "queue.default, or a [queue.*] table of its name",
         QueueKind::Collection => return advice,
