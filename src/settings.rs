@@ -3,12 +3,14 @@
 //! or not at all.
 
 mod rights;
+mod synced;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
+use self::synced::SyncedFiles;
 use crate::auth::{Acl, LineError, Users};
 use crate::config::{Config, ConfigSource, Files, KeyLocations, OnCorrupt, Secret, files};
 use crate::store::{self, StoreOptions};
@@ -58,12 +60,12 @@ pub fn store_options(config: &Config) -> StoreOptions {
 }
 
 impl SettingsSource {
-    /// Reads the configuration and the files that it names.
+    /// Reads the configuration and the files that it names, and syncs them to flash.
     ///
     /// # Errors
     /// As [`Settings::load`].
     pub fn load(&self) -> Result<Settings, Vec<String>> {
-        Settings::load(self.path.as_deref(), &self.files)
+        Settings::load(self.path.as_deref(), &SyncedFiles(&self.files))
     }
 
     /// Reads the certificates that `settings` name.
@@ -74,7 +76,7 @@ impl SettingsSource {
         &self,
         settings: &Settings,
     ) -> Result<BTreeMap<String, Certificates>, Vec<String>> {
-        load_certificates(&settings.config, &settings.places, &self.files)
+        load_certificates(&settings.config, &settings.places, &SyncedFiles(&self.files))
     }
 }
 
@@ -104,6 +106,7 @@ impl Settings {
                 warnings.extend(
                     acl.iter().flat_map(|acl| rights::warnings(&config, acl, users.as_ref(), source)),
                 );
+                warnings.extend(uplinks_without_roots(&config, &places, source));
                 Ok(Self {
                     config,
                     files: files(path, source),
@@ -167,6 +170,27 @@ fn check_uplink_files(config: &Config, places: &KeyLocations, source: &dyn Confi
     errors
 }
 
+/// A warning for each uplink that would check its far end against the system's roots, if the system has none.
+fn uplinks_without_roots(config: &Config, places: &KeyLocations, source: &dyn ConfigSource) -> Vec<String> {
+    let has_own_roots = |name: &String| config.tls[name].ca.is_some();
+    let uplinks: Vec<_> = config
+        .all_uplinks()
+        .filter(|uplink| uplink.enabled && uplink.urls.iter().any(|url| url.tls))
+        .filter(|uplink| !uplink.tls.as_ref().is_some_and(has_own_roots))
+        .collect();
+    if uplinks.is_empty() || ClientCertificates::has_system_roots(source) {
+        return Vec::new();
+    }
+    let warning = |path: String| {
+        format!(
+            "{}: cannot connect, because this system has no root certificates; install ca-certificates, or \
+             set ca in a [tls.*] table",
+            places.show(&format!("{path}.url"))
+        )
+    };
+    uplinks.iter().map(|uplink| warning(uplink.path())).collect()
+}
+
 /// Reads the password file and the ACL file, and keeps a digest of both.
 struct Reader<'a> {
     source: &'a dyn ConfigSource,
@@ -188,5 +212,40 @@ impl Reader<'_> {
         self.digest.update(&bytes);
         parse(&bytes)
             .map_err(|errors| errors.iter().map(|error| format!("{}:{error}", file.display())).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    /// A system whose only file is this configuration, as in a container that is made from nothing.
+    struct OnlyConfig(&'static str);
+
+    impl ConfigSource for OnlyConfig {
+        fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+            let is_config = path == Path::new("/etc/gateway.toml");
+            is_config.then(|| self.0.into()).ok_or_else(|| io::ErrorKind::NotFound.into())
+        }
+
+        fn list(&self, _folder: &Path) -> io::Result<Vec<PathBuf>> {
+            Ok(Vec::new())
+        }
+    }
+
+    #[test]
+    fn an_uplink_that_needs_roots_which_the_system_lacks_is_warned_of() {
+        for (text, count) in [
+            ("[uplink.a]\nurl = 'amqps://localhost'", 1),
+            ("[bridge.a]\nurl = 'mqtts://localhost'\ntopics = ['a/# out 1']", 1),
+            ("[uplink.a]\nurl = 'amqp://localhost'", 0),
+            ("[uplink.a]\nurl = 'amqps://localhost'\nenabled = false", 0),
+        ] {
+            let warnings = Settings::load(None, &OnlyConfig(text)).unwrap().warnings;
+            let found = warnings.iter().filter(|warning| warning.contains("no root certificates"));
+            assert_eq!(found.count(), count, "{text}: {warnings:?}");
+        }
     }
 }

@@ -53,6 +53,11 @@ impl ClientCertificates {
         }
     }
 
+    /// True if the system has root certificates, which a table without `ca` relies on.
+    pub(crate) fn has_system_roots(source: &dyn ConfigSource) -> bool {
+        !system_roots(source).is_empty()
+    }
+
     /// Makes the settings for one handshake, which judges the server's certificate at the time `now`.
     ///
     /// # Errors

@@ -2,8 +2,9 @@
 //! cut.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::mpsc;
 
@@ -61,6 +62,12 @@ impl Board {
 
     pub fn is_hanging(&self) -> bool {
         self.medium.join("hanging").exists()
+    }
+
+    /// The content of a file at its last sync.
+    pub fn synced(&self, file: &Path) -> Option<String> {
+        let inode = fs::metadata(file).unwrap().ino();
+        fs::read_to_string(self.medium.join(format!("{inode}.synced"))).ok()
     }
 
     /// How often the watchdog was fed since the last call.

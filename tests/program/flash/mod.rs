@@ -152,3 +152,19 @@ fn another_format_of_redb_ends_with_status_78_and_untouched_files() {
         assert!(files() == before);
     }
 }
+
+#[test]
+fn files_that_a_reload_has_accepted_are_synced() {
+    let board = Board::start("flash-reload", &[]);
+    let folder = board.daemon.folder();
+    let files = [("gateway.d/rules.toml", "auth.acl_file = '../acl'\n"), ("acl", "topic readwrite log/#\n")];
+    fs::create_dir_all(folder.join("gateway.d")).unwrap();
+    for (name, text) in files {
+        fs::write(folder.join(name), text).unwrap();
+        assert_eq!(board.synced(&folder.join(name)), None);
+    }
+    assert_eq!(run(&board.daemon, &["reload"]).0, Some(0));
+    for (name, text) in files {
+        assert_eq!(board.synced(&folder.join(name)).as_deref(), Some(text));
+    }
+}
