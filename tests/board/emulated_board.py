@@ -1,140 +1,66 @@
-"""The life of a board under qemu: first boot, pulled plugs, a time server, good and broken updates, a restore.
+"""The life of a board under qemu: first boot, pulled plugs, a time server, good and broken updates, damage, a clone.
 
-usage: emulated_board.py FOLDER BROKEN_UPDATE      BOARD_CUTS and BOARD_SEED choose the cuts
+usage: emulated_board.py FOLDER virt|x86-64 [STEP...]
+
+FOLDER has the image and its update in good/, and an update for each overlay of updates/ in a folder of that name.
+Steps that are named go on with the card of an earlier run. BOARD_CUTS and BOARD_SEED choose the cuts.
 """
 
-import itertools
+import base64
+import http.client
 import json
 import os
 import random
 import socket
+import ssl
 import subprocess
 import sys
-import threading
-import time
 from pathlib import Path
 
-import paho.mqtt.client as mqtt
 from paho.mqtt.publish import single
+from qemu_board import PASSWORD, PATIENCE_S, Board, damage, run, wait
 
-OUT, BROKEN = map(Path, sys.argv[1:])
-CARD, KEY, CONSOLE = OUT / "card.img", OUT / "ssh-key", OUT / "console.log"
-FAT = f"{CARD}@@4M"
+FOLDER, NAME = Path(sys.argv[1]), sys.argv[2]
+OUT = FOLDER / "good"
 TESTS = Path(__file__).parents[1]
-PASSWORD = "correct horse battery"
-PATIENCE_S = 900
 
 
-def run(*command, **options):
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=PATIENCE_S, **options).stdout
+def update(kind):
+    return FOLDER / kind / ("gateway-x86-64.raucb" if NAME == "x86-64" else "gateway.raucb")
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
-
-
-def wait(condition, otherwise):
-    deadline = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < deadline, f"{otherwise}; see {CONSOLE}"
-        time.sleep(3)
-
-
-class Board:
-    def __init__(self):
-        self.ssh_port, self.mqtt_port, self.process = free_port(), free_port(), None
-        self.numbers, self.acknowledged = itertools.count(), set()
-
-    def plug_in(self):
-        command = [Path(__file__).parents[2] / "board/emulate", CARD, str(self.ssh_port), str(self.mqtt_port)]
-        self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=CONSOLE.open("a"))
-
-    def pull_plug(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def ssh_line(self, command):
-        """The host key of the first boot must stay over all cuts and updates."""
-        settings = ["BatchMode=yes", "StrictHostKeyChecking=accept-new", f"UserKnownHostsFile={KEY}.hosts"]
-        settings += ["ConnectTimeout=60", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={KEY}"]
-        return ["ssh", "-qF", "none", *(f"-o{setting}" for setting in settings), "root@127.0.0.1", command]
-
-    def ssh(self, command, **options):
-        return run(*self.ssh_line(command), **options).strip()
-
-    def holds(self, command):
-        try:
-            self.ssh(command)
-        except subprocess.CalledProcessError:
-            return False
-        return True
-
-    def await_slot(self, slot):
-        wait(lambda: self.holds(f"grep -q slot={slot} /proc/cmdline"), f"slot {slot} does not come up")
-        state = self.ssh("systemctl is-system-running --wait || journalctl -b -p warning")
-        assert state == "running", state
-
-    def await_whole(self, slot):
-        self.await_slot(slot)
-        rows = self.ssh("gatewayd query readings --format jsonl --limit 1000000").splitlines()
-        missing = self.acknowledged - {json.loads(row)["value"] for row in rows}
-        assert not missing, f"acknowledged and gone: {sorted(missing)}"
-        print(f"   slot {slot} is up with all {len(self.acknowledged)} acknowledged readings", flush=True)
-
-    def publish_until_cut(self, seconds):
-        client, sent, first = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2), {}, threading.Event()
-
-        def send():
-            number = next(self.numbers)
-            sent[client.publish("sensors/hall", json.dumps({"value": number}), 1).mid] = number
-
-        def on_publish(client, userdata, mid, *_):
-            self.acknowledged.add(sent.pop(mid))
-            first.set()
-            send()
-
-        client.on_connect, client.on_publish = lambda *_: [send() for _ in range(4)], on_publish
-        client.username_pw_set("sensor", PASSWORD)
-        client.connect("127.0.0.1", self.mqtt_port)
-        client.loop_start()
-        assert first.wait(PATIENCE_S)
-        time.sleep(seconds)
-        self.pull_plug()
-        client.loop_stop()
-
-    def install(self, update):
-        with update.open("rb") as file:
-            self.ssh("cat >/data/update.raucb && rauc install /data/update.raucb >&2 && rm /data/update.raucb", stdin=file)
-        self.pull_plug()
-
-
-def starts():
-    return "".join(part[0] for part in CONSOLE.read_text(errors="replace").split("gateway: starting slot ")[1:] if part)
-
-
-def write_setup(text):
-    run("mcopy", "-o", "-i", FAT, "-", "::gateway-setup.toml", input=text)
-
-
-def first_boot(board):
-    run("cp", "--sparse=always", OUT / "gateway-virt.img", CARD)
-    os.truncate(CARD, 4 << 30)
-    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", KEY)
-    example = run("mtype", "-i", FAT, "::gateway-setup.example.toml").replace('#sensor = ""', f'sensor = "{PASSWORD}"')
-    example = example.replace('#time_servers = ["ntp.example.org"]', 'time_servers = ["127.0.0.1"]')
-    write_setup(
-        f'ssh_keys = "{KEY.with_suffix(".pub").read_text().strip()}"\n' + example.replace('"gateway"', '"hall-2"')
-    )
-    board.plug_in()
+def first_boot_with_noise_on_the_serial_line(board):
+    for left in OUT.glob(f"{NAME}.*"):
+        left.unlink()
+    run("cp", "--sparse=always", board.image, board.card)
+    os.truncate(board.card, 4 << 30)
+    run("ssh-keygen", "-qt", "ed25519", "-N", "", "-f", board.key)
+    text = board.read_boot("gateway-setup.example.toml")
+    for old, new in {
+        '#hostname = "gateway"': 'hostname = "hall-2"',
+        '#time_servers = ["ntp.example.org"]': 'time_servers = ["127.0.0.1"]',
+        '#ssh_keys = ["ssh-ed25519 AAAA... ann@laptop"]': f'ssh_keys = "{Path(f"{board.key}.pub").read_text().strip()}"',
+        '#[users]\n#sensor = ""': f'[users]\nsensor = "{PASSWORD}"',
+        "#[listener.mqtt]\n#bind": "[listener.mqtt]\nbind",
+    }.items():
+        assert old in text
+        text = text.replace(old, new)
+    board.write_setup(text)
+    board.plug_in(has_noise=True)
     board.await_whole("A")
-    assert board.ssh("uname -n") == "hall-2"
+    assert board.starts() == "A" and board.ssh("uname -n") == "hall-2"
     assert not board.holds("touch /usr/file 2>&1"), "the root can be written"
     assert int(board.ssh("findmnt -bno SIZE /data")) > 3e9, "the data partition did not grow"
-    assert "was applied" in run("mtype", "-i", FAT, "::gateway-setup.result.txt")
-    with CARD.open("rb") as card:
+    assert board.holds("grep -q 'Every key stands here' /etc/gateway.toml")
+    wait(lambda: board.holds("test ! -e /data/.result-is-open"), "the result file is not completed")
+    result = board.read_boot("gateway-setup.result.txt")
+    for told in ("was applied", "users who can log in: 'sensor'", "is up: 10.0.2.15/24", "mqtt://hall-2.local:1883"):
+        assert told in result, result
+    assert "gateway  healthy" in result
+    assert "hall-2.local" in board.ssh("cat /dev/vcs1") or not board.is_pc, "the screen says nothing"
+    with board.card.open("rb") as card:
         assert PASSWORD.encode() not in card.read(68 << 20), "the password is still on the boot partition"
+    assert "is up: 10.0.2.15/24" in board.said(), "the serial line says nothing"
 
 
 def watchdogs_are_fed(board):
@@ -168,6 +94,18 @@ def plugs_are_pulled(board):
     print(board.ssh("systemd-analyze time; free -m; grep VmRSS /proc/$(pidof gatewayd)/status"))
 
 
+def settings_survive_the_plug(board):
+    """The cut follows the reload at once, long before the kernel would write the file by itself."""
+    board.ssh("systemctl -q disable systemd-resolved; echo user.max_user_namespaces=0 >/etc/sysctl.d/none.conf; sync")
+    board.ssh("echo 'gateway.labels.site = \"barn\"' >/etc/gateway.d/70-site.toml && gatewayd reload")
+    board.pull_plug()
+    board.plug_in()
+    board.await_whole("A")
+    assert "barn" in board.ssh("cat /etc/gateway.d/70-site.toml")
+    assert board.ssh("systemctl show systemd-resolved -P ActiveState") == "inactive"
+    assert not board.holds("unshare --user true 2>&1"), "gatewayd had to start without user namespaces"
+
+
 def the_clock_is_trusted_once_it_is_synchronised(board):
     def is_trusted():
         return json.loads(board.ssh("gatewayd status --json"))["clock"]["trusted"]
@@ -196,7 +134,7 @@ def a_good_update_stays_and_only_then_migrates(board):
         board.ssh("cd /data && cat >old.tgz && python3 -m tarfile -e old.tgz && mv state/* gatewayd", stdin=file)
     board.ssh("chown -R gatewayd: /data/gatewayd; echo CHECKS_IN_A_ROW=999 >/etc/default/gateway-trial; sync")
     before = board.ssh(checksums)
-    board.install(OUT / "gateway.raucb")
+    board.install(update("good"))
     board.plug_in()
     board.await_slot("B")
     assert "rehearsing a migration" in board.ssh("! gatewayd queue ls 2>&1")
@@ -215,45 +153,106 @@ def a_backup_is_restored_into_the_mount_point(board):
     board.await_whole("B")
 
 
+def comes_back(board, starts, told):
+    """The boot loader tries these slots, and the last one has a whole gateway and says why it runs."""
+    before = board.starts()
+    board.plug_in()
+    wait(lambda: len(board.starts()) >= len(before + starts), "the board does not change its slot")
+    board.await_whole(starts[-1])
+    assert board.starts() == before + starts, board.starts()
+    where = board.ssh("gateway-where")
+    assert told in where, where
+
+
+def a_damaged_root_gives_way_to_the_other_slot(board):
+    board.pull_plug()
+    damage(board.card, "B", "root.squashfs")
+    comes_back(board, "BA", "slot B is damaged")
+
+
 def an_unhealthy_update_goes_back(board):
-    board.install(BROKEN)
-    before = starts()
-    board.plug_in()
-    wait(lambda: starts() == before + "AB", "the board does not go back")
-    board.await_whole("B")
+    board.install(update("unhealthy"))
+    comes_back(board, "BA", "it lacks a healthy gateway")
 
 
-def an_update_that_cannot_boot_goes_back(board):
-    board.install(OUT / "gateway.raucb")
-    run("debugfs", "-w", "-R", "rm root.squashfs", f"{CARD}?offset={68 << 20}")
-    write_setup("hostname = hall")
-    before = starts()
-    board.plug_in()
-    board.await_whole("B")
-    assert starts() == before + "AAAB", starts()
+def an_update_without_its_network_driver_goes_back(board):
+    board.install(update("no-network"))
+    comes_back(board, "BA", "it lacks a network, ethernet link 1")
 
 
-def a_mistake_in_the_setup_file_was_told(board):
-    assert "NOT applied" in run("mtype", "-i", FAT, "::gateway-setup.result.txt")
-    assert "NOT applied" in CONSOLE.read_text(errors="replace")
-    assert board.ssh("uname -n") == "hall-2"
+def an_update_that_fails_and_then_hangs_before_systemd_goes_back(board):
+    board.install(update("hanging"))
+    comes_back(board, "BBBA", "the update in slot B failed")
+    assert "this root hangs" in board.said()
 
 
-for left in (CONSOLE, *OUT.glob("ssh-key*")):
-    left.unlink(missing_ok=True)
-subject = Board()
+def a_damaged_initramfs_is_passed_over_and_a_mistake_is_told(board):
+    board.install(update("good"))
+    damage(board.card, "B", "initramfs")
+    board.write_setup("hostname = hall")
+    comes_back(board, "BA", "hall-2.local")
+    assert "NOT applied" in board.read_boot("gateway-setup.result.txt") and "NOT applied" in board.said()
+    board.ssh("/usr/lib/gateway-board/boot-state set-state B bad")
+
+
+def a_clone_on_a_usb_disk_gets_a_new_identity_and_a_console(board):
+    """A PC has Secure Boot switched on for this. The address is the one that the emulator forwards to."""
+    identity = "cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub; gatewayd status | grep -om1 'gw-[0-9a-f]*'"
+    before = board.ssh(identity).splitlines()
+    board.pull_plug()
+    Path(f"{board.key}.hosts").unlink()
+    board.write_setup(
+        f'hostname = "hall-3"\nnew_identity = true\nconsole = {{ admin = "ann", password = "{PASSWORD}" }}\n'
+        'ethernet = { address = "10.0.2.15/24", router = "10.0.2.2" }\nmodem.apn = "internet"\n'
+    )
+    board.plug_in(BOARD_USB="yes", BOARD_SECURE_BOOT="yes")
+    board.await_whole("A")
+    assert all(old != new for old, new in zip(before, board.ssh(identity).splitlines(), strict=True))
+    assert board.ssh("readlink /dev/gateway/disk") == "/dev/sda"
+    assert not board.is_pc or board.holds("dmesg | grep -q 'Secure boot enabled'")
+    assert "dynamic" not in board.ssh("ip -4 address show"), "the fixed address went to no port"
+    wait(lambda: board.holds("grep -q 'find modem' /run/gateway-modem"), "ModemManager is not asked")
+    wait(lambda: board.holds("test ! -e /data/.result-is-open"), "the result file is not completed")
+    assert "https://hall-3.local:8443" in board.read_boot("gateway-setup.result.txt")
+
+    context = ssl.create_default_context(cadata=board.read_boot("gateway-ca.crt"))
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    for name in ("hall-3.local", "10.0.2.15"):
+        console = http.client.HTTPConnection(name, 8443)
+        plain = socket.create_connection(("127.0.0.1", board.https_port), PATIENCE_S)
+        console.sock = context.wrap_socket(plain, server_hostname=name)
+        login = base64.b64encode(f"ann:{PASSWORD}".encode()).decode()
+        console.request("POST", "/api/v1/reload", headers={"Authorization": f"Basic {login}"})
+        assert console.getresponse().status == 200, "ann is no administrator"
+
+    board.ssh("ip address add 10.0.2.99/24 dev $(ls /sys/class/net | grep ^e)")
+    renewed = "openssl x509 -noout -checkip 10.0.2.99 -in /etc/gateway/certs/server.pem | grep -q 'does match'"
+    wait(lambda: board.holds(renewed), "the certificate does not follow the address")
+
+
+STEPS = (
+    first_boot_with_noise_on_the_serial_line,
+    watchdogs_are_fed,
+    plugs_are_pulled,
+    settings_survive_the_plug,
+    the_clock_is_trusted_once_it_is_synchronised,
+    a_good_update_stays_and_only_then_migrates,
+    a_backup_is_restored_into_the_mount_point,
+    a_damaged_root_gives_way_to_the_other_slot,
+    an_unhealthy_update_goes_back,
+    an_update_without_its_network_driver_goes_back,
+    an_update_that_fails_and_then_hangs_before_systemd_goes_back,
+    a_damaged_initramfs_is_passed_over_and_a_mistake_is_told,
+    a_clone_on_a_usb_disk_gets_a_new_identity_and_a_console,
+)
+steps = [{step.__name__: step for step in STEPS}[name] for name in sys.argv[3:]] or STEPS
+subject = Board(OUT, NAME)
+print(f"The serial line of {NAME} goes to {subject.console}", flush=True)
 try:
-    for step in (
-        first_boot,
-        watchdogs_are_fed,
-        plugs_are_pulled,
-        the_clock_is_trusted_once_it_is_synchronised,
-        a_good_update_stays_and_only_then_migrates,
-        a_backup_is_restored_into_the_mount_point,
-        an_unhealthy_update_goes_back,
-        an_update_that_cannot_boot_goes_back,
-        a_mistake_in_the_setup_file_was_told,
-    ):
+    if steps[0] != STEPS[0]:
+        subject.plug_in()
+        subject.await_slot("[AB]")
+    for step in steps:
         step(subject)
         print(f"ok {step.__name__}", flush=True)
 finally:

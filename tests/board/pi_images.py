@@ -1,10 +1,10 @@
-"""The Raspberry Pi images, read without being started. usage: pi_images.py FOLDER
+"""The Raspberry Pi images, read without being started. usage: pi_images.py FOLDER DEBIAN
 
 The firmware's needs are those of the Raspberry Pi documentation (boot folder, config.txt): a FAT partition first,
 bootcode.bin before the Pi 4, start*.elf with its fixup*.dat before the Pi 5, and the model's device tree by name.
+DEBIAN is the folder of the unpacked packages, whose kernel says which devices have a driver at all.
 """
 
-import fnmatch
 import json
 import re
 import subprocess
@@ -20,6 +20,17 @@ MODELS = {
     "rpi5": ([], "bcm2712-rpi-5-b.dtb", "5-model-b", "ttyAMA10"),
     "rpi5-d0": ([], "bcm2712-rpi-5-b.dtb", "5-model-b", "ttyAMA10"),
 }
+
+# A device tree does not say which chip its radio is. Debian has no firmware for the 43430b0 of newer Zero 2 W boards.
+RADIOS = {"3-model-b": "43430", "model-zero-2-w": "43430", "400": "43456"}
+RADIOS |= dict.fromkeys(("3-model-a-plus", "3-model-b-plus", "4-model-b", "4-compute-module", "5-model-b"), "43455")
+LEFT_OUT = {"vc4", "v3d", "pisp_be", "vchiq", "hci_uart"}
+# Modules by the `compatible` name that they drive. The Pi 5's RP1 is found by its PCI numbers.
+ALIASES = {"pci1de4,1": ["rp1_pci"]}
+for compatible, module in re.findall(
+    r"alias of:N\*T\*C(\S+) (\S+)", next(Path(sys.argv[2]).glob("usr/lib/modules/*/modules.alias")).read_text()
+):
+    ALIASES.setdefault(compatible, []).append(module)
 
 
 def run(*command):
@@ -54,29 +65,49 @@ def check_boot(work, firmware, tree, model, console):
     assert compatible[0] == f"raspberrypi,{model}" and compatible[1].encode() in (work / "u-boot.bin").read_bytes()
     serial = re.sub(r"\D+", "serial", console)
     assert run("fdtget", work / tree, "/chosen", "stdout-path").startswith(f"{serial}:")
-    assert f"console={console},115200 rauc.slot=${{slot}} ro panic=5".encode() in (work / "boot.scr").read_bytes()
+    assert f"console={console},115200 console=tty1 ro panic=5".encode() in (work / "boot.scr").read_bytes()
     assert (work / "kernel").read_bytes()[56:60] == b"ARM\x64"
-    assert any(path.exists() for path in work.glob(f"root/usr/lib/firmware/brcm/*raspberrypi,{model}.txt"))
+
+
+def nodes_of(tree, path="/"):
+    """The path and the `compatible` names of each node that is switched on."""
+    if run("fdtget", "-d", "okay", tree, path, "status").startswith("ok"):
+        yield path, run("fdtget", "-d", "", "-t", "s", tree, path, "compatible").split()
+        # The children of a pin controller are its many settings.
+        for child in [] if re.search("(gpio|pinctrl)@", path) else run("fdtget", "-l", tree, path).split():
+            yield from nodes_of(tree, f"{path.rstrip('/')}/{child}")
 
 
 def check_drivers(work, tree):
-    """The tree's card controllers and their pins have a driver in the initramfs, its Ethernet has one in the root."""
-    aliases = re.findall(r"alias (of:\S+) (\S+)", next(work.glob("root/usr/lib/modules/*/modules.alias")).read_text())
+    """Each device that has a driver in Debian's kernel has it in the initramfs, or for the network in the root."""
     early = run("sh", "-c", f"zstd -dc {work}/initramfs | cpio -t").replace("-", "_")
-    source = run("dtc", "-I", "dtb", work / tree).replace('", "', "\\0")
-    nodes = re.findall(r'\b(mmc|pinctrl|ethernet)@\w+ \{[^{}]*?compatible = "((?!usb)[^"]*)"', source)
-    assert any(kind == "mmc" for kind, _ in nodes) and "bcm2835_wdt.ko" in early
-    for kind, compatible in nodes:
-        device = "of:NxTxC" + compatible.replace("\\0", "C")
-        drivers = [module for pattern, module in aliases if fnmatch.fnmatchcase(device, pattern)]
-        assert drivers, f"no driver for {compatible}"
-        if kind != "ethernet" and "rp1" not in compatible:
-            assert any(f"_{module}.ko" in early for module in drivers), f"{drivers} is not in the initramfs"
+    in_root = {path.name.partition(".")[0].replace("-", "_") for path in work.glob("root/usr/lib/modules/**/*.ko*")}
+    assert re.search(r"watchdog/\d+_bcm2835_wdt.ko", early) and "_usb_storage.ko" in early
+    found = set()
+    for path, compatible in nodes_of(tree):
+        drivers = {module for name in compatible for module in ALIASES.get(name, [])} - LEFT_OUT
+        found |= drivers
+        if "ethernet" in path:
+            assert drivers <= in_root, f"{tree.name}: {drivers} is not in the root"
+        else:
+            assert all(f"_{module}.ko" in early for module in drivers), f"{tree.name}: {drivers} is not early"
+        if "brcm,bcm4329-fmac" in compatible:
+            assert "brcmfmac" in in_root
+            check_radio(work / "root/usr/lib/firmware/brcm", run("fdtget", tree, "/", "compatible").split()[0])
+    assert found & {"bcm2835", "sdhci_iproc", "sdhci_brcmstb"}, f"{tree.name}: nothing drives the card"
+    assert "bcm2712" not in tree.name or {"irq_bcm2712_mip", "rp1_pci", "macb"} <= found
+
+
+def check_radio(firmware, model):
+    """The driver asks for the board's own file first, and then for the chip's."""
+    chip = f"brcmfmac{RADIOS[model.removeprefix('raspberrypi,')]}-sdio"
+    for end in ("bin", "clm_blob", "txt"):
+        assert any((firmware / name).exists() for name in (f"{chip}.{model}.{end}", f"{chip}.{end}")), (model, end)
 
 
 def check_root(root):
-    units = root / "usr/lib/systemd/system"
-    wanted = {path.stem for path in units.glob("*.target.wants/*") if path.is_file()}
+    links = [*root.glob("usr/lib/systemd/system/*.target.wants/*"), *root.glob("etc/systemd/system/*.target.wants/*")]
+    wanted = {link.stem for link in links if (root / "usr/lib/systemd/system" / link.name).is_file()}
     assert {"gatewayd", "gateway-setup", "gateway-trial", "ssh", "systemd-networkd", "systemd-timesyncd"} <= wanted
     assert not {"getty", "systemd-firstboot"} & wanted
     assert all(line.split(":")[1] == "*" for line in (root / "etc/passwd").read_text().splitlines())
@@ -87,6 +118,8 @@ for name, (firmware, tree, model, console) in MODELS.items():
     with tempfile.TemporaryDirectory() as folder:
         check_partitions(Path(sys.argv[1], f"gateway-{name}.img"), Path(folder))
         check_boot(Path(folder), firmware, tree, model, console)
-        check_drivers(Path(folder), tree)
+        for each in Path(folder).glob("*.dtb"):
+            assert run("fdtget", each, "/config", "bootsecure").strip() == "1"
+            check_drivers(Path(folder), each)
         check_root(Path(folder, "root"))
     print(f"ok {name}")

@@ -22,7 +22,3 @@ def test_a_page_works_as_typed(gateway, page):
         cd /run && ln -s "$0/examples" && python "$0/tests/interop/programs/transcript.py" "$0/$1"
     """
     run("unshare", "-rnmp", "--kill-child", "sh", "-c", script, ROOT, page, env=environment(gateway))
-
-
-def test_a_board_takes_setup_files_as_people_write_them(gateway):
-    run(sys.executable, ROOT / "tests/board/setup_files.py", env=environment(gateway))

@@ -1,218 +1,216 @@
 """Applies gateway-setup.toml to /etc: all of it, or nothing and a message that names the mistake.
 
-usage: setup_file.py FILE ROOT
+usage: setup_file.py FOLDER ROOT      FOLDER is the boot partition
 
 The file is deleted last, so a power cut in between repeats the whole at the next boot. No message quotes a secret.
 """
 
-import codecs
-import hashlib
-import ipaddress
-import json
 import os
 import re
+import shutil
 import subprocess
 import sys
-import tempfile
-import tomllib
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
-Table = dict[str, Any]
-# Texts by their path below /etc.
-Files = dict[str, str]
+import setup_gateway
+import setup_network
+import setup_text
+from setup_text import FILE_BYTES_MAX, Changes, Mistake, Table, require, run
 
-FILE_BYTES_MAX = 1 << 20
 GATEWAYD_GROUP = 970
-ADDRESSES = {"address": str, "router": str, "dns": list}
-KEYS = {"hostname": str, "time_zone": str, "time_servers": list, "ssh_keys": list, "gateway_toml": str}
-TABLES = dict.fromkeys(("ethernet", "wifi", "users", "uplink", "files"), dict)
-FORMS = {str: 'a text in quotes: "..."', list: 'a list of texts: ["..."]', dict: "a table, under a line [NAME]"}
+RESULT = "gateway-setup.result.txt"
+EXAMPLE = "gateway-setup.example.toml"
+# Editors add an ending without showing it.
+SETUP_NAME = re.compile(r"gateway[-_ ]?setup(\.toml|\.txt)*", re.I)
+# Below /etc: the new files while they are written, the same once all are, and the files that they replaced.
+UNFINISHED, PENDING, REPLACED = "setup-unfinished", "setup-pending", "setup-replaced"
+REPLACED_KEPT = 20
+IDENTITY = ("machine-id", "ssh/ssh_host_ed25519_key", "ssh/ssh_host_ed25519_key.pub")
+# The address of each chip on the I2C bus.
+CLOCK_CHIPS = {
+    **dict.fromkeys(("ds1307", "ds1338", "ds3231", "pcf8523"), 0x68),
+    **dict.fromkeys(("pcf8563", "pcf85063", "pcf2127", "pcf2129"), 0x51),
+    **dict.fromkeys(("rv8803", "rx8130"), 0x32),
+    "mcp7940x": 0x6F,
+    "abx80x": 0x69,
+}
 
 
-class Mistake(Exception):
-    """What is wrong, and a form that works."""
+def group() -> int:
+    return GATEWAYD_GROUP if os.geteuid() == 0 else os.getegid()
 
 
-def require(holds: object, otherwise: str) -> None:
-    if not holds:
-        raise Mistake(otherwise)
-
-
-def read(file: Path) -> Table:
-    require(file.stat().st_size <= FILE_BYTES_MAX, "the file is larger than 1 MiB")
-    data = file.read_bytes()
-    try:
-        text = data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
-    except UnicodeDecodeError:
-        raise Mistake("the file is not UTF-8: save it as UTF-8") from None
-    require(not text.startswith("{\\rtf"), "the file is rich text: save it as plain text")
-    try:
-        return tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
-        raise Mistake(f'{error}. Write key = "text", with straight quotes') from None
-
-
-def check_keys(table: Table, where: str, forms: dict[str, Any]) -> None:
-    """Also makes a list of a single text where a list is expected."""
-    for key, value in table.items():
-        require(not (where and key in KEYS), f"{key} stands inside [{where[:-1]}]: move it above the first [table]")
-        require(key in forms, f"{where}{key} is unknown; the keys are {', '.join(forms)}")
-        if forms[key] is list and isinstance(value, str):
-            table[key] = value = [value]
-        fits = isinstance(value, forms[key]) and (forms[key] is not list or all(isinstance(v, str) for v in value))
-        require(fits, f"{where}{key} must be {FORMS[forms[key]]}")
-
-
-def network(name: str, kind: str, table: Table) -> Files:
-    lines = ["[Match]", f"Type={kind}", "[Network]", "MulticastDNS=yes"]
-    require("address" in table or "router" not in table, f"{name}.router needs {name}.address")
-    require("/" in table.get("address", "/"), f'{name}.address needs the length of its prefix: "192.0.2.10/24"')
-    try:
-        lines.append(f"Address={ipaddress.ip_interface(table['address'])}" if "address" in table else "DHCP=yes")
-        if "router" in table:
-            lines.append(f"Gateway={ipaddress.ip_address(table['router'])}")
-        lines += [f"DNS={ipaddress.ip_address(server)}" for server in table.get("dns", [])]
-    except ValueError as error:
-        raise Mistake(f"[{name}]: {error}") from None
-    return {f"systemd/network/10-{name}.network": "\n".join(lines) + "\n"}
-
-
-def wifi(table: Table) -> Files:
-    check_keys(table, "wifi.", {"ssid": str, "password": str, "country": str, **ADDRESSES})
-    ssid, country, password = table.get("ssid", "").encode(), table.get("country", "").upper(), table.get("password")
-    require(1 <= len(ssid) <= 32, "wifi.ssid must be the network's name, 1 to 32 bytes")
-    require(re.fullmatch("[A-Z]{2}", country), 'wifi.country must have two letters, such as "DE"')
-    if password is None:
-        secret = "key_mgmt=NONE"
-    elif re.fullmatch("[0-9a-fA-F]{64}", password):
-        secret = f"psk={password}"
+def plan_clock_chip(chip: str, root: Path, changes: Changes) -> None:
+    if chip:
+        require(chip in CLOCK_CHIPS, f"clock_chip must be one of {', '.join(CLOCK_CHIPS)}, or empty for none")
+        has_bus = (root / "sys/firmware/devicetree/base/soc/i2c@7e804000").exists()
+        require(has_bus, "clock_chip is for the Raspberry Pi 3, 4 and Zero 2 W; a PC's own clock needs no setting")
+        changes.write("gateway-board/clock-chip", f"{chip} {CLOCK_CHIPS[chip]:#x}")
     else:
-        require(
-            8 <= len(password.encode()) <= 63, "wifi.password must have 8 to 63 characters; an open network has none"
-        )
-        secret = f"psk={hashlib.pbkdf2_hmac('sha1', password.encode(), ssid, 4096, 32).hex()}"
-    text = f"country={country}\nnetwork={{\nssid={ssid.hex()}\nscan_ssid=1\n{secret}\n}}\n"
-    return {"wpa_supplicant/gateway.conf": text, **network("wifi", "wlan", table)}
+        changes.files["gateway-board/clock-chip"] = None
+    changes.told.append(f"clock chip: {chip or 'none'}")
 
 
-def system_files(setup: Table) -> Files:
-    files = {}
+def plan_system(setup: Table, root: Path, changes: Changes) -> None:
     if (name := setup.get("hostname")) is not None:
-        require(
-            re.fullmatch(r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)", name), 'hostname takes letters, digits and hyphens: "hall-2"'
-        )
-        files["hostname"] = f"{name}\n"
+        is_name = re.fullmatch(r"(?!-)[A-Za-z0-9-]{1,63}(?<!-)", name)
+        require(is_name, 'hostname takes letters, digits and hyphens: "hall-2"')
+        changes.write("hostname", name)
+        changes.told.append(f"host name {name}")
+    if (zone := setup.get("time_zone")) is not None:
+        is_zone = re.fullmatch(r"[A-Z][\w+/-]{1,60}", zone) and Path("/usr/share/zoneinfo", zone).is_file()
+        require(is_zone, f'time_zone {zone!r} is unknown: write a name such as "Europe/Berlin"')
+        changes.told.append(f"time zone {zone}")
     if (servers := setup.get("time_servers")) is not None:
         require(all(re.fullmatch(r"[\w.:-]+", server) for server in servers), "time_servers takes names or addresses")
-        files["systemd/timesyncd.conf.d/setup.conf"] = f"[Time]\nNTP={' '.join(servers)}\n"
+        changes.write("systemd/timesyncd.conf.d/setup.conf", "[Time]", f"NTP={' '.join(servers)}")
+        changes.told.append(f"time servers: {', '.join(servers) or 'the usual ones'}")
     if (keys := setup.get("ssh_keys")) is not None:
         for number, key in enumerate(keys, 1):
             is_key = "\n" not in key.strip() and run(["ssh-keygen", "-lf", "-"], key).returncode == 0
             require(is_key, f"key {number} of ssh_keys is no public key: paste the one line of a .pub file")
-        files["ssh/authorized_keys"] = "".join(f"{key.strip()}\n" for key in keys)
-    if "ethernet" in setup:
-        check_keys(setup["ethernet"], "ethernet.", ADDRESSES)
-        files |= network("ethernet", "ether", setup["ethernet"])
-    return files | (wifi(setup["wifi"]) if "wifi" in setup else {})
+        changes.write("ssh/authorized_keys", *(key.strip() for key in keys))
+        changes.told.append(f"SSH keys for root, in place of any earlier ones: {len(keys)}")
+    if "clock_chip" in setup:
+        plan_clock_chip(setup["clock_chip"].lower(), root, changes)
+    if setup.get("new_identity"):
+        changes.files |= dict.fromkeys(IDENTITY)
+        changes.told.append("a new machine ID and SSH host key; settings, stored messages and readings stay")
 
 
-def toml(value: object) -> str:
-    if isinstance(value, dict):
-        return "{ " + ", ".join(f"{toml(key)} = {toml(inner)}" for key, inner in value.items()) + " }"
-    if isinstance(value, list):
-        return "[" + ", ".join(map(toml, value)) + "]"
-    return json.dumps(value, ensure_ascii=False, default=str)
-
-
-def gateway_files(setup: Table) -> Files:
-    files = {"gateway.toml": setup["gateway_toml"]} if "gateway_toml" in setup else {}
-    for section, form in (("users", str), ("files", str), ("uplink", dict)):
-        table = setup.setdefault(section, {})
-        check_keys(table, f"{section}.", dict.fromkeys(table, form))
-    for name in (*setup["files"], *setup["uplink"]):
-        require(
-            re.fullmatch(r"\w[\w.-]{0,99}", name), f"the name {name!r} may have letters, digits, dots and hyphens only"
-        )
-    files |= {f"gateway/{name}": text for name, text in setup["files"].items()}
-    for name, table in setup["uplink"].items():
-        lines = "".join(f"{toml(key)} = {toml(value)}\n" for key, value in table.items())
-        files[f"gateway.d/20-uplink-{name}.toml"] = f"[uplink.{toml(name)}]\n{lines}"
-    if setup["users"]:
-        files["gateway.d/10-users.toml"] = '[auth]\npassword_file = "/etc/gateway/passwd"\n'
-    return files
-
-
-def run(command: list[str], text: str = "") -> subprocess.CompletedProcess[str]:
-    return subprocess.run(command, input=text, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-
-
-def rehearse(etc: Path, files: Files, users: Table) -> Files:
-    """Has gatewayd add the users to a copy of its configuration and check it. Returns the new password file."""
-    present = [path for path in (*etc.glob("gateway.toml"), *etc.glob("gateway*/**/*")) if path.is_file()]
-    copies = {str(path.relative_to(etc)): path.read_bytes() for path in present}
-    with tempfile.TemporaryDirectory() as stage:
-        Path(stage, "gateway").mkdir()
-        for name, data in (copies | {name: text.encode() for name, text in files.items()}).items():
-            write(Path(stage), name, data.replace(b"/etc/gateway/", f"{stage}/gateway/".encode()))
-
-        def gatewayd(*words: str, text: str = "") -> None:
-            done = run(["gatewayd", *words], text)
-            require(done.returncode == 0, done.stdout.replace(stage, "/etc").strip())
-
-        passwd = Path(stage, "gateway/passwd")
-        known = re.findall("^(.*?):", passwd.read_text(), re.M) if passwd.exists() else []
-        for name, password in users.items():
-            require(password and "\n" not in password, f"users.{name} needs a password of one line")
-            verb = "passwd" if name in known else "add"
-            gatewayd("user", verb, "--password-file", str(passwd), "--password-stdin", "--", name, text=password)
-        gatewayd("check-config", "--config", f"{stage}/gateway.toml")
-        return {"gateway/passwd": passwd.read_text()} if users else {}
-
-
-def write(etc: Path, name: str, data: bytes) -> None:
-    """A power cut leaves the old file or the new one."""
-    path, new = etc / name, etc / f"{name}.new"
-    path.parent.mkdir(parents=True, exist_ok=True)
-    with new.open("wb") as file:
-        new.chmod(0o640 if name.startswith(("gateway", "wpa_supplicant")) else 0o644)
-        if name.startswith("gateway") and os.geteuid() == 0:
-            os.chown(new, 0, GATEWAYD_GROUP)
-        file.write(data)
-        file.flush()
-        os.fsync(file)
-    new.replace(path)
-
-
-def apply(setup: Table, root: Path) -> None:
-    etc = root / "etc"
-    check_keys(setup, "", KEYS | TABLES)
-    if (zone := setup.get("time_zone")) is not None:
-        is_zone = re.fullmatch(r"[A-Z][\w+/-]{1,60}", zone) and Path("/usr/share/zoneinfo", zone).is_file()
-        require(is_zone, f'time_zone {zone!r} is unknown: write a name such as "Europe/Berlin"')
-    system, gateway = system_files(setup), gateway_files(setup)
-    if gateway:
-        gateway |= rehearse(etc, gateway, setup["users"])
-    for name, text in (system | gateway).items():
-        write(etc, name, text.encode())
-    if zone:
-        (etc / "localtime").unlink(missing_ok=True)
-        (etc / "localtime").symlink_to(f"/usr/share/zoneinfo/{zone}")
+def sync(etc: Path) -> None:
     subprocess.run(["sync", "--file-system", etc], check=True)
 
 
-def main(file: Path, root: Path) -> int:
+def keep_replaced(etc: Path, changes: Changes) -> None:
+    old = [name for name, data in changes.files.items() if (etc / name).is_file() and (etc / name).read_bytes() != data]
+    # The secrets of the board that this one was copied from are not kept.
+    old = [name for name in old if name not in (*IDENTITY, setup_gateway.SERVER_KEY)]
+    if not old:
+        return
+    (etc / REPLACED).mkdir(0o700, exist_ok=True)
+    numbers = sorted(int(path.name) for path in (etc / REPLACED).iterdir() if path.name.isdecimal())
+    folder = etc / REPLACED / str(max(numbers, default=0) + 1)
+    for name in old:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(etc / name, folder / name)
+    for number in numbers[: 1 - REPLACED_KEPT]:
+        shutil.rmtree(etc / REPLACED / str(number))
+    changes.told.append(f"kept in /etc/{folder.relative_to(etc)}, as they were before: {', '.join(old)}")
+
+
+def finish_pending(etc: Path) -> None:
+    """Moves the new files into place. After a power cut, the next boot moves the rest."""
+    pending = etc / PENDING
+    for new in [path for path in pending.rglob("*") if path.is_symlink() or path.is_file()]:
+        place = etc / new.relative_to(pending)
+        place.parent.mkdir(parents=True, exist_ok=True)
+        new.replace(place)
+    shutil.rmtree(pending, ignore_errors=True)
+
+
+def commit(etc: Path, changes: Changes, zone: str | None) -> None:
+    """Nothing changes until all new files are on flash, so a full disk or a power cut never leaves half of them."""
+    folder = etc / UNFINISHED
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(0o700)
+    for name, data in changes.files.items():
+        if data is None:
+            continue
+        path = folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(data)
+        if name == setup_gateway.CA_KEY or name.startswith(("wpa_supplicant/", "gateway-board/")):
+            path.chmod(0o600)
+        elif name.startswith("gateway"):
+            path.chmod(0o640)
+            os.chown(path, -1, group())
+    if zone:
+        (folder / "localtime").symlink_to(f"/usr/share/zoneinfo/{zone}")
+    keep_replaced(etc, changes)
+    sync(etc)
+    folder.rename(etc / PENDING)
+    finish_pending(etc)
+    for name, data in changes.files.items():
+        if data is None:
+            (etc / name).unlink(missing_ok=True)
+    sync(etc)
+
+
+def apply(setup: Table, folder: Path, root: Path) -> list[str]:
+    """Returns what was set, in words."""
+    etc, changes = root / "etc", Changes()
+    setup_text.check_shape(setup)
+    plan_system(setup, root, changes)
+    setup_network.plan(setup, root, changes)
+    setup_gateway.plan(setup, etc, group(), changes)
+    commit(etc, changes, setup.get("time_zone"))
+    if setup.get("new_identity"):
+        for name in ("gatewayd/gateway.id", "systemd/random-seed"):
+            (root / "data" / name).unlink(missing_ok=True)
+    if "console" in setup:
+        shutil.copyfile(etc / setup_gateway.CA, folder / "gateway-ca.crt")
+        changes.told.append("gateway-ca.crt on this drive is the certificate for browsers and devices to trust")
+    return changes.told or ["nothing, since every line begins with #"]
+
+
+def take(title: str, files: list[Path], work: Callable[[], list[str]]) -> tuple[bool, str]:
+    """Does the work, and then destroys the files that asked for it. Returns whether it was done, and the result."""
     try:
         # All zeros: the power went between overwriting and deleting.
-        if file.stat().st_size > FILE_BYTES_MAX or any(file.read_bytes()):
-            apply(read(file), root)
-        subprocess.run(["shred", "--iterations=0", "--zero", "--remove=unlink", file], check=True)
-        status, result = 0, f"{file.name} was applied and then deleted, since it holds secrets."
+        is_whole = any(file.stat().st_size > FILE_BYTES_MAX or any(file.read_bytes()) for file in files)
+        told = work() if is_whole else []
+        subprocess.run(["shred", "--iterations=0", "--zero", "--remove=unlink", *files], check=True)
     except (Mistake, OSError) as error:
-        status, result = 1, f"{file.name} was NOT applied: {error}\nCorrect the file and start the board again."
-    print(result)
-    file.with_name("gateway-setup.result.txt").write_text(f"{result}\n", encoding="utf-8")
-    return status
+        return False, f"{title} was NOT applied: {error}\nCorrect the file and start the board again.\n"
+    heading = f"{title} was applied and then deleted, since it holds secrets.{' It set:' * bool(told)}\n"
+    return True, heading + "".join(f"  {line}\n" for line in told)
+
+
+def take_imager(folder: Path, root: Path) -> tuple[bool, str]:
+    # YAML takes a while to load, and few boots need it.
+    import setup_imager
+
+    def work() -> list[str]:
+        setup, notes = setup_imager.read(folder)
+        return apply(setup, folder, root) + notes
+
+    files = [folder / name for name in setup_imager.FILES if (folder / name).exists()]
+    return take("What Raspberry Pi Imager wrote", files, work)
+
+
+def take_file(file: Path, root: Path) -> tuple[bool, str]:
+    return take(file.name, [file], lambda: apply(setup_text.read(file), file.parent, root))
+
+
+def is_meant_as_setup(file: Path) -> bool:
+    if file.name == EXAMPLE:
+        try:
+            settings = setup_text.read(file)
+        except Mistake:
+            return True
+        # The example of release 0.3.0 has these keys without a #.
+        return bool(settings) and not (settings.get("users") == {} and len(settings) == 4)
+    return file.name != RESULT and bool(re.fullmatch(r"[^.].*(setup.*|\.toml.*)|setup.*", file.name, re.I))
+
+
+def main(folder: Path, root: Path) -> int:
+    os.umask(0o022)
+    finish_pending(root / "etc")
+    results = []
+    if (folder / "user-data").exists() or (folder / "network-config").exists():
+        results.append(take_imager(folder, root))
+    for file in sorted(path for path in folder.iterdir() if path.is_file()):
+        if SETUP_NAME.fullmatch(file.name):
+            results.append(take_file(file, root))
+        elif is_meant_as_setup(file):
+            results.append((False, f"{file.name!r} was NOT applied: its name must be gateway-setup.toml.\n"))
+    if results:
+        result = "".join(text for _, text in results)
+        print(result, end="")
+        (folder / RESULT).write_text(result, encoding="utf-8")
+    return int(not all(is_applied for is_applied, _ in results))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,188 @@
+"""What a setup file says about the gateway. It is tried on a copy of the configuration, by gatewayd's own commands.
+
+/etc/gateway.toml is never written: each part becomes a file in /etc/gateway.d.
+"""
+
+import json
+import os
+import re
+import tempfile
+import tomllib
+from pathlib import Path
+from typing import Any
+
+from setup_text import GATEWAY_SECTIONS, Changes, Table, require, run
+
+CA = "gateway/certs/ca.pem"
+CA_KEY = "gateway/certs/ca.key"
+SERVER = "gateway/certs/server.pem"
+SERVER_KEY = "gateway/certs/server.key"
+# While this file exists, the board keeps the certificate valid for its address. See renew-certificate.
+RENEWAL = "gateway-board/renew-certificate"
+
+
+def toml(value: object) -> str:
+    if isinstance(value, dict):
+        return "{ " + ", ".join(f"{toml(key)} = {toml(inner)}" for key, inner in value.items()) + " }"
+    if isinstance(value, list):
+        return "[" + ", ".join(map(toml, value)) + "]"
+    return json.dumps(value, ensure_ascii=False, default=str)
+
+
+def contents(etc: Path) -> dict[str, bytes]:
+    paths = (*etc.glob("gateway.toml"), *etc.glob("gateway/**/*"), *etc.glob("gateway.d/*"))
+    return {str(path.relative_to(etc)): path.read_bytes() for path in paths if path.is_file()}
+
+
+class Stage:
+    """The copy, in which paths that lead to /etc/gateway lead into the copy."""
+
+    def __init__(self, folder: Path, files: dict[str, bytes]) -> None:
+        self.folder = folder
+        self.prefixes = (b"/etc/gateway/", f"{folder}/gateway/".encode())
+        (folder / "gateway").mkdir()
+        (folder / "gateway.d").mkdir()
+        for name, data in ({"gateway.toml": b""} | files).items():
+            self.write(name, data)
+
+    def write(self, name: str, data: bytes) -> None:
+        path = self.folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(data.replace(*self.prefixes))
+        path.chmod(0o600 if name == CA_KEY else 0o640)
+        # gatewayd judges files as the user of its service would find them.
+        os.chown(path, -1, self.folder.stat().st_gid)
+
+    def files(self) -> dict[str, bytes]:
+        return {name: data.replace(*reversed(self.prefixes)) for name, data in contents(self.folder).items()}
+
+    def gatewayd(self, *words: str, text: str = "") -> str:
+        done = run(["gatewayd", "--config", f"{self.folder}/gateway.toml", *words], text)
+        said = done.stdout.replace(str(self.folder), "/etc").strip()
+        require(done.returncode == 0, said)
+        return said
+
+    def settings(self) -> list[tuple[Path, Table]]:
+        """The files of the configuration, in the order in which they apply. gatewayd reports those that are no TOML."""
+        found = []
+        for file in (self.folder / "gateway.toml", *sorted(self.folder.glob("gateway.d/*.toml"))):
+            try:
+                found.append((file, tomllib.loads(file.read_text("utf-8-sig", "replace"))))
+            except tomllib.TOMLDecodeError:
+                continue
+        return found
+
+    def value(self, section: str, key: str) -> Any:
+        """The value that counts. A path is made absolute."""
+        value = None
+        for file, table in self.settings():
+            if isinstance(table.get(section), dict) and key in table[section]:
+                value = table[section][key]
+                if key.endswith("_file") and isinstance(value, str) and value:
+                    value = Path(os.path.normpath(file.parent / value))
+        return value
+
+
+def add_settings(setup: Table, stage: Stage, changes: Changes) -> None:
+    if "gateway_toml" in setup:
+        stage.write("gateway.d/08-gateway_toml.toml", setup["gateway_toml"].encode())
+        changes.told.append("gateway_toml, as /etc/gateway.d/08-gateway_toml.toml")
+    for section in GATEWAY_SECTIONS:
+        for name, table in setup.get(section, {}).items():
+            lines = "".join(f"{toml(key)} = {toml(value)}\n" for key, value in table.items())
+            stage.write(f"gateway.d/20-{section}-{name}.toml", f"[{section}.{toml(name)}]\n{lines}".encode())
+            changes.told.append(f"[{section}.{name}], with {', '.join(table) or 'no keys'}")
+
+
+def add_files(files: Table, stage: Stage, changes: Changes) -> None:
+    """Access rules that nothing reads would leave everything allowed, so they take effect or are refused."""
+    for name, text in files.items():
+        stage.write(f"gateway/{name}", text.encode())
+    for name, key in (("acl", "acl_file"), ("passwd", "password_file")):
+        if name in files and stage.value("auth", key) is None:
+            stage.write(f"gateway.d/10-{name}.toml", f'[auth]\n{key} = "/etc/gateway/{name}"\n'.encode())
+    named = toml([table for _, table in stage.settings()])
+    for name, text in files.items():
+        if name == "acl" or re.search(r"^\s*(topic|pattern)\s", text, re.M):
+            require(
+                stage.value("auth", "acl_file") == stage.folder / "gateway" / name,
+                f'files."{name}" holds access rules that would not be used: add the line '
+                f'auth.acl_file = "/etc/gateway/{name}" to gateway_toml, and see that no later file overrides it',
+            )
+            changes.told.append(f"access rules, as /etc/gateway/{name}; what they do not grant is denied")
+        else:
+            is_named = f'gateway/{name}"' in named
+            changes.told.append(f"/etc/gateway/{name}" + ", which no setting names yet" * (not is_named))
+
+
+def add_users(users: Table, stage: Stage) -> None:
+    if stage.value("auth", "password_file") is None:
+        stage.write("gateway.d/10-users.toml", b'[auth]\npassword_file = "/etc/gateway/passwd"\n')
+    passwd = stage.value("auth", "password_file")
+    is_ours = isinstance(passwd, Path) and passwd.is_relative_to(stage.folder / "gateway")
+    require(is_ours, 'users need an auth.password_file in /etc/gateway, such as "/etc/gateway/passwd"')
+    known = re.findall("^(.*?):", passwd.read_text(), re.M) if passwd.exists() else []
+    for name, password in users.items():
+        require(password and "\n" not in password, f"the user {name!r} needs a password of one line")
+        verb = "passwd" if name in known else "add"
+        stage.gatewayd("user", verb, "--password-file", str(passwd), "--password-stdin", "--", name, text=password)
+    stage.write(str(passwd.relative_to(stage.folder)), passwd.read_bytes())
+
+
+def certificate_names(setup: Table, stage: Stage, etc: Path) -> list[str]:
+    """The names of the old certificate stay, unless the file lists others or this is another board."""
+    hostname = setup.get("hostname") or (etc / "hostname").read_text().strip()
+    names = [f"{hostname}.local", hostname, *setup.get("console", {}).get("names", [])]
+    tables = (*setup["ethernet"], setup.get("wifi", {}))
+    names += [table["address"].partition("/")[0] for table in tables if "address" in table]
+    if (stage.folder / SERVER).exists() and not setup.get("new_identity") and "names" not in setup.get("console", {}):
+        old = run(["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", str(stage.folder / SERVER)])
+        names += re.findall(r"(?:DNS|IP Address):([^,\s]+)", old.stdout)
+    return [f"--name={name}" for name in dict.fromkeys(names)]
+
+
+def add_console(setup: Table, stage: Stage, etc: Path, changes: Changes) -> None:
+    names = certificate_names(setup, stage, etc)
+    if setup.get("new_identity"):
+        (stage.folder / SERVER).unlink(missing_ok=True)
+        (stage.folder / SERVER_KEY).unlink(missing_ok=True)
+    if console := setup.get("console"):
+        admin = console["admin"]
+        admins = stage.value("auth", "admins") or []
+        stage.gatewayd("setup", f"--admin={admin}", "--password-stdin", *names, text=console["password"])
+        admins = list(dict.fromkeys([*admins, admin]))
+        if stage.value("auth", "admins") != admins:
+            stage.write("gateway.d/60-admins.toml", f"[auth]\nadmins = {toml(admins)}\n".encode())
+        require(admin in stage.value("auth", "admins"), f"a file in /etc/gateway.d sets auth.admins without {admin!r}")
+        changes.write(RENEWAL)
+        changes.told.append(f"the administrator {admin!r}; the console, MQTT and AMQP are open with TLS")
+    stage.gatewayd("cert", "gateway", *names)
+    changes.told.append(f"a certificate for {', '.join(name.removeprefix('--name=') for name in names)}")
+
+
+def plan(setup: Table, etc: Path, group: int, changes: Changes) -> None:
+    users = dict(setup.get("users", {}))
+    if (console := setup.get("console")) is not None:
+        require({"admin", "password"} <= console.keys(), '[console] needs admin = "NAME" and password = "..."')
+        is_same = users.setdefault(console["admin"], console["password"]) == console["password"]
+        require(is_same, f"{console['admin']!r} has one password in [console] and another in [users]")
+    is_renamed = any(setup.get(key) for key in ("hostname", "new_identity", "ethernet", "wifi"))
+    needs_certificate = console or is_renamed and (etc / CA_KEY).exists() and (etc / RENEWAL).exists()
+    if not (users or needs_certificate or {"gateway_toml", "files", *GATEWAY_SECTIONS} & setup.keys()):
+        return
+
+    before = contents(etc)
+    with tempfile.TemporaryDirectory() as folder:
+        os.chown(folder, -1, group)
+        os.chmod(folder, 0o750)
+        stage = Stage(Path(folder), before)
+        add_settings(setup, stage, changes)
+        add_files(setup.get("files", {}), stage, changes)
+        if users:
+            add_users(users, stage)
+        if setup.get("users"):
+            changes.told.append(f"users who can log in: {', '.join(map(repr, setup['users']))}")
+        if needs_certificate:
+            add_console(setup, stage, etc, changes)
+        changes.told += [line for line in stage.gatewayd("check-config").splitlines() if line.startswith("warning")]
+        changes.files |= {name: data for name, data in stage.files().items() if before.get(name) != data}
