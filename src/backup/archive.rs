@@ -28,7 +28,7 @@ use crate::series::copy::SeriesEntry;
 use crate::store::copy::{CopiedEntry, CopiedState, Table};
 
 /// Newest format that is read, and the one that is written.
-const FORMAT: u64 = 2;
+const FORMAT: u64 = 3;
 
 /// The most bytes of an entry of the archive. The writer's runs end far below that.
 const ENTRY_BYTES_MAX: u64 = 16 << 20;
@@ -434,7 +434,7 @@ mod tests {
             (END, b"{\"last_batch\":1,\"boot\":1,\"min_live_key\":0,\"damaged\":0,\"clean\":true,\"taken_at_ms\":0}".to_vec())
         };
         assert!(back(&forged(&[first(1), end()])).is_ok());
-        assert!(matches!(back(&forged(&[first(3), end()])), Err(ArchiveError::TooNew { found: 3, .. })));
+        assert!(matches!(back(&forged(&[first(4), end()])), Err(ArchiveError::TooNew { found: 4, .. })));
         for name in ["../../etc/passwd", "/etc/passwd", "00000001.exe", "00000002.rows", "gateway.redb", ""] {
             let result = back(&forged(&[first(1), (name, vec![]), end()]));
             assert!(matches!(result, Err(ArchiveError::Damaged(_))), "{name}: {result:?}");

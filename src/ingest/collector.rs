@@ -114,7 +114,9 @@ impl Collector {
         let (outcome, route) = self.outcome(taken, Some(store));
         self.note(taken, route, &outcome.faults);
         outcome.readings.iter().for_each(show);
-        let twins = if is_write_to(&taken.collection, &taken.topic) { Twins::Merged } else { Twins::Kept };
+        let replaces =
+            is_write_to(&taken.collection, &taken.topic) || route.is_some_and(|at| self.routes[at].replace);
+        let twins = if replaces { Twins::Merged } else { Twins::Kept };
         store.push_message(outcome.readings, &outcome.fractions_ns, twins);
     }
 

@@ -30,7 +30,7 @@ pub fn collection(store: &SeriesStore, collector: &Collector, name: &str) -> Opt
             topic: series.origin.as_ref().map(|origin| origin.topic.to_string()),
             tags: tags.map(|(tag, value)| (tag.to_string(), value.to_string())).collect(),
             readings,
-            unflushed: readings - series.extent.readings,
+            unflushed: store.pending_in(id) as u64,
             bytes,
             chunks,
             first: (readings > 0).then_some(first),

@@ -30,6 +30,7 @@ pub use query::window::Alignment;
 pub use query::{Bucket, Item, Query, QueryError, Report, Scan, Sink, Source, run, wants};
 pub use storage::clock::{EstimatedBy, Start};
 pub use storage::copy;
+pub use storage::limits::DefaultLimits;
 pub use storage::outlook::{Limit, Outlook};
 pub use storage::registry::{Extent, Origin, Series, SeriesId};
 pub use storage::repeats::Twins;

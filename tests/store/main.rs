@@ -16,5 +16,6 @@ mod series_counters;
 mod series_limits;
 mod series_queries;
 mod series_room;
+mod series_staging;
 mod series_streams;
 mod series_support;

@@ -67,7 +67,7 @@ pub(in crate::net) fn open(
     if let Ok(store) = &mut store {
         pending_correction_ms.take_if(|ahead_ms| store.correct_times(*ahead_ms).is_ok());
         if store.is_migrating() {
-            tracing::warn!("{FILE} could not be migrated to format 2; streams and deletions wait for room");
+            tracing::warn!("{FILE} is still being migrated from format 1; streams and deletions wait for that");
         }
     }
     let store = match store {

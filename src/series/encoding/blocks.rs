@@ -142,8 +142,12 @@ const fn mask(bits: u8) -> u64 {
     !u64::MAX.unbounded_shl(bits as u32)
 }
 
-const fn zigzag(value: i64) -> u64 {
+pub(crate) const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
+}
+
+pub(crate) const fn unzigzag(zigzag: u64) -> i64 {
+    ((zigzag >> 1) ^ (zigzag & 1).wrapping_neg()).cast_signed()
 }
 
 /// The bytes that [`put_signed`] would append.
@@ -157,6 +161,5 @@ pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
 }
 
 pub(crate) fn read_signed(reader: &mut Reader<'_>) -> Option<i64> {
-    let zigzag = reader.integer()?;
-    Some(((zigzag >> 1) ^ (zigzag & 1).wrapping_neg()).cast_signed())
+    reader.integer().map(unzigzag)
 }

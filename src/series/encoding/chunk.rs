@@ -5,19 +5,21 @@
 //!
 //! ```text
 //! chunk: version (byte, 2), CRC-32 of what follows (4 bytes LE), `stamps` (not in version 1),
-//!        flags (byte: 1 estimated, 2 identities),
+//!        flags (byte: 1 estimated, 2 identities; since format 3: 4 fractions, 8 revisions),
 //!        count (LEB128), [start of the gateway (LEB128), if estimated], last time - start (LEB128), column of times - start,
 //!        count of skeletons (LEB128), skeletons (bytes each), [column of their numbers, if more than one],
-//!        for each skeleton, for each of its values: a column, [identities: texts]
+//!        for each skeleton, for each of its values: a column, [identities: texts],
+//!        [fractions: `stamps`], [revisions: `stamps`]
 //! ```
 //!
 //! Its start, the time of its first reading, is in its key. Times are milliseconds since 1970.
 
-use gatewayd_base::invariant::Sure as _;
+use std::ops::Range;
+
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::column::{Column, TEXT_BYTES_MAX, Texts};
-use crate::encoding::document::{NUMBER, Payload, STRING, WHOLE, WORD, split, unescape};
+use crate::encoding::document::{NUMBER, Payload, STRING, WHOLE, WORD, join, split, unescape};
 use crate::encoding::integers;
 use crate::encoding::stamps::{self, Stamps};
 use crate::query::path::{JsonSpan, Kind, Path};
@@ -33,24 +35,47 @@ const PAYLOAD_BYTES_MAX: usize = 256 << 10;
 
 const VERSION: u8 = 2;
 const _: () = assert!(
-    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (2, 2)),
+    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (3, 2)),
     "raise the journal's format with this one"
 );
 const VERSION_OLD: u8 = 1;
 const HEAD: usize = 5;
 const ESTIMATED: u8 = 1;
 const IDENTITIES: u8 = 2;
+const FRACTIONS: u8 = 4;
+const REVISIONS: u8 = 8;
 
 /// A reading on its way into a chunk.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Row {
     pub time: i64,
+    /// Nanoseconds after the millisecond. They only tell readings apart.
+    pub fraction_ns: u32,
     pub offset: u64,
+    /// The offset of the first version of the reading whose place this one takes; 0 for a first version.
+    pub revises: u64,
     /// The time is from the payload.
     pub measured: bool,
     pub payload: bytes::Bytes,
     /// The reading's own origin in its stored form, if the series is the shared one.
     pub identity: Option<bytes::Bytes>,
+}
+
+impl Row {
+    /// The offset of the reading's first version, which all its revisions have in common.
+    pub const fn first_offset(&self) -> u64 {
+        stamps::first_offset(self.offset, self.revises)
+    }
+
+    /// Gives each row its part of one buffer.
+    pub fn share_payloads<'r>(rows: impl Iterator<Item = &'r mut Self>, payloads: Vec<u8>, ends: &[usize]) {
+        let payloads = bytes::Bytes::from(payloads);
+        let mut start = 0;
+        for (row, end) in rows.zip(ends) {
+            row.payload = payloads.slice(start..*end);
+            start = *end;
+        }
+    }
 }
 
 /// The facts in a chunk's header, which are enough to skip the chunk without decoding its columns.
@@ -153,7 +178,9 @@ impl Chunk {
         let mut shapes: Vec<Draft<'_>> = Vec::new();
         let mut positions = Vec::with_capacity(rows.len());
         let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
+        let mut stamps = Stamps::with_capacity(rows.len());
         for row in rows {
+            stamps.push(row);
             split(&row.payload, &mut skeleton, &mut slots);
             let find = |skeleton: &[u8]| shapes.iter().position(|known| known.skeleton == skeleton);
             if shapes.len() >= SKELETONS_MAX && find(&skeleton).is_none() {
@@ -163,9 +190,15 @@ impl Chunk {
                 slots.push(crate::encoding::document::Slot { kind: WHOLE, text: &row.payload });
             }
             let shape = find(&skeleton).unwrap_or_else(|| {
+                // Mostly all rows have the first shape.
+                let capacity = if shapes.is_empty() {
+                    rows.len().min(PAYLOAD_BYTES_MAX / row.payload.len().max(1))
+                } else {
+                    0
+                };
                 shapes.push(Draft {
                     skeleton: skeleton.clone(),
-                    columns: vec![Vec::new(); slots.len()],
+                    columns: slots.iter().map(|_| Vec::with_capacity(capacity)).collect(),
                     readings: 0,
                 });
                 shapes.len() - 1
@@ -185,10 +218,7 @@ impl Chunk {
             .map(|Draft { skeleton, columns, readings }| Shape::of(skeleton, &columns, readings as usize));
         let mut chunk = Self {
             times: rows.iter().map(|row| row.time).collect(),
-            stamps: Stamps {
-                offsets: rows.iter().map(|row| row.offset).collect(),
-                measured: rows.iter().map(|row| row.measured).collect(),
-            },
+            stamps,
             estimated,
             shapes: shapes.collect(),
             positions,
@@ -200,6 +230,18 @@ impl Chunk {
             chunk.identities = Some(Texts::of(&identities));
         }
         chunk
+    }
+
+    /// A chunk whose readings all have one skeleton.
+    pub fn of_columns(
+        times: Vec<i64>,
+        stamps: Stamps,
+        estimated: Option<u32>,
+        skeleton: Vec<u8>,
+        columns: Vec<Column>,
+    ) -> Self {
+        let shapes = vec![Shape { skeleton, columns, readings: times.len() }];
+        Self { times, stamps, estimated, shapes, positions: Vec::new(), identities: None }
     }
 
     /// The stored form.
@@ -214,6 +256,12 @@ impl Chunk {
         }
         if self.identities.is_some() {
             flags |= IDENTITIES;
+        }
+        if !self.stamps.fractions_ns.is_empty() {
+            flags |= FRACTIONS;
+        }
+        if !self.stamps.revises.is_empty() {
+            flags |= REVISIONS;
         }
         out.push(flags);
         put_integer(&mut out, self.times.len() as u64);
@@ -237,6 +285,12 @@ impl Chunk {
         if let Some(identities) = &self.identities {
             identities.put(&mut out);
         }
+        if flags & FRACTIONS != 0 {
+            self.stamps.put_fractions(&mut out);
+        }
+        if flags & REVISIONS != 0 {
+            self.stamps.put_revisions(&mut out);
+        }
         let summary = Summary {
             readings: self.times.len(),
             span,
@@ -248,7 +302,7 @@ impl Chunk {
 
     /// Reads a chunk. `None` when the bytes are no chunk, or damaged.
     pub fn read(start: i64, bytes: &[u8]) -> Option<Self> {
-        let Head { summary, stamps, identities, mut reader } = head(verified(bytes)?)?;
+        let Head { summary, stamps, flags, mut reader } = head(verified(bytes)?)?;
         let count = summary.readings;
         let offsets = integers::read(&mut reader, count)?;
         let mut text_bytes_left = TEXT_BYTES_MAX;
@@ -281,14 +335,20 @@ impl Chunk {
                 shape.columns.push(Column::read(&mut reader, shape.readings, &mut text_bytes_left)?);
             }
         }
-        let identities = if identities {
+        let identities = if flags & IDENTITIES != 0 {
             let kind = reader.byte()?;
             Some(Texts::read(&mut reader, kind, count, &mut text_bytes_left)?)
         } else {
             None
         };
         let times: Vec<i64> = offsets.into_iter().map(|offset| start.wrapping_add(offset)).collect();
-        let stamps = stamps.decode(&times)?;
+        let mut stamps = stamps.decode(&times)?;
+        if flags & FRACTIONS != 0 {
+            stamps.read_fractions(&mut reader)?;
+        }
+        if flags & REVISIONS != 0 {
+            stamps.read_revisions(&mut reader)?;
+        }
         reader.is_empty().then_some(Self {
             times,
             stamps,
@@ -307,24 +367,7 @@ impl Chunk {
     /// Appends the payload of reading `at`, as it came.
     pub fn payload(&self, at: usize, out: &mut Vec<u8>) {
         let (shape, position) = self.position(at);
-        let mut columns = shape.columns.iter();
-        let mut copied = 0;
-        for (index, byte) in shape.skeleton.iter().enumerate() {
-            if !matches!(*byte, NUMBER | STRING | WORD | WHOLE) {
-                continue;
-            }
-            out.extend_from_slice(shape.skeleton.get(copied..index).unwrap_or_default());
-            copied = index + 1;
-            let Some(column) = columns.next().sure("each slot has a column") else { return };
-            if *byte == STRING {
-                out.push(b'"');
-                column.write(position, out);
-                out.push(b'"');
-            } else {
-                column.write(position, out);
-            }
-        }
-        out.extend_from_slice(shape.skeleton.get(copied..).unwrap_or_default());
+        join(&shape.skeleton, out, |slot, out| shape.columns[slot].write(position, out));
     }
 
     /// The stored origin of reading `at`, if the series is the shared one.
@@ -403,20 +446,29 @@ impl Chunk {
 
     /// The chunk's readings again as rows.
     pub fn rows(&self) -> Vec<Row> {
-        let mut payload = Vec::new();
-        (0..self.len())
-            .map(|at| {
-                payload.clear();
-                self.payload(at, &mut payload);
-                Row {
-                    time: self.times[at],
-                    offset: self.stamps.offsets[at],
-                    measured: self.stamps.measured[at],
-                    payload: bytes::Bytes::copy_from_slice(&payload),
-                    identity: self.identity(at).map(bytes::Bytes::copy_from_slice),
-                }
-            })
-            .collect()
+        self.rows_in(0..self.len())
+    }
+
+    /// Some of the chunk's readings as rows. Their payloads share one buffer.
+    pub fn rows_in(&self, range: Range<usize>) -> Vec<Row> {
+        let mut payloads = Vec::new();
+        let mut ends = Vec::with_capacity(range.len());
+        let row = |at: usize| {
+            self.payload(at, &mut payloads);
+            ends.push(payloads.len());
+            Row {
+                time: self.times[at],
+                fraction_ns: self.stamps.fraction_ns(at),
+                offset: self.stamps.offsets[at],
+                revises: self.stamps.revises(at),
+                measured: self.stamps.measured[at],
+                payload: bytes::Bytes::new(),
+                identity: self.identity(at).map(bytes::Bytes::copy_from_slice),
+            }
+        };
+        let mut rows: Vec<Row> = range.map(row).collect();
+        Row::share_payloads(rows.iter_mut(), payloads, &ends);
+        rows
     }
 
     fn position(&self, at: usize) -> (&Shape, usize) {
@@ -511,7 +563,7 @@ fn verified(bytes: &[u8]) -> Option<&[u8]> {
 struct Head<'a> {
     summary: Summary,
     stamps: stamps::Stored<'a>,
-    identities: bool,
+    flags: u8,
     reader: Reader<'a>,
 }
 
@@ -527,7 +579,7 @@ fn head(bytes: &[u8]) -> Option<Head<'_>> {
     let estimated = if flags & ESTIMATED != 0 { Some(reader.integer32()?) } else { None };
     let span = i64::try_from(reader.integer()?).ok()?;
     let summary = Summary { readings, span, offsets: (stamps.lowest, stamps.highest), estimated };
-    Some(Head { summary, stamps, identities: flags & IDENTITIES != 0, reader })
+    Some(Head { summary, stamps, flags, reader })
 }
 
 /// A field of a payload that is not taken apart.

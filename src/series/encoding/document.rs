@@ -116,6 +116,23 @@ pub(crate) fn split<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut V
     slots.push(Slot { kind: WHOLE, text: payload });
 }
 
+/// Appends the payload of a skeleton. `write` appends the value of the slot with the given number.
+pub(crate) fn join(skeleton: &[u8], out: &mut Vec<u8>, mut write: impl FnMut(usize, &mut Vec<u8>)) {
+    let mut slot = 0;
+    out.reserve(2 * skeleton.len());
+    for &byte in skeleton {
+        if !matches!(byte, NUMBER | STRING | WORD | WHOLE) {
+            out.push(byte);
+            continue;
+        }
+        let quote = (byte == STRING).then_some(b'"');
+        out.extend(quote);
+        write(slot, out);
+        out.extend(quote);
+        slot += 1;
+    }
+}
+
 /// Takes the values out of a payload, if it is JSON of this skeleton.
 fn split_along<'a>(payload: &'a [u8], skeleton: &[u8], slots: &mut Vec<Slot<'a>>) -> bool {
     if matches!(skeleton, [] | [WHOLE]) || payload.len() > DOCUMENT_BYTES_MAX {
@@ -306,20 +323,6 @@ mod tests {
     use super::*;
     use gatewayd_base::random::Random;
 
-    fn join(skeleton: &[u8], slots: &[Slot<'_>]) -> Vec<u8> {
-        let mut slots = slots.iter();
-        let mut out = Vec::new();
-        for byte in skeleton {
-            match *byte {
-                STRING => out.extend([b"\"", slots.next().unwrap().text, b"\""].concat()),
-                NUMBER | WORD | WHOLE => out.extend_from_slice(slots.next().unwrap().text),
-                byte => out.push(byte),
-            }
-        }
-        assert!(slots.next().is_none());
-        out
-    }
-
     #[test]
     fn an_object_is_taken_apart() {
         let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
@@ -370,7 +373,9 @@ mod tests {
             valid += usize::from(theirs);
             let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
             split(text.as_bytes(), &mut skeleton, &mut slots);
-            assert_eq!(join(&skeleton, &slots), text.as_bytes());
+            let mut joined = Vec::new();
+            join(&skeleton, &mut joined, |slot, out| out.extend_from_slice(slots[slot].text));
+            assert_eq!(joined, text.as_bytes());
         }
         assert!(valid > 1000, "{valid}");
     }

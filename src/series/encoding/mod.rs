@@ -5,4 +5,5 @@ pub(crate) mod chunk;
 pub(crate) mod column;
 pub mod document;
 pub(crate) mod integers;
+pub(crate) mod staged;
 pub(crate) mod stamps;

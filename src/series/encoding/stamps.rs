@@ -1,4 +1,5 @@
-//! The stamps of a chunk: each reading's stream offset, and whether its time was measured by the sensor.
+//! The stamps of a chunk: each reading's stream offset, whether its time was measured by the sensor, the part
+//! of that time below a millisecond, and the reading that it revises.
 //!
 //! An offset is a millisecond and a rank within it (`offsets`). For most readings the millisecond is their
 //! time and the rank is 0. In a burst many share a millisecond, and topics that alternate make equal steps
@@ -11,10 +12,13 @@
 //!          ranks of the readings whose millisecond is not that of the reading before
 //!          for the other readings, the step from the offset before
 //!          1 for a measured time, else 0
+//! fractions: their unit in nanoseconds (LEB128), column of multiples of it
+//! revisions: column of offset - revised offset, or 0
 //! ```
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
+use crate::encoding::chunk::Row;
 use crate::encoding::integers;
 use crate::storage::offsets::RANK_BITS;
 
@@ -25,6 +29,10 @@ const LESS_TIME: u8 = 1;
 pub(crate) struct Stamps {
     pub offsets: Vec<u64>,
     pub measured: Vec<bool>,
+    /// See [`Row::fraction_ns`]. It is empty when all are 0.
+    pub fractions_ns: Vec<u32>,
+    /// See [`Row::revises`]. It is empty when all are 0.
+    pub revises: Vec<u64>,
 }
 
 /// Stamps as they are stored.
@@ -36,6 +44,62 @@ pub(crate) struct Stored<'a> {
 }
 
 impl Stamps {
+    pub fn with_capacity(count: usize) -> Self {
+        Self { offsets: Vec::with_capacity(count), measured: Vec::with_capacity(count), ..Self::default() }
+    }
+
+    pub fn push(&mut self, row: &Row) {
+        let before = self.offsets.len();
+        self.offsets.push(row.offset);
+        self.measured.push(row.measured);
+        push_unless_all_zero(&mut self.fractions_ns, before, row.fraction_ns);
+        push_unless_all_zero(&mut self.revises, before, row.revises);
+    }
+
+    pub fn fraction_ns(&self, at: usize) -> u32 {
+        self.fractions_ns.get(at).copied().unwrap_or(0)
+    }
+
+    pub fn revises(&self, at: usize) -> u64 {
+        self.revises.get(at).copied().unwrap_or(0)
+    }
+
+    /// See [`Row::first_offset`].
+    pub fn first_offset(&self, at: usize) -> u64 {
+        first_offset(self.offsets[at], self.revises(at))
+    }
+
+    pub fn put_fractions(&self, out: &mut Vec<u8>) {
+        let divides_all = |unit: &u32| self.fractions_ns.iter().all(|fraction| fraction % unit == 0);
+        let unit_ns = [100_000, 1000, 100].into_iter().find(divides_all).unwrap_or(1);
+        let column: Vec<i64> = self.fractions_ns.iter().map(|fraction| (fraction / unit_ns).into()).collect();
+        put_integer(out, unit_ns.into());
+        integers::put(out, &column);
+    }
+
+    pub fn read_fractions(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        let unit_ns = reader.integer32()?;
+        let fraction_ns = |multiple: i64| u32::try_from(multiple).ok()?.checked_mul(unit_ns);
+        let column = integers::read(reader, self.offsets.len())?;
+        self.fractions_ns = column.into_iter().map(fraction_ns).collect::<Option<_>>()?;
+        Some(())
+    }
+
+    pub fn put_revisions(&self, out: &mut Vec<u8>) {
+        let distance = |at: usize| self.offsets[at].wrapping_sub(self.first_offset(at)).cast_signed();
+        integers::put(out, &(0..self.offsets.len()).map(distance).collect::<Vec<_>>());
+    }
+
+    pub fn read_revisions(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        let revised = |(distance, offset): (i64, &u64)| match distance {
+            0 => 0,
+            _ => offset.wrapping_sub(distance.cast_unsigned()),
+        };
+        let column = integers::read(reader, self.offsets.len())?;
+        self.revises = column.into_iter().zip(&self.offsets).map(revised).collect();
+        Some(())
+    }
+
     /// The lowest and the highest offset.
     pub fn range(&self) -> (u64, u64) {
         let offsets = || self.offsets.iter().copied();
@@ -74,6 +138,19 @@ impl Stamps {
     }
 }
 
+/// The offset of a reading's first version.
+pub(crate) const fn first_offset(offset: u64, revises: u64) -> u64 {
+    if revises == 0 { offset } else { revises }
+}
+
+/// Adds to a column that stays empty while its `len` values are all 0.
+fn push_unless_all_zero<T: Copy + Default + PartialEq>(column: &mut Vec<T>, len: usize, value: T) {
+    if value != T::default() || !column.is_empty() {
+        column.resize(len, T::default());
+        column.push(value);
+    }
+}
+
 impl<'a> Stored<'a> {
     /// Offsets that count up from `lowest`.
     pub const fn consecutive(lowest: u64, readings: usize) -> Self {
@@ -98,6 +175,7 @@ impl<'a> Stored<'a> {
             return Some(Stamps {
                 offsets: (self.lowest..).take(count).collect(),
                 measured: vec![false; count],
+                ..Stamps::default()
             });
         }
         let mut reader = Reader::new(self.details);
@@ -122,6 +200,7 @@ impl<'a> Stored<'a> {
         Some(Stamps {
             offsets: offsets.into_iter().map(i64::cast_unsigned).collect(),
             measured: integers::read(&mut reader, count)?.iter().map(|mark| *mark != 0).collect(),
+            ..Stamps::default()
         })
     }
 }

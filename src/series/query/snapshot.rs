@@ -11,8 +11,7 @@ use gatewayd_store::StoreError;
 use crate::encoding::chunk::Row;
 use crate::query::{Query, QueryError};
 use crate::storage::database::SeriesFile;
-use crate::storage::registry::{Extent, Origin, Series, SeriesId};
-use crate::storage::repeats::Rank;
+use crate::storage::registry::{Origin, Series, SeriesId};
 use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
 
@@ -30,7 +29,7 @@ pub struct Snapshot {
 #[derive(Debug)]
 pub struct Member {
     pub(crate) id: SeriesId,
-    pub(crate) series: Series,
+    pub(crate) series: Arc<Series>,
     pub(crate) tail: Vec<Pending>,
 }
 
@@ -51,6 +50,7 @@ impl Snapshot {
     pub fn bytes(&self) -> usize {
         let tail_row_bytes = size_of::<Pending>() + 4 * size_of::<i64>();
         let bytes = |member: &Member| {
+            // The series is shared with the store until a flush changes it.
             size_of::<Member>()
                 + member.origin().map_or(0, Origin::bytes)
                 + member.tail.len() * tail_row_bytes
@@ -74,25 +74,20 @@ impl Member {
     /// An empty series in memory, for results that are queried again.
     #[must_use]
     pub fn derived(origin: Origin) -> Self {
-        let series = Series {
-            collection: Box::default(),
-            origin: Some(origin),
-            extent: Extent::default(),
-            newest: None,
-        };
+        let series = Arc::new(Series::new(Box::default(), Some(origin)));
         Self { id: SeriesId(0), series, tail: Vec::new() }
     }
 
     /// Adds a reading whose offset no other has. Returns the memory that it takes.
     pub fn push(&mut self, time: i64, offset: u64, payload: &[u8]) -> usize {
         let row = Row { time, offset, payload: bytes::Bytes::copy_from_slice(payload), ..Row::default() };
-        self.tail.push(Pending { sequence: 0, estimated: None, row, rank: Rank::default() });
+        self.tail.push(Pending { sequence: 0, estimated: None, row });
         size_of::<Pending>() + payload.len()
     }
 
     /// `None` for the shared series, whose readings each have their own.
     #[must_use]
-    pub const fn origin(&self) -> Option<&Origin> {
+    pub fn origin(&self) -> Option<&Origin> {
         self.series.origin.as_ref()
     }
 
@@ -102,11 +97,13 @@ impl Member {
     }
 
     /// The newest reading, if it is known without a chunk.
-    pub(crate) fn newest(&self) -> Option<&Row> {
-        let Series { extent, newest, .. } = &self.series;
-        let known = self.tail.iter().map(|pending| &pending.row).chain(newest);
+    pub(crate) fn newest(&self) -> Option<Row> {
+        let Series { extent, newest, staged, .. } = &*self.series;
+        let staged = staged.newest();
+        let known = self.tail.iter().map(|pending| &pending.row).chain(newest).chain(&staged);
         known
             .max_by_key(|row| (row.time, row.offset))
+            .cloned()
             .filter(|row| extent.chunks == 0 || row.time >= extent.last)
     }
 }
@@ -127,15 +124,17 @@ impl SeriesStore {
             return Ok(None);
         }
         let file = self.file().ok_or(StoreError::NotOpen)?;
-        let members = self.series().filter_map(|(id, series)| {
+        let members = self.registry.iter_shared().filter_map(|(id, series)| {
             if !query.all_collections && series.collection != query.collection {
                 return None;
             }
             let tail = self.tail(id);
             let tail = &tail[tail.partition_point(|pending| pending.row.offset < offset)..];
-            let wanted = (!tail.is_empty() || series.extent.offset_bound() > offset)
+            let wanted = (!tail.is_empty()
+                || series.extent.offset_bound() > offset
+                || series.staged.offsets.1 >= offset)
                 && series.origin.as_ref().is_none_or(|origin| query.takes(origin));
-            wanted.then(|| Member { id, series: series.clone(), tail: tail.to_vec() })
+            wanted.then(|| Member { id, series: Arc::clone(series), tail: tail.to_vec() })
         });
         let with_retention = |name: Box<str>| {
             let retention_ms = self.rules(&name).retention_ms;

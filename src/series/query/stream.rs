@@ -11,7 +11,7 @@ use crate::query::snapshot::{Member, Snapshot};
 use crate::query::walk::{Context, Order, Walk};
 use crate::query::{Query, QueryError, wants};
 use crate::storage::offsets::{OFFSET_FIRST, Offsets};
-use crate::storage::registry::Origin;
+use crate::storage::registry::{Origin, Series};
 use crate::storage::store::SeriesStore;
 
 /// Readings and payload bytes that one page looks at.
@@ -146,9 +146,12 @@ impl SeriesStore {
 }
 
 fn last_offset(member: &Member) -> Option<u64> {
+    let Series { staged, extent, .. } = &*member.series;
+    let staged = (!staged.is_empty()).then_some(staged.offsets.1);
     member
         .tail
         .last()
         .map(|pending| pending.row.offset)
-        .or_else(|| member.series.extent.offset_end.checked_sub(1))
+        .or(staged)
+        .or_else(|| extent.offset_end.checked_sub(1))
 }

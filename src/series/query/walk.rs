@@ -1,9 +1,10 @@
-//! A walk through one series: its chunks and its tail as runs of readings, in order of time or of offset.
+//! A walk through one series: its chunks, its staged readings and its tail as runs of readings, in order of time or of offset.
 //!
 //! Chunks are copied out of short read transactions, a few at a time, and decoded when the walk reaches them.
-//! They may overlap each other and the tail; a run ends where another piece has the next reading.
+//! They may overlap each other and the readings in memory; a run ends where another piece has the next reading.
+//! Of a reading that was revised, only the last version is shown.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use gatewayd_store::StoreError;
@@ -25,6 +26,9 @@ pub(crate) type Key = (i64, i64);
 
 /// A key after that of every reading.
 pub(crate) const END: Key = (i64::MAX, i64::MAX);
+
+/// No offset is higher.
+const OFFSET_MAX: u64 = 1 << 62;
 
 /// The order of a walk. Readings of one millisecond are ordered by their offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -106,7 +110,7 @@ struct TailRow<'m> {
     estimated: Option<u32>,
 }
 
-/// An iterator over the readings of one series, from its chunks and its tail, in runs that are in one
+/// An iterator over the readings of one series, from its chunks and from memory, in runs that are in one
 /// [`Order`].
 pub(crate) struct Walk<'m> {
     member: &'m Member,
@@ -124,21 +128,31 @@ pub(crate) struct Walk<'m> {
     /// No chunk that begins earlier has readings to come.
     start_min: i64,
     open: Vec<Open>,
+    /// No staged reading to come is before this key; [`END`] once they are open.
+    next_staged: Key,
     tail: Vec<TailRow<'m>>,
     tail_done: usize,
+    /// By the offset of a reading's first version, that of its last, if this is a revision in memory.
+    revised: BTreeMap<u64, u64>,
 }
 
 impl<'m> Walk<'m> {
     pub fn new(member: &'m Member, order: Order, keys: Range<Key>) -> Self {
         let extent = member.series.extent;
-        let mut stored = order.bounds((extent.first, extent.last), (0, extent.offset_bound() - 1));
+        // A revision that is packed during the walk keeps its time, and has any later offset.
+        let offset_max = if order == Order::Offset { extent.offset_bound() - 1 } else { OFFSET_MAX };
+        let mut stored = order.bounds((extent.first, extent.last), (0, offset_max));
+        let revised = revisions_in_memory(member);
         let entry =
             |row: &'m Row, estimated| TailRow { key: order.key(row.time, row.offset), row, estimated };
-        let mut tail: Vec<_> =
-            member.tail.iter().map(|pending| entry(&pending.row, pending.estimated)).collect();
+        let current =
+            member.tail.iter().filter(|of| is_current(&revised, of.row.first_offset(), of.row.offset));
+        let mut tail: Vec<_> = current.map(|pending| entry(&pending.row, pending.estimated)).collect();
         if extent.chunks == 0 {
             stored.0 = END;
-        } else if let (Order::Newest, Some(newest)) = (order, &member.series.newest) {
+        } else if let (Order::Newest, Some(newest)) = (order, &member.series.newest)
+            && !revised.contains_key(&newest.offset)
+        {
             // The most frequent query, for the newest reading, is answered without a chunk.
             let newest = entry(newest, None);
             stored.0 = (newest.key.0, newest.key.1.saturating_add(1));
@@ -156,8 +170,10 @@ impl<'m> Walk<'m> {
             fetch_bytes: 0,
             start_min: i64::MIN,
             open: Vec::new(),
+            next_staged: END,
             tail,
             tail_done: 0,
+            revised,
         };
         walk.restart(keys.start);
         walk
@@ -172,6 +188,9 @@ impl<'m> Walk<'m> {
         self.fetched_bytes = 0;
         self.fetch_bytes = 0;
         self.tail_done = self.tail.partition_point(|entry| entry.key < from);
+        let staged = &self.member.series.staged;
+        let (lowest, highest) = self.order.bounds(staged.times, staged.offsets);
+        self.next_staged = if staged.is_empty() || from > highest { END } else { from.max(lowest) };
     }
 
     /// About the memory that the walk holds.
@@ -198,6 +217,8 @@ impl<'m> Walk<'m> {
             context.source.check()?;
             if position == self.next_in_tail() {
                 self.open_tail();
+            } else if position == self.next_staged {
+                self.open_staged();
             } else if let Some(fetched) = self.fetched.pop() {
                 self.open_chunk(fetched, context);
             } else {
@@ -225,7 +246,7 @@ impl<'m> Walk<'m> {
     /// No reading outside the open pieces is before this key.
     fn unopened(&self) -> Key {
         let stored = self.fetched.last().map_or(self.covered.end, |next| next.lowest.max(self.covered.start));
-        stored.min(self.next_in_tail()).min(self.end)
+        stored.min(self.next_staged).min(self.next_in_tail()).min(self.end)
     }
 
     fn open_tail(&mut self) {
@@ -246,6 +267,22 @@ impl<'m> Walk<'m> {
         self.open.push(Open { chunk: Chunk::of(&rows, estimated), rows: (0..rows.len()).collect(), done: 0 });
     }
 
+    fn open_staged(&mut self) {
+        let keys = std::mem::replace(&mut self.next_staged, END)..self.end;
+        for chunk in self.member.series.staged.chunks() {
+            let stamps = &chunk.stamps;
+            let key = |row: &usize| self.order.key(chunk.times[*row], stamps.offsets[*row]);
+            let mut rows: Vec<usize> = (0..chunk.len()).filter(|row| keys.contains(&key(row))).collect();
+            if !self.revised.is_empty() {
+                rows.retain(|row| is_current(&self.revised, stamps.first_offset(*row), stamps.offsets[*row]));
+            }
+            rows.sort_unstable_by_key(key);
+            if !rows.is_empty() {
+                self.open.push(Open { chunk, rows, done: 0 });
+            }
+        }
+    }
+
     fn open_chunk(&mut self, fetched: Fetched, context: &mut Context<'_>) {
         context.report.chunks += 1;
         self.fetched_bytes -= fetched.bytes.len();
@@ -261,8 +298,13 @@ impl<'m> Walk<'m> {
             Order::Offset => rows.sort_unstable_by_key(|row| offsets[*row]),
         }
         let bound = self.member.series.extent.offset_bound();
-        if fetched.offset_max >= bound {
-            rows.retain(|row| offsets[*row] < bound);
+        if fetched.offset_max >= bound || !self.revised.is_empty() {
+            // A revision that was packed after the snapshot stands in for the version that it has removed.
+            rows.retain(|row| {
+                let first = chunk.stamps.first_offset(*row);
+                let packed = if self.order == Order::Offset { offsets[*row] } else { first };
+                packed < bound && !self.revised.contains_key(&first)
+            });
         }
         let before =
             |key: Key| rows.partition_point(|row| self.order.key(chunk.times[*row], offsets[*row]) < key);
@@ -307,7 +349,7 @@ impl<'m> Walk<'m> {
     }
 
     /// True for the start of a chunk that came after the snapshot.
-    const fn is_past(&self, start: i64) -> bool {
+    fn is_past(&self, start: i64) -> bool {
         start > self.member.series.extent.last
     }
 
@@ -355,4 +397,19 @@ impl<'m> Walk<'m> {
         }
         Some(start)
     }
+}
+
+fn revisions_in_memory(member: &Member) -> BTreeMap<u64, u64> {
+    let staged = &member.series.staged;
+    let records = staged.records().take_while(|_| staged.revisions > 0);
+    let tail = member.tail.iter().map(|pending| (pending.row.revises, pending.row.offset));
+    let all = records.map(|record| (record.revises, record.offset)).chain(tail);
+    let mut revised = BTreeMap::new();
+    revised.extend(all.filter(|(first, _)| *first != 0));
+    revised
+}
+
+/// True unless a later version of this reading is in memory.
+fn is_current(revised: &BTreeMap<u64, u64>, first_offset: u64, offset: u64) -> bool {
+    revised.get(&first_offset).is_none_or(|last| *last == offset)
 }

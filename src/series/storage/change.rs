@@ -1,125 +1,64 @@
-//! The changes that one transaction makes to `series.redb`: tails are merged into chunks, bounds are kept,
-//! spans removed, times corrected. Extents are kept aside until the transaction is synced, so that an error
-//! leaves the store as it was.
+//! The changes that one transaction makes to `series.redb`: chunks are added and removed, spans deleted, times
+//! corrected. `packing` and `bounds` build on these. Extents are kept aside until the transaction is synced, so
+//! that an error leaves the store as it was.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use gatewayd_base::ids::RowKey;
 use gatewayd_base::invariant::Sure as _;
 use gatewayd_store::StoreError;
 
-use crate::encoding::chunk::{self, Chunk, READINGS_MAX, Row, Summary};
+use crate::encoding::chunk::{self, Chunk, Row, Summary};
 use crate::storage::database::{Rows, first_entry, get, last_entry, put, remove};
-use crate::storage::grace::Grace;
 use crate::storage::keys;
+use crate::storage::limits::Limits;
 use crate::storage::offsets::{Marks, Offsets};
 use crate::storage::registry::{Extent, Origin, Registry, SeriesId, SeriesState, put_series};
 use crate::storage::retention::{Cause, Removal};
-use crate::storage::store::{FILE_BYTES_MIN, FlushTo, SeriesCounters, SeriesOptions, accepts};
-use crate::storage::tail::Pending;
+use crate::storage::staging::{LogChange, StagingLog};
+use crate::storage::store::{FILE_BYTES_MIN, SeriesCounters, accepts};
+use crate::storage::tail::Tail;
 
-/// A chunk with fewer bytes than this is still open for more readings.
-const OPEN_BYTES_MAX: usize = 3_650;
-/// Chunks that one transaction removes to keep the bounds, or corrects. The next transaction continues.
-pub(crate) const REMOVALS_MAX: usize = 512;
-/// The retention time is spread over at least this many chunks, however few readings come.
-const SPANS_KEPT: i64 = 16;
-/// A silence that is longer than this, and many times longer than its neighbours, ends a chunk.
-const GAP_MS: i64 = 3_600_000;
-const GAP_FACTOR: i64 = 16;
-/// The newest reading of a series is kept with its extent if its payload has at most this many bytes.
-const NEWEST_BYTES_MAX: usize = 512;
+/// Chunks that one transaction removes to keep the bounds, corrects, or packs out of turn. The next transaction
+/// continues.
+pub(crate) const CHUNKS_MAX: usize = 512;
 
 /// The changes that the store adopts in memory once the transaction is synced.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     /// The new state of each series that was changed.
     pub extents: BTreeMap<SeriesId, SeriesState>,
+    /// See [`Series::first_chunk_end`](crate::Series).
+    pub first_chunk_ends: Vec<(SeriesId, i64)>,
     pub marks: BTreeMap<Box<str>, Marks>,
     pub removals: Vec<Removal>,
     /// Series whose records were removed because they hold nothing.
     pub removed: BTreeSet<SeriesId>,
+    pub log: LogChange,
     pub counters: SeriesCounters,
 }
 
 /// One transaction's changes.
 pub(crate) struct Change<'s> {
     pub registry: &'s Registry,
-    pub tails: &'s BTreeMap<SeriesId, Vec<Pending>>,
+    pub tails: &'s BTreeMap<SeriesId, Tail>,
     pub unwritten: &'s BTreeSet<SeriesId>,
-    pub options: &'s SeriesOptions,
+    pub limits: &'s Limits,
+    /// The bytes of chunks and staged readings that the file may hold.
+    pub usable_bytes: u64,
     pub offsets: &'s BTreeMap<Box<str>, Offsets>,
-    pub grace: Option<&'s Grace>,
+    pub log: &'s StagingLog,
     /// Index entries of removed chunks. A chunk that has only grown finds its entry unchanged, which spares a
     /// page.
     pub unindexed: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Full chunks that were packed again for late readings.
     pub repacked: usize,
+    /// So many open chunks before new readings are taken along whatever their size.
+    pub eager_chunks: usize,
     pub outcome: Outcome,
 }
 
 impl Change<'_> {
-    /// Merges the tails up to each collection's `through` into chunks, and records the watermarks. The
-    /// readings of each collection are halved `halvings` times: the newest are stored, and the others are
-    /// counted as removed.
-    pub fn store_tails(
-        &mut self,
-        rows: &mut Rows<'_>,
-        parts: &[FlushTo],
-        halvings: u32,
-    ) -> Result<(), StoreError> {
-        for part in parts {
-            let from = self.first_kept(part, halvings);
-            for (id, tail) in self.tails {
-                if self.registry.get(*id).is_none_or(|series| *series.collection != *part.collection) {
-                    continue;
-                }
-                let due = &tail[..tail.partition_point(|pending| pending.sequence <= part.through)];
-                let Some(last) = due.last() else { continue };
-                let marks = self.marks_mut(&part.collection);
-                marks.stored = marks.stored.max(last.row.offset + 1);
-                self.store_tail(rows, *id, due, from)?;
-            }
-            if part.row_key != RowKey(0) {
-                put(rows, &keys::watermark(&part.collection), &part.row_key.0.to_le_bytes())?;
-            }
-        }
-        Ok(())
-    }
-
-    fn store_tail(
-        &mut self,
-        rows: &mut Rows<'_>,
-        id: SeriesId,
-        due: &[Pending],
-        from: u64,
-    ) -> Result<(), StoreError> {
-        let (ended, kept) = due.split_at(due.partition_point(|pending| pending.sequence < from));
-        for Pending { row, .. } in ended {
-            let summary =
-                Summary { readings: 1, span: 0, offsets: (row.offset, row.offset), estimated: None };
-            self.note_removal(id, Cause::Room, row.time, row.payload.len(), summary);
-        }
-        let mut by_start: BTreeMap<Option<u32>, Vec<Row>> = BTreeMap::new();
-        for pending in kept {
-            by_start.entry(pending.estimated).or_default().push(pending.row.clone());
-        }
-        for (estimated, due) in by_start {
-            self.merge(rows, id, due, estimated)?;
-        }
-        self.outcome.counters.readings += kept.len() as u64;
-        let last = self.extent(id).last;
-        if let Some(Pending { row, estimated, .. }) = kept.iter().rfind(|pending| pending.row.time == last) {
-            let is_kept =
-                estimated.is_none() && row.identity.is_none() && row.payload.len() <= NEWEST_BYTES_MAX;
-            // A copy, because the payload may be a part of a large message.
-            self.state_mut(id).newest =
-                is_kept.then(|| Row { payload: bytes::Bytes::copy_from_slice(&row.payload), ..row.clone() });
-        }
-        Ok(())
-    }
-
     /// Gives a chunk of format 1 offsets from `lowest` on. Returns the number of its readings.
     pub fn upgrade(
         &mut self,
@@ -140,103 +79,6 @@ impl Change<'_> {
         Ok(summary.readings as u64)
     }
 
-    /// The sequence of the first reading of `part` that is stored.
-    fn first_kept(&self, part: &FlushTo, halvings: u32) -> u64 {
-        if halvings == 0 {
-            return 0;
-        }
-        let of = |id: &SeriesId| {
-            self.registry.get(*id).is_some_and(|series| *series.collection == *part.collection)
-        };
-        let tails = self.tails.iter().filter(|(id, _)| of(id)).flat_map(|(_, tail)| tail);
-        let mut due: Vec<u64> =
-            tails.map(|pending| pending.sequence).filter(|sequence| *sequence <= part.through).collect();
-        due.sort_unstable();
-        let kept = due.len().checked_shr(halvings).unwrap_or(0);
-        due.get(due.len() - kept).copied().unwrap_or_else(|| part.through.saturating_add(1))
-    }
-
-    /// Removes old chunks of any collection, at most `removals_max` of them, while there are more bytes than
-    /// `bytes_max`.
-    pub fn keep_newest(
-        &mut self,
-        rows: &mut Rows<'_>,
-        bytes_max: u64,
-        mut removals_max: usize,
-    ) -> Result<(), StoreError> {
-        let ids: Vec<SeriesId> = self.registry.iter().map(|(id, _)| id).collect();
-        self.keep_bytes(rows, &ids, bytes_max, &mut removals_max)
-    }
-
-    /// Removes chunks beyond their retention time, then old chunks while a collection or the file is too
-    /// large.
-    pub fn keep_bounds(&mut self, rows: &mut Rows<'_>, now_ms: Option<i64>) -> Result<(), StoreError> {
-        let mut left = REMOVALS_MAX;
-        let all: Vec<(SeriesId, Box<str>)> =
-            self.registry.iter().map(|(id, series)| (id, series.collection.clone())).collect();
-        for (id, collection) in &all {
-            if self.grace.is_some_and(|grace| grace.overdue.contains_key(collection)) {
-                continue;
-            }
-            let retention = self.options.collections.get(collection).and_then(|rules| rules.retention_ms);
-            let Some(cutoff) = retention.zip(now_ms).map(|(kept, now)| now.saturating_sub(kept)) else {
-                continue;
-            };
-            while left > 0 && self.extent(*id).chunks > 0 && self.extent(*id).first < cutoff {
-                let removed = self.remove_first(rows, *id, Some(cutoff))?;
-                if !removed {
-                    break;
-                }
-                left -= 1;
-            }
-        }
-        let names: BTreeSet<&str> = all.iter().map(|(_, name)| &**name).collect();
-        for name in names {
-            let bytes_max = self.options.collections.get(name).map_or(u64::MAX, |rules| rules.bytes_max);
-            let ids: Vec<SeriesId> = all.iter().filter(|(_, of)| &**of == name).map(|(id, _)| *id).collect();
-            self.keep_bytes(rows, &ids, bytes_max, &mut left)?;
-        }
-        let ids: Vec<SeriesId> = all.iter().map(|(id, _)| *id).collect();
-        self.keep_bytes(rows, &ids, usable_bytes(self.options.bytes_max), &mut left)
-    }
-
-    fn keep_bytes(
-        &mut self,
-        rows: &mut Rows<'_>,
-        ids: &[SeriesId],
-        bytes_max: u64,
-        left: &mut usize,
-    ) -> Result<(), StoreError> {
-        while *left > 0 && ids.iter().map(|id| self.extent(*id).bytes).sum::<u64>() > bytes_max {
-            let Some(loser) = self.next_to_lose(ids) else { return Ok(()) };
-            let removed = self.remove_first(rows, loser, None)?;
-            if !removed {
-                return Ok(());
-            }
-            *left -= 1;
-        }
-        Ok(())
-    }
-
-    /// The one of these series that loses its oldest chunk for lack of room. It belongs to the largest
-    /// collection, and has the greatest product of size and age there. So a quiet series keeps a longer
-    /// history than a busy one, and a series that has ended still goes in time.
-    fn next_to_lose(&self, ids: &[SeriesId]) -> Option<SeriesId> {
-        let mut collections: BTreeMap<&str, Vec<(SeriesId, Extent)>> = BTreeMap::new();
-        for (id, series) in ids.iter().filter_map(|id| Some((*id, self.registry.get(*id)?))) {
-            let extent = self.extent(id);
-            if extent.chunks > 0 {
-                collections.entry(&series.collection).or_default().push((id, extent));
-            }
-        }
-        let bytes = |all: &Vec<(SeriesId, Extent)>| all.iter().map(|(_, extent)| extent.bytes).sum::<u64>();
-        let largest = collections.into_values().max_by_key(bytes)?;
-        let newest = largest.iter().map(|(_, extent)| extent.last).max()?;
-        let weight =
-            |extent: &Extent| u128::from(extent.bytes) * (u128::from(newest.abs_diff(extent.first)) + 1);
-        largest.iter().max_by_key(|(_, extent)| weight(extent)).map(|(id, _)| *id)
-    }
-
     /// Removes readings whose origin `wanted` accepts, with times in `span`. Returns their number.
     pub fn delete(
         &mut self,
@@ -250,6 +92,9 @@ impl Change<'_> {
         for (id, series) in registry.iter().filter(|(_, series)| &*series.collection == collection) {
             if series.origin.as_ref().is_some_and(|origin| !wanted(origin)) {
                 continue;
+            }
+            if series.staged.overlaps(span.start, span.end.saturating_sub(1)) {
+                self.pack(rows, id, &[])?;
             }
             let mut from = keys::chunk(id, span.start.saturating_sub(self.extent(id).span_max), 0).to_vec();
             let to = keys::chunk(id, span.end, 0);
@@ -277,7 +122,8 @@ impl Change<'_> {
                 self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
                 self.add(rows, id, &kept, summary.estimated)?;
             }
-            if self.outcome.extents.contains_key(&id) {
+            // Damage to the staging log can leave a series without any reading.
+            if self.outcome.extents.contains_key(&id) || self.extent(id).chunks == 0 {
                 self.measure(rows, id)?;
             }
         }
@@ -285,11 +131,11 @@ impl Change<'_> {
     }
 
     /// Adds `shift` to the times that the gateway's start number `start` estimated, in at most
-    /// [`REMOVALS_MAX`] chunks.
+    /// [`CHUNKS_MAX`] chunks.
     pub fn correct(&mut self, rows: &mut Rows<'_>, start: u32, shift: i64) -> Result<(), StoreError> {
         let from = keys::estimated(start, &[]);
         let to = keys::estimated(start, &[u8::MAX]);
-        for _ in 0..REMOVALS_MAX {
+        for _ in 0..CHUNKS_MAX {
             let Some((key, _)) = first_entry(rows, &from, &to)? else { break };
             remove(rows, &key)?;
             let chunk_key = key.get(from.len()..).unwrap_or_default();
@@ -328,8 +174,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Writes the records of the series that changed.
-    pub fn finish(&mut self, rows: &mut Rows<'_>) -> Result<(), StoreError> {
+    /// Writes the staging log and the records of the series that changed. `number` is the transaction's.
+    pub fn finish(&mut self, rows: &mut Rows<'_>, number: u64) -> Result<(), StoreError> {
+        self.log.write(rows, number, &mut self.outcome.log)?;
         self.unindexed.keys().try_for_each(|key| remove(rows, key))?;
         let unknown = Offsets::default();
         for (collection, marks) in &self.outcome.marks {
@@ -343,15 +190,14 @@ impl Change<'_> {
         for (id, SeriesState { extent, newest }) in &self.outcome.extents {
             let name_key = keys::of_series(keys::SERIES, *id);
             let extent_key = keys::of_series(keys::EXTENT, *id);
-            if extent.chunks == 0 {
+            let Some(series) = self.registry.get(*id) else { continue };
+            if extent.chunks == 0 && !self.outcome.log.leaves_staged(*id, &series.staged) {
                 remove(rows, &name_key)?;
                 remove(rows, &extent_key)?;
                 self.outcome.removed.insert(*id);
                 continue;
             }
-            if self.unwritten.contains(id)
-                && let Some(series) = self.registry.get(*id)
-            {
+            if self.unwritten.contains(id) {
                 record.clear();
                 put_series(&mut record, series);
                 put(rows, &name_key, &record)?;
@@ -361,72 +207,6 @@ impl Change<'_> {
             put(rows, &extent_key, &record)?;
         }
         Ok(())
-    }
-
-    /// Stores readings of any times. They are cut at the starts of stored chunks, so a late reading never
-    /// makes a chunk that reaches from then until now.
-    fn merge(
-        &mut self,
-        rows: &mut Rows<'_>,
-        id: SeriesId,
-        mut due: Vec<Row>,
-        estimated: Option<u32>,
-    ) -> Result<(), StoreError> {
-        due.sort_by_key(|row| (row.time, row.offset));
-        let mut rest = due.as_slice();
-        while let Some(first) = rest.first() {
-            let next = if first.time < self.extent(id).last {
-                first_entry(
-                    rows,
-                    &keys::chunk(id, first.time, u16::MAX),
-                    &keys::chunk(id, i64::MAX, u16::MAX),
-                )?
-            } else {
-                None
-            };
-            let count = next
-                .map_or(rest.len(), |(key, _)| rest.partition_point(|row| row.time < start_of(&key)).max(1));
-            let mut all = self.take_chunk_before(rows, id, first.time, estimated)?;
-            all.extend_from_slice(&rest[..count]);
-            all.sort_by_key(|row| (row.time, row.offset));
-            for run in runs(&all, self.span_max(id)) {
-                self.add(rows, id, run, estimated)?;
-            }
-            rest = &rest[count..];
-        }
-        Ok(())
-    }
-
-    /// Removes the last chunk that begins by `time` and returns its readings, if it has room or reaches
-    /// beyond `time`.
-    fn take_chunk_before(
-        &mut self,
-        rows: &mut Rows<'_>,
-        id: SeriesId,
-        time: i64,
-        estimated: Option<u32>,
-    ) -> Result<Vec<Row>, StoreError> {
-        let found = last_entry(rows, &keys::chunk(id, i64::MIN, 0), &keys::chunk(id, time, u16::MAX))?;
-        let Some((key, bytes)) = found.filter(|(_, bytes)| !chunk::is_old(bytes)) else {
-            return Ok(Vec::new());
-        };
-        let (Some(summary), Some(chunk)) = (chunk::peek(&bytes), Chunk::read(start_of(&key), &bytes)) else {
-            self.set_aside(rows, id, &key, &bytes)?;
-            return Ok(Vec::new());
-        };
-        let age = time.saturating_sub(start_of(&key));
-        let has_room =
-            summary.readings < READINGS_MAX && bytes.len() < OPEN_BYTES_MAX && age < self.span_max(id);
-        // After `REMOVALS_MAX` repacked chunks, late readings get chunks of their own, which overlap one
-        // stored chunk each.
-        let is_repacked = age < summary.span && self.repacked < REMOVALS_MAX;
-        let takes_more = summary.estimated == estimated && (has_room || is_repacked);
-        if !takes_more {
-            return Ok(Vec::new());
-        }
-        self.repacked += usize::from(!has_room);
-        self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
-        Ok(chunk.rows())
     }
 
     fn index(
@@ -446,7 +226,7 @@ impl Change<'_> {
     }
 
     /// Adds readings, which are in order, as new chunks.
-    fn add(
+    pub fn add(
         &mut self,
         rows: &mut Rows<'_>,
         id: SeriesId,
@@ -482,52 +262,14 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes the first chunk of a series, if all of it lies before `cutoff`. The age of a chunk with
-    /// estimated times is unknown, so only lack of room removes it. Returns whether a chunk was removed.
-    fn remove_first(
+    pub fn note_removal(
         &mut self,
-        rows: &mut Rows<'_>,
         id: SeriesId,
-        cutoff: Option<i64>,
-    ) -> Result<bool, StoreError> {
-        let (from, to) = (keys::chunk(id, i64::MIN, 0), keys::chunk(id, i64::MAX, u16::MAX));
-        let Some((mut key, mut bytes)) = first_entry(rows, &from, &to)? else {
-            *self.extent_mut(id) = Extent::default();
-            return Ok(false);
-        };
-        self.extent_mut(id).first = start_of(&key);
-        let summary = loop {
-            let start = start_of(&key);
-            let Some(summary) = chunk::summary(&bytes) else {
-                self.set_aside(rows, id, &key, &bytes)?;
-                return Ok(true);
-            };
-            let Some(cutoff) = cutoff else { break summary };
-            if summary.estimated.is_none() {
-                if start.saturating_add(summary.span) >= cutoff {
-                    return Ok(false);
-                }
-                break summary;
-            }
-            key.push(0);
-            match first_entry(rows, &key, &to)? {
-                Some((next_key, next_bytes)) => {
-                    key = next_key;
-                    bytes = next_bytes;
-                }
-                None => return Ok(false),
-            }
-        };
-        self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
-        let cause = if cutoff.is_some() { Cause::Age } else { Cause::Room };
-        self.note_removal(id, cause, start_of(&key), bytes.len(), summary);
-        if let Some((key, _)) = first_entry(rows, &from, &to)? {
-            self.extent_mut(id).first = start_of(&key);
-        }
-        Ok(true)
-    }
-
-    fn note_removal(&mut self, id: SeriesId, cause: Cause, first_ms: i64, bytes: usize, summary: Summary) {
+        cause: Cause,
+        first_ms: i64,
+        bytes: usize,
+        summary: Summary,
+    ) {
         let Some(series) = self.registry.get(id).sure("a series with readings is known") else { return };
         let readings = summary.readings as u64;
         let last_ms = first_ms.saturating_add(summary.span);
@@ -546,7 +288,7 @@ impl Change<'_> {
         .add_to(&mut self.outcome.removals);
     }
 
-    fn remove_chunk(
+    pub fn remove_chunk(
         &mut self,
         rows: &mut Rows<'_>,
         id: SeriesId,
@@ -567,7 +309,7 @@ impl Change<'_> {
     }
 
     /// Moves a chunk that does not verify to a key of the kind `DAMAGED`, where queries do not see it.
-    fn set_aside(
+    pub fn set_aside(
         &mut self,
         rows: &mut Rows<'_>,
         id: SeriesId,
@@ -575,7 +317,7 @@ impl Change<'_> {
         bytes: &[u8],
     ) -> Result<(), StoreError> {
         remove(rows, key)?;
-        put(rows, &[&[keys::DAMAGED], key].concat(), bytes)?;
+        put(rows, &keys::damaged(key), bytes)?;
         self.outcome.counters.chunks_damaged += 1;
         self.state_mut(id).newest = None;
         let extent = self.extent_mut(id);
@@ -584,23 +326,16 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// How long after its first reading a chunk takes more. Retention removes whole chunks, so each must span
-    /// only a small part of the retention time.
-    fn span_max(&self, id: SeriesId) -> i64 {
-        let rules = self.registry.get(id).and_then(|series| self.options.collections.get(&series.collection));
-        rules.and_then(|rules| rules.retention_ms).map_or(i64::MAX, |kept| (kept / SPANS_KEPT).max(1))
-    }
-
-    fn extent(&self, id: SeriesId) -> Extent {
+    pub fn extent(&self, id: SeriesId) -> Extent {
         let changed = self.outcome.extents.get(&id).map(|state| state.extent);
         changed.or_else(|| self.registry.get(id).map(|series| series.extent)).unwrap_or_default()
     }
 
-    fn extent_mut(&mut self, id: SeriesId) -> &mut Extent {
+    pub fn extent_mut(&mut self, id: SeriesId) -> &mut Extent {
         &mut self.state_mut(id).extent
     }
 
-    fn state_mut(&mut self, id: SeriesId) -> &mut SeriesState {
+    pub fn state_mut(&mut self, id: SeriesId) -> &mut SeriesState {
         let known = || match self.registry.get(id) {
             Some(series) => SeriesState { extent: series.extent, newest: series.newest.clone() },
             None => SeriesState::default(),
@@ -614,25 +349,8 @@ impl Change<'_> {
     }
 }
 
-fn start_of(key: &[u8]) -> i64 {
+pub(crate) fn start_of(key: &[u8]) -> i64 {
     keys::read_chunk(key).map_or(0, |(_, start, _)| start)
-}
-
-/// Cuts readings, which are in order, where they would span `span_max` and at unusual silences.
-fn runs(mut rows: &[Row], span_max: i64) -> impl Iterator<Item = &[Row]> {
-    std::iter::from_fn(move || {
-        let first = rows.first()?.time;
-        let gap = |at: usize| Some(rows.get(at)?.time.saturating_sub(rows.get(at.checked_sub(1)?)?.time));
-        let is_silence = |at: usize| {
-            let is_much_shorter = |other: usize| {
-                gap(other).is_some_and(|other| Some(other.saturating_mul(GAP_FACTOR)) < gap(at))
-            };
-            gap(at) > Some(GAP_MS) && (is_much_shorter(at - 1) || is_much_shorter(at + 1))
-        };
-        let end =
-            (1..rows.len()).find(|at| rows[*at].time.saturating_sub(first) >= span_max || is_silence(*at));
-        rows.split_off(..end.unwrap_or(rows.len()))
-    })
 }
 
 /// Bytes of chunks that fit a file whose cap is `bytes_max`: leaves are not full, values beyond a page take

@@ -16,6 +16,7 @@ use crate::storage::backend::Counters;
 use crate::storage::database::{Cap, FILE, SeriesFile};
 use crate::storage::keys;
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
+use crate::storage::staging;
 use crate::storage::store::SeriesStore;
 
 /// A key with its value; without one it was removed since it was copied.
@@ -121,6 +122,7 @@ pub fn verifies((key, value): &SeriesEntry) -> bool {
         Some(&keys::EXTENT) => key.len() == 5 && SeriesState::read(value).is_some(),
         Some(&keys::WATERMARK) => value.len() == 8,
         Some(&keys::INDEX) => keys::read_index(key, value).is_some(),
+        Some(&keys::PIECE) => keys::read_piece(key).is_some() && staging::verified(value).is_some(),
         Some(kind) => *kind <= keys::KIND_MAX,
         None => false,
     }
@@ -198,6 +200,7 @@ fn damage_message(key: &[u8]) -> String {
             let start = gatewayd_base::time::calendar::show(start);
             format!("{FILE}: a chunk of series {} that begins at {start} does not verify", id.0)
         }
+        (None, [keys::PIECE, ..]) => format!("{FILE}: a piece of the staging log does not verify"),
         (None, [kind, rest @ ..]) => format!("{FILE}: entry {rest:02x?} of kind {kind} does not verify"),
         (None, []) => format!("{FILE}: an entry without a key"),
     }

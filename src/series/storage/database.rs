@@ -23,9 +23,9 @@ pub(crate) const FILE: &str = "series.redb";
 const TABLE: TableDefinition<'static, &[u8], &[u8]> = TableDefinition::new("series");
 
 /// Newest format that is read, and the one that is written.
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 const _: () = assert!(
-    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (2, 2)),
+    matches!((gatewayd_store::FOLDER_FORMAT, VERSION), (3, 3)),
     "raise the journal's format with this one"
 );
 
@@ -229,7 +229,8 @@ impl ReadView {
         let Some(value) = table.get(keys::MARKER).map_err(redb_error)? else { return Ok(Marker::Missing) };
         let mut reader = Reader::new(value.value());
         let marker = match reader.byte() {
-            Some(VERSION) => reader.integer().map(Marker::Flush),
+            // Format 3 only adds to format 2.
+            Some(2 | VERSION) => reader.integer().map(Marker::Flush),
             Some(1) => reader.integer().map(Marker::Old),
             Some(found) if found > VERSION => {
                 return Err(StoreError::TooNew { file: FILE, found, known: VERSION });

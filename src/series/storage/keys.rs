@@ -8,12 +8,14 @@
 //! | `3`, series | its extent: `registry` |
 //! | `4`, series, start (8 bytes BE, sign flipped), number (2 bytes BE) | chunk: `chunk` |
 //! | `5`, start (4 bytes BE), key of a chunk | nothing: the chunk's times are estimates of that start |
-//! | `6`, key of a chunk | a chunk that did not verify, as it was found |
+//! | `6`, key of a chunk or a piece | one that did not verify, as it was found |
 //! | `7`, start of the gateway (4 bytes BE) | how its estimates were made: `clock` |
 //! | `8`, series, lowest offset of a chunk (8 bytes BE) | start and number as in its key, bits of highest - lowest offset (byte) |
 //! | `9`, collection | its offsets: `offsets` |
 //! | `10` | the moment that retention has reached (8 bytes LE): `retention` |
 //! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
+//! | `12`, number of a transaction (8 bytes BE), number of the piece (4 bytes BE) | a piece of the staging log: `staging` |
+//! | `13`, collection, or nothing for the file | the limits that are in force: `limits` |
 
 use std::ops::Range;
 
@@ -30,8 +32,10 @@ pub(crate) const START: u8 = 7;
 pub(crate) const INDEX: u8 = 8;
 pub(crate) const OFFSETS: u8 = 9;
 pub(crate) const RETENTION: &[u8] = &[10];
-pub(crate) const MIGRATION: &[u8] = &[KIND_MAX];
-pub(crate) const KIND_MAX: u8 = 11;
+pub(crate) const MIGRATION: &[u8] = &[11];
+pub(crate) const PIECE: u8 = 12;
+pub(crate) const LIMITS: u8 = 13;
+pub(crate) const KIND_MAX: u8 = LIMITS;
 
 /// Bytes of a chunk's key.
 pub(crate) const CHUNK_KEY_BYTES: usize = 15;
@@ -98,6 +102,24 @@ pub(crate) fn estimated(start: u32, chunk: &[u8]) -> Vec<u8> {
 
 pub(crate) fn start(number: u32) -> Vec<u8> {
     [&[START][..], &number.to_be_bytes()].concat()
+}
+
+pub(crate) fn damaged(key: &[u8]) -> Vec<u8> {
+    [&[DAMAGED], key].concat()
+}
+
+pub(crate) fn piece(block: u64, number: u32) -> Vec<u8> {
+    [&[PIECE][..], &block.to_be_bytes(), &number.to_be_bytes()].concat()
+}
+
+/// The block and the number of a piece's key.
+pub(crate) fn read_piece(key: &[u8]) -> Option<(u64, u32)> {
+    let (block, number) = key.strip_prefix(&[PIECE])?.split_first_chunk::<8>()?;
+    Some((u64::from_be_bytes(*block), u32::from_be_bytes(number.try_into().ok()?)))
+}
+
+pub(crate) fn limits(collection: &str) -> Vec<u8> {
+    [&[LIMITS], collection.as_bytes()].concat()
 }
 
 /// The first key after all that begin with `kind`.

@@ -1,10 +1,11 @@
-//! From format 1 to format 2, in place: each old chunk gets stamps and an entry in the index of offsets.
+//! From formats 1 and 2 to format 3, in place.
 //!
-//! Chunks are taken oldest first, a bounded number in each transaction. The entry `MIGRATION` holds the next
-//! offset and exists until the last chunk is done, so a start after a power cut goes on where the last one
-//! stopped. Queries and flushes work on a file that is partly migrated.
+//! Format 3 only adds to format 2, so the next transaction raises the marker and that is all. Each chunk of
+//! format 1 also needs stamps and an entry in the index of offsets. Those chunks are taken oldest first, a
+//! bounded number in each transaction. The entry `MIGRATION` holds the next offset and exists until the last
+//! chunk is done, so a start after a power cut goes on where the last one stopped. A start migrates only a small
+//! file; a larger one follows after the flushes. Queries and flushes work on a file that is partly migrated.
 
-use gatewayd_base::invariant::Sure as _;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk;
@@ -14,6 +15,23 @@ use crate::storage::store::SeriesStore;
 
 /// Bytes of chunks that one transaction rewrites.
 const STEP_BYTES: usize = 1 << 20;
+/// Bytes of chunks that a start or a flush migrates.
+const SHARE_BYTES: usize = 8 << 20;
+
+/// The progress of a migration from format 1.
+#[derive(Debug)]
+pub(crate) struct Migration {
+    /// The offset of the next reading.
+    pub next_offset: u64,
+    /// Keys of the chunks that are left, the oldest last. Finding them takes a pass through the file.
+    left: Option<Vec<ChunkKey>>,
+}
+
+impl Migration {
+    pub const fn at(next_offset: u64) -> Self {
+        Self { next_offset, left: None }
+    }
+}
 
 impl SeriesStore {
     /// True while chunks of format 1 are left.
@@ -22,12 +40,33 @@ impl SeriesStore {
         self.migration.is_some()
     }
 
-    /// Migrates the remaining chunks of format 1. After an error the file is open again, if it can be.
+    /// Migrates the file if that takes no longer than a start may.
+    pub(crate) fn migrate_if_small(&mut self) -> Result<(), StoreError> {
+        let bytes: u64 = self.registry.collection_bytes().map(|(_, bytes)| bytes).sum();
+        if bytes <= SHARE_BYTES as u64 { self.migrate() } else { Ok(()) }
+    }
+
+    /// Migrates some more chunks of format 1.
+    pub(crate) fn migrate_some(&mut self) -> Result<(), StoreError> {
+        self.migrate_up_to(SHARE_BYTES)
+    }
+
+    /// Migrates the remaining chunks of format 1.
     pub(crate) fn migrate(&mut self) -> Result<(), StoreError> {
+        self.migrate_up_to(usize::MAX)
+    }
+
+    /// After an error the file is open again, if it can be.
+    fn migrate_up_to(&mut self, bytes_max: usize) -> Result<(), StoreError> {
         let mut result = Ok(());
         // A full file may have room for smaller steps.
         for step_bytes in [STEP_BYTES, STEP_BYTES / 32] {
-            result = self.migrate_by(step_bytes);
+            let mut steps = bytes_max / step_bytes;
+            result = Ok(());
+            while result.is_ok() && self.is_migrating() && steps > 0 {
+                result = self.migrate_step(step_bytes);
+                steps -= 1;
+            }
             if result.is_ok() {
                 break;
             }
@@ -36,29 +75,30 @@ impl SeriesStore {
         result
     }
 
-    fn migrate_by(&mut self, step_bytes: usize) -> Result<(), StoreError> {
-        let Some(mut next) = self.migration else { return Ok(()) };
-        let mut left = self.old_chunks()?;
-        while self.migration.is_some() {
-            self.transact(|change, rows| {
-                let mut bytes = 0;
-                while bytes < step_bytes
-                    && let Some(key) = left.pop()
-                {
-                    let Some(old) = get(rows, &key)?.sure("nothing removes chunks during a migration") else {
-                        continue;
-                    };
-                    bytes += old.len();
-                    next += change.upgrade(rows, &key, &old, next)?;
-                }
-                if left.is_empty() {
-                    remove(rows, keys::MIGRATION)
-                } else {
-                    put(rows, keys::MIGRATION, &next.to_le_bytes())
-                }
-            })?;
-            self.migration = (!left.is_empty()).then_some(next);
-        }
+    fn migrate_step(&mut self, step_bytes: usize) -> Result<(), StoreError> {
+        let Some(migration) = &mut self.migration else { return Ok(()) };
+        let mut next_offset = migration.next_offset;
+        let mut left = match migration.left.take() {
+            Some(left) => left,
+            None => self.old_chunks()?,
+        };
+        self.transact(|change, rows| {
+            let mut bytes = 0;
+            while bytes < step_bytes
+                && let Some(key) = left.pop()
+            {
+                // A flush in between may have removed the chunk, and given its key to a new one.
+                let Some(old) = get(rows, &key)?.filter(|old| chunk::is_old(old)) else { continue };
+                bytes += old.len();
+                next_offset += change.upgrade(rows, &key, &old, next_offset)?;
+            }
+            if left.is_empty() {
+                remove(rows, keys::MIGRATION)
+            } else {
+                put(rows, keys::MIGRATION, &next_offset.to_le_bytes())
+            }
+        })?;
+        self.migration = (!left.is_empty()).then_some(Migration { next_offset, left: Some(left) });
         Ok(())
     }
 

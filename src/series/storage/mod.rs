@@ -1,20 +1,25 @@
-//! The storage of readings in `series.redb`: tails in memory, transactions, bounds, recovery, migration and
-//! copies.
+//! The storage of readings in `series.redb`: tails in memory, the staging log, transactions, bounds, recovery,
+//! migration and copies.
 
 pub(crate) mod backend;
+pub(crate) mod bounds;
 pub(crate) mod change;
 pub(crate) mod clock;
 pub mod copy;
 pub(crate) mod database;
-pub(crate) mod grace;
 pub(crate) mod keys;
+pub(crate) mod limits;
 pub(crate) mod migration;
 pub(crate) mod offsets;
 pub(crate) mod outlook;
+pub(crate) mod packing;
 pub(crate) mod recovery;
 pub(crate) mod registry;
 pub(crate) mod repeats;
 pub(crate) mod retention;
+pub(crate) mod revisions;
 pub(crate) mod room;
+pub(crate) mod staging;
 pub(crate) mod store;
 pub(crate) mod tail;
+pub(crate) mod transaction;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::storage::change::usable_bytes;
+use crate::storage::registry::{Extent, Series};
 use crate::storage::retention::{DAY_MS, HOUR_MS};
 use crate::storage::store::SeriesStore;
 
@@ -47,7 +48,7 @@ impl SeriesStore {
             growths.iter().filter(|(_, growth)| growth.bytes_per_day > 0 && growth.age_ms >= HOUR_MS);
         let outlook = |name: &str, growth: &Growth| {
             let others = demands.iter().filter(|(other, _)| *other != name).map(|(_, bytes)| *bytes);
-            let file_bytes = share_bytes(usable_bytes(self.file_bytes_max()), others.collect());
+            let file_bytes = share_bytes(usable_bytes(self.options.bytes_max), others.collect());
             let rules = self.rules(name);
             let limit = if rules.bytes_max < file_bytes { Limit::Collection } else { Limit::File };
             let holds_ms =
@@ -66,8 +67,10 @@ impl SeriesStore {
     fn growths(&self) -> BTreeMap<&str, Growth> {
         let mut growths: BTreeMap<&str, Growth> = BTreeMap::new();
         let Some(now_ms) = self.retention.reached_ms else { return growths };
-        for (_, series) in self.registry.iter().filter(|(_, series)| series.extent.chunks > 0) {
-            let extent = series.extent;
+        for (_, series) in
+            self.registry.iter().filter(|(_, series)| series.extent.chunks > 0 || !series.staged.is_empty())
+        {
+            let extent = as_if_packed(series);
             let growth = growths.entry(&series.collection).or_default();
             let age_ms = now_ms.max(extent.last).saturating_sub(extent.first);
             growth.bytes += extent.bytes;
@@ -90,6 +93,16 @@ impl SeriesStore {
             |kept_ms: i64| scaled(growth.bytes_per_day, kept_ms.unsigned_abs(), DAY_MS.unsigned_abs());
         rules.retention_ms.map_or(u64::MAX, of_retention).min(rules.bytes_max)
     }
+}
+
+/// The extent of a series with its staged readings, which will pack as well as those before them.
+fn as_if_packed(series: &Series) -> Extent {
+    let Extent { readings, bytes, .. } = series.extent;
+    let mut extent = series.stored_extent();
+    if readings > 0 {
+        extent.bytes = extent.bytes.min(scaled(bytes, extent.readings, readings));
+    }
+    extent
 }
 
 /// The bytes that one collection gets beside others with these demands. The largest collection loses when the

@@ -9,6 +9,7 @@ use gatewayd_store::{Disk, StoreError, set_aside};
 
 use crate::storage::database::{Cap, FILE, Marker, ReadView, SeriesFile};
 use crate::storage::keys;
+use crate::storage::migration::Migration;
 use crate::storage::offsets::Offsets;
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
 use crate::storage::store::{FILE_BYTES_MIN, SeriesStore};
@@ -44,6 +45,7 @@ impl SeriesStore {
                 let aside = set_aside(&*self.disk, FILE)?;
                 self.disk.sync_folder()?;
                 self.damage.push(format!("{FILE} is damaged ({what}); it was set aside as {aside}"));
+                self.is_file_new = true;
                 self.read_file()
             }
             result => result,
@@ -64,9 +66,13 @@ impl SeriesStore {
                 }
             };
             self.last_transaction = flush;
-            self.migration = migration;
+            self.migration = migration.map(Migration::at);
             watermarks = read_watermarks(view)?;
             self.read_series(view)?;
+            self.read_log(view)?;
+            each_of(view, keys::LIMITS, |name, record| {
+                self.limits.load(&String::from_utf8_lossy(name), record)
+            })?;
             self.read_offsets(view)?;
             self.read_clocks(view)
         })?;
@@ -84,10 +90,29 @@ impl SeriesStore {
         let mut extents = BTreeMap::new();
         each_of(view, keys::EXTENT, |key, value| extents.extend(number(key).zip(SeriesState::read(value))))?;
         for id in self.registry.iter().map(|(id, _)| id).collect::<Vec<_>>() {
-            if !extents.contains_key(&id.0) {
+            if extents.contains_key(&id.0) {
+                self.unwritten.remove(&id);
+            } else {
                 self.unwritten.insert(id);
             }
             self.registry.set_state(id, extents.remove(&id.0).unwrap_or_default());
+        }
+        Ok(())
+    }
+
+    fn read_log(&mut self, view: &ReadView) -> Result<(), StoreError> {
+        let reported = self.log.damaged.len();
+        self.log.clear(&mut self.registry);
+        view.range(&[keys::PIECE], &keys::after(keys::PIECE), |key, piece| {
+            self.log.load(&mut self.registry, key, piece, &|id| !self.unwritten.contains(&id));
+            Ok(true)
+        })?;
+        if self.log.damaged.len() > reported {
+            self.damage.push(format!(
+                "{FILE} is damaged: {} of the pieces of its staging log do not verify, so some series lack recent \
+                 readings",
+                self.log.damaged.len()
+            ));
         }
         Ok(())
     }
@@ -105,8 +130,11 @@ impl SeriesStore {
     fn read_clocks(&mut self, view: &ReadView) -> Result<(), StoreError> {
         let recorded = eight_bytes(view, keys::RETENTION)?.map(i64::from_le_bytes);
         // Format 1 has no such record: retention had reached its newest reading.
-        let newest =
-            || self.migration.and_then(|_| self.registry.iter().map(|(_, series)| series.extent.last).max());
+        let newest = || {
+            self.migration
+                .as_ref()
+                .and_then(|_| self.registry.iter().map(|(_, series)| series.extent.last).max())
+        };
         self.retention.reached_ms = self.retention.reached_ms.or(recorded).or_else(newest);
         each_of(view, keys::START, |key, record| {
             let Some(number) = number(key) else { return };

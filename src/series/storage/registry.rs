@@ -6,11 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
+use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::chunk::Row;
+use crate::encoding::staged::Staged;
 use crate::storage::offsets::OFFSET_FIRST;
 
 /// An origin with more bytes of topic and tags than this gets no series of its own.
@@ -71,7 +73,7 @@ impl Origin {
     }
 }
 
-/// How much a series holds on flash.
+/// How much a series holds in chunks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Extent {
     pub readings: u64,
@@ -90,6 +92,14 @@ pub struct Extent {
 }
 
 impl Extent {
+    /// Counts further readings, whose earliest and latest time are given.
+    pub(crate) fn include(&mut self, (first, last): (i64, i64), readings: u64) {
+        let is_empty = self.readings == 0;
+        self.first = if is_empty { first } else { self.first.min(first) };
+        self.last = if is_empty { last } else { self.last.max(last) };
+        self.readings += readings;
+    }
+
     /// All offsets are below this, also those that chunks of format 1 are yet to get.
     pub(crate) fn offset_bound(&self) -> u64 {
         self.offset_end.max(OFFSET_FIRST)
@@ -141,7 +151,7 @@ impl SeriesState {
             offset,
             measured: measured != 0,
             payload: bytes::Bytes::copy_from_slice(reader.remaining()),
-            identity: None,
+            ..Row::default()
         });
         Some(Self { extent, newest })
     }
@@ -156,17 +166,57 @@ pub struct Series {
     pub extent: Extent,
     /// A copy of the newest stored reading, unless that is large or its time an estimate.
     pub(crate) newest: Option<Row>,
+    /// The readings that are on flash and in no chunk yet.
+    pub(crate) staged: Staged,
+    /// The block of the staging log that has the first of them.
+    pub(crate) staged_since: u64,
+    /// Retention removes none of its chunks until it has passed this time. It spares looking at the first chunk
+    /// in every flush.
+    pub(crate) first_chunk_end: i64,
+}
+
+impl Series {
+    pub(crate) fn new(collection: Box<str>, origin: Option<Origin>) -> Self {
+        Self {
+            collection,
+            origin,
+            extent: Extent::default(),
+            newest: None,
+            staged: Staged::default(),
+            staged_since: 0,
+            first_chunk_end: i64::MIN,
+        }
+    }
+
+    /// The extent of all its readings on flash, the staged ones too.
+    pub(crate) fn stored_extent(&self) -> Extent {
+        let mut extent = self.extent;
+        let staged = &self.staged;
+        if !staged.is_empty() {
+            extent.include(staged.times, (staged.readings - staged.revisions).into());
+            extent.bytes += staged.bytes() as u64;
+        }
+        extent
+    }
+}
+
+/// The sums of a collection's series.
+#[derive(Clone, Copy, Debug, Default)]
+struct Totals {
+    series: u32,
+    /// Bytes of chunks.
+    bytes: u64,
 }
 
 /// All series, by number and by origin.
 #[derive(Debug)]
 pub(crate) struct Registry {
-    series: BTreeMap<SeriesId, Series>,
+    /// A snapshot shares a series until that changes.
+    series: BTreeMap<SeriesId, Arc<Series>>,
     /// An index by the hash of collection and origin, so that those texts are kept only once, in `series`.
     by_origin: BTreeSet<(u64, SeriesId)>,
     hash: FixedState,
-    /// The number of series of each collection.
-    count: BTreeMap<Box<str>, u32>,
+    totals: BTreeMap<Box<str>, Totals>,
     /// Bytes of all origins.
     origins_bytes: usize,
     next: u32,
@@ -178,7 +228,7 @@ impl Registry {
             series: BTreeMap::new(),
             by_origin: BTreeSet::new(),
             hash: FixedState::with_seed(seed),
-            count: BTreeMap::new(),
+            totals: BTreeMap::new(),
             origins_bytes: 0,
             next: 1,
         }
@@ -186,11 +236,16 @@ impl Registry {
 
     /// Adds a series that was found on flash.
     pub fn add(&mut self, id: SeriesId, collection: Box<str>, origin: Option<Origin>) {
-        self.next = self.next.max(id.0.saturating_add(1));
+        self.reserve(id);
         self.by_origin.insert((self.hash_of(&collection, origin.as_ref()), id));
         self.origins_bytes += origin.as_ref().map_or(0, Origin::bytes);
-        *self.count.entry(collection.clone()).or_default() += 1;
-        self.series.insert(id, Series { collection, origin, extent: Extent::default(), newest: None });
+        self.totals.entry(collection.clone()).or_default().series += 1;
+        self.series.insert(id, Arc::new(Series::new(collection, origin)));
+    }
+
+    /// Keeps new series from getting this number, or a lower one.
+    pub fn reserve(&mut self, id: SeriesId) {
+        self.next = self.next.max(id.0.saturating_add(1));
     }
 
     /// The series of `origin`; a new one while the collection has fewer than `series_max` and the origin is
@@ -199,7 +254,7 @@ impl Registry {
         if let Some(id) = self.find(collection, Some(origin)) {
             return (id, false);
         }
-        let full = self.count.get(collection).is_some_and(|count| *count >= series_max)
+        let full = self.totals.get(collection).is_some_and(|totals| totals.series >= series_max)
             || origin.is_long()
             || self.origins_bytes + origin.bytes() > ORIGINS_BYTES_MAX;
         if full && let Some(id) = self.find(collection, None) {
@@ -214,7 +269,7 @@ impl Registry {
         let hash = self.hash_of(collection, origin);
         let found = self.by_origin.range((hash, SeriesId(0))..=(hash, SeriesId(u32::MAX)));
         let is_it = |series: &Series| *series.collection == *collection && series.origin.as_ref() == origin;
-        found.map(|(_, id)| *id).find(|id| self.series.get(id).is_some_and(is_it))
+        found.map(|(_, id)| *id).find(|id| self.get(*id).is_some_and(is_it))
     }
 
     fn hash_of(&self, collection: &str, origin: Option<&Origin>) -> u64 {
@@ -222,21 +277,34 @@ impl Registry {
     }
 
     pub fn get(&self, id: SeriesId) -> Option<&Series> {
-        self.series.get(&id)
+        self.series.get(&id).map(Arc::as_ref)
+    }
+
+    pub fn get_mut(&mut self, id: SeriesId) -> Option<&mut Series> {
+        self.series.get_mut(&id).map(Arc::make_mut)
+    }
+
+    pub fn shared(&self, id: SeriesId) -> Option<Arc<Series>> {
+        self.series.get(&id).cloned()
     }
 
     pub fn set_state(&mut self, id: SeriesId, state: SeriesState) {
-        if let Some(series) = self.series.get_mut(&id) {
-            series.extent = state.extent;
-            series.newest = state.newest;
+        let Some(series) = self.series.get_mut(&id).map(Arc::make_mut) else { return };
+        if let Some(totals) = self.totals.get_mut(&series.collection) {
+            totals.bytes =
+                totals.bytes.saturating_sub(series.extent.bytes).saturating_add(state.extent.bytes);
         }
+        series.extent = state.extent;
+        series.newest = state.newest;
+        series.first_chunk_end = i64::MIN;
     }
 
     /// Forgets a series that holds nothing.
     pub fn remove(&mut self, id: SeriesId) {
         if let Some(series) = self.series.remove(&id) {
-            if let Some(count) = self.count.get_mut(&series.collection) {
-                *count = count.saturating_sub(1);
+            if let Some(totals) = self.totals.get_mut(&series.collection) {
+                totals.series = totals.series.saturating_sub(1);
+                totals.bytes = totals.bytes.saturating_sub(series.extent.bytes);
             }
             let origin = series.origin.as_ref();
             self.origins_bytes = self.origins_bytes.saturating_sub(origin.map_or(0, Origin::bytes));
@@ -245,23 +313,33 @@ impl Registry {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (SeriesId, &Series)> {
+        self.series.iter().map(|(id, series)| (*id, series.as_ref()))
+    }
+
+    /// As [`Registry::iter`], for a snapshot.
+    pub fn iter_shared(&self) -> impl Iterator<Item = (SeriesId, &Arc<Series>)> {
         self.series.iter().map(|(id, series)| (*id, series))
     }
 
+    /// The bytes of each collection's chunks.
+    pub fn collection_bytes(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.totals.iter().map(|(name, totals)| (&**name, totals.bytes))
+    }
+
     pub fn add_collection(&mut self, name: &str) {
-        self.count.entry(name.into()).or_default();
+        self.totals.entry(name.into()).or_default();
     }
 
     /// Forgets a collection that has no series.
     pub fn remove_collection_if_empty(&mut self, name: &str) {
-        if self.count.get(name) == Some(&0) {
-            self.count.remove(name);
+        if self.totals.get(name).is_some_and(|totals| totals.series == 0) {
+            self.totals.remove(name);
         }
     }
 
     /// Names of all collections that have, or had, a series.
     pub fn collections(&self) -> impl Iterator<Item = &str> {
-        self.count.keys().map(|name| &**name)
+        self.totals.keys().map(|name| &**name)
     }
 }
 

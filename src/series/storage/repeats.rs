@@ -1,20 +1,23 @@
-//! Tells a reading that was sent again from one that only looks like another.
+//! Finds the earlier versions of a reading that comes in: to tell a resend from a reading that only looks like
+//! another, and to find the point that a write revises.
 //!
-//! *Twins* are measured readings with the same series, millisecond and payload. Twins of one message, and
-//! twins whose times differ below the millisecond, are different readings. A chunk records neither, so stored
-//! twins are only counted: of a message's twins, as many are repeats as the file holds. The twins of each
-//! series' last flushed millisecond stay known exactly, because a flush may fall between two of them.
+//! *Twins* are measured readings with the same series, exact time and payload. Twins of one message are
+//! different readings, so of a message's twins as many are repeats as earlier messages have brought. A reading
+//! that is later than all others of its series needs no look-up, and nothing is indexed until one is not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::BuildHasher;
+use std::ops::Range;
 
 use foldhash::quality::FixedState;
+use gatewayd_base::hash_map::{self, Map};
+use gatewayd_store::StoreError;
 
-use crate::encoding::chunk::Row;
-use crate::query::QueryError;
-use crate::query::snapshot::Member;
-use crate::query::walk::{Context, Order, Walk};
-use crate::storage::registry::SeriesId;
+use crate::encoding::chunk::{self, Chunk, Row};
+use crate::encoding::staged;
+use crate::storage::database::SeriesFile;
+use crate::storage::keys::{self, ChunkKey};
+use crate::storage::registry::{Series, SeriesId};
 use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
 
@@ -22,70 +25,74 @@ use crate::storage::tail::Pending;
 const COMPARED_MAX: usize = 1024;
 /// The same for a shared series, in which thousands of topics may report at one time.
 const SHARED_COMPARED_MAX: usize = 1 << 17;
-/// Hashes of stored readings that are kept until the next transaction.
-const CACHED_MAX: usize = 1 << 18;
-/// The memory of a millisecond in the cache, counted in hashes.
-const MILLISECOND_WEIGHT: usize = 16;
-/// Flushed readings that stay known exactly.
-const FLUSHED_MAX: usize = 1 << 15;
+/// The memory for the stored readings that were looked up, and as much for decoded chunks.
+const CACHED_BYTES_MAX: usize = 5 << 20;
+/// The memory of a millisecond in the cache, without its readings.
+const MILLISECOND_BYTES: usize = 160;
 
-/// What becomes of readings of one message that have the same series, exact time and payload.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// What becomes of readings that have the same series and exact time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Twins {
-    /// Each is a sample of its own.
+    /// Each is a sample of its own, unless an earlier message has brought the same payload.
     Kept,
-    /// They are one point, as in a write to InfluxDB.
+    /// They are one point, and the last value of each field wins, as in a write to InfluxDB.
     Merged,
 }
 
-/// The part of a fingerprint that tells twins apart.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct Rank {
-    /// Nanoseconds after the millisecond, for a time that is no part of the payload.
-    fraction_ns: Option<u32>,
-    /// How many earlier twins in its message have the same fraction.
-    occurrence: u32,
-}
-
-/// The part of a fingerprint that twins share: series, time, and a hash of identity and payload.
-type Likeness = (SeriesId, i64, u64);
-
-type Fingerprint = (Likeness, Rank);
-
-/// The twins that were met so far in the message that is being pushed.
-pub(crate) struct MessageTwins {
-    twins: Twins,
+/// The message whose readings are being pushed.
+pub(crate) struct Arrival {
+    pub twins: Twins,
     readings: usize,
-    occurrences: BTreeMap<(Likeness, Option<u32>), u32>,
-    /// How many of the stored twins were taken for the originals of its readings.
-    matched: BTreeMap<Likeness, usize>,
+    /// The readings of earlier messages have lower offsets than this.
+    pub first_offset: u64,
+    /// For each series and fingerprint, how many of its readings were taken for repeats.
+    repeats: BTreeMap<(SeriesId, u64), usize>,
 }
 
-impl MessageTwins {
-    pub const fn new(twins: Twins, readings: usize) -> Self {
-        Self { twins, readings, occurrences: BTreeMap::new(), matched: BTreeMap::new() }
+impl Arrival {
+    pub const fn new(twins: Twins, readings: usize, first_offset: u64) -> Self {
+        Self { twins, readings, first_offset, repeats: BTreeMap::new() }
     }
 }
 
-/// The sorted hashes of the newest stored readings of one series and millisecond.
+/// The fingerprints of the first `len` readings of a tail: how many have each, and where the last one is.
 #[derive(Debug)]
-struct StoredHashes {
-    hashes: Vec<u64>,
+pub(crate) struct TailIndex {
+    len: usize,
+    found: Map<u64, (usize, usize)>,
+}
+
+/// The readings on flash of one series and millisecond, sorted by fingerprint and offset.
+#[derive(Debug)]
+struct Millisecond {
+    readings: Vec<Stored>,
     /// No more than this many were read.
     count_max: usize,
 }
 
-/// The fingerprints by which repeats are recognized.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Stored {
+    fingerprint: u64,
+    offset: u64,
+    /// Its chunk and its position there; `None` when it is staged.
+    place: Option<(ChunkKey, u16)>,
+}
+
+/// A cache of the file until the next transaction, so that a millisecond and a chunk are read once for all
+/// readings that name them.
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     seed: u64,
-    /// Those of the measured readings in the tails.
-    pending: BTreeSet<Fingerprint>,
-    /// Those of each series' last flushed millisecond, if they have a fraction.
-    flushed: BTreeSet<Fingerprint>,
-    /// A cache of the file, so that a millisecond is read once for all readings that name it.
-    stored: BTreeMap<(SeriesId, i64), StoredHashes>,
-    stored_weight: usize,
+    milliseconds: BTreeMap<(SeriesId, i64, Twins), Millisecond>,
+    milliseconds_bytes: usize,
+    chunks: BTreeMap<ChunkKey, Chunk>,
+    chunks_bytes: usize,
+}
+
+/// Where the last version of a point is.
+pub(crate) enum Version {
+    InTail(usize),
+    Stored(Row),
 }
 
 impl Repeats {
@@ -93,139 +100,195 @@ impl Repeats {
         Self { seed, ..Self::default() }
     }
 
-    /// A reading has left its tail.
-    pub fn forget(&mut self, id: SeriesId, gone: &Pending) {
-        if gone.row.measured {
-            self.pending.remove(&(self.likeness(id, &gone.row), gone.rank));
-        }
-    }
-
-    /// These readings of a series' tail are stored now.
-    pub fn note_flushed(&mut self, id: SeriesId, due: &[Pending]) {
-        let Some(last) = due.last().filter(|last| last.rank.fraction_ns.is_some()) else { return };
-        let time = last.row.time;
-        let of_series = self.flushed.range(((id, i64::MIN, 0), Rank::default())..);
-        let of_series = of_series.take_while(|((of, ..), _)| *of == id);
-        let outdated: Vec<Fingerprint> = of_series.filter(|((_, at, _), _)| *at != time).copied().collect();
-        for fingerprint in &outdated {
-            self.flushed.remove(fingerprint);
-        }
-        for pending in due.iter().filter(|pending| pending.row.measured && pending.row.time == time) {
-            if self.flushed.len() >= FLUSHED_MAX {
-                self.flushed.clear();
-            }
-            self.flushed.insert((self.likeness(id, &pending.row), pending.rank));
-        }
-    }
-
-    /// Stored readings were deleted.
-    pub fn forget_flushed(&mut self) {
-        self.flushed.clear();
-    }
-
     /// The file changes.
     pub fn clear_cache(&mut self) {
-        self.stored.clear();
-        self.stored_weight = 0;
+        *self = Self::new(self.seed);
     }
 
-    fn likeness(&self, id: SeriesId, row: &Row) -> Likeness {
-        (id, row.time, self.hash(row.identity.as_deref(), &row.payload))
-    }
-
-    fn hash(&self, identity: Option<&[u8]>, payload: &[u8]) -> u64 {
-        FixedState::with_seed(self.seed).hash_one((identity, payload))
-    }
-
-    fn flushed_twins(&self, likeness: Likeness) -> usize {
-        self.flushed.range((likeness, Rank::default())..).take_while(|(of, _)| *of == likeness).count()
-    }
-
-    fn cache(&mut self, id: SeriesId, time: i64, stored: StoredHashes) {
-        let weight = stored.hashes.len() + MILLISECOND_WEIGHT;
-        if self.stored_weight + weight > CACHED_MAX {
-            self.clear_cache();
+    /// The readings of a tail before `offset_end` that have this fingerprint: how many, and where the last is.
+    fn in_tail(
+        &self,
+        (readings, index): (&[Pending], &mut Option<TailIndex>),
+        twins: Twins,
+        fingerprint: u64,
+        offset_end: u64,
+    ) -> Option<(usize, usize)> {
+        let index = index.get_or_insert_with(|| TailIndex { len: 0, found: hash_map::map(self.seed) });
+        for pending in readings[index.len..].iter().take_while(|pending| pending.row.offset < offset_end) {
+            if let Some(of_row) = self.fingerprint(&pending.row, twins) {
+                let (count, position) = index.found.entry(of_row).or_default();
+                *count += 1;
+                *position = index.len;
+            }
+            index.len += 1;
         }
-        self.stored_weight += weight;
-        self.stored.insert((id, time), stored);
+        index.found.get(&fingerprint).copied()
+    }
+
+    /// The hash that twins share, or the versions of a point. A reading without a measured time has no twins.
+    fn fingerprint(&self, row: &Row, twins: Twins) -> Option<u64> {
+        let payload = match twins {
+            Twins::Kept => row.measured.then_some(&row.payload[..])?,
+            Twins::Merged => &[],
+        };
+        let parts = (row.time, row.fraction_ns, row.identity.as_deref(), payload);
+        Some(FixedState::with_seed(self.seed).hash_one(parts))
+    }
+
+    /// The readings on flash that have the fingerprint of `row`, the last version last.
+    fn on_flash(
+        &mut self,
+        file: &SeriesFile,
+        (id, series): (SeriesId, &Series),
+        row: &Row,
+        arrival: &Arrival,
+    ) -> Result<&[Stored], StoreError> {
+        let is_packed =
+            series.extent.chunks > 0 && (series.extent.first..=series.extent.last).contains(&row.time);
+        if !is_packed && !series.staged.overlaps(row.time, row.time) {
+            return Ok(&[]);
+        }
+        let count_max =
+            if series.origin.is_some() { COMPARED_MAX + arrival.readings } else { SHARED_COMPARED_MAX };
+        let key = (id, row.time, arrival.twins);
+        let suffices =
+            |known: &Millisecond| known.readings.len() < known.count_max || known.count_max >= count_max;
+        if !self.milliseconds.get(&key).is_some_and(suffices) {
+            let mut found = Millisecond { readings: Vec::new(), count_max };
+            self.read_staged(series, key, &mut found);
+            if is_packed {
+                self.read_chunks(file, series, key, &mut found)?;
+            }
+            found.readings.sort_unstable();
+            found.readings.shrink_to_fit();
+            let bytes = MILLISECOND_BYTES + size_of_val(&found.readings[..]);
+            if self.milliseconds_bytes + bytes > CACHED_BYTES_MAX {
+                self.milliseconds.clear();
+                self.milliseconds_bytes = 0;
+            }
+            self.milliseconds_bytes += bytes;
+            self.milliseconds.insert(key, found);
+        }
+        let fingerprint = self.fingerprint(row, arrival.twins);
+        let readings = &self.milliseconds[&key].readings;
+        Ok(&readings[equal_range(readings, |stored| Some(stored.fingerprint).cmp(&fingerprint))])
+    }
+
+    fn read_staged(
+        &self,
+        series: &Series,
+        (_, time, twins): (SeriesId, i64, Twins),
+        found: &mut Millisecond,
+    ) {
+        if !series.staged.overlaps(time, time) {
+            return;
+        }
+        let records =
+            series.staged.records().filter(|record| record.time == time && record.estimated.is_none());
+        for (row, _) in staged::rows(records) {
+            let stored = |fingerprint| Stored { fingerprint, offset: row.offset, place: None };
+            found.readings.extend(self.fingerprint(&row, twins).map(stored));
+        }
+    }
+
+    fn read_chunks(
+        &mut self,
+        file: &SeriesFile,
+        series: &Series,
+        (id, time, twins): (SeriesId, i64, Twins),
+        found: &mut Millisecond,
+    ) -> Result<(), StoreError> {
+        let from = keys::chunk(id, time.saturating_sub(series.extent.span_max), 0);
+        let read = |key: &[u8], bytes: &[u8]| {
+            let Some((key, (_, start, _))) = key.try_into().ok().zip(keys::read_chunk(key)) else {
+                return true;
+            };
+            // The readings of a chunk of format 1 have no offsets yet, by which a revision could name them.
+            let has_time = chunk::peek(bytes).filter(|_| !chunk::is_old(bytes)).is_some_and(|summary| {
+                summary.estimated.is_none() && start.saturating_add(summary.span) >= time
+            });
+            let Some(chunk) = has_time.then(|| self.decoded(key, bytes)).flatten() else { return true };
+            let positions = equal_range(&chunk.times, |other| other.cmp(&time));
+            for (row, at) in chunk.rows_in(positions.clone()).iter().zip(positions) {
+                let place = u16::try_from(at).ok().map(|at| (key, at));
+                let stored = |fingerprint| Stored { fingerprint, offset: row.offset, place };
+                found.readings.extend(self.fingerprint(row, twins).map(stored));
+            }
+            found.readings.len() < found.count_max
+        };
+        file.read(|view| view.range_back(&from, &keys::chunk(id, time, u16::MAX), read))
+    }
+
+    fn decoded(&mut self, key: ChunkKey, bytes: &[u8]) -> Option<&Chunk> {
+        if !self.chunks.contains_key(&key) {
+            let chunk = Chunk::read(keys::read_chunk(&key)?.1, bytes)?;
+            if self.chunks_bytes + chunk.bytes() > CACHED_BYTES_MAX {
+                self.chunks.clear();
+                self.chunks_bytes = 0;
+            }
+            self.chunks_bytes += chunk.bytes();
+            self.chunks.insert(key, chunk);
+        }
+        self.chunks.get(&key)
+    }
+
+    fn row(&mut self, file: &SeriesFile, series: &Series, stored: Stored) -> Option<Row> {
+        let Some((key, at)) = stored.place else {
+            let record = series.staged.records().find(|record| record.offset == stored.offset);
+            return staged::rows(record.into_iter()).pop().map(|(row, _)| row);
+        };
+        let bytes = if self.chunks.contains_key(&key) {
+            Vec::new()
+        } else {
+            file.read(|view| view.get(&key)).ok()??
+        };
+        let at = usize::from(at);
+        self.decoded(key, &bytes)?.rows_in(at..at + 1).pop()
     }
 }
 
+// If the file cannot be read, storing a reading twice is better than losing it. So errors count as nothing found.
 impl SeriesStore {
-    /// Notes a measured reading that is about to join its tail, and returns its rank. `None` for a repeat.
-    pub(crate) fn rank_unless_repeated(
-        &mut self,
-        id: SeriesId,
-        row: &Row,
-        fraction_ns: Option<u32>,
-        message: &mut MessageTwins,
-    ) -> Option<Rank> {
-        let likeness = self.repeats.likeness(id, row);
-        let seen = message.occurrences.entry((likeness, fraction_ns)).or_default();
-        let rank = Rank { fraction_ns, occurrence: *seen };
-        *seen += 1;
-        let is_merged = message.twins == Twins::Merged && rank.occurrence > 0;
-        if is_merged || self.repeats.pending.contains(&(likeness, rank)) {
-            return None;
+    /// True when an earlier message has brought this reading.
+    pub(crate) fn is_repeat(&mut self, id: SeriesId, row: &Row, arrival: &mut Arrival) -> bool {
+        let Some(fingerprint) = self.repeats.fingerprint(row, Twins::Kept) else { return false };
+        let tail = self.tails.get_mut(&id).and_then(|tail| tail.indexed(row.time, Twins::Kept));
+        let pending =
+            tail.and_then(|tail| self.repeats.in_tail(tail, Twins::Kept, fingerprint, arrival.first_offset));
+        let stored = self.file.as_ref().zip(self.registry.get(id)).map_or(0, |(file, series)| {
+            self.repeats.on_flash(file, (id, series), row, arrival).map_or(0, <[Stored]>::len)
+        });
+        let earlier = stored + pending.map_or(0, |(count, _)| count);
+        if earlier == 0 {
+            return false;
         }
-        // If the file cannot be read, storing the reading twice is better than losing it.
-        let stored = self.stored_twins(likeness, message.readings).unwrap_or(0);
-        if stored > 0 {
-            if self.repeats.flushed.contains(&(likeness, rank)) {
-                return None;
-            }
-            let unranked = stored.saturating_sub(self.repeats.flushed_twins(likeness));
-            let matched = message.matched.entry(likeness).or_default();
-            if *matched < unranked {
-                *matched += 1;
-                return None;
-            }
-        }
-        self.repeats.pending.insert((likeness, rank));
-        Some(rank)
+        let repeats = arrival.repeats.entry((id, fingerprint)).or_default();
+        *repeats += 1;
+        *repeats <= earlier
     }
 
-    /// The number of such twins in the file. `readings` is the size of the message that asks.
-    fn stored_twins(&mut self, (id, time, hash): Likeness, readings: usize) -> Result<usize, QueryError> {
-        let Some(series) = self.registry.get(id) else { return Ok(0) };
-        if !(series.extent.first..=series.extent.last).contains(&time) {
-            return Ok(0);
-        }
-        let count_max = if series.origin.is_some() { COMPARED_MAX + readings } else { SHARED_COMPARED_MAX };
-        let count = |hashes: &[u64]| {
-            hashes.partition_point(|of| *of <= hash) - hashes.partition_point(|of| *of < hash)
+    /// The last version of the point that `row` belongs to. A reading without a time of its own can only belong
+    /// to one of the same message.
+    pub(crate) fn last_version(&mut self, id: SeriesId, row: &Row, arrival: &Arrival) -> Option<Version> {
+        let is_same = |other: &Row| {
+            (other.time, other.fraction_ns, &other.identity) == (row.time, row.fraction_ns, &row.identity)
+                && (row.measured || other.offset >= arrival.first_offset)
         };
-        if let Some(known) = self.repeats.stored.get(&(id, time))
-            && (known.hashes.len() < known.count_max || known.count_max >= count_max)
+        let fingerprint = self.repeats.fingerprint(row, Twins::Merged)?;
+        if let Some(tail) = self.tails.get_mut(&id)
+            && let Some(indexed) = tail.indexed(row.time, Twins::Merged)
+            && let Some((_, at)) = self.repeats.in_tail(indexed, Twins::Merged, fingerprint, u64::MAX)
         {
-            return Ok(count(&known.hashes));
+            let Pending { row: other, estimated, .. } = &tail.readings()[at];
+            return (is_same(other) && !(row.measured && estimated.is_some())).then_some(Version::InTail(at));
         }
-        let member = Member { id, series: series.clone(), tail: Vec::new() };
-        let hashes = self.read_hashes(&member, time, count_max)?;
-        let twins = count(&hashes);
-        self.repeats.cache(id, time, StoredHashes { hashes, count_max });
-        Ok(twins)
+        let (file, series) = self.file.as_ref().zip(self.registry.get(id)).filter(|_| row.measured)?;
+        let stored = *self.repeats.on_flash(file, (id, series), row, arrival).ok()?.last()?;
+        self.repeats.row(file, series, stored).filter(is_same).map(Version::Stored)
     }
+}
 
-    fn read_hashes(&self, member: &Member, time: i64, count_max: usize) -> Result<Vec<u64>, QueryError> {
-        let Some(file) = &self.file else { return Ok(Vec::new()) };
-        let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(time..time.saturating_add(1)));
-        let mut source = self;
-        let mut context = Context::new(file, &mut source);
-        let mut payload = Vec::new();
-        let mut hashes = Vec::new();
-        while hashes.len() < count_max
-            && let Some((chunk, rows)) = walk.peek(&mut context)?
-        {
-            let count = rows.len().min(count_max - hashes.len());
-            for at in &rows[..count] {
-                payload.clear();
-                chunk.payload(*at, &mut payload);
-                hashes.push(self.repeats.hash(chunk.identity(*at), &payload));
-            }
-            walk.advance(count);
-        }
-        hashes.sort_unstable();
-        Ok(hashes)
-    }
+/// The positions of the sorted items that `order` finds equal.
+fn equal_range<T>(items: &[T], order: impl Fn(&T) -> std::cmp::Ordering) -> Range<usize> {
+    items.partition_point(|item| order(item).is_lt())..items.partition_point(|item| order(item).is_le())
 }

@@ -15,6 +15,8 @@ const STEP_MS: i64 = DAY_MS;
 pub(crate) struct RetentionClock {
     /// The moment that retention has reached; `None` in a new file.
     pub reached_ms: Option<i64>,
+    /// The clock has been trusted since the start.
+    is_trusted: bool,
     /// The wall clock at the leap or at the last step, while retention is behind.
     stepped_ms: Option<i64>,
 }
@@ -37,7 +39,13 @@ impl RetentionClock {
             self.stepped_ms = None;
         }
         self.reached_ms = Some(reached);
+        self.is_trusted = true;
         reached
+    }
+
+    /// The moment that retention has reached, once the clock has been trusted since the start.
+    pub fn trusted_ms(&self) -> Option<i64> {
+        self.reached_ms.filter(|_| self.is_trusted)
     }
 
     /// How far retention is behind the clock, if it is.

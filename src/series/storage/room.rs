@@ -1,9 +1,9 @@
 //! Makes room in `series.redb` for a flush. The oldest chunks are removed first, in transactions of their
-//! own, so that the file's cap never keeps newer readings out. The module `change` does the removing.
+//! own, so that the file's cap never keeps newer readings out. The module `bounds` does the removing.
 
 use gatewayd_store::StoreError;
 
-use crate::storage::change::{REMOVALS_MAX, usable_bytes};
+use crate::storage::change::CHUNKS_MAX;
 use crate::storage::store::{FlushTo, SeriesStore};
 
 /// When the cap refuses a flush, at least this many bytes of the oldest chunks are removed; twice as many
@@ -21,7 +21,7 @@ pub(crate) fn flush(
     now_ms: Option<i64>,
     parts: &[FlushTo],
 ) -> Result<(), StoreError> {
-    let usable = usable_bytes(store.file_bytes_max());
+    let usable = store.usable_bytes().saturating_sub(store.log.bytes());
     let due = store.due_bytes(parts).min(usable / 2);
     if chunk_bytes(store) + due > usable {
         keep_newest(store, usable - due - usable / SPARE)?;
@@ -29,6 +29,7 @@ pub(crate) fn flush(
     let mut room = due.max(ROOM_BYTES_MIN);
     let mut halvings = 0;
     let mut has_full_length = false;
+    let mut has_packed = false;
     loop {
         let Err(error) = store.try_flush(now_ms, parts, halvings) else { return Ok(()) };
         if !store.is_capped() || !store.is_open() {
@@ -45,6 +46,11 @@ pub(crate) fn flush(
             // Freed pages can be used only by the transaction after the next, so an empty one follows.
             store.transact(|_, _| Ok(()))?;
             room = room.saturating_mul(2);
+        } else if store.log.bytes() > 0 && !std::mem::replace(&mut has_packed, true) {
+            // Staged readings can be removed only as chunks.
+            if store.pack_staged(|_| true, 0).is_err() {
+                store.reopen()?;
+            }
         } else if halvings < HALVINGS_MAX {
             halvings += 1;
         } else {
@@ -54,12 +60,12 @@ pub(crate) fn flush(
 }
 
 fn chunk_bytes(store: &SeriesStore) -> u64 {
-    store.series().map(|(_, series)| series.extent.bytes).sum()
+    store.registry.collection_bytes().map(|(_, bytes)| bytes).sum()
 }
 
 /// Removes the oldest chunks until there are no more bytes than `bytes_max`.
 fn keep_newest(store: &mut SeriesStore, bytes_max: u64) -> Result<(), StoreError> {
-    let mut removals = REMOVALS_MAX;
+    let mut removals = CHUNKS_MAX;
     loop {
         let before = chunk_bytes(store);
         if before <= bytes_max {

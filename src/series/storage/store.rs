@@ -1,9 +1,9 @@
 //! The series store: readings in, chunks on flash, and the open tail of each series in memory between.
 //!
-//! A reading is in the tail until a flush: then it is merged into the last chunk of its series, in one
-//! transaction with the highest row key of the log that is stored here, so that a reading which is replayed
-//! after a power cut is not stored twice. The store does flushes, retention, deletion, and the correction of
-//! estimated times. It has one owner, and queries read snapshots beside it.
+//! A reading is in the tail until a flush. That packs it into a chunk of its series or appends it to the staging
+//! log, in one transaction with the highest row key of the row log that is stored here, so that a reading which
+//! is replayed after a power cut is not stored twice. The store does flushes, retention, deletion, and the
+//! correction of estimated times. It has one owner, and queries read snapshots beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,22 +17,27 @@ use gatewayd_store::{Disk, StoreError};
 use crate::query::snapshot::{Member, Snapshot};
 use crate::query::{Query, Scan};
 use crate::storage::backend::Counters;
-use crate::storage::change::{Change, Outcome};
 use crate::storage::clock::{Start, Starts};
 use crate::storage::copy::Copying;
-use crate::storage::database::{self, Rows, SeriesFile};
-use crate::storage::grace::Grace;
+use crate::storage::database::{self, SeriesFile};
 use crate::storage::keys;
+use crate::storage::limits::Limits;
+use crate::storage::migration::Migration;
 use crate::storage::offsets::Offsets;
+use crate::storage::packing::TAKEN_MAX;
 use crate::storage::registry::{Extent, Origin, Registry, Series, SeriesId};
 use crate::storage::repeats::Repeats;
 use crate::storage::retention::{Removal, RetentionClock};
 use crate::storage::room;
-use crate::storage::tail::Pending;
+use crate::storage::staging::StagingLog;
+use crate::storage::tail::{Pending, Tail};
 
 /// The smallest cap of the file. A smaller file could not hold the readings of one flush beside the pages it
 /// replaces.
 pub(crate) const FILE_BYTES_MIN: u64 = 16 << 20;
+
+/// A clean stop packs the staged readings of at most this many series. More would take too long on a slow card.
+const PACKED_AT_CLOSE_MAX: usize = 2048;
 
 /// The most collections that writes may create although the configuration does not name them.
 pub const UNCONFIGURED_MAX: usize = 8;
@@ -95,7 +100,7 @@ pub struct SeriesCounters {
     pub chunks_damaged: u64,
     /// Readings that were removed because of their age or for lack of room.
     pub expired: u64,
-    /// Readings with a measured time that were left out as duplicates.
+    /// Readings with a measured time that were left out as duplicates, or that revised an earlier one.
     pub repeated: u64,
     pub bytes_written: u64,
     pub syncs: u64,
@@ -105,6 +110,7 @@ pub struct SeriesCounters {
 #[derive(Debug)]
 pub struct SeriesStore {
     pub(crate) disk: Arc<dyn Disk>,
+    /// Its `collections` have moved to `limits`.
     pub(crate) options: SeriesOptions,
     /// The cap has refused to double the file, so the next open extends it to the full length that the cap
     /// allows.
@@ -114,16 +120,19 @@ pub struct SeriesStore {
     pub(crate) registry: Registry,
     /// Series whose record is not on flash.
     pub(crate) unwritten: BTreeSet<SeriesId>,
-    pub(crate) tails: BTreeMap<SeriesId, Vec<Pending>>,
+    pub(crate) tails: BTreeMap<SeriesId, Tail>,
+    pub(crate) log: StagingLog,
     /// The number of the last transaction that is on flash.
     pub(crate) last_transaction: u64,
     /// A flush that failed, by its number: it may have taken effect all the same.
     unsure: Option<(u64, Vec<FlushTo>)>,
     /// The number of a transaction that failed: it may have taken effect, too.
-    failed: Option<u64>,
+    pub(crate) failed: Option<u64>,
+    /// The file was set aside, and memory has not followed yet.
+    pub(crate) is_file_new: bool,
     pub(crate) starts: Starts,
     /// This start's number and record, until a transaction has written them.
-    unwritten_start: Option<(u32, Vec<u8>)>,
+    pub(crate) unwritten_start: Option<(u32, Vec<u8>)>,
     /// Starts whose records are of no use any more.
     pub(crate) useless_starts: Vec<u32>,
     pub(crate) disk_counters: Arc<Counters>,
@@ -136,13 +145,15 @@ pub struct SeriesStore {
     pub(crate) offsets: BTreeMap<Box<str>, Offsets>,
     pub(crate) repeats: Repeats,
     pub(crate) retention: RetentionClock,
-    pub(crate) grace: Option<Grace>,
-    /// This start has looked for collections whose retention was shortened before it.
-    pub(crate) is_retention_examined: bool,
+    pub(crate) limits: Limits,
+    /// The bytes that revisions have taken over from earlier versions since the last flush.
+    pub(crate) taken_over_bytes: usize,
+    /// Those have reached their bound since the start.
+    pub(crate) has_split_points: bool,
     /// Removals that are not reported yet.
     pub(crate) removals: Vec<Removal>,
-    /// The next offset for chunks of format 1, while some are left.
-    pub(crate) migration: Option<u64>,
+    /// It lasts while chunks of format 1 are left.
+    pub(crate) migration: Option<Migration>,
     /// A copy that is under way.
     pub(crate) copying: Option<Copying>,
 }
@@ -160,13 +171,14 @@ impl SeriesStore {
     ///
     /// # Errors
     /// A newer format, a damaged file that is not to be set aside, or a failing disk.
-    pub fn open(disk: Arc<dyn Disk>, options: SeriesOptions) -> Result<(Self, OpenReport), StoreError> {
+    pub fn open(disk: Arc<dyn Disk>, mut options: SeriesOptions) -> Result<(Self, OpenReport), StoreError> {
         let mut store = Self {
             registry: Registry::new(options.seed),
             repeats: Repeats::new(options.seed),
             starts: Starts::new(options.start),
             unwritten_start: None,
             useless_starts: Vec::new(),
+            limits: Limits::new(std::mem::take(&mut options.collections)),
             disk,
             options,
             extend_to_cap: false,
@@ -176,6 +188,8 @@ impl SeriesStore {
             last_transaction: 0,
             unsure: None,
             failed: None,
+            is_file_new: false,
+            log: StagingLog::default(),
             disk_counters: Arc::new(Counters::default()),
             counters: SeriesCounters::default(),
             shared: BTreeMap::new(),
@@ -184,18 +198,19 @@ impl SeriesStore {
             copying: None,
             offsets: BTreeMap::new(),
             retention: RetentionClock::default(),
-            grace: None,
-            is_retention_examined: false,
+            taken_over_bytes: 0,
+            has_split_points: false,
             removals: Vec::new(),
             migration: None,
         };
         let watermarks = store.open_file()?;
+        store.is_file_new = false;
         if store.record_start().is_err() {
             // The disk may be full. Stored readings can still be read, and the next change brings the record.
             store.reopen()?;
         }
         // A flash without room must not keep the gateway from starting: `trim` tries again.
-        if let Err(error) = store.migrate()
+        if let Err(error) = store.migrate_if_small()
             && !store.is_open()
         {
             return Err(error);
@@ -209,15 +224,12 @@ impl SeriesStore {
     pub fn forget(&mut self, collection: &str, sequence: u64) {
         let registry = &self.registry;
         self.tails.retain(|id, tail| {
-            if tail.first().is_some_and(|pending| pending.sequence < sequence)
+            if tail.readings().first().is_some_and(|pending| pending.sequence < sequence)
                 && registry.get(*id).is_some_and(|series| &*series.collection == collection)
             {
-                let count = tail.partition_point(|pending| pending.sequence < sequence);
-                for gone in tail.drain(..count) {
-                    self.repeats.forget(*id, &gone);
-                }
+                tail.retain(|pending| pending.sequence >= sequence);
             }
-            !tail.is_empty()
+            !tail.readings().is_empty()
         });
     }
 
@@ -226,7 +238,7 @@ impl SeriesStore {
     pub fn pending_of(&self, collection: &str) -> usize {
         let of =
             |id: &SeriesId| self.registry.get(*id).is_some_and(|series| &*series.collection == collection);
-        self.tails.iter().filter(|(id, _)| of(id)).map(|(_, tail)| tail.len()).sum()
+        self.tails.iter().filter(|(id, _)| of(id)).map(|(_, tail)| tail.readings().len()).sum()
     }
 
     /// Readings of one collection that went to its shared series since the start, because it has too many.
@@ -245,8 +257,12 @@ impl SeriesStore {
         if self.file.is_none() {
             self.reopen()?;
         }
-        let now_ms = now_ms.map(|now_ms| self.advance_retention(now_ms));
-        room::flush(self, now_ms, parts)
+        let now_ms = self.advance_retention(now_ms);
+        room::flush(self, now_ms, parts)?;
+        self.taken_over_bytes = 0;
+        // The readings are stored whatever becomes of this. `trim` reports a migration that fails.
+        drop(self.migrate_some());
+        Ok(())
     }
 
     /// One attempt at a flush. The readings are halved `halvings` times, and only the newest are stored.
@@ -259,7 +275,7 @@ impl SeriesStore {
         let number = self.last_transaction + 1;
         self.unsure = Some((number, parts.to_vec()));
         let stored = self.transact(|change, rows| {
-            change.store_tails(rows, parts, halvings)?;
+            change.store_tails(rows, parts, halvings, now_ms)?;
             change.keep_bounds(rows, now_ms)
         });
         if let Err(error) = stored {
@@ -274,12 +290,6 @@ impl SeriesStore {
 
     fn forget_stored(&mut self, parts: &[FlushTo]) {
         for part in parts {
-            for (id, tail) in &self.tails {
-                if self.registry.get(*id).is_some_and(|series| *series.collection == *part.collection) {
-                    let count = tail.partition_point(|pending| pending.sequence <= part.through);
-                    self.repeats.note_flushed(*id, &tail[..count]);
-                }
-            }
             self.forget(&part.collection, part.through.saturating_add(1));
         }
         self.drop_empty();
@@ -291,14 +301,16 @@ impl SeriesStore {
     /// # Errors
     /// See [`StoreError`].
     pub fn trim(&mut self, now_ms: i64) -> Result<(), StoreError> {
-        let now_ms = self.advance_retention(now_ms);
-        let mut expired = None;
-        while self.has_old(now_ms) && expired != Some(self.counters.expired) {
-            expired = Some(self.counters.expired);
-            self.transact(|change, rows| change.keep_bounds(rows, Some(now_ms)))?;
+        let now_ms = self.advance_retention(Some(now_ms));
+        self.record_limits()?;
+        while self.has_old(now_ms) {
+            self.transact(|change, rows| {
+                change.store_tails(rows, &[], 0, now_ms)?;
+                change.keep_bounds(rows, now_ms)
+            })?;
         }
         self.drop_empty();
-        self.migrate()
+        self.migrate_some()
     }
 
     /// How far retention is behind the clock, while it catches up with a leap of the clock.
@@ -312,13 +324,11 @@ impl SeriesStore {
         std::mem::take(&mut self.removals)
     }
 
-    fn has_old(&self, now_ms: i64) -> bool {
-        self.registry.iter().any(|(_, series)| {
-            let kept = self.rules(&series.collection).retention_ms;
-            series.extent.chunks > 0
-                && kept.is_some_and(|kept| series.extent.first < now_ms.saturating_sub(kept))
-                && self.overdue_of(&series.collection) == 0
-        })
+    /// True when retention may have something to remove.
+    fn has_old(&self, now_ms: Option<i64>) -> bool {
+        let cutoffs = self.limits.cutoffs(now_ms);
+        let is_old = |series| cutoffs.may_have_chunk_before(series) || cutoffs.has_staged_before(series);
+        self.registry.iter().any(|(_, series)| is_old(series))
     }
 
     /// Removes readings of a collection whose origin `wanted` accepts, with times in `span`. Returns their
@@ -333,20 +343,17 @@ impl SeriesStore {
         span: Range<i64>,
     ) -> Result<u64, StoreError> {
         self.migrate()?;
-        self.repeats.forget_flushed();
         let mut deleted = self.transact(|change, rows| change.delete(rows, collection, wanted, &span))?;
         let registry = &self.registry;
         for (id, tail) in &mut self.tails {
             let Some(series) = registry.get(*id).filter(|series| &*series.collection == collection) else {
                 continue;
             };
-            let is_meant = |pending: &mut Pending| {
-                span.contains(&pending.row.time) && accepts(series, pending.row.identity.as_deref(), wanted)
-            };
-            for gone in tail.extract_if(.., is_meant) {
-                self.repeats.forget(*id, &gone);
-                deleted += 1;
-            }
+            tail.retain(|Pending { row, .. }| {
+                let is_meant = span.contains(&row.time) && accepts(series, row.identity.as_deref(), wanted);
+                deleted += u64::from(is_meant && row.revises == 0);
+                !is_meant
+            });
         }
         self.drop_empty();
         self.registry.remove_collection_if_empty(collection);
@@ -360,12 +367,16 @@ impl SeriesStore {
     /// See [`StoreError`]; the rest is corrected by another call.
     pub fn correct_times(&mut self, ahead_ms: i64) -> Result<(), StoreError> {
         self.starts.trust(ahead_ms);
-        for pending in self.tails.values_mut().flatten() {
-            if let Some(shift) = pending.estimated.and_then(|number| self.starts.shift(number)) {
-                pending.row.time = pending.row.time.saturating_add(shift);
-                pending.estimated = None;
-            }
+        for tail in self.tails.values_mut() {
+            tail.retain(|pending| {
+                if let Some(shift) = pending.estimated.and_then(|number| self.starts.shift(number)) {
+                    pending.row.time = pending.row.time.saturating_add(shift);
+                    pending.estimated = None;
+                }
+                true
+            });
         }
+        self.pack_staged(|series| series.staged.has_estimates, 0)?;
         for (number, shift) in self.starts.shifts() {
             while self.has_estimates(number)? {
                 self.migrate()?;
@@ -402,7 +413,7 @@ impl SeriesStore {
     fn record_start(&mut self) -> Result<(), StoreError> {
         self.unwritten_start = self.starts.record();
         self.forget_starts()?;
-        if self.unwritten_start.is_none() {
+        if self.unwritten_start.is_none() && self.log.damaged.is_empty() {
             return Ok(());
         }
         self.transact(|_, _| Ok(()))
@@ -415,18 +426,17 @@ impl SeriesStore {
     pub fn reopen(&mut self) -> Result<(), StoreError> {
         self.abandon();
         self.repeats.clear_cache();
-        let known = self.damage.len();
         self.open_file()?;
+        let is_file_new = std::mem::take(&mut self.is_file_new);
         let took_effect = self.failed.take().is_some_and(|number| number <= self.last_transaction);
-        if took_effect || self.damage.len() > known {
+        if took_effect || is_file_new {
             // The copy cannot know which keys were changed.
             self.copying = None;
         }
-        if self.damage.len() > known {
-            // The file is a new one and knows no series.
-            self.unwritten = self.tails.keys().copied().collect();
-            self.record_start()?;
+        if is_file_new {
             self.unsure = None;
+            self.limits.note_all_unwritten();
+            self.record_start()?;
         }
         if let Some((number, parts)) = self.unsure.take()
             && number <= self.last_transaction
@@ -472,6 +482,10 @@ impl SeriesStore {
     /// # Errors
     /// See [`StoreError`].
     pub fn close(mut self) -> Result<(), StoreError> {
+        if self.log.waiting().len() <= PACKED_AT_CLOSE_MAX {
+            // Staged readings are safe as they are, so a failure costs nothing.
+            drop(self.pack_staged(|_| true, TAKEN_MAX));
+        }
         match self.file.take().map(Arc::try_unwrap) {
             Some(Ok(file)) => file.close(),
             // A query still reads: the file closes with it.
@@ -497,21 +511,24 @@ impl SeriesStore {
     /// The extent of a series, including the readings in its tail.
     #[must_use]
     pub fn extent_with_tail(&self, id: SeriesId) -> Extent {
-        let mut extent = self.registry.get(id).map(|series| series.extent).unwrap_or_default();
-        for time in self.tail(id).iter().map(|pending| pending.row.time) {
-            let is_first = extent.readings == 0;
-            extent.first = if is_first { time } else { extent.first.min(time) };
-            extent.last = if is_first { time } else { extent.last.max(time) };
-            extent.readings += 1;
+        let mut extent = self.registry.get(id).map(Series::stored_extent).unwrap_or_default();
+        for Pending { row, .. } in self.tail(id) {
+            extent.include((row.time, row.time), u64::from(row.revises == 0));
         }
         extent
+    }
+
+    /// The readings of a series that wait for a flush.
+    #[must_use]
+    pub fn pending_in(&self, id: SeriesId) -> usize {
+        self.tail(id).len()
     }
 
     /// Time and payload of a series' newest reading; `None` when it has none that can be read.
     #[must_use]
     pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
         let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time).into_iter().cloned().collect();
-        let member = Member { id, series: self.registry.get(id)?.clone(), tail };
+        let member = Member { id, series: self.registry.shared(id)?, tail };
         let snapshot = Snapshot { file: self.file()?, members: Vec::new(), collections: BTreeSet::new() };
         let query = Query { newest_first: true, ..Query::default() };
         let mut found = None;
@@ -528,7 +545,7 @@ impl SeriesStore {
     /// Too many collections exist that the configuration does not name.
     pub fn admit(&mut self, name: &str) -> Result<(), String> {
         let known = self.collections();
-        if !known.contains(name) && known.len() - self.options.collections.len() >= UNCONFIGURED_MAX {
+        if !known.contains(name) && known.len() - self.limits.configured.len() >= UNCONFIGURED_MAX {
             return Err(format!(
                 "{UNCONFIGURED_MAX} collections exist without configuration; add [collection.{name}] to gateway.toml and reload"
             ));
@@ -541,21 +558,20 @@ impl SeriesStore {
     #[must_use]
     pub fn collections(&self) -> BTreeSet<Box<str>> {
         let known = self.registry.collections().map(Into::into);
-        known.chain(self.options.collections.keys().cloned()).collect()
+        known.chain(self.limits.configured.keys().cloned()).collect()
     }
 
     pub(crate) fn tail(&self, id: SeriesId) -> &[Pending] {
-        self.tails.get(&id).map(Vec::as_slice).unwrap_or_default()
+        self.tails.get(&id).map(Tail::readings).unwrap_or_default()
     }
 
     /// Bytes of payloads that a flush of `parts` would store.
     pub(crate) fn due_bytes(&self, parts: &[FlushTo]) -> u64 {
-        let of = |id: &SeriesId| self.registry.get(*id).map(|series| &*series.collection);
-        let due = parts.iter().flat_map(|part| {
-            let tails = self.tails.iter().filter(move |(id, _)| of(id) == Some(&*part.collection));
-            tails.flat_map(|(_, tail)| tail.iter().take_while(|pending| pending.sequence <= part.through))
+        let due = self.tails.iter().filter_map(|(id, tail)| {
+            let collection = &*self.registry.get(*id)?.collection;
+            Some(tail.through(parts.iter().find(|part| *part.collection == *collection)?.through))
         });
-        due.map(|pending| pending.row.payload.len() as u64).sum()
+        due.flatten().map(|pending| pending.row.payload.len() as u64).sum()
     }
 
     /// True when the last change failed because the file has reached its cap.
@@ -563,115 +579,12 @@ impl SeriesStore {
         self.disk_counters.capped.load(Ordering::Relaxed)
     }
 
-    pub(crate) const fn file_bytes_max(&self) -> u64 {
-        self.options.bytes_max
-    }
-
     pub(crate) fn file(&self) -> Option<Arc<SeriesFile>> {
         self.file.clone()
     }
 
-    /// Sets the limits of the collections from now on.
-    pub fn set_rules(&mut self, collections: BTreeMap<Box<str>, Rules>) {
-        self.options.collections = collections;
-    }
-
     pub(crate) fn rules(&self, collection: &str) -> Rules {
-        self.options.collections.get(collection).copied().unwrap_or_default()
-    }
-
-    /// Changes the file in one transaction; memory follows when it is synced.
-    pub(crate) fn transact<T>(
-        &mut self,
-        act: impl FnOnce(&mut Change<'_>, &mut Rows<'_>) -> Result<T, StoreError>,
-    ) -> Result<T, StoreError> {
-        let file = self.file.clone().ok_or(StoreError::NotOpen)?;
-        let number = self.last_transaction + 1;
-        self.repeats.clear_cache();
-        self.disk_counters.capped.store(false, Ordering::Relaxed);
-        let mut change = Change {
-            registry: &self.registry,
-            tails: &self.tails,
-            unwritten: &self.unwritten,
-            options: &self.options,
-            offsets: &self.offsets,
-            grace: self.grace.as_ref(),
-            unindexed: BTreeMap::new(),
-            repacked: 0,
-            outcome: Outcome { counters: self.counters, ..Outcome::default() },
-        };
-        let tracks_keys = self.copying.is_some();
-        let written = file.write(number, tracks_keys, |rows| {
-            // The marker says format 2 from the first transaction on, whichever that is.
-            if let Some(next) = self.migration {
-                database::put(rows, keys::MIGRATION, &next.to_le_bytes())?;
-            }
-            if let Some(reached) =
-                self.grace.as_ref().map(|grace| grace.since_ms).or(self.retention.reached_ms)
-            {
-                database::put(rows, keys::RETENTION, &reached.to_le_bytes())?;
-            }
-            if let Some((start, record)) = &self.unwritten_start {
-                database::put(rows, &keys::start(*start), record)?;
-            }
-            let result = act(&mut change, rows)?;
-            change.finish(rows)?;
-            Ok(result)
-        });
-        let outcome = change.outcome;
-        drop(file);
-        let (written, touched) = match written {
-            Ok(written) => written,
-            Err(error) => {
-                self.failed = Some(number);
-                self.extend_to_cap |= self.disk_counters.capped.load(Ordering::Relaxed);
-                self.abandon();
-                return Err(error);
-            }
-        };
-        if let Some(copying) = &mut self.copying {
-            let can_continue = copying.take_touched(touched);
-            if !can_continue {
-                self.copying = None;
-            }
-        }
-        self.last_transaction = number;
-        self.unwritten_start = None;
-        self.adopt(outcome);
-        Ok(written)
-    }
-
-    fn adopt(&mut self, Outcome { extents, marks, removals, removed, counters }: Outcome) {
-        self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
-        for (id, state) in extents {
-            self.unwritten.remove(&id);
-            self.registry.set_state(id, state);
-        }
-        self.unwritten.extend(removed.into_iter().filter(|id| self.tails.contains_key(id)));
-        for (collection, marks) in marks {
-            self.offsets.entry(collection).or_default().marks = marks;
-        }
-        for removal in removals {
-            removal.add_to(&mut self.removals);
-        }
-    }
-
-    /// Forgets series that hold nothing at all.
-    fn drop_empty(&mut self) {
-        self.tails.retain(|_, tail| !tail.is_empty());
-        let is_empty =
-            |(id, series): &(SeriesId, &Series)| series.extent.chunks == 0 && !self.tails.contains_key(id);
-        let empty: Vec<SeriesId> = self.registry.iter().filter(is_empty).map(|(id, _)| id).collect();
-        for id in empty {
-            self.registry.remove(id);
-            self.unwritten.remove(&id);
-        }
-    }
-
-    pub(crate) fn abandon(&mut self) {
-        if let Some(file) = self.file.take().and_then(Arc::into_inner) {
-            file.abandon();
-        }
+        self.limits.wanted(collection)
     }
 }
 

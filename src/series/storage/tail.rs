@@ -1,15 +1,16 @@
-//! Adds a reading to the tail of its series: decides its time, leaves out a repeat, and assigns its
-//! offset.
+//! Adds a reading to the tail of its series: decides its time, leaves out a repeat, makes a revision, and assigns
+//! its offset.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::encoding::chunk::Row;
+use crate::output::lines::MEASUREMENT_TAG;
 use crate::query::Item;
 use crate::storage::clock::EstimatedBy;
 use crate::storage::registry::{Origin, SeriesId};
-use crate::storage::repeats::{MessageTwins, Rank, Twins};
+use crate::storage::repeats::{Arrival, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::store::SeriesStore;
 
@@ -53,52 +54,109 @@ pub(crate) struct Pending {
     /// The number of the gateway's start that estimated the time, if it is an estimate.
     pub estimated: Option<u32>,
     pub row: Row,
-    pub rank: Rank,
+}
+
+/// The readings of one series that wait for a flush, in the order of their arrival.
+#[derive(Debug)]
+pub(crate) struct Tail {
+    readings: Vec<Pending>,
+    /// No reading has a later time.
+    time_max: i64,
+    /// An index for each kind of [`Twins`], once a late reading has needed one.
+    indexes: Option<Box<[Option<TailIndex>; 2]>>,
+}
+
+impl Default for Tail {
+    fn default() -> Self {
+        // With thousands of series, most have one reading at a flush.
+        Self { readings: Vec::with_capacity(1), time_max: i64::MIN, indexes: None }
+    }
+}
+
+impl Tail {
+    pub fn readings(&self) -> &[Pending] {
+        &self.readings
+    }
+
+    /// The readings of the messages up to this sequence.
+    pub fn through(&self, sequence: u64) -> &[Pending] {
+        &self.readings[..self.readings.partition_point(|pending| pending.sequence <= sequence)]
+    }
+
+    /// The readings with their index, unless all of them are earlier than `time`.
+    pub fn indexed(&mut self, time: i64, twins: Twins) -> Option<(&[Pending], &mut Option<TailIndex>)> {
+        if time > self.time_max {
+            return None;
+        }
+        Some((&self.readings, &mut self.indexes.get_or_insert_default()[twins as usize]))
+    }
+
+    pub fn set_payload(&mut self, at: usize, payload: Bytes) {
+        self.readings[at].row.payload = payload;
+    }
+
+    /// Keeps the readings for which `keeps`, which may change their times, returns true.
+    pub fn retain(&mut self, keeps: impl FnMut(&mut Pending) -> bool) {
+        self.readings.retain_mut(keeps);
+        self.time_max = self.readings.iter().map(|pending| pending.row.time).max().unwrap_or(i64::MIN);
+        self.indexes = None;
+    }
+
+    fn push(&mut self, pending: Pending) {
+        self.time_max = self.time_max.max(pending.row.time);
+        self.readings.push(pending);
+    }
 }
 
 impl SeriesStore {
     /// Takes a message that is one reading. See [`SeriesStore::push_message`].
     pub fn push(&mut self, reading: Reading) {
-        self.push_reading(reading, None, &mut MessageTwins::new(Twins::Kept, 1));
+        let mut arrival = Arrival::new(Twins::Kept, 1, self.stream_end(&reading.collection));
+        self.push_reading(&reading, 0, &mut arrival);
     }
 
     /// Takes the readings of one message into their series' tails. Sequences of one collection do not
     /// descend. `fractions_ns` has for each reading the nanoseconds after its millisecond; it is empty when
-    /// the times are a part of the payloads.
+    /// all are 0.
     ///
     /// A reading with a measured time is left out if it is beyond retention already, or if an earlier message
-    /// brought it: senders repeat what was not acknowledged.
+    /// brought it: senders repeat what was not acknowledged. With [`Twins::Merged`] it revises the reading
+    /// that has its time.
     pub fn push_message(&mut self, readings: Vec<Reading>, fractions_ns: &[u32], twins: Twins) {
-        let mut message = MessageTwins::new(twins, readings.len());
-        for (at, reading) in readings.into_iter().enumerate() {
-            self.push_reading(reading, fractions_ns.get(at).copied(), &mut message);
+        let Some(first) = readings.first() else { return };
+        let mut arrival = Arrival::new(twins, readings.len(), self.stream_end(&first.collection));
+        for (at, reading) in readings.iter().enumerate() {
+            self.push_reading(reading, fractions_ns.get(at).copied().unwrap_or(0), &mut arrival);
         }
     }
 
-    fn push_reading(&mut self, reading: Reading, fraction_ns: Option<u32>, message: &mut MessageTwins) {
-        if let Some(time) = reading.measured_at.filter(|time| self.is_beyond_retention(&reading, *time)) {
-            self.count_expired(&reading, time);
+    fn push_reading(&mut self, reading: &Reading, fraction_ns: u32, arrival: &mut Arrival) {
+        if let Some(time) = reading.measured_at.filter(|time| self.is_beyond_retention(reading, *time)) {
+            self.count_expired(reading, time);
             return;
         }
-        let (id, identity) = self.series_of(&reading);
-        let (time, estimated) = self.time_of(&reading);
+        let (id, identity) = self.series_of(reading);
+        let (time, estimated) = self.time_of(reading);
         let measured = reading.measured_at.is_some();
-        let mut row = Row { time, offset: 0, measured, payload: reading.payload, identity };
-        let rank = if measured {
-            self.rank_unless_repeated(id, &row, fraction_ns, message)
-        } else {
-            Some(Rank::default())
-        };
-        let Some(rank) = rank else {
+        let payload = reading.payload.clone();
+        let row = Row { time, fraction_ns, offset: 0, revises: 0, measured, payload, identity };
+        // As in InfluxDB, the lines of a message that have no time all have the same.
+        let is_point = || measured || reading.origin.tag(MEASUREMENT_TAG).is_some();
+        let new = if arrival.twins == Twins::Merged && is_point() {
+            self.revise(id, row, arrival)
+        } else if measured && self.is_repeat(id, &row, arrival) {
             self.counters.repeated += 1;
-            return;
+            None
+        } else {
+            Some(row)
         };
+        let Some(mut row) = new else { return };
         let offsets = match self.offsets.get_mut(&*reading.collection) {
             Some(offsets) => offsets,
             None => self.offsets.entry(Box::from(&*reading.collection)).or_default(),
         };
         row.offset = offsets.assign(reading.time, reading.replayed);
-        self.tails.entry(id).or_default().push(Pending { sequence: reading.sequence, estimated, row, rank });
+        self.tails.entry(id).or_default().push(Pending { sequence: reading.sequence, estimated, row });
     }
 
     fn is_beyond_retention(&self, reading: &Reading, measured_at: i64) -> bool {

@@ -26,7 +26,7 @@
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0 | 4 | magic `GWJH` |
-//! | 4 | 1 | format version, 2 |
+//! | 4 | 1 | format version, 3 |
 //! | 5 | 1 | 1 after a clean stop, else 0 |
 //! | 6 | 2 | zero |
 //! | 8 | 8 | sequence; the valid slot with the higher one counts |
@@ -48,7 +48,7 @@ use crate::fields::{u16_at, u32_at, u64_at};
 /// Newest journal format that is read, and the one that is written. Every start writes it into a header slot
 /// before any row, so it also stands for the bodies of rows: an older version refuses the folder instead of
 /// dropping what it cannot read.
-pub(crate) const JOURNAL_VERSION: u8 = 2;
+pub(crate) const JOURNAL_VERSION: u8 = 3;
 
 /// Format of a record page.
 const RECORD_VERSION: u8 = 1;

@@ -64,7 +64,10 @@ fn any_readings_come_back_byte_for_byte() {
                 let identity = (round % 5 == 0).then(|| Bytes::from(format!("t{}", random.below(9))));
                 let noise = if random.below(9) <= round % 9 { random.below(5000) } else { 0 };
                 let (offset, measured) = ((time.cast_unsigned() << 10) + noise, random.below(8) < round % 9);
-                Row { time, offset, measured, payload: payload.into(), identity }
+                let fraction_ns =
+                    u32::try_from(random.below(1 + round % 4 * 300) * (1 + round % 5 / 4 * 999)).unwrap();
+                let revises = if round % 7 == 0 { random.below(2) * (offset / 2) } else { 0 };
+                Row { time, fraction_ns, offset, revises, measured, payload: payload.into(), identity }
             })
             .collect();
         let estimated = (round % 7 == 0).then_some(3);

@@ -8,6 +8,7 @@ mod texts;
 use gatewayd_base::message::record::Reader;
 
 use numbers::Numbers;
+pub(crate) use numbers::{decimal, write_decimal};
 pub(crate) use texts::Texts;
 
 /// Bytes of text that the columns of one chunk may expand to. This bounds the memory that a damaged chunk
@@ -30,6 +31,18 @@ impl Column {
     /// The column of these numbers as written.
     pub fn of_numbers(texts: &[&[u8]]) -> Self {
         Self::Numbers(Numbers::of(texts))
+    }
+
+    /// The column of these mantissas, each with its number of decimals. `None` if one is missing.
+    pub fn of_decimals(values: impl ExactSizeIterator<Item = Option<(i64, u8)>>) -> Option<Self> {
+        let mut mantissas = Vec::with_capacity(values.len());
+        let mut decimals = Vec::with_capacity(values.len());
+        for value in values {
+            let (mantissa, places) = value?;
+            mantissas.push(mantissa);
+            decimals.push(places);
+        }
+        Some(Self::Numbers(Numbers::of_mantissas(mantissas, decimals)))
     }
 
     /// The column of these texts.

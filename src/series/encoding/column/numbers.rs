@@ -59,7 +59,7 @@ pub(crate) struct Numbers {
 }
 
 /// Mantissa and decimals of a number's text, if it is written as a plain decimal.
-fn decimal(text: &[u8]) -> Option<(i64, u8)> {
+pub(crate) fn decimal(text: &[u8]) -> Option<(i64, u8)> {
     let (negative, digits) = match text.split_first() {
         Some((b'-', rest)) => (true, rest),
         _ => (false, text),
@@ -110,6 +110,12 @@ impl Numbers {
             return floats;
         }
         scaled
+    }
+
+    /// The column of these mantissas, each with its number of decimals.
+    pub fn of_mantissas(mantissas: Vec<i64>, decimals: Vec<u8>) -> Self {
+        let values = Self::scale(mantissas, decimals);
+        Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]) }
     }
 
     fn of_decimals(texts: &[&[u8]]) -> Self {
@@ -369,7 +375,7 @@ fn scaled_value(mantissa: i64, places: u8) -> f64 {
 }
 
 /// Appends `mantissa` with a point before its last `places` digits.
-fn write_decimal(mantissa: i64, places: u8, out: &mut Vec<u8>) {
+pub(crate) fn write_decimal(mantissa: i64, places: u8, out: &mut Vec<u8>) {
     let mut digits = [b'0'; 24];
     let mut value = mantissa.unsigned_abs();
     let mut at = digits.len();

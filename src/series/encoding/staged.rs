@@ -1,0 +1,441 @@
+//! The staged readings of one series: those that are on flash, and too few to be worth a chunk yet.
+//!
+//! They are a run of records in the order of their offsets. Memory and the staging log hold the same bytes,
+//! so a flush appends to both and never rewrites either. A record holds a whole payload, which becomes the
+//! *template*, or only the values of a payload that has the template's skeleton.
+//!
+//! ```text
+//! record: flags (byte: 1 measured, 2 fraction, 4 revision, 8 estimated, 16 template),
+//!         time - time before (zigzag LEB128), offset - offset before (LEB128), [nanoseconds],
+//!         [offset - revised offset], [start of the gateway], payload or values (bytes)
+//! value:  LEB128 whose low three bits are 0 to 5: that many decimals of the mantissa above them (zigzag);
+//!         6: the template's value; 7: the length of a text that follows
+//! ```
+
+use bytes::Bytes;
+use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
+
+use crate::encoding::blocks::{put_signed, read_signed, unzigzag, zigzag};
+use crate::encoding::chunk::{Chunk, Row};
+use crate::encoding::column::{Column, decimal, write_decimal};
+use crate::encoding::document::{NUMBER, Slot, join, split};
+use crate::encoding::stamps::Stamps;
+
+const MEASURED: u8 = 1;
+const FRACTION: u8 = 2;
+const REVISION: u8 = 4;
+const ESTIMATED: u8 = 8;
+const TEMPLATE: u8 = 16;
+
+const TAG_BITS: u32 = 3;
+const TAG_SAME: u8 = 6;
+const TAG_TEXT: u8 = 7;
+
+/// A reading, and the number of the gateway's start that estimated its time.
+pub(crate) type Dated = (Row, Option<u32>);
+
+/// The staged readings of one series.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Staged {
+    bytes: Vec<u8>,
+    /// The position behind the last record.
+    end: Position,
+    /// The position of the record with the latest time.
+    newest: Position,
+    pub readings: u32,
+    /// How many of the readings revise an earlier one.
+    pub revisions: u32,
+    pub has_estimates: bool,
+    /// The earliest and the latest time.
+    pub times: (i64, i64),
+    /// The lowest and the highest offset.
+    pub offsets: (u64, u64),
+    /// About the bytes of the payloads.
+    pub payload_bytes: usize,
+}
+
+/// What a reader must know of the records before one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+struct Position {
+    at: usize,
+    time: i64,
+    offset: u64,
+    /// Where the template begins and ends.
+    template: (usize, usize),
+}
+
+/// A record whose values are not decoded.
+#[derive(Clone, Copy)]
+pub(crate) struct Record<'s> {
+    pub time: i64,
+    pub offset: u64,
+    pub revises: u64,
+    pub estimated: Option<u32>,
+    fraction_ns: u32,
+    flags: u8,
+    template: &'s [u8],
+    body: &'s [u8],
+}
+
+/// A value of a record.
+#[derive(Clone, Copy)]
+enum Value<'s> {
+    Decimal(i64, u8),
+    Text(&'s [u8]),
+}
+
+/// A payload that was taken apart. Its buffers serve one payload after the other.
+#[derive(Default)]
+struct Parts<'s> {
+    skeleton: Vec<u8>,
+    slots: Vec<Slot<'s>>,
+}
+
+/// Makes the records of many series, with the same buffers.
+#[derive(Default)]
+pub(crate) struct Encoder<'s> {
+    template: Parts<'s>,
+    payload: Parts<'s>,
+    values: Vec<u8>,
+}
+
+impl Staged {
+    /// Adds records that an [`Encoder`] made for this run. Returns the number of their readings, which stops
+    /// short at bytes that are no record.
+    pub fn append(&mut self, records: &[u8]) -> u32 {
+        let before = self.readings;
+        if self.bytes.capacity() - self.bytes.len() < records.len() {
+            // Thousands of runs grow side by side, so doubling would waste megabytes.
+            self.bytes.reserve_exact(records.len() + self.bytes.len() / 4);
+        }
+        self.bytes.extend_from_slice(records);
+        let mut next = self.end;
+        while let Some(record) = next.read(&self.bytes) {
+            if self.readings == 0 {
+                self.times = (record.time, record.time);
+                self.offsets.0 = record.offset;
+            }
+            if record.time >= self.times.1 {
+                self.newest = self.end;
+            }
+            self.times = (self.times.0.min(record.time), self.times.1.max(record.time));
+            self.offsets.1 = record.offset;
+            self.readings += 1;
+            self.revisions += u32::from(record.revises != 0);
+            self.has_estimates |= record.estimated.is_some();
+            self.payload_bytes += record.template.len().max(record.body.len());
+            self.end = next;
+        }
+        self.bytes.truncate(self.end.at);
+        self.readings - before
+    }
+
+    /// The offset of the first of the records that begin a run.
+    pub fn first_offset(records: &[u8]) -> Option<u64> {
+        Position::default().read(records).map(|record| record.offset)
+    }
+
+    pub const fn is_empty(&self) -> bool {
+        self.readings == 0
+    }
+
+    /// Bytes of the records.
+    pub const fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// True when some readings may have a time from `first` to `last`.
+    pub const fn overlaps(&self, first: i64, last: i64) -> bool {
+        !self.is_empty() && self.times.0 <= last && first <= self.times.1
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
+        let mut position = Position::default();
+        std::iter::from_fn(move || position.read(&self.bytes))
+    }
+
+    /// The reading with the latest time.
+    pub fn newest(&self) -> Option<Row> {
+        let mut position = self.newest;
+        rows(position.read(&self.bytes).into_iter()).pop().map(|(row, _)| row)
+    }
+
+    /// The readings as chunks for a query, in the order of their offsets.
+    pub fn chunks(&self) -> Vec<Chunk> {
+        if let Some(chunk) = self.uniform_chunk() {
+            return vec![chunk];
+        }
+        let all = rows(self.records());
+        let alike = all.chunk_by(|one, other| one.1 == other.1);
+        let chunk = |dated: &[Dated]| {
+            let rows: Vec<Row> = dated.iter().map(|(row, _)| row.clone()).collect();
+            Chunk::of(&rows, dated[0].1)
+        };
+        alike.map(chunk).collect()
+    }
+
+    /// The usual run has one skeleton. Its values become columns without ever being text.
+    fn uniform_chunk(&self) -> Option<Chunk> {
+        let first = self.records().next()?;
+        let mut template = Parts::default();
+        template.split(first.template);
+        let count = self.readings as usize;
+        let mut columns: Vec<_> = template.slots.iter().map(|_| Vec::with_capacity(count)).collect();
+        let mut times = Vec::with_capacity(count);
+        let mut stamps = Stamps::with_capacity(count);
+        for record in self.records() {
+            if !std::ptr::eq(record.template, first.template) || record.estimated != first.estimated {
+                return None;
+            }
+            times.push(record.time);
+            stamps.push(&record.row());
+            let mut values = record.values();
+            for (column, slot) in columns.iter_mut().zip(&template.slots) {
+                column.push(Value::read(&mut values, slot));
+            }
+        }
+        let columns = template.slots.iter().zip(&columns).map(|(slot, values)| column(slot.kind, values));
+        let columns = columns.collect();
+        Some(Chunk::of_columns(times, stamps, first.estimated, template.skeleton, columns))
+    }
+}
+
+/// The readings of these records. Their payloads share one buffer.
+pub(crate) fn rows<'s>(records: impl Iterator<Item = Record<'s>>) -> Vec<Dated> {
+    let mut all = Vec::new();
+    let mut ends = Vec::new();
+    let mut payloads = Vec::new();
+    let mut template = Parts::default();
+    let mut known = None;
+    for record in records {
+        if record.flags & TEMPLATE != 0 {
+            payloads.extend_from_slice(record.body);
+        } else {
+            if known.replace(record.template.as_ptr()) != Some(record.template.as_ptr()) {
+                template.split(record.template);
+            }
+            let mut values = record.values();
+            join(&template.skeleton, &mut payloads, |slot, out| {
+                Value::read(&mut values, &template.slots[slot]).write(out);
+            });
+        }
+        ends.push(payloads.len());
+        all.push((record.row(), record.estimated));
+    }
+    Row::share_payloads(all.iter_mut().map(|(row, _)| row), payloads, &ends);
+    all
+}
+
+fn column(kind: u8, values: &[Value<'_>]) -> Column {
+    let as_decimal = |value: &Value<'_>| match *value {
+        Value::Decimal(mantissa, places) => Some((mantissa, places)),
+        Value::Text(text) => decimal(text),
+    };
+    if kind == NUMBER
+        && let Some(column) = Column::of_decimals(values.iter().map(as_decimal))
+    {
+        return column;
+    }
+    let mut bytes = Vec::new();
+    let mut bounds = vec![0];
+    for value in values {
+        value.write(&mut bytes);
+        bounds.push(bytes.len());
+    }
+    let texts: Vec<&[u8]> = bounds.windows(2).map(|pair| &bytes[pair[0]..pair[1]]).collect();
+    if kind == NUMBER { Column::of_numbers(&texts) } else { Column::of_texts(&texts) }
+}
+
+impl Position {
+    /// Reads the record at this position of a run, and moves behind it.
+    fn read<'s>(&mut self, run: &'s [u8]) -> Option<Record<'s>> {
+        let mut reader = Reader::new(run.get(self.at..)?);
+        let flags = reader.byte()?;
+        let time = self.time.wrapping_add(read_signed(&mut reader)?);
+        let offset = self.offset.checked_add(reader.integer()?).filter(|offset| *offset < 1 << 62)?;
+        let fraction_ns = if flags & FRACTION != 0 { reader.integer32()? } else { 0 };
+        let revises = if flags & REVISION != 0 { offset.checked_sub(reader.integer()?)? } else { 0 };
+        let estimated = if flags & ESTIMATED != 0 { Some(reader.integer32()?) } else { None };
+        let body = reader.bytes()?;
+        let at = run.len() - reader.remaining().len();
+        let template = if flags & TEMPLATE != 0 { (at - body.len(), at) } else { self.template };
+        *self = Self { at, time, offset, template };
+        let template = &run[template.0..template.1];
+        Some(Record { time, offset, revises, estimated, fraction_ns, flags, template, body })
+    }
+}
+
+impl<'s> Record<'s> {
+    /// The reading without its payload.
+    const fn row(&self) -> Row {
+        Row {
+            time: self.time,
+            fraction_ns: self.fraction_ns,
+            offset: self.offset,
+            revises: self.revises,
+            measured: self.flags & MEASURED != 0,
+            payload: Bytes::new(),
+            identity: None,
+        }
+    }
+
+    /// A template has no values of its own, so all that are read are the template's.
+    const fn values(&self) -> Reader<'s> {
+        Reader::new(if self.flags & TEMPLATE == 0 { self.body } else { &[] })
+    }
+}
+
+impl<'s> Value<'s> {
+    /// Reads the value for a slot of the template. It is the slot's own if there is no other.
+    fn read(reader: &mut Reader<'s>, slot: &Slot<'s>) -> Self {
+        let Some(head) = reader.integer() else { return Self::Text(slot.text) };
+        let rest = head >> TAG_BITS;
+        match head.to_le_bytes()[0] % (1 << TAG_BITS) {
+            TAG_SAME => Self::Text(slot.text),
+            TAG_TEXT => {
+                Self::Text(usize::try_from(rest).ok().and_then(|len| reader.take(len)).unwrap_or(slot.text))
+            }
+            places => Self::Decimal(unzigzag(rest), places),
+        }
+    }
+
+    fn write(self, out: &mut Vec<u8>) {
+        match self {
+            Self::Decimal(mantissa, places) => write_decimal(mantissa, places, out),
+            Self::Text(text) => out.extend_from_slice(text),
+        }
+    }
+}
+
+impl<'s> Parts<'s> {
+    fn split(&mut self, payload: &'s [u8]) {
+        split(payload, &mut self.skeleton, &mut self.slots);
+    }
+}
+
+impl<'s> Encoder<'s> {
+    /// Writes the records that continue `staged` with these readings, which have rising offsets.
+    pub fn put(
+        &mut self,
+        out: &mut Vec<u8>,
+        staged: &'s Staged,
+        readings: impl Iterator<Item = (&'s Row, Option<u32>)>,
+    ) {
+        let Position { mut time, mut offset, template, .. } = staged.end;
+        let mut has_template = !staged.is_empty();
+        if has_template {
+            self.template.split(&staged.bytes[template.0..template.1]);
+        }
+        for (row, estimated) in readings {
+            self.payload.split(&row.payload);
+            let is_template = !has_template || self.payload.skeleton != self.template.skeleton;
+            let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
+            out.push(
+                flag(MEASURED, row.measured)
+                    | flag(FRACTION, row.fraction_ns != 0)
+                    | flag(REVISION, row.revises != 0)
+                    | flag(ESTIMATED, estimated.is_some())
+                    | flag(TEMPLATE, is_template),
+            );
+            put_signed(out, row.time.wrapping_sub(time));
+            put_integer(out, row.offset - offset);
+            time = row.time;
+            offset = row.offset;
+            let fraction_ns = (row.fraction_ns != 0).then_some(row.fraction_ns.into());
+            let revised = (row.revises != 0).then(|| row.offset - row.revises);
+            for number in [fraction_ns, revised, estimated.map(u64::from)].into_iter().flatten() {
+                put_integer(out, number);
+            }
+            if is_template {
+                put_bytes(out, &row.payload);
+                std::mem::swap(&mut self.template, &mut self.payload);
+                has_template = true;
+            } else {
+                self.make_values();
+                put_bytes(out, &self.values);
+            }
+        }
+    }
+
+    fn make_values(&mut self) {
+        let out = &mut self.values;
+        out.clear();
+        for (slot, known) in self.payload.slots.iter().zip(&self.template.slots) {
+            let number = (slot.kind == NUMBER).then(|| decimal(slot.text)).flatten();
+            if slot.text == known.text {
+                out.push(TAG_SAME);
+            } else if let Some((mantissa, places)) = number.filter(|(_, places)| *places < TAG_SAME) {
+                // A mantissa has at most 18 digits, which leaves room for the tag.
+                put_integer(out, zigzag(mantissa) << TAG_BITS | u64::from(places));
+            } else {
+                put_integer(out, (slot.text.len() as u64) << TAG_BITS | u64::from(TAG_TEXT));
+                out.extend_from_slice(slot.text);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::random::Random;
+
+    use super::*;
+
+    fn staged(all: &[Dated], step: usize) -> Staged {
+        let mut staged = Staged::default();
+        for some in all.chunks(step) {
+            let mut records = Vec::new();
+            Encoder::default().put(&mut records, &staged, some.iter().map(|(row, start)| (row, *start)));
+            assert_eq!(staged.append(&records) as usize, some.len());
+        }
+        staged
+    }
+
+    fn readings(random: &mut Random, is_uniform: bool) -> Vec<Dated> {
+        let values = ["1", "-2.50", "0.000001", "-0", "1e5", "-999999999999999999", "\"a\"", "true", "[1]"];
+        let reading = |offset: u64| {
+            let mut value = || values[usize::try_from(random.below(if is_uniform { 6 } else { 9 })).unwrap()];
+            let mut payload = format!(r#"{{"a": {}, "unit": "C", "b":{}}}"#, value(), value());
+            payload.truncate(if !is_uniform && random.below(5) == 0 { 3 } else { usize::MAX });
+            let row = Row {
+                time: random.next().cast_signed() >> random.below(64),
+                fraction_ns: u32::try_from(random.below(3) * 499_999).unwrap(),
+                offset: offset * 1000,
+                revises: random.below(2) * offset,
+                measured: random.below(2) == 0,
+                payload: payload.into(),
+                identity: None,
+            };
+            (row, (!is_uniform && random.below(4) == 0).then_some(7))
+        };
+        (1..40).map(reading).collect()
+    }
+
+    #[test]
+    fn readings_come_back_as_rows_and_as_chunks() {
+        let mut random = Random::new(1);
+        for round in 0..200 {
+            let all = readings(&mut random, round % 2 == 0);
+            let staged = staged(&all, 1 + round % 7);
+            assert_eq!(rows(staged.records()), all);
+            let dated = |chunk: &Chunk| -> Vec<Dated> {
+                chunk.rows().into_iter().map(|row| (row, chunk.estimated)).collect()
+            };
+            assert_eq!(staged.chunks().iter().flat_map(dated).collect::<Vec<_>>(), all);
+            assert_eq!(staged.newest().as_ref(), all.iter().map(|(row, _)| row).max_by_key(|row| row.time));
+        }
+    }
+
+    #[test]
+    fn hostile_bytes_never_panic() {
+        let mut random = Random::new(2);
+        for round in 0..2000 {
+            let mut bytes = staged(&readings(&mut random, round % 2 == 0)[..4], 4).bytes;
+            let at = usize::try_from(random.below(bytes.len() as u64)).unwrap();
+            bytes[at] = random.next().to_le_bytes()[0];
+            let mut staged = Staged::default();
+            let readings = staged.append(&bytes) as usize;
+            assert_eq!(staged.chunks().iter().map(|chunk| chunk.rows().len()).sum::<usize>(), readings);
+        }
+    }
+}

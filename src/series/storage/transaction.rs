@@ -1,0 +1,138 @@
+//! One change of `series.redb`, and what memory does when it has succeeded or failed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use gatewayd_store::StoreError;
+
+use crate::storage::change::{CHUNKS_MAX, Change, Outcome};
+use crate::storage::database::{self, Rows};
+use crate::storage::keys;
+use crate::storage::registry::{Series, SeriesId};
+use crate::storage::staging::log_bytes_max;
+use crate::storage::store::{SeriesCounters, SeriesStore};
+
+impl SeriesStore {
+    /// Changes the file in one transaction; memory follows when it is synced.
+    pub(crate) fn transact<T>(
+        &mut self,
+        act: impl FnOnce(&mut Change<'_>, &mut Rows<'_>) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let file = self.file.clone().ok_or(StoreError::NotOpen)?;
+        let number = self.last_transaction + 1;
+        self.repeats.clear_cache();
+        self.disk_counters.capped.store(false, Ordering::Relaxed);
+        let mut change = Change {
+            registry: &self.registry,
+            tails: &self.tails,
+            unwritten: &self.unwritten,
+            limits: &self.limits,
+            usable_bytes: self.usable_bytes(),
+            offsets: &self.offsets,
+            log: &self.log,
+            unindexed: BTreeMap::new(),
+            repacked: 0,
+            eager_chunks: 0,
+            outcome: Outcome { counters: self.counters, ..Outcome::default() },
+        };
+        let tracks_keys = self.copying.is_some();
+        let written = file.write(number, tracks_keys, |rows| {
+            self.write_own_records(rows)?;
+            let result = act(&mut change, rows)?;
+            change.finish(rows, number)?;
+            Ok(result)
+        });
+        let outcome = change.outcome;
+        drop(file);
+        let (written, touched) = match written {
+            Ok(written) => written,
+            Err(error) => {
+                self.failed = Some(number);
+                self.extend_to_cap |= self.disk_counters.capped.load(Ordering::Relaxed);
+                self.abandon();
+                return Err(error);
+            }
+        };
+        if let Some(copying) = &mut self.copying {
+            let can_continue = copying.take_touched(touched);
+            if !can_continue {
+                self.copying = None;
+            }
+        }
+        self.last_transaction = number;
+        self.unwritten_start = None;
+        self.limits.unwritten.clear();
+        self.adopt(outcome);
+        Ok(written)
+    }
+
+    /// Packs the staged readings of the series that `is_meant` accepts, a bounded number in each transaction.
+    /// `eager_chunks` is as in [`Change`].
+    pub(crate) fn pack_staged(
+        &mut self,
+        is_meant: impl Fn(&Series) -> bool,
+        eager_chunks: usize,
+    ) -> Result<(), StoreError> {
+        let is_meant = |id: &SeriesId| self.registry.get(*id).is_some_and(&is_meant);
+        let meant: Vec<SeriesId> = self.log.waiting().filter(is_meant).collect();
+        meant.chunks(CHUNKS_MAX).try_for_each(|some| {
+            self.transact(|change, rows| {
+                change.eager_chunks = eager_chunks;
+                some.iter().try_for_each(|id| change.pack(rows, *id, &[]))
+            })
+        })
+    }
+
+    /// Writes the records that go with whichever transaction is next.
+    fn write_own_records(&self, rows: &mut Rows<'_>) -> Result<(), StoreError> {
+        // The marker has the newest format from the first transaction on, whichever that is.
+        if let Some(migration) = &self.migration {
+            database::put(rows, keys::MIGRATION, &migration.next_offset.to_le_bytes())?;
+        }
+        if let Some(reached) = self.retention.reached_ms {
+            database::put(rows, keys::RETENTION, &reached.to_le_bytes())?;
+        }
+        if let Some((start, record)) = &self.unwritten_start {
+            database::put(rows, &keys::start(*start), record)?;
+        }
+        self.limits.write(rows)
+    }
+
+    fn adopt(&mut self, outcome: Outcome) {
+        let Outcome { extents, first_chunk_ends, marks, removals, removed, log, counters } = outcome;
+        self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
+        for (id, state) in extents {
+            self.unwritten.remove(&id);
+            self.registry.set_state(id, state);
+        }
+        for (id, end) in first_chunk_ends {
+            if let Some(series) = self.registry.get_mut(id) {
+                series.first_chunk_end = end;
+            }
+        }
+        let bytes_max = log_bytes_max(self.usable_bytes());
+        self.log.adopt(&mut self.registry, self.last_transaction, &log, bytes_max);
+        self.unwritten.extend(removed);
+        for (collection, marks) in marks {
+            self.offsets.entry(collection).or_default().marks = marks;
+        }
+        for removal in removals {
+            removal.add_to(&mut self.removals);
+        }
+    }
+
+    /// Forgets series that hold nothing at all.
+    pub(crate) fn drop_empty(&mut self) {
+        self.tails.retain(|_, tail| !tail.readings().is_empty());
+        for id in self.unwritten.extract_if(.., |id| !self.tails.contains_key(id)) {
+            self.registry.remove(id);
+        }
+    }
+
+    pub(crate) fn abandon(&mut self) {
+        if let Some(file) = self.file.take().and_then(Arc::into_inner) {
+            file.abandon();
+        }
+    }
+}
