@@ -2,6 +2,7 @@
 //! protocol-neutral message.
 
 pub mod glob;
+pub mod greeting;
 pub mod hash_map;
 pub mod ids;
 pub mod invariant;

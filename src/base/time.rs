@@ -35,6 +35,13 @@ impl Now {
 }
 
 impl Mono {
+    /// This moment, rounded down to a half second. The gateway meets a connection's deadline of that form
+    /// exactly, and any other up to a second late.
+    #[must_use]
+    pub const fn floor_to_half_second(self) -> Self {
+        Self(self.0 - self.0 % 500_000)
+    }
+
     /// The first moment. As a deadline it means "at once".
     pub const ZERO: Self = Self(0);
 

@@ -3,15 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
+
+use gatewayd_base::units::{KIB, MINUTE};
 
 use super::Config;
 use super::address::Bind;
 use super::findings::{Findings, join};
-use super::form::{FilePath, Flag, List, NAME, OrEmpty, Required, TEXT, Text, Words, check_name};
+use super::form::{FilePath, Flag, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words, check_name};
 use super::reader::Reader;
 use super::table::{Shape, table};
 
 const AN_ADDRESS: &str = "an address and a port such as \"127.0.0.1:1883\"";
+
+/// The most clear text that TLS allows in a record.
+const TLS_RECORD_BYTES_MAX: u64 = 16 * KIB;
 
 /// The listeners that exist without being written, on loopback. Each has the name of its kind.
 const BUILT_IN: [(ListenerKind, u16); 3] =
@@ -22,7 +28,7 @@ table! {
     pub struct Listener(name) {
         /// Opens the listener.
         enabled: bool = true, Flag;
-        /// Protocol; `ws` is MQTT over WebSocket at `/mqtt`.
+        /// Protocol; `ws` is MQTT over WebSocket, at any path.
         kind: ListenerKind = ListenerKind::Mqtt, Required(Words(&KINDS), "\"mqtt\" or another kind");
         /// Address and port: `"[::]:1883"` for all interfaces, `"unix:/path"` for a Unix socket.
         bind: Bind = Bind::loopback(0), Required(Text(AN_ADDRESS, Bind::parse, Bind::to_string), AN_ADDRESS);
@@ -32,6 +38,10 @@ table! {
         announces_rabbitmq as "announce": bool = false, Words(&[("gatewayd", false), ("rabbitmq", true)]);
         /// Its `[tls.NAME]` table.
         tls: Option<String> = None, OrEmpty(NAME, "no TLS");
+        /// Most data in one TLS record, for devices with small buffers that do not announce them.
+        tls_record_bytes_max: u64 = TLS_RECORD_BYTES_MAX, Size(256, TLS_RECORD_BYTES_MAX);
+        /// Time for a TLS handshake, and then again for the login of MQTT or AMQP.
+        connect_timeout: Duration = Duration::from_secs(30), Time(Duration::from_secs(1), 10 * MINUTE);
         /// Asks for a client certificate.
         client_cert: ClientCert = ClientCert::None, Words(&CLIENT_CERTS);
         /// Certificate field that replaces the login; `san` is the first DNS name, e-mail address or URI.
@@ -248,9 +258,12 @@ fn refuse_open(listener: &Listener, findings: &mut Findings) {
 fn check_tls(listener: &Listener, tables: &BTreeMap<String, TlsFiles>, findings: &mut Findings) {
     let asks = listener.client_cert != ClientCert::None;
     let Some(name) = &listener.tls else {
+        let text = "wants TLS: name a [tls.*] table by tls = \"...\" on this listener";
         if asks && findings.is_sound(&listener.key("tls")) {
-            let text = "wants TLS: name a [tls.*] table by tls = \"...\" on this listener";
             findings.refuse(&listener.key("client_cert"), text);
+        }
+        if listener.tls_record_bytes_max != TLS_RECORD_BYTES_MAX && findings.is_sound(&listener.key("tls")) {
+            findings.refuse(&listener.key("tls_record_bytes_max"), text);
         }
         return;
     };

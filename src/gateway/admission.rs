@@ -47,6 +47,12 @@ impl Gateway {
         self.connections.get(id).map(ConnectionInfo::of)
     }
 
+    /// Why a connection ended, if there is more to say than its [`crate::End`] does.
+    #[must_use]
+    pub fn explanation_of_end(&self, id: ConnectionId) -> Option<&str> {
+        self.connections.get(id)?.protocol.peer().explanation()
+    }
+
     /// All connections that have not ended.
     pub fn connection_infos(&self) -> impl Iterator<Item = (ConnectionId, ConnectionInfo<'_>)> {
         let open = self.connections.iter().filter(|(_, endpoint)| !endpoint.ended);

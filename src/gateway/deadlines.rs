@@ -2,7 +2,7 @@
 //!
 //! A postponed deadline is noticed only when the old one passes, so activity on a connection costs nothing
 //! here. Deadlines are rounded up to whole seconds, so that ten thousand keep-alives wake the process at most
-//! once a second.
+//! once a second. Only one that lies on a half second stays there, for heartbeats of a second.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,7 +20,8 @@ pub(super) struct Deadlines {
 impl Deadlines {
     /// Adds a deadline, and returns the time to which it was rounded.
     pub fn push(&mut self, at: Mono, id: ConnectionId) -> Mono {
-        let rounded = Mono(at.0.saturating_add(PRECISION_US - 1) / PRECISION_US * PRECISION_US);
+        let next_second = Mono(at.0.saturating_add(PRECISION_US - 1) / PRECISION_US * PRECISION_US);
+        let rounded = if at == at.floor_to_half_second() { at } else { next_second };
         self.heap.push(Reverse((rounded, id)));
         rounded
     }

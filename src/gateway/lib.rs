@@ -218,6 +218,17 @@ impl Gateway {
 
     /// A listener accepted a connection. `None` when there are too many: the socket is to be closed.
     pub fn accept(&mut self, now: Now, protocol: Protocol, accept: Accept) -> Option<ConnectionId> {
+        self.accept_with_timeout(now, protocol, accept, gatewayd_protocols::endpoint::CONNECT_TIMEOUT)
+    }
+
+    /// As [`Gateway::accept`], with the time that the client has for each step of its login.
+    pub fn accept_with_timeout(
+        &mut self,
+        now: Now,
+        protocol: Protocol,
+        accept: Accept,
+        connect_timeout: std::time::Duration,
+    ) -> Option<ConnectionId> {
         if self.connections.len() >= self.policy.connections_max {
             self.counters.refused += 1;
             return None;
@@ -225,6 +236,7 @@ impl Gateway {
         self.sample_load(now);
         self.counters.connections += 1;
         let id = self.connections.insert(now.mono, protocol, accept);
+        self.connections.live(id)?.protocol.peer_mut().set_connect_timeout(connect_timeout);
         self.renew_deadline(id);
         Some(id)
     }

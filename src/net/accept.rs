@@ -66,7 +66,7 @@ impl NewConnection {
     }
 
     async fn handshake(self, stream: Stream, tls: ActiveTls, slot: SlotPermit) {
-        match slot.run_until_evicted(tls.handshakes.handshake(stream, &tls)).await {
+        match slot.run_until_evicted(tls.handshakes.handshake(stream, &tls, &self.listener.config)).await {
             Some(Ok((stream, tls))) => {
                 slot.renew_grace_of_address();
                 self.hand_to_protocol(stream, Some(tls)).await;
@@ -135,7 +135,7 @@ impl NewConnection {
             listener: active.index,
             user: user.map(Into::into),
         };
-        reader::serve(&self.sockets, stream, layers, protocol, accept);
+        reader::serve(&self.sockets, stream, layers, protocol, accept, listener.connect_timeout);
     }
 
     /// Returns why the client is refused, if it is. In a full gateway it first tries to end a connection that

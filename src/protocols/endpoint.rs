@@ -1,10 +1,16 @@
 //! The parts that the endpoints of all protocols share: the peer's identity and output, and the reasons to
 //! end a connection that lie outside the protocol.
 
+use std::time::Duration;
+
 use gatewayd_auth::Identity;
+use gatewayd_base::greeting::Greeting;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::Mono;
+
+/// The time for each step of a login, unless the listener sets another.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The other side of a connection. It exists before the protocol is known, and passes to the protocol's
 /// endpoint.
@@ -21,6 +27,8 @@ pub struct Peer {
     pub is_vouched_for: bool,
     /// The name that the client gives itself.
     pub client_identifier: Box<str>,
+    connect_timeout_ms: u32,
+    explanation: Option<Box<str>>,
 }
 
 impl Peer {
@@ -35,6 +43,37 @@ impl Peer {
             is_vouched_for: certified_user.is_some(),
             user: certified_user,
             client_identifier: Box::default(),
+            connect_timeout_ms: milliseconds(CONNECT_TIMEOUT),
+            explanation: None,
+        }
+    }
+
+    /// How long the peer may be silent at each step before it is logged in.
+    #[must_use]
+    pub fn connect_timeout(&self) -> Duration {
+        Duration::from_millis(self.connect_timeout_ms.into())
+    }
+
+    pub fn set_connect_timeout(&mut self, timeout: Duration) {
+        self.connect_timeout_ms = milliseconds(timeout);
+    }
+
+    /// Why the connection ends, where its owner can do something about it: what the peer sent, what is needed,
+    /// and which key changes that.
+    #[must_use]
+    pub fn explanation(&self) -> Option<&str> {
+        self.explanation.as_deref()
+    }
+
+    /// Gives the log the reason for which the connection is about to end.
+    pub fn explain(&mut self, text: impl Into<Box<str>>) {
+        self.explanation = Some(text.into());
+    }
+
+    /// Explains first bytes that belong to another protocol than `served`, if they do.
+    pub(crate) fn explain_greeting(&mut self, first_bytes: &[u8], served: Greeting) {
+        if let Some(greeting) = Greeting::of(first_bytes).filter(|greeting| *greeting != served) {
+            self.explain(greeting.advice());
         }
     }
 
@@ -54,6 +93,11 @@ impl Peer {
     pub fn account(&self) -> Identity<'_> {
         Identity { username: self.user.as_deref(), client_identifier: "" }
     }
+}
+
+/// Four bytes are enough for a timeout, and each connection has one.
+fn milliseconds(timeout: Duration) -> u32 {
+    u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
 }
 
 /// Why a connection of any protocol ends, when the protocol has no part in it.

@@ -6,7 +6,9 @@
 mod certificate;
 mod client;
 mod devices;
+mod failure;
 mod far_ends;
+pub(crate) mod hello;
 mod pem;
 mod revocation;
 

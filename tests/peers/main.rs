@@ -17,6 +17,7 @@ mod support;
 mod acl_against_mosquitto;
 mod authority;
 mod clients;
+mod devices;
 mod import;
 mod many_topics;
 mod moments;

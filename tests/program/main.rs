@@ -16,6 +16,7 @@ mod config_file;
 mod config_mistakes;
 mod config_pages;
 mod demo;
+mod devices;
 mod flash;
 mod http;
 mod listeners;

@@ -63,7 +63,14 @@ pub(super) fn convert(conf: &Conf, draft: &mut Draft) {
 
 fn message_bytes(global: &Options, draft: &mut Draft) -> Option<u64> {
     let written = ["message_size_limit", "max_packet_size"].into_iter().filter_map(|key| global.number(key));
-    let bytes = written.map(|bytes| if bytes == 0 { MESSAGE_BYTES.1 } else { bytes }).min()?;
+    let Some(bytes) = written.map(|bytes| if bytes == 0 { MESSAGE_BYTES.1 } else { bytes }).min() else {
+        draft.note(format!(
+            "Mosquitto took messages of any size, and the gateway disconnects a client that sends more than {}: for \
+             pictures or firmware, raise limits.message_bytes_max",
+            show_bytes(Limits::default().message_bytes_max)
+        ));
+        return None;
+    };
     let used = bytes.clamp(MESSAGE_BYTES.0, MESSAGE_BYTES_MAX);
     if used != bytes {
         draft.note(format!("a largest message of {bytes} bytes: {} is used", show_bytes(used)));

@@ -41,7 +41,10 @@ impl<'a> Acknowledgement<'a> {
             acknowledgement.reason = reason;
             acknowledgement.properties = properties;
         }
-        reader.finish()?;
+        // Firmware for MQTT 3.1 pads its acknowledgements, and Mosquitto takes them.
+        if version != ProtocolVersion::V31 {
+            reader.finish()?;
+        }
         Ok(acknowledgement)
     }
 }

@@ -36,7 +36,9 @@ impl FixedHeader {
             .filter(|found| *found != PacketType::Auth || version == Some(ProtocolVersion::V5))
             .ok_or(ProtocolError::malformed("packet type is reserved", "section 2.2.1"))?;
         let flags = first & 0x0f;
-        check_flags(packet_type, flags, version)?;
+        let is_of_version_31 =
+            version.is_none() && packet_type == PacketType::Connect && may_name_version_31(after_first);
+        check_flags(packet_type, flags, if is_of_version_31 { Some(ProtocolVersion::V31) } else { version })?;
 
         let mut remaining_length = 0;
         let mut shift = 0_u32;
@@ -57,6 +59,12 @@ impl FixedHeader {
         }
         Ok(None)
     }
+}
+
+/// Whether the bytes behind the first of a CONNECT begin like those of MQTT 3.1, as far as they have come.
+fn may_name_version_31(after_first: &[u8]) -> bool {
+    let body = after_first.iter().take(12).skip_while(|byte| *byte & 0x80 != 0).skip(1);
+    body.zip(b"\0\x06MQIsdp").all(|(byte, expected)| byte == expected)
 }
 
 /// Flags of each type are fixed but for PUBLISH. [MQTT-2.2.2-1], [MQTT-2.2.2-2]

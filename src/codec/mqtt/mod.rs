@@ -45,7 +45,9 @@ pub use properties::{Properties, PropertyId, PropertyOwner, PropertyType, Proper
 pub use property_list::PropertyList;
 pub use publish::{Publish, encode_publish, encode_publish_head, publish_bytes};
 pub use reason::ReasonCode;
-pub use suback::{SubscribeReturnCode, encode_suback, encode_unsuback, encode_unsuback5};
+pub use suback::{
+    SubscribeReturnCode, encode_empty_suback, encode_suback, encode_unsuback, encode_unsuback5,
+};
 pub use subscribe::{RetainHandling, Subscribe, SubscriptionRequest, Subscriptions};
 pub use unsubscribe::{TopicFilters, Unsubscribe};
 pub use value::{PacketIdentifier, PacketType, ProtocolVersion, QualityOfService};
@@ -101,6 +103,21 @@ pub fn decode(
     Ok(Decoded::Packet { packet, consumed })
 }
 
+/// Finds a PINGRESP, SUBACK or UNSUBACK of a few bytes at the front of the input of a client of MQTT 3.1.
+/// [`decode`] refuses them, since only servers send them. Old firmware echoes them, and Mosquitto passes over
+/// them.
+#[must_use]
+pub fn stray_answer(input: &[u8], version: Option<ProtocolVersion>) -> Option<Decoded<PacketType>> {
+    const BYTES_MAX: usize = 128;
+    let version = version.filter(|version| *version == ProtocolVersion::V31)?;
+    let packet = PacketType::from_number(input.first()? >> 4)
+        .filter(|found| matches!(found, PacketType::PingResp | PacketType::SubAck | PacketType::UnsubAck))?;
+    Some(match cut(input, Some(version), Sender::Server, BYTES_MAX).ok()? {
+        Cut::Whole { consumed, .. } => Decoded::Packet { packet, consumed },
+        Cut::Incomplete { needed } => Decoded::Incomplete { needed },
+    })
+}
+
 fn decode_after_connect(
     header: FixedHeader,
     body: &[u8],
@@ -126,6 +143,7 @@ fn decode_after_connect(
         PacketType::PubComp => ControlPacket::PubComp(acknowledgement(body)?),
         PacketType::Subscribe => ControlPacket::Subscribe(Subscribe::decode(body, version)?),
         PacketType::Unsubscribe => ControlPacket::Unsubscribe(Unsubscribe::decode(body, version)?),
+        PacketType::PingReq if version == ProtocolVersion::V31 => ControlPacket::PingReq,
         PacketType::PingReq => {
             ack::decode_empty(body)?;
             ControlPacket::PingReq

@@ -138,6 +138,11 @@ pub fn encode_suback(
     Ok(())
 }
 
+/// Appends the SUBACK for a SUBSCRIBE without a filter, which only MQTT 3.1 allows.
+pub fn encode_empty_suback(out: &mut Vec<u8>, identifier: PacketIdentifier) {
+    super::ack::encode(out, PacketType::SubAck, identifier);
+}
+
 /// Appends an UNSUBACK of a version before 5.
 pub fn encode_unsuback(out: &mut Vec<u8>, identifier: PacketIdentifier) {
     super::ack::encode(out, PacketType::UnsubAck, identifier);

@@ -103,7 +103,7 @@ impl<'a> Subscribe<'a> {
             entry(&mut reader, version)?;
             subscriptions.left = subscriptions.left.saturating_add(1);
         }
-        if subscriptions.left == 0 {
+        if subscriptions.left == 0 && version != ProtocolVersion::V31 {
             return Err(ProtocolError::violation("SUBSCRIBE has no topic filter", "MQTT-3.8.3-3"));
         }
         Ok(Self { packet_identifier, properties, subscriptions })

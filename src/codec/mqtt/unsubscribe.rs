@@ -44,7 +44,7 @@ impl<'a> Unsubscribe<'a> {
             entry(&mut reader)?;
             filters.left = filters.left.saturating_add(1);
         }
-        if filters.left == 0 {
+        if filters.left == 0 && version != ProtocolVersion::V31 {
             return Err(ProtocolError::violation("UNSUBSCRIBE has no topic filter", "MQTT-3.10.3-2"));
         }
         Ok(Self { packet_identifier, properties, filters })

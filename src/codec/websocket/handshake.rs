@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use gatewayd_base::greeting::Greeting;
 use sha1::{Digest, Sha1};
 
 use super::Site;
@@ -13,9 +14,6 @@ pub(super) const HEADERS_MAX: usize = 48;
 
 /// The constant that is hashed with the client's key. Section 1.3.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-
-/// The path at which MQTT is served.
-const PATH: &str = "/mqtt";
 
 /// The names of the sub-protocol: the standard's, and the one that clients of MQTT 3.1 use.
 const PROTOCOLS: [&str; 2] = ["mqtt", "mqttv3.1"];
@@ -77,7 +75,7 @@ pub struct Refusal {
     pub response: String,
 }
 
-/// Answers a request of which `bytes` have come.
+/// Answers a request of which `bytes` have come. Any path will do, since libraries differ in their default.
 #[must_use]
 pub fn answer(bytes: &[u8], rules: &Rules) -> Upgrade {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
@@ -92,7 +90,11 @@ pub fn answer(bytes: &[u8], rules: &Rules) -> Upgrade {
             "431 Request Header Fields Too Large",
             "the request's head is too large",
         )),
-        Err(_) => Upgrade::Refused(refusal("400 Bad Request", "this is not HTTP")),
+        Err(_) => {
+            let spoken =
+                Greeting::of(bytes).filter(|spoken| !matches!(spoken, Greeting::Http | Greeting::WebSocket));
+            Upgrade::Refused(refusal(BAD_REQUEST, spoken.map_or("this is not HTTP", Greeting::advice)))
+        }
     }
 }
 
@@ -111,10 +113,6 @@ fn accept(request: &httparse::Request<'_, '_>, rules: &Rules) -> Result<String, 
         let mut values = values.filter_map(|header| std::str::from_utf8(header.value).ok());
         values.any(|value| value.split(',').any(|part| part.trim().eq_ignore_ascii_case(token)))
     };
-    let path = request.path.unwrap_or_default();
-    if path.split('?').next() != Some(PATH) {
-        return Err(("404 Not Found", "MQTT is served at /mqtt"));
-    }
     if request.method != Some("GET") {
         return Err(("405 Method Not Allowed", "a WebSocket begins with GET"));
     }
@@ -196,7 +194,6 @@ mod tests {
     fn what_lacks_something_is_told_what() {
         for (old, new, status) in [
             ("GET", "POST", "405"),
-            ("/mqtt", "/", "404"),
             ("Upgrade: WebSocket", "Upgrade: h2c", "426"),
             ("keep-alive, Upgrade", "close", "426"),
             ("Version: 13", "Version: 8", "426"),

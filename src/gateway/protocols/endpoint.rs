@@ -1,11 +1,11 @@
 //! One interface to the endpoint of a connection, whatever protocol it speaks.
 
 use std::fmt;
-use std::time::Duration;
 
 use gatewayd_auth::Identity;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::Mono;
+use gatewayd_base::units::show_duration;
 use gatewayd_broker::QueueIndex;
 use gatewayd_codec::amqp091::ProtocolHeader;
 use gatewayd_codec::mqtt::{ConnectReturnCode, ProtocolVersion, ReasonCode};
@@ -119,9 +119,6 @@ impl fmt::Display for End {
     }
 }
 
-/// Time for the first bytes to arrive.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// A connection's state in its protocol.
 #[derive(Debug)]
 pub(crate) enum ProtocolEndpoint {
@@ -145,8 +142,10 @@ impl ProtocolEndpoint {
         if let Self::Undecided(peer, product) = self
             && let Some(header) = ProtocolHeader::decode(first_bytes)
         {
-            let peer =
+            let connect_timeout = peer.connect_timeout();
+            let mut peer =
                 Peer::new(peer.id, peer.last_received, peer.allow_anonymous, peer.take_certified_user());
+            peer.set_connect_timeout(connect_timeout);
             let mut connection = Amqp::new(header, peer, *product);
             connection.set_blocked(is_flash_failing);
             *self = Self::Amqp(connection);
@@ -178,12 +177,22 @@ impl ProtocolEndpoint {
         if held_back {
             self.reset_idle_timer(now);
         }
-        self.deadline().filter(|at| *at <= now)?;
-        match self {
-            Self::Mqtt(connection) => Some(End::Mqtt(connection.timeout())),
-            Self::Undecided(..) => Some(End::Amqp(amqp::End::HandshakeTimeout)),
-            Self::Amqp(connection) => connection.handle_timeout(now, held_back).map(End::Amqp),
+        let deadline = self.deadline().filter(|at| *at <= now)?;
+        let has_waited_for_login = deadline == self.peer().last_received + self.peer().connect_timeout();
+        let (end, is_slow_login) = match self {
+            Self::Mqtt(connection) => (End::Mqtt(connection.timeout()), connection.version().is_none()),
+            Self::Undecided(..) => (End::Amqp(amqp::End::HandshakeTimeout), true),
+            Self::Amqp(connection) => {
+                let end = connection.handle_timeout(now, held_back)?;
+                let is_slow_login = end == amqp::End::HandshakeTimeout && has_waited_for_login;
+                (End::Amqp(end), is_slow_login)
+            }
+        };
+        if is_slow_login {
+            let timeout = show_duration(self.peer().connect_timeout());
+            self.peer_mut().explain(format!("{end}: connect_timeout of the listener is {timeout}"));
         }
+        Some(end)
     }
 
     const fn as_mqtt(&self) -> Option<&mqtt::connection::Connection> {
@@ -231,7 +240,7 @@ impl ProtocolEndpoint {
     pub fn deadline(&self) -> Option<Mono> {
         match self {
             Self::Mqtt(connection) => connection.deadline(),
-            Self::Undecided(peer, _) => Some(peer.last_received + HEADER_TIMEOUT),
+            Self::Undecided(peer, _) => Some(peer.last_received + peer.connect_timeout()),
             Self::Amqp(connection) => connection.deadline(),
         }
     }

@@ -6,7 +6,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Delivery;
-use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded};
+use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_protocols::mqtt::connection::{self, Connection, Context, Next};
 use gatewayd_protocols::mqtt::delivery::{Delivered, Delivering};
 
@@ -68,7 +68,25 @@ impl Gateway {
                     return taken;
                 }
                 Err(error) => {
-                    self.counters.protocol_errors += 1;
+                    match codec::stray_answer(rest, version) {
+                        Some(Decoded::Packet { consumed, .. }) => {
+                            connection.peer.last_received = now.mono;
+                            taken += consumed;
+                            continue;
+                        }
+                        Some(Decoded::Incomplete { needed }) => {
+                            endpoint.needed = needed;
+                            return taken;
+                        }
+                        None => self.counters.protocol_errors += 1,
+                    }
+                    if error.fault == Fault::PacketTooLarge
+                        && let Ok(Some((header, _))) = FixedHeader::decode(rest, version)
+                        && header.packet_type != PacketType::Connect
+                    {
+                        connection
+                            .explain_too_large(header.remaining_length, self.policy.mqtt.message_bytes_max);
+                    }
                     let end = connection.unreadable(rest, error);
                     self.end(now, id, End::Mqtt(end));
                     return bytes.len();

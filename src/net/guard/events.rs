@@ -23,9 +23,14 @@ pub(in crate::net) fn locked_out(core: &Core, id: ConnectionId) {
 pub(in crate::net) fn ended(core: &Core, id: ConnectionId, end: &End) {
     let gateway = core.gateway();
     let Some(info) = gateway.connection_info(id) else { return };
+    let explanation = gateway.explanation_of_end(id);
     if end.is_login_refusal() {
         let barred = gateway.login_barred(core.now(), info.login());
-        record(core, id, Event::LoginRefused, &barred.unwrap_or("wrong credentials, or not authorized"));
+        let why = barred.or(explanation).unwrap_or("wrong credentials, or not authorized");
+        record(core, id, Event::LoginRefused, &why);
+    } else if let Some(explanation) = explanation {
+        // This line is for a device's owner, so it is written even if `log.connections` is off.
+        with_actor(core, id, |actor| core.guard().audit.record(Event::Disconnected, actor, &explanation));
     } else if end.is_peer_closed() && info.client.is_empty() && info.user.is_none() {
         // Health checks open the port and say nothing.
         tracing::debug!(peer = %info.peer, "connection closed before a login");
@@ -36,15 +41,18 @@ pub(in crate::net) fn ended(core: &Core, id: ConnectionId, end: &End) {
 
 /// Logs an event of a connection.
 pub(in crate::net) fn record(core: &Core, id: ConnectionId, event: Event, detail: &dyn Display) {
-    let guard = core.guard();
+    with_actor(core, id, |actor| match event {
+        Event::Connected | Event::Disconnected => core.guard().record_traffic(event, actor, detail),
+        _ => core.guard().audit.record(event, actor, detail),
+    });
+}
+
+/// Calls `record` with who is behind a connection, unless that is gone.
+fn with_actor(core: &Core, id: ConnectionId, record: impl FnOnce(Actor<'_>)) {
     let gateway = core.gateway();
     let Some(ConnectionInfo { listener, peer, client, user }) = gateway.connection_info(id) else { return };
-    let listener = guard.listener(listener);
-    let actor = Actor { client, ..Actor::at(listener.as_deref(), peer, user) };
-    match event {
-        Event::Connected | Event::Disconnected => guard.record_traffic(event, actor, detail),
-        _ => guard.audit.record(event, actor, detail),
-    }
+    let listener = core.guard().listener(listener);
+    record(Actor { client, ..Actor::at(listener.as_deref(), peer, user) });
 }
 
 /// Logs the rights that were refused since the last call. `cause` is the connection whose input was just

@@ -2,26 +2,27 @@
 //! the connected ones. The socket goes to that thread, and comes back to the core thread with its keys
 //! agreed.
 
-use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
+use gatewayd_base::greeting::Greeting;
 use rustls::{HandshakeKind, ServerConfig, ServerConnection};
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::timeout;
 
 use super::stream::{Detached, Stream};
 use super::tls::{Tls, TryWriter};
+use crate::config::Listener;
 use crate::tls::Certificates;
+use crate::tls::hello::{Beginning, Hello, RECORD_HEADER_BYTES, one_message_a_record};
+use crate::units::show_duration;
 
-/// The time within which a client must finish its handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most clear text that TLS allows in a record.
+const RECORD_BYTES_MAX: usize = 16 * 1024;
 
 /// Bytes that are read at a time. A client's flight of handshake messages fits into them.
 const READ_BYTES: usize = 4096;
@@ -37,10 +38,19 @@ pub(crate) struct ActiveTls {
     pub handshakes: Handshakes,
 }
 
+/// What a listener's own keys say about a handshake.
+struct Terms {
+    /// The name of its `[tls.*]` table.
+    table: String,
+    timeout: Duration,
+    record_bytes_max: usize,
+}
+
 /// A socket that is sent to the thread for its handshake.
 struct Job {
     socket: Detached,
     tls: ActiveTls,
+    terms: Terms,
     reply: oneshot::Sender<io::Result<(Detached, ServerConnection)>>,
 }
 
@@ -63,15 +73,15 @@ impl Handshakes {
             lower_priority();
             let local = LocalSet::new();
             local.block_on(&runtime, async {
-                while let Some(Job { socket, tls, mut reply }) = incoming.recv().await {
+                while let Some(Job { socket, tls, terms, mut reply }) = incoming.recv().await {
                     spawn_local(async move {
                         let done = tokio::select! {
-                            done = timeout(HANDSHAKE_TIMEOUT, handshake(socket, &tls)) => done,
+                            done = timeout(terms.timeout, handshake(socket, &tls, &terms)) => done,
                             // The socket was evicted from its pool.
                             () = reply.closed() => return,
                         };
                         // Sending fails when the gateway is stopping.
-                        drop(reply.send(done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))));
+                        drop(reply.send(done.unwrap_or_else(|_| Err(too_slow(&terms)))));
                     });
                 }
             });
@@ -84,9 +94,19 @@ impl Handshakes {
     /// # Errors
     /// The socket fails, the peer breaks the protocol or shows no certificate that is wanted, or takes too
     /// long.
-    pub async fn handshake(&self, stream: Stream, tls: &ActiveTls) -> io::Result<(Stream, Tls)> {
+    pub async fn handshake(
+        &self,
+        stream: Stream,
+        tls: &ActiveTls,
+        listener: &Listener,
+    ) -> io::Result<(Stream, Tls)> {
+        let terms = Terms {
+            table: listener.tls.clone().unwrap_or_default(),
+            timeout: listener.connect_timeout,
+            record_bytes_max: usize::try_from(listener.tls_record_bytes_max).unwrap_or(RECORD_BYTES_MAX),
+        };
         let (reply, answer) = oneshot::channel();
-        let job = Job { socket: stream.detach()?, tls: tls.clone(), reply };
+        let job = Job { socket: stream.detach()?, tls: tls.clone(), terms, reply };
         self.jobs.send(job).map_err(|_| io::Error::other("the gateway is stopping"))?;
         let (socket, connection) =
             answer.await.map_err(|_| io::Error::other("the gateway is stopping"))??;
@@ -110,57 +130,104 @@ pub(crate) fn yield_processor() {
     thread::yield_now();
 }
 
-async fn handshake(socket: Detached, tls: &ActiveTls) -> io::Result<(Detached, ServerConnection)> {
-    let mut stream = socket.attach()?;
-    let mut connection = ServerConnection::new(Arc::clone(&tls.config)).map_err(io::Error::other)?;
-    let done = drive(&mut stream, &mut connection, tls).await;
-    if let Err(error) = done {
-        // The TLS alert tells the client why, if the socket still takes it.
-        if connection.is_handshaking() {
-            drop(connection.write_tls(&mut TryWriter(&stream)));
-        }
-        return Err(error);
-    }
-    Ok((stream.detach()?, connection))
+fn too_slow(terms: &Terms) -> io::Error {
+    let why = format!("timed out: connect_timeout of the listener is {}", show_duration(terms.timeout));
+    io::Error::new(io::ErrorKind::TimedOut, why)
 }
 
-async fn drive(stream: &mut Stream, connection: &mut ServerConnection, tls: &ActiveTls) -> io::Result<()> {
+async fn handshake(
+    socket: Detached,
+    tls: &ActiveTls,
+    terms: &Terms,
+) -> io::Result<(Detached, ServerConnection)> {
+    let mut stream = socket.attach()?;
+    let (first_bytes, hello) = read_hello(&mut stream).await?;
+    let announced = hello.as_ref().and_then(|hello| hello.record_bytes_max);
+    let record_bytes_max =
+        announced.map_or(terms.record_bytes_max, |bytes| bytes.min(terms.record_bytes_max));
+    let mut config = Arc::clone(&tls.config);
+    if record_bytes_max < RECORD_BYTES_MAX {
+        Arc::make_mut(&mut config).max_fragment_size = Some(RECORD_HEADER_BYTES + record_bytes_max);
+    }
+    let mut connection = ServerConnection::new(config).map_err(io::Error::other)?;
+    let Err(error) = drive(&mut stream, &mut connection, tls, &first_bytes, record_bytes_max).await else {
+        return Ok((stream.detach()?, connection));
+    };
+    // The TLS alert tells the client why, if the socket still takes it.
+    if connection.is_handshaking() {
+        drop(connection.write_tls(&mut TryWriter(&stream)));
+    }
+    let has_hung_up = matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
+    Err(io::Error::other(
+        match (Greeting::of(&first_bytes), error.get_ref().and_then(|inner| inner.downcast_ref())) {
+            (Some(greeting @ (Greeting::Proxy | Greeting::Ssh)), _) => greeting.advice().to_owned(),
+            (Some(greeting), _) if greeting != Greeting::Tls => {
+                format!("{} without the key tls, or TLS turned on in the client", greeting.advice())
+            }
+            (_, Some(failure)) => tls.certificates.explain(&terms.table, hello.as_ref(), failure),
+            _ if has_hung_up && hello.is_some() => tls.certificates.explain_hang_up(&terms.table),
+            _ => return Err(error),
+        },
+    ))
+}
+
+/// Reads until the ClientHello is whole, because the size of records must be set before rustls answers it.
+/// Returns all bytes that were read.
+async fn read_hello(stream: &mut Stream) -> io::Result<(Vec<u8>, Option<Hello>)> {
+    let mut bytes = Vec::new();
     loop {
-        // A resumed session is checked before the last flight is written, because that flight holds a new
-        // ticket.
-        if !connection.is_handshaking() {
-            check_resumed(connection, tls)?;
+        read_more(stream, &mut bytes).await?;
+        match Beginning::of(&bytes) {
+            Beginning::Incomplete => {}
+            Beginning::Hello(hello) => return Ok((bytes, Some(hello))),
+            Beginning::Other => return Ok((bytes, None)),
         }
-        while connection.wants_write() {
-            match connection.write_tls(&mut TryWriter(stream)) {
-                Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    poll_fn(|cx| stream.poll_write_ready(cx)).await?;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        if !connection.is_handshaking() {
-            return Ok(());
-        }
-        let mut bytes = [0; READ_BYTES];
-        let count = poll_fn(|cx| {
-            let mut buffer = ReadBuf::new(&mut bytes);
-            match Pin::new(&mut *stream).poll_read(cx, &mut buffer) {
-                Poll::Ready(read) => Poll::Ready(read.map(|()| buffer.filled().len())),
-                Poll::Pending => Poll::Pending,
-            }
-        })
-        .await?;
-        if count == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        let mut records = bytes.get(..count).unwrap_or_default();
+    }
+}
+
+async fn read_more(stream: &mut Stream, bytes: &mut Vec<u8>) -> io::Result<()> {
+    bytes.reserve(READ_BYTES);
+    match stream.read_buf(bytes).await? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(()),
+    }
+}
+
+async fn drive(
+    stream: &mut Stream,
+    connection: &mut ServerConnection,
+    tls: &ActiveTls,
+    first_bytes: &[u8],
+    record_bytes_max: usize,
+) -> io::Result<()> {
+    let mut input = first_bytes.to_vec();
+    // Only the first flight begins with records in clear text.
+    let mut needs_reframing = record_bytes_max < RECORD_BYTES_MAX;
+    loop {
+        let mut records = input.as_slice();
         while !records.is_empty() {
             connection.read_tls(&mut records)?;
             connection.process_new_packets().map_err(io::Error::other)?;
             yield_processor();
         }
+        // A resumed session is checked before the last flight is written, because that flight holds a new
+        // ticket.
+        if !connection.is_handshaking() {
+            check_resumed(connection, tls)?;
+        }
+        let mut flight = Vec::new();
+        while connection.wants_write() {
+            connection.write_tls(&mut flight)?;
+        }
+        if !flight.is_empty() && std::mem::take(&mut needs_reframing) {
+            flight = one_message_a_record(&flight, record_bytes_max);
+        }
+        stream.write_all(&flight).await?;
+        if !connection.is_handshaking() {
+            return Ok(());
+        }
+        input.clear();
+        read_more(stream, &mut input).await?;
     }
 }
 

@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::ReadBuf;
 use tokio::task::{spawn_local, yield_now};
@@ -27,9 +28,10 @@ pub(in crate::net) fn serve(
     layers: Option<Box<Layers>>,
     protocol: Protocol,
     accept: Accept,
+    connect_timeout: Duration,
 ) {
     let core = sockets.core();
-    let accepted = core.gateway_mut().accept(core.now(), protocol, accept);
+    let accepted = core.gateway_mut().accept_with_timeout(core.now(), protocol, accept, connect_timeout);
     let Some(id) = accepted else { return };
     let socket = ClientSocket::new(stream, layers);
     sockets.insert(id, Rc::clone(&socket));

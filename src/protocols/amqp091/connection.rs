@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gatewayd_base::greeting::Greeting;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::{Mono, Now};
@@ -69,8 +70,8 @@ pub struct Connection {
     end: Option<End>,
 }
 
-/// Time to open the connection, and to answer when it is closed.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for a password to be checked, and to answer when the connection is closed.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The connection is not read while more confirms than this wait for the flash.
 const OWED_MAX: usize = 20_000;
@@ -261,11 +262,19 @@ impl Connection {
         match self.state {
             State::Open if self.heartbeat_s > 0 => {
                 let interval = Duration::from_secs(u64::from(self.heartbeat_s));
-                Some((self.transport.peer.last_received + interval * 2).min(self.last_sent + interval / 2))
+                Some((self.transport.peer.last_received + interval * 2).min(self.heartbeat_at()))
             }
             State::Open | State::Ended => None,
-            _ => Some(self.transport.peer.last_received + HANDSHAKE_TIMEOUT),
+            State::Verifying | State::Renewing | State::Closing | State::Discarding => {
+                Some(self.transport.peer.last_received + ANSWER_TIMEOUT)
+            }
+            _ => Some(self.transport.peer.last_received + self.transport.peer.connect_timeout()),
         }
+    }
+
+    /// Heartbeats leave each half interval, as RabbitMQ's do.
+    fn heartbeat_at(&self) -> Mono {
+        (self.last_sent + Duration::from_secs(u64::from(self.heartbeat_s)) / 2).floor_to_half_second()
     }
 
     /// Sends a heartbeat or ends the connection, because its deadline has passed. `waits` means that the
@@ -284,7 +293,7 @@ impl Connection {
         if self.transport.peer.last_received + interval * 2 <= now {
             return Some(End::HeartbeatTimeout);
         }
-        if self.last_sent + interval / 2 <= now {
+        if self.heartbeat_at() <= now {
             self.last_sent = now;
             if self.transport.peer.output.is_empty() {
                 self.transport.peer.output.append(encode_heartbeat);
@@ -334,6 +343,7 @@ impl Connection {
             Some(ProtocolHeader::Amqp10 { .. } | ProtocolHeader::Foreign) => {
                 // The answer is the header of the protocol that the gateway speaks. Section 4.2.2.
                 self.transport.peer.output.append(|out| out.extend_from_slice(&PROTOCOL_HEADER));
+                self.transport.peer.explain_greeting(bytes, Greeting::Amqp);
                 self.state = State::Ended;
                 (bytes.len(), 0, Next::End(End::Foreign))
             }

@@ -28,8 +28,8 @@ use crate::endpoint::{Cause, Peer};
 pub(super) const IDLE_TIME_OUT_MS: u32 = 30_000;
 const SILENCE_MAX: Duration = Duration::from_millis(2 * IDLE_TIME_OUT_MS as u64);
 
-/// Time to open the connection, and to answer a `close`.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time to answer a `close`.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The gateway looks at deadlines up to this much late.
 const DEADLINE_PRECISION: Duration = Duration::from_secs(1);
@@ -343,14 +343,19 @@ impl Connection {
     }
 
     fn expiry(&self) -> Mono {
-        let is_past_handshake = self.is_open() || self.state == State::Verifying;
-        self.transport.peer.last_received + if is_past_handshake { SILENCE_MAX } else { HANDSHAKE_TIMEOUT }
+        let silence_max = match self.state {
+            State::Open | State::Renewing | State::Verifying => SILENCE_MAX,
+            State::Closing | State::Ended => CLOSE_TIMEOUT,
+            _ => self.transport.peer.connect_timeout(),
+        };
+        self.transport.peer.last_received + silence_max
     }
 
     fn heartbeat_at(&self) -> Option<Mono> {
         let half = Duration::from_millis(u64::from(self.peer_idle_time_out_ms / 2));
-        let interval = half.saturating_sub(DEADLINE_PRECISION).max(Duration::from_millis(1));
-        (self.is_open() && !half.is_zero()).then(|| self.last_sent + interval)
+        let soonest = (self.last_sent + DEADLINE_PRECISION / 2).floor_to_half_second();
+        (self.is_open() && !half.is_zero())
+            .then(|| soonest.max(self.last_sent + half.saturating_sub(DEADLINE_PRECISION)))
     }
 
     /// Sends a heartbeat or ends the connection, because its deadline has passed. `waits` means that the

@@ -1,6 +1,7 @@
 //! CONNECT and its answer: who the client is, whether it may come in, and on which terms. MQTT 3.1.1 and 5
 //! sections 3.1 and 3.2.
 
+use gatewayd_base::greeting::Greeting;
 use gatewayd_base::limits;
 use gatewayd_base::message::{Message, PROPERTIES_MQTT5, is_reserved};
 use gatewayd_base::output::OutputBuffer;
@@ -33,6 +34,11 @@ const IDENTIFIER_REJECTED: Refusal = Refusal {
     code: ConnectReturnCode::IdentifierRejected,
     reason: ReasonCode::ClientIdentifierNotValid,
     text: "the client identifier is too long",
+};
+
+const NO_IDENTIFIER: Refusal = Refusal {
+    text: "the client identifier is empty, which only MQTT 3.1.1 with a clean session and MQTT 5 allow",
+    ..IDENTIFIER_REJECTED
 };
 
 const NAME_OR_PASSWORD: Refusal = Refusal {
@@ -167,6 +173,7 @@ impl Connection {
         if !matches!(self.state, State::AwaitConnect) {
             return End::Protocol(error);
         }
+        self.peer.explain_greeting(input, Greeting::Mqtt);
         let is_connect = input.first().is_some_and(|byte| byte >> 4 == PacketType::Connect as u8);
         match version_of_answer(input) {
             ProtocolVersion::V5 if is_connect => {
@@ -218,7 +225,7 @@ impl Connection {
                 Some(version5) => version5.identifier_assigned = true,
                 // [MQTT-3.1.3-7], [MQTT-3.1.3-8]; MQTT 3.1 demands an identifier.
                 None if !connect.clean_session || connect.version == ProtocolVersion::V31 => {
-                    return Err(IDENTIFIER_REJECTED);
+                    return Err(NO_IDENTIFIER);
                 }
                 None => {}
             }
@@ -339,6 +346,12 @@ impl Connection {
     }
 
     fn refuse(&mut self, refusal: &Refusal) -> Next {
+        // The log says no more of a wrong password than that it is one.
+        if refusal.text == NO_NAME.text {
+            self.peer.explain("the client gave no user name that can be checked, and allow_anonymous of the listener is false");
+        } else if refusal.text != NAME_OR_PASSWORD.text {
+            self.peer.explain(refusal.text);
+        }
         let version = self.version;
         let Some(version5) = &self.version5 else {
             self.peer.output.append(|out| encode_connack(out, false, refusal.code, version));

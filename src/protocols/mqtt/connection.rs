@@ -183,8 +183,6 @@ pub struct Connection {
     pub(super) owed: OwedReplies,
 }
 
-/// Time for a CONNECT to arrive.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for a password to be checked. A thousand clients that reconnect at once wait for each other's checks,
 /// and one that timed out would only be checked again.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -324,7 +322,7 @@ impl Connection {
     #[must_use]
     pub fn deadline(&self) -> Option<Mono> {
         match self.state {
-            State::AwaitConnect => Some(self.peer.last_received + CONNECT_TIMEOUT),
+            State::AwaitConnect => Some(self.peer.last_received + self.peer.connect_timeout()),
             State::Verifying(_) => Some(self.peer.last_received + VERIFY_TIMEOUT),
             State::Joining | State::Joined if self.keep_alive_s > 0 => {
                 // [MQTT-3.1.2-24]

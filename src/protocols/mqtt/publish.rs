@@ -3,6 +3,7 @@
 use gatewayd_auth::Denied;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5, is_reserved};
+use gatewayd_base::units::show_bytes;
 use gatewayd_broker::{Envelope, Gate, QueueIndex, Routed};
 
 use super::codec::{
@@ -45,8 +46,15 @@ const BATCH_NOT_TAKEN: ProtocolError = ProtocolError {
 };
 
 impl Connection {
+    /// Tells the log the size of a message or packet that is refused, and the key that bounds it.
+    pub fn explain_too_large(&mut self, bytes: usize, message_bytes_max: usize) {
+        let limit = show_bytes(message_bytes_max as u64);
+        self.peer.explain(format!("it sent {bytes} bytes at once, and limits.message_bytes_max is {limit}"));
+    }
+
     pub(super) fn handle_publish(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>) -> Next {
         if publish.payload.len() > context.policy.message_bytes_max {
+            self.explain_too_large(publish.payload.len(), context.policy.message_bytes_max);
             return Next::End(End::Protocol(BODY_TOO_LARGE));
         }
         let mut message = Message::received(context.now, publish.topic.as_str(), publish.payload);

@@ -46,8 +46,11 @@ impl Reply {
             Self::PubRec(identifier, _) => codec::encode_pubrec(out, *identifier),
             Self::PubRel(identifier, _) => codec::encode_pubrel(out, *identifier),
             Self::PubComp(identifier, _) => codec::encode_pubcomp(out, *identifier),
+            Self::SubAck(identifier, codes) if codes.is_empty() => {
+                codec::encode_empty_suback(out, *identifier)
+            }
             Self::SubAck(identifier, codes) => {
-                // A SUBSCRIBE has at least one filter and fits the largest packet, and so does its answer.
+                // A SUBSCRIBE fits the largest packet, and so does its answer.
                 let _fits = encode_suback(out, *identifier, None, codes);
             }
             Self::UnsubAck(identifier, _) => encode_unsuback(out, *identifier),
