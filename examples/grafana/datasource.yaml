@@ -1,4 +1,4 @@
-# Copy to /etc/grafana/provisioning/datasources/gatewayd.yaml. docs/influxdb.md has the steps.
+# Copy to /etc/grafana/provisioning/datasources/gatewayd.yaml. docs/guides/grafana.md has the steps.
 apiVersion: 1
 datasources:
   - name: gatewayd

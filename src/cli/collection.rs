@@ -66,8 +66,10 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
     }
     let name = text("COLLECTION").or_else(|| text("COLLECTION|TOPIC")).unwrap_or_default();
     if verb == "tail" && name.contains(['/', '+', '#']) {
-        if text("topic").is_some() || text("where").is_some() {
-            return Err("--topic and --where are for the readings of a collection".to_owned());
+        if ["topic", "tags", "where"].into_iter().any(|key| text(key).is_some()) {
+            return Err(
+                "--topic and --where are for the readings of a collection, and so is --tags".to_owned()
+            );
         }
         return Ok(Request::new(Operation::TailTopic, &[], &[("topic", name)], Show::Raw));
     }
@@ -76,6 +78,7 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
         "since",
         "until",
         "topic",
+        "tags",
         "where",
         "every",
         "agg",

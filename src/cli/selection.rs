@@ -81,7 +81,7 @@ fn query(call: &Call, kept: &[&str], key: &str, value: &str, get: &Get<'_>) -> O
 }
 
 fn count(call: &Call, get: &Get<'_>) -> Option<u64> {
-    let rows = query(call, &["since", "until", "topic", "zone"], "agg", "count", get)?;
+    let rows = query(call, &["since", "until", "topic", "tags", "zone"], "agg", "count", get)?;
     rows.lines().map(|row| serde_json::from_str::<Value>(row).ok()?["count"].as_u64()).sum()
 }
 
@@ -89,6 +89,7 @@ fn describe(call: &Call, bounds: &[(&str, Moment)], count: Option<u64>) -> Strin
     let count = count.map_or_else(|| "the".to_owned(), |count| count.to_string());
     let mut what = format!("{count} readings of the collection {}", call.name());
     what.extend(call.parameter("topic").map(|filter| format!(" on {filter}")));
+    what.extend(call.parameter("tags").map(|tags| format!(" with {tags}")));
     what.extend(bounds.iter().map(|(key, moment)| format!(" {key} {}", calendar::show(moment.ms))));
     what
 }

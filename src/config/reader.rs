@@ -44,7 +44,7 @@ impl Document<'_> {
 
 /// Reads one section from all files, laying later files over earlier ones.
 pub struct Reader<'a> {
-    section: &'static str,
+    pub(super) section: &'static str,
     /// Its table in each file that has one, in the order of the files.
     layers: Vec<(&'a SourceFile, &'a Spanned<DeValue<'a>>)>,
     pub(super) findings: &'a mut Findings,

@@ -84,7 +84,13 @@ impl<T: Table> Shape for BTreeMap<String, T> {
     const IS_NAMED: bool = true;
 
     fn read(reader: &mut Reader<'_>) -> Self {
-        let names = reader.names(super::form::check_name);
+        // A collection may be a database that a client of InfluxDB has named.
+        let is_collection = reader.section == "collection";
+        let names = reader.names(if is_collection {
+            gatewayd_series::check_collection_name
+        } else {
+            super::form::check_name
+        });
         names.into_iter().map(|name| (name.clone(), reader.named(&name, T::default()))).collect()
     }
 

@@ -4,6 +4,7 @@ use gatewayd_base::text::excerpt;
 use gatewayd_base::time::{Now, moment, zone};
 use gatewayd_base::topic;
 use gatewayd_base::units;
+use gatewayd_series::condition::Node;
 use gatewayd_series::{Aggregate, Alignment, Condition, Dialect, FieldRef, Format, Path, Query};
 use jiff::tz::TimeZone;
 
@@ -26,6 +27,7 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     let mut functions = Vec::new();
     let mut field = None;
     let mut all = false;
+    let mut tags = Vec::new();
     let named = |name| zone::named(name).map_err(|why| format!("zone: `{}` {why}", excerpt(name)));
     query.alignment.zone = call.parameter("zone").map(named).transpose()?;
     let zone = query.alignment.zone.clone().unwrap_or(TimeZone::UTC);
@@ -48,14 +50,17 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
             }
             "where" => query.condition = Some(Condition::parse(&value).map_err(|error| error.to_string())?),
             "every" => {
-                let every = units::parse_duration(&value).map_err(wrong)?.as_millis();
-                let every = i64::try_from(every).ok().filter(|every| (1..=EVERY_MAX).contains(every));
+                let every = Alignment::parse_length_ms(&value).map_err(wrong)?;
+                let every = Some(every).filter(|every| (1..=EVERY_MAX).contains(every));
                 query.every_ms =
                     Some(every.ok_or_else(|| wrong("is out of range: 1ms to 36525d".to_owned()))?);
             }
+            "tags" => tags = tag_pairs(&value).map_err(wrong)?,
             "agg" => functions = listed(&value),
             "field" => {
-                field = Some(Path::parse(&value).ok_or_else(|| format!("field: `{value}` is no field"))?)
+                field = Some(Path::parse(&value).ok_or_else(|| {
+                    format!("field: `{value}` is no field; a name with brackets needs double quotes")
+                })?)
             }
             "by" => {
                 let field_ref =
@@ -81,6 +86,10 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
             _ => debug_assert!(false, "the route has a parameter {key} that is not read"),
         }
     }
+    for (name, value) in &tags {
+        let others = query.condition.unwrap_or_else(|| Condition::of(Node::All(Vec::new()), Vec::new()));
+        query.condition = Some(others.and_tag(name, value));
+    }
     if functions.len() > LIST_MAX || query.by.len() > LIST_MAX {
         return Err(format!("more than {LIST_MAX} aggregates or groups"));
     }
@@ -96,9 +105,10 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
     if format == Format::LineProtocol && !query.aggregates.is_empty() {
         return Err("line-protocol is for readings".to_owned());
     }
-    let is_unbounded = query.since.is_none() && query.until.is_none() && query.topic.is_none();
+    let is_unbounded =
+        query.since.is_none() && query.until.is_none() && query.topic.is_none() && tags.is_empty();
     if call.route.operation == Operation::DeleteReadings && is_unbounded && !all {
-        return Err("deletion wants since, until or topic, or all=true".to_owned());
+        return Err("deletion wants since, until, topic or tags, or all=true".to_owned());
     }
     if !query.aggregates.is_empty() && (query.newest_first || format == Format::Prometheus) {
         return Err(
@@ -128,6 +138,30 @@ fn with_dialect(format: Format, call: &Call) -> Result<Format, String> {
         _ if dialect == Dialect::PLAIN => Ok(format),
         _ => Err("separator, decimal and bom want format=csv".to_owned()),
     }
+}
+
+/// Reads `site=north,room=2`. In a name or a value, `\,` is a comma.
+fn tag_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
+    let mut parts: Vec<String> = Vec::new();
+    for piece in text.split(',') {
+        match parts.last_mut().filter(|part| part.ends_with('\\')) {
+            Some(part) => {
+                part.pop();
+                part.extend([",", piece]);
+            }
+            None => parts.push(piece.to_owned()),
+        }
+    }
+    if parts.len() > LIST_MAX {
+        return Err(format!("names more than {LIST_MAX} tags"));
+    }
+    // An empty value is refused, since an unset variable of a script would otherwise select other series.
+    let pair = |part: &String| {
+        let (name, value) = part.split_once('=').map(|(name, value)| (name.trim(), value.trim()))?;
+        (!name.is_empty() && !value.is_empty()).then(|| (name.to_owned(), value.to_owned()))
+    };
+    let pairs = parts.iter().map(pair).collect::<Option<_>>();
+    pairs.ok_or_else(|| "is no list of tags with values, such as site=north,room=2".to_owned())
 }
 
 /// A list: its parts stand between commas.
@@ -206,7 +240,7 @@ mod tests {
             (
                 "DELETE",
                 "/r/readings",
-                "400 {\"error\":\"deletion wants since, until or topic, or all=true\"}",
+                "400 {\"error\":\"deletion wants since, until, topic or tags, or all=true\"}",
             ),
             ("GET", "/r/readings", "405 {\"error\":\"only DELETE is allowed here\"}"),
             ("POST", "/r/query", "405 {\"error\":\"only GET is allowed here\"}"),

@@ -3,16 +3,13 @@
 
 use gatewayd_base::time::{Now, zone};
 use gatewayd_documents::Shape;
-use gatewayd_influx::{self as influx, DATABASE_OF_ALL};
-use gatewayd_series::Allowed;
+use gatewayd_influx::{self as influx, DATABASE_OF_ALL, VERSION};
+use gatewayd_series::{Allowed, check_collection_name};
 use serde_json::{Value, json};
 
 use super::Response;
 use super::query_string::pairs;
 use super::routes::{Access, Answer, Call, Operation, PLAIN, Parameter, Route, text};
-
-/// Characters of a database's name.
-const NAME_CHARS_MAX: usize = 64;
 
 const PRECISION: Parameter = text("precision", "Unit of the lines' times: ns, u, ms, s, m, h [default: ns]");
 
@@ -30,7 +27,12 @@ const QUERY: Route = Route {
         text("pretty", "true: a line for each row"),
     ],
     answer: Answer::Json(&Shape::Any),
-    errors: &[(400, "No InfluxQL"), (413, "The form is too large"), (503, "Too many queries at once")],
+    errors: &[
+        (400, "No InfluxQL"),
+        (403, "Only an admin deletes, and only with POST"),
+        (413, "The form is too large"),
+        (503, "Too many queries at once"),
+    ],
     ..PLAIN
 };
 
@@ -60,6 +62,19 @@ pub(super) static ROUTES: &[Route] = &[
         summary: "InfluxDB 1.x: say that the gateway runs",
         parameters: &[text("verbose", "true: answer 200 with the version")],
         errors: &[(204, "It runs"), (400, "A parameter cannot be read")],
+        ..QUERY
+    },
+    Route {
+        operation: Operation::InfluxHealth,
+        path: "/health",
+        access: Access::Public,
+        name: "influxHealth",
+        summary: "InfluxDB 1.8: say whether queries and writes work",
+        parameters: &[],
+        errors: &[
+            (400, "A parameter cannot be read"),
+            (503, "The flash fails, or the collections are stalled"),
+        ],
         ..QUERY
     },
     QUERY,
@@ -121,16 +136,27 @@ pub fn query(
 pub fn write(call: &Call) -> Result<(&str, i64), String> {
     let name =
         call.parameter("db").or_else(|| call.parameter("bucket")?.split('/').next()).unwrap_or_default();
-    let is_name =
-        name.len() <= NAME_CHARS_MAX && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
     match name {
         "" => Err("database is required".to_owned()),
         DATABASE_OF_ALL => Err(format!("{name} stands for all collections; write to another database")),
-        _ if !is_name => {
-            Err(format!("a database's name has up to {NAME_CHARS_MAX} letters, digits, _ and -"))
+        _ => {
+            check_collection_name(name).map_err(|why| format!("the database's name {why}"))?;
+            Ok((name, unit_ns("precision", call.parameter("precision"))?.unwrap_or(1)))
         }
-        _ => Ok((name, unit_ns("precision", call.parameter("precision"))?.unwrap_or(1))),
     }
+}
+
+/// The answer of `/health`.
+#[must_use]
+pub fn health(is_ready: bool) -> Response {
+    let (code, status, message) = if is_ready {
+        (200, "pass", "ready for queries and writes")
+    } else {
+        (503, "fail", "see gatewayd status")
+    };
+    let body =
+        json!({ "checks": [], "message": message, "name": "influxdb", "status": status, "version": VERSION });
+    Response::of(code, "application/json", body.to_string())
 }
 
 /// An error with the `code` and `message` that clients of InfluxDB 2 log.

@@ -9,6 +9,7 @@ use super::routes::{
 const SINCE: Parameter = text("since", "From this moment on: 1h (ago), RFC 3339, or milliseconds since 1970");
 const UNTIL: Parameter = text("until", "Before this moment");
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter");
+const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
 const WHERE: Parameter = text("where", "Condition such as value >= 25 and unit = 'C'");
 
 pub(super) static ROUTES: &[Route] = &[
@@ -37,8 +38,9 @@ pub(super) static ROUTES: &[Route] = &[
             SINCE,
             UNTIL,
             TOPIC,
+            TAGS,
             WHERE,
-            text("every", "Aggregate for each stretch of this length: 1m"),
+            text("every", "Aggregate for each stretch of this length: 1m, 1d, 1mo, 1y"),
             text(
                 "agg",
                 "Aggregates, between commas: count, avg, sum, min, max, first, last, increase, p1 to p99",
@@ -80,7 +82,7 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::User,
         name: "tailCollection",
         summary: "Stream readings as JSON lines",
-        parameters: &[TOPIC, WHERE],
+        parameters: &[TOPIC, TAGS, WHERE],
         answer: Answer::Readings,
         errors: &[BAD_PARAMETER, NOT_FOUND, (503, "Too many queries at once")],
         ..PLAIN
@@ -107,11 +109,12 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/api/v1/collections/{collection}/readings",
         access: Access::Admin,
         name: "deleteReadings",
-        summary: "Delete readings by time or topic",
+        summary: "Delete readings by time, topic or tags",
         parameters: &[
             SINCE,
             UNTIL,
             TOPIC,
+            TAGS,
             Parameter { name: "all", kind: Kind::Flag, required: false, summary: "All of them" },
         ],
         answer: Answer::Json(documents::Deleted::SHAPE),

@@ -62,6 +62,7 @@ pub enum Operation {
     InfluxForm,
     InfluxWrite,
     InfluxWrite2,
+    InfluxHealth,
     TailCollection,
     TailTopic,
     DeleteReadings,

@@ -89,6 +89,15 @@ pub(super) fn series<'s>(
     Ok(all)
 }
 
+/// About the memory of a list of series, and of sorting it into the groups of an answer.
+pub(super) fn bytes(series: &[Series<'_>]) -> usize {
+    let bytes = |series: &Series<'_>| {
+        let own_bytes = if let Cow::Owned(origin) = &series.origin { origin.bytes() } else { 0 };
+        4 * size_of::<Series<'_>>() + own_bytes + series.origin.tags.len() * size_of::<[&str; 2]>()
+    };
+    series.iter().map(bytes).sum()
+}
+
 /// The origins that have readings in a shared series within the query's span.
 fn origins(scan: &mut Scan<'_>, member: &Member, query: &Query) -> Result<BTreeSet<Origin>, Error> {
     let mut origins = BTreeSet::new();

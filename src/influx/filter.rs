@@ -2,8 +2,6 @@
 //!
 //! As in InfluxDB a comparison of `time` narrows the span wherever it stands, also under `OR`.
 
-use std::collections::BTreeSet;
-
 use gatewayd_series::condition::{Arithmetic, Node, Operand, Operator};
 use gatewayd_series::{Condition, FieldRef, Query};
 use jiff::Timestamp;
@@ -11,16 +9,16 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use super::catalogue::field_ref_of;
-use super::syntax::{Cast, Expression, NS_PER_MS, Names};
+use super::keys::Keys;
+use super::syntax::{Expression, NS_PER_MS, Names};
 use super::{Error, refuse};
 
-/// Translates a `WHERE` into a query, given the present time, the time zone and the known tags.
+/// Translates a `WHERE` into a query, given the present time, the time zone and the known keys.
 pub(super) struct Filter<'f> {
     pub now_ms: i64,
     /// The zone of dates without an offset; `None`: UTC.
     pub zone: Option<&'f TimeZone>,
-    /// Names that mean tags; `None`: all do.
-    pub tags: Option<&'f BTreeSet<String>>,
+    pub keys: &'f Keys,
 }
 
 impl Filter<'_> {
@@ -31,7 +29,7 @@ impl Filter<'_> {
         if let Some(condition) = condition {
             query.condition = self
                 .node(condition, &mut query, &mut field_refs)?
-                .map(|root| Condition::of(root, field_refs));
+                .map(|root| Condition::of(root, field_refs).with_numbers_in_texts());
         }
         Ok(query)
     }
@@ -57,7 +55,10 @@ impl Filter<'_> {
                 None
             }
             Expression::Compare(left, operator, right) => {
-                let (left, right) = (self.operand(left, field_refs)?, self.operand(right, field_refs)?);
+                let (left, right) = (
+                    self.side(left, *operator, right, field_refs)?,
+                    self.side(right, *operator, left, field_refs)?,
+                );
                 let mut all: Vec<Node> = [&left, &right]
                     .into_iter()
                     .filter(|_| *operator == Operator::Unequal)
@@ -67,12 +68,41 @@ impl Filter<'_> {
                 Some(Node::All(all))
             }
             Expression::Matches(left, positive, pattern) => {
-                let left = self.operand(left, field_refs)?;
+                let left = self.side(left, Operator::Equal, &Expression::Text(String::new()), field_refs)?;
                 let is_there = has_value(&left);
                 let matches = Node::Matches(left, pattern.clone());
                 Some(if *positive { matches } else { Node::All(vec![is_there, Node::Not(matches.into())]) })
             }
             other => Some(Node::True(self.operand(other, field_refs)?)),
+        })
+    }
+
+    /// One side of a comparison. A tag is a text, so a name that is compared with anything else is a field.
+    fn side(
+        &self,
+        expression: &Expression,
+        operator: Operator,
+        other: &Expression,
+        field_refs: &mut Vec<FieldRef>,
+    ) -> Result<Operand, Error> {
+        let Expression::Key(Names::One(name), _) = expression else {
+            return self.operand(expression, field_refs);
+        };
+        if name == "_name" {
+            return refuse("_name is not supported: name the measurement after FROM");
+        }
+        let may_be_text = matches!(other, Expression::Text(_) | Expression::Key(..));
+        if let Some(tag) = self.keys.tag(expression).filter(|_| may_be_text) {
+            field_refs.push(FieldRef::Tag(tag.into()));
+            return Ok(Operand::Place(field_refs.len() - 1));
+        }
+        let is_unknown = self.keys.unknown.contains(name)
+            && self.keys.is_text(other)
+            && matches!(operator, Operator::Equal | Operator::Unequal);
+        Ok(match self.operand(expression, field_refs)? {
+            // Only the newest readings were searched for the name, so an older one may have it as a field.
+            Operand::Place(at) if is_unknown => Operand::Word(at, String::new()),
+            operand => operand,
         })
     }
 
@@ -82,16 +112,8 @@ impl Filter<'_> {
             Expression::Number(number) => Operand::Number(*number),
             Expression::Text(text) => Operand::Text(text.clone()),
             Expression::Truth(truth) => Operand::Truth(*truth),
-            Expression::Key(Names::One(name), cast) => {
-                let is_tag = cast.map_or_else(
-                    || self.tags.is_none_or(|tags| tags.contains(name)),
-                    |cast| cast == Cast::Tag,
-                );
-                field_refs.push(if is_tag {
-                    FieldRef::Tag(name.as_str().into())
-                } else {
-                    field_ref_of(name)
-                });
+            Expression::Key(Names::One(name), _) => {
+                field_refs.push(field_ref_of(name));
                 Operand::Place(field_refs.len() - 1)
             }
             Expression::Arithmetic(left, operation, right) => Operand::Arithmetic(

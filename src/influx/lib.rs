@@ -2,13 +2,16 @@
 //! protocol.
 //!
 //! A database is a collection, or `gateway` for all of them. A measurement is the tag `_measurement`, else
-//! the collection's name. `parser` reads statements, `show` and `select` answer them, `answer` writes the
-//! JSON.
+//! the collection's name. `parser` reads statements, `show`, `select` and `change` answer them, `answer`
+//! writes the JSON.
 
 mod answer;
+mod budget;
 mod catalogue;
+mod change;
 mod filter;
 mod integral;
+mod keys;
 mod parser;
 mod plan;
 mod ranking;
@@ -25,6 +28,7 @@ pub mod write;
 use jiff::tz::TimeZone;
 
 use answer::Answer;
+pub use change::Changes;
 use gatewayd_series::{Allowed, Out, Query, QueryError, Snapshot, Source};
 use syntax::Statement;
 
@@ -63,12 +67,40 @@ fn refuse<T>(why: impl Into<String>) -> Result<T, Error> {
     Err(Error(why.into()))
 }
 
+/// Why none of a request's statements was carried out.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// The text is no InfluxQL.
+    Syntax(String),
+    /// A statement deletes, and the client may not.
+    Forbidden(String),
+}
+
+/// As [`answer_with_changes`], for a client that only reads.
+///
+/// # Errors
+/// The text is no InfluxQL, or it deletes; nothing was written then.
+pub fn answer(request: &Request, source: &mut dyn Source, out: &mut Out<'_>) -> Result<(), String> {
+    answer_with_changes(request, source, &mut change::ReadOnly, out)
+        .map_err(|(Refusal::Syntax(why) | Refusal::Forbidden(why))| why)
+}
+
 /// Answers all statements of a request. The error of a statement stands in its result.
 ///
 /// # Errors
-/// The text is no InfluxQL; nothing was written then.
-pub fn answer(request: &Request, source: &mut dyn Source, out: &mut Out<'_>) -> Result<(), String> {
-    let statements = parser::parse(request).map_err(|Error(why)| format!("error parsing query: {why}"))?;
+/// See [`Refusal`]; nothing was written then.
+pub fn answer_with_changes(
+    request: &Request,
+    source: &mut dyn Source,
+    changes: &mut dyn Changes,
+    out: &mut Out<'_>,
+) -> Result<(), Refusal> {
+    let mut patterns_charge = source.charge();
+    let statements = parser::parse(request, &mut patterns_charge)
+        .map_err(|Error(why)| Refusal::Syntax(format!("error parsing query: {why}")))?;
+    if statements.iter().any(|statement| matches!(statement, Statement::Delete(_))) {
+        changes.may_delete().map_err(Refusal::Forbidden)?;
+    }
     let mut answer = Answer::new(request, out);
     for (number, statement) in statements.iter().enumerate() {
         answer.begin_result(number);
@@ -77,8 +109,8 @@ pub fn answer(request: &Request, source: &mut dyn Source, out: &mut Out<'_>) -> 
                 select::run(request, select, &Query::default(), source, &mut answer).map(drop)
             }
             Statement::Show(show) => show::run(request, show, source, &mut answer),
-            // The first write creates the collection.
-            Statement::CreateDatabase => Ok(()),
+            Statement::CreateDatabase(name) => change::create(name, source, changes),
+            Statement::Delete(deletion) => change::delete(request, deletion, source, changes),
         };
         answer.end_result(done.err());
     }

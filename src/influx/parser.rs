@@ -1,11 +1,13 @@
 //! InfluxQL from text to statements, by recursive descent of bounded depth. docs/influxdb.md has the grammar.
 
+use gatewayd_series::Charge;
 use gatewayd_series::condition::{Arithmetic, Operator};
 use serde_json::{Map, Value};
 
 use super::scanner::Scanner;
 use super::syntax::{
-    Cast, Expression, Fill, KeyFilter, List, NS_PER_MS, Names, Paging, Scope, Select, Show, Statement,
+    Cast, Deletion, Expression, Fill, KeyFilter, List, NS_PER_MS, Names, Paging, Scope, Select, Show,
+    Statement,
 };
 use super::{Error, Request, refuse};
 
@@ -52,11 +54,14 @@ const PRODUCTS: [(&str, Arithmetic); 3] =
 const USERS: &str = "users are not managed by InfluxQL here: use `gatewayd user` and the ACL file";
 const RETENTION: &str =
     "retention policies cannot be changed: set `retention` of [collection.NAME] in gateway.toml";
+const CONTINUOUS: &str = "continuous queries are not supported";
 /// Statements that are refused, with the reason.
-const REFUSED: [(&str, &str); 9] = [
-    ("DROP", "DROP is not supported: use `gatewayd delete`"),
-    ("DELETE", "DELETE is not supported: use `gatewayd delete`"),
-    ("CREATE CONTINUOUS", "continuous queries are not supported"),
+const REFUSED: [(&str, &str); 11] = [
+    ("DROP DATABASE", "DROP DATABASE is not supported: use `gatewayd delete NAME --all`"),
+    ("DROP CONTINUOUS", CONTINUOUS),
+    ("DROP RETENTION", RETENTION),
+    ("DROP USER", USERS),
+    ("CREATE CONTINUOUS", CONTINUOUS),
     ("CREATE RETENTION", RETENTION),
     ("ALTER", RETENTION),
     ("CREATE USER", USERS),
@@ -65,13 +70,13 @@ const REFUSED: [(&str, &str); 9] = [
     ("REVOKE", USERS),
 ];
 
-pub(super) fn parse(request: &Request) -> Result<Vec<Statement>, Error> {
+pub(super) fn parse(request: &Request, patterns_charge: &mut Charge) -> Result<Vec<Statement>, Error> {
     let parameters = request.parameters.as_deref().filter(|text| !text.is_empty()).unwrap_or("null");
     let parameters: Option<_> =
         serde_json::from_str(parameters).map_err(|why| Error(format!("params: {why}")))?;
     let mut parser = Parser {
         request,
-        text: Scanner::new(&request.text),
+        text: Scanner::new(&request.text, patterns_charge),
         parameters: parameters.unwrap_or_default(),
         depth: 0,
         subqueries: 0,
@@ -109,11 +114,46 @@ impl Parser<'_> {
         } else if self.text.words("SHOW") {
             self.show().map(Statement::Show)
         } else if self.text.words("CREATE DATABASE") {
-            self.text.name()?;
-            if self.text.words("WITH") { refuse(RETENTION) } else { Ok(Statement::CreateDatabase) }
+            let name = self.text.name()?;
+            self.clause("WITH", Self::unlimited_policy)?;
+            Ok(Statement::CreateDatabase(name))
+        } else if self.text.words("DROP MEASUREMENT") {
+            let scope = Scope { measurements: vec![Names::One(self.text.name()?)], ..Scope::default() };
+            Ok(Statement::Delete(Deletion { scope, takes_time: false }))
+        } else if let Some(takes_time) = self.text.one_of(&[("DELETE", true), ("DROP SERIES", false)]) {
+            Ok(Statement::Delete(Deletion { scope: self.deleted()?, takes_time }))
         } else {
-            Err(self.text.expected("SELECT, SHOW, CREATE DATABASE"))
+            Err(self.text.expected("SELECT, SHOW, CREATE DATABASE, DELETE, DROP SERIES, DROP MEASUREMENT"))
         }
+    }
+
+    /// The policy of a new database, which may be anything but a limit of age.
+    fn unlimited_policy(&mut self) -> Result<(), Error> {
+        let is_unlimited = |parser: &mut Self| {
+            Ok(parser.text.words("INF") || matches!(parser.text.number()?, Expression::Duration(0)))
+        };
+        if self.clause("DURATION", is_unlimited)? == Some(false) {
+            return refuse(RETENTION);
+        }
+        self.clause("REPLICATION", |parser| parser.text.number())?;
+        self.clause("SHARD DURATION", |parser| parser.text.number())?;
+        self.clause("NAME", |parser| parser.text.name()).map(drop)
+    }
+
+    fn deleted(&mut self) -> Result<Scope, Error> {
+        let mut scope = Scope::default();
+        self.clause("FROM", |parser| parser.sources(&mut scope))?;
+        if scope.database.is_some() || !scope.with_policy.is_empty() {
+            return refuse("a deletion names measurements alone; a name with dots needs double quotes");
+        }
+        if scope.measurements.iter().any(|names| matches!(names, Names::All)) {
+            return refuse("a deletion names measurements, or matches them with a regular expression");
+        }
+        scope.condition = self.clause("WHERE", Self::expression)?;
+        if scope.measurements.is_empty() && scope.condition.is_none() {
+            return Err(self.text.expected("FROM, WHERE"));
+        }
+        Ok(scope)
     }
 
     fn show(&mut self) -> Result<Show, Error> {
@@ -184,19 +224,19 @@ impl Parser<'_> {
         self.select()
     }
 
-    /// Measurements, each perhaps after a database and a retention policy.
+    /// Measurements, each perhaps after a database and a retention policy. A collection keeps the points of
+    /// all policies together, so any of their names will do.
     fn sources(&mut self, scope: &mut Scope) -> Result<(), Error> {
         let part = |parser: &mut Self| {
             if parser.text.peek() == Some('.') { Ok(Names::One(String::new())) } else { parser.names() }
         };
         for mut parts in self.list(",", |parser| parser.list(".", part))? {
-            scope.measurements.extend(parts.pop());
-            let policy = parts.pop();
-            let is_known =
-                policy.is_none_or(|policy| ["", "autogen", "default"].iter().any(|name| policy.has(name)));
-            if !is_known {
-                return refuse("the only retention policy is autogen; a name with dots needs double quotes");
-            }
+            let measurement = parts.pop().expect("a list is never empty");
+            scope.with_policy.extend(parts.pop().map(|policy| match (policy, &measurement) {
+                (Names::One(policy), Names::One(name)) => Names::One(format!("{policy}.{name}")),
+                _ => Names::One(String::new()),
+            }));
+            scope.measurements.push(measurement);
             if let Some(Names::One(name)) = parts.pop() {
                 let database = scope.database.get_or_insert_with(|| name.clone());
                 if *database != name {

@@ -5,8 +5,12 @@ use std::collections::BTreeMap;
 use gatewayd_series::{Member, Query, Scan, Value};
 
 use super::Error;
+use super::budget::MemoryBudget;
 use super::plan::Plan;
-use super::windows::{MemoryBudget, Row};
+use super::windows::Row;
+
+/// The memory of a candidate beside its row, in a tree whose nodes are half full.
+const CANDIDATE_BYTES: usize = 128;
 
 /// The arguments of one call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,14 +30,14 @@ struct Candidate {
 }
 
 /// Keeps the best readings of the current window, and the rows of the windows before it.
-struct Ranker {
+struct Ranker<'b> {
     ranking: Ranking,
     /// By the values of the keys; without keys, by position.
     candidates: BTreeMap<(Vec<String>, u64), Candidate>,
     /// A value must be better than this to have a chance.
     threshold: f64,
     ranked_rows: Vec<Row>,
-    budget: MemoryBudget,
+    budget: &'b mut MemoryBudget,
 }
 
 /// The rows in the order of time. `column` is the ranked input.
@@ -44,13 +48,14 @@ pub(super) fn rows(
     scan: &mut Scan<'_>,
     members: &[&Member],
     query: &Query,
+    budget: &mut MemoryBudget,
 ) -> Result<Vec<Row>, Error> {
     let mut ranker = Ranker {
         ranking,
         candidates: BTreeMap::new(),
         threshold: f64::INFINITY,
         ranked_rows: Vec::new(),
-        budget: MemoryBudget::default(),
+        budget,
     };
     let mut window_end = i64::MIN;
     let mut position = 0;
@@ -66,6 +71,7 @@ pub(super) fn rows(
             let keys = values[column + 1..][..ranking.keys].iter().map(Value::json).collect();
             ranker.enter(keys, Candidate { score: (score, position), row: (item.time, plan.typed(values)) });
         }
+        ranker.budget.set_overhead(ranker.candidates.len() * CANDIDATE_BYTES);
         ranker.budget.check().is_ok()
     })?;
     ranker.budget.check()?;
@@ -73,7 +79,7 @@ pub(super) fn rows(
     Ok(ranker.ranked_rows)
 }
 
-impl Ranker {
+impl Ranker<'_> {
     fn enter(&mut self, keys: Vec<String>, candidate: Candidate) {
         let key = (keys, if self.ranking.keys == 0 { candidate.score.1 } else { 0 });
         if self.candidates.get(&key).is_some_and(|known| known.score < candidate.score) {

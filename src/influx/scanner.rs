@@ -1,6 +1,7 @@
 //! The words of InfluxQL. The parser asks for what it expects, because `/` may divide or begin a regular
 //! expression.
 
+use gatewayd_series::Charge;
 use gatewayd_series::condition::{Pattern, PatternBudget};
 
 use super::syntax::Expression;
@@ -22,12 +23,14 @@ pub(super) struct Scanner<'t> {
     rest: &'t str,
     patterns: usize,
     budget: PatternBudget,
+    /// The memory of the patterns.
+    charge: &'t mut Charge,
 }
 
 impl<'t> Scanner<'t> {
-    pub fn new(text: &'t str) -> Self {
+    pub fn new(text: &'t str, charge: &'t mut Charge) -> Self {
         let mut scanner =
-            Self { text, rest: text, patterns: 0, budget: PatternBudget::new(PATTERNS_BYTES_MAX) };
+            Self { text, rest: text, patterns: 0, budget: PatternBudget::new(PATTERNS_BYTES_MAX), charge };
         scanner.advance_to(text);
         scanner
     }
@@ -116,9 +119,13 @@ impl<'t> Scanner<'t> {
             return refuse(format!("more than {PATTERNS_MAX} regular expressions"));
         }
         let text = self.quoted('/')?;
-        self.budget
+        let pattern = self
+            .budget
             .compile(&text)
-            .map_err(|why| Error(format!("/{text:.200}/ is no regular expression: {why}")))
+            .map_err(|why| Error(format!("/{text:.200}/ is no regular expression: {why}")))?;
+        // Matching takes about as much again.
+        self.charge.set(2 * (PATTERNS_BYTES_MAX - self.budget.bytes_left()))?;
+        Ok(pattern)
     }
 
     /// An integer, a decimal, or a duration such as `1h30m`.

@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gatewayd_series::{Alignment, Member, Query, Scan, Snapshot, Source, Value};
+use gatewayd_series::{Alignment, Charge, Member, Query, Scan, Snapshot, Source, Value};
 
 use super::answer::Output;
 use super::catalogue::{self, Series};
 use super::filter::Filter;
+use super::keys::Keys;
 use super::plan::{self, Plan, Schema};
 use super::shared::SharedReader;
 use super::subquery::{self, Derived};
 use super::syntax::{Names, Select};
-use super::{Error, Request, windows};
+use super::{Error, Request, refuse, windows};
 
 /// Names and values of the tags of `GROUP BY`.
 type TagSet<'t> = Vec<(&'t str, &'t str)>;
@@ -24,7 +25,8 @@ pub(super) fn run(
     source: &mut dyn Source,
     output: &mut dyn Output,
 ) -> Result<Snapshot, Error> {
-    let (all, snapshot) = match derive(request, select, outer, source)? {
+    let mut rows_charge = source.charge();
+    let (all, snapshot) = match derive(request, select, outer, source, &mut rows_charge)? {
         // The subqueries have applied the ACL.
         Some(snapshot) => (Query::default(), snapshot),
         None => request.open(select.scope.database.as_deref(), source)?,
@@ -40,11 +42,12 @@ fn derive(
     select: &Select,
     outer: &Query,
     source: &mut dyn Source,
+    charge: &mut Charge,
 ) -> Result<Option<Snapshot>, Error> {
     let lead = select.columns.iter().map(|(column, _)| plan::lead(column)).max().unwrap_or(0);
     let within = Query { since: outer.since, until: outer.until, ..Query::default() };
-    let span = windows::widened(&query(request, select, &within, None)?, lead);
-    let mut derived = Derived::default();
+    let span = windows::widened(&query(request, select, &within, &Keys::default())?, lead);
+    let mut derived = Derived::new(charge);
     let mut snapshot = None;
     for inner in &select.subqueries {
         snapshot = Some(run(request, &subquery::inheriting(inner, select)?, &span, source, &mut derived)?);
@@ -63,21 +66,23 @@ fn write_series(
 ) -> Result<(), Error> {
     let mut scan = Scan::new(snapshot, source);
     // Which names are tags is known only after the series are, and those are looked for within the span.
-    let series = catalogue::series(
-        snapshot,
-        &mut scan,
-        &query(request, select, all, None)?,
-        &select.scope.measurements,
-    )?;
-    let tags = catalogue::tag_keys(&series);
-    let query = query(request, select, all, Some(&tags))?;
-    let series: Vec<&Series<'_>> = series.iter().filter(|series| query.takes(&series.origin)).collect();
+    let span = Query { condition: None, ..query(request, select, all, &Keys::default())? };
+    let series = catalogue::series(snapshot, &mut scan, &span, &select.scope.measurements)?;
+    if series.is_empty() {
+        check_policies(select, snapshot, &mut scan, &span)?;
+    }
+    let mut charge = scan.charge();
+    charge.set(catalogue::bytes(&series))?;
+    let mut series: Vec<&Series<'_>> = series.iter().collect();
+    let keys = Keys::of(&mut scan, &series, all, select.scope.condition.as_ref())?;
+    let query = query(request, select, all, &keys)?;
+    series.retain(|series| query.takes(&series.origin));
     let schema = Schema {
         fields: catalogue::fields(&mut scan, &series, &query, &|fields| {
             select.columns.iter().all(|(column, _)| plan::is_settled(column, fields))
         })?,
-        grouped: grouped(select, &tags),
-        tags,
+        grouped: grouped(select, &keys.tags),
+        tags: keys.tags,
     };
     let plan = Plan::new(select, &schema)?;
     let columns: Vec<&str> = plan.names.iter().map(String::as_str).collect();
@@ -97,7 +102,7 @@ fn write_series(
         sets.reverse();
     }
     let groups: Vec<&[&Series<'_>]> = sets.iter().map(|(_, (_, series))| series.as_slice()).collect();
-    let mut shared = SharedReader::new(&groups, &plan, &query);
+    let mut shared = SharedReader::new(&groups, &plan, &query, scan.charge());
     for (number, (name, (tags, series))) in sets.iter().enumerate() {
         if !output.series(name, tags, &columns) {
             break;
@@ -110,13 +115,24 @@ fn write_series(
     Ok(())
 }
 
-fn query(
-    request: &Request,
+/// Refuses `FROM a.b`, which has found no measurement `b`, if there is a measurement `"a.b"`.
+fn check_policies(
     select: &Select,
-    all: &Query,
-    tags: Option<&BTreeSet<String>>,
-) -> Result<Query, Error> {
-    let filter = Filter { now_ms: request.now_ms, zone: select.zone.as_ref(), tags };
+    snapshot: &Snapshot,
+    scan: &mut Scan<'_>,
+    span: &Query,
+) -> Result<(), Error> {
+    if select.scope.with_policy.is_empty() {
+        return Ok(());
+    }
+    match catalogue::series(snapshot, scan, span, &select.scope.with_policy)?.first() {
+        Some(meant) => refuse(format!("a name with dots needs double quotes: \"{}\"", meant.measurement())),
+        None => Ok(()),
+    }
+}
+
+fn query(request: &Request, select: &Select, all: &Query, keys: &Keys) -> Result<Query, Error> {
+    let filter = Filter { now_ms: request.now_ms, zone: select.zone.as_ref(), keys };
     let mut query = filter.apply(all, select.scope.condition.as_ref())?;
     query.newest_first = select.descending;
     if let Some((every_ms, offset_ms)) = select.windows {
@@ -158,13 +174,7 @@ fn write_rows(
         count < paging.end()
     };
     if !plan.reducers().is_empty() {
-        for (time, inputs) in windows::rows(plan, scan, members, query)? {
-            let wants_more = write(time, &inputs);
-            if !wants_more {
-                break;
-            }
-        }
-        return Ok(());
+        return windows::each_row(plan, scan, members, query, &mut write);
     }
     let query = windows::to_read(plan, query, 0);
     Ok(scan.fields(members, &query, &plan.field_refs(), &mut |item, values| {

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use gatewayd_series::{FieldRef, Function, Member, Origin, Query, Scan};
+use gatewayd_series::{Charge, FieldRef, Function, Member, Origin, Query, Scan};
 
 use super::catalogue::Series;
 use super::plan::{Plan, Reducer};
@@ -31,6 +31,8 @@ pub(super) struct SharedReader<'s> {
     /// Selects all readings that a column needs.
     query: Query,
     counters: Vec<FieldRef>,
+    /// The memory of the copies.
+    charge: Charge,
 }
 
 /// Where the readings of one group are.
@@ -42,7 +44,7 @@ pub(super) struct GroupReadings<'g, 's> {
 
 impl<'s> SharedReader<'s> {
     /// `groups` are the series of each group, in the order of the answer.
-    pub fn new(groups: &[&[&'s Series<'s>]], plan: &Plan<'_>, query: &Query) -> Self {
+    pub fn new(groups: &[&[&'s Series<'s>]], plan: &Plan<'_>, query: &Query, charge: Charge) -> Self {
         let mut shared: Vec<Shared<'s>> = Vec::new();
         for (number, group) in groups.iter().enumerate() {
             for series in group.iter().filter(|series| series.member.origin().is_none()) {
@@ -61,6 +63,7 @@ impl<'s> SharedReader<'s> {
             shared,
             query: windows::widened(query, lead),
             counters: counters.map(|input| input.field_ref.clone()).collect(),
+            charge,
         }
     }
 
@@ -78,6 +81,8 @@ impl<'s> SharedReader<'s> {
             shared.done += 1;
             // A last group, and one that is too large to be copied, reads the shared series itself.
             if shared.copies.is_empty() && groups.len() > 1 {
+                // The values around the span, which counters need, may take as much again.
+                self.charge.set(if self.counters.is_empty() { BYTES_MAX } else { 2 * BYTES_MAX })?;
                 shared.copies =
                     scan.split(shared.member, groups, &self.query, &self.counters, bytes_max)?.into();
             }

@@ -3,13 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gatewayd_series::{Scan, Source, Value, line_name};
+use gatewayd_series::{Query, Scan, Snapshot, Source, Value, line_name};
 
 use super::answer::Answer;
 use super::catalogue::{self, Series};
 use super::filter::Filter;
+use super::keys::Keys;
 use super::syntax::{List, Paging, Show};
 use super::{DATABASE_OF_ALL, Error, Request};
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
 
 pub(super) fn run(
     request: &Request,
@@ -19,18 +23,32 @@ pub(super) fn run(
 ) -> Result<(), Error> {
     let database =
         if show.list == List::Databases { Some(DATABASE_OF_ALL) } else { show.scope.database.as_deref() };
-    let (query, snapshot) = request.open(database, source)?;
-    let query = Filter { now_ms: request.now_ms, zone: None, tags: None }
-        .apply(&query, show.scope.condition.as_ref())?;
+    let (all, snapshot) = request.open(database, source)?;
+    let condition = show.scope.condition.as_ref();
+    let filter = |keys: &Keys| Filter { now_ms: request.now_ms, zone: None, keys }.apply(&all, condition);
+    let query = Query { condition: None, ..filter(&Keys::default())? };
     let mut scan = Scan::new(&snapshot, source);
     let series = match show.list {
         List::Databases | List::RetentionPolicies => Vec::new(),
         _ => catalogue::series(&snapshot, &mut scan, &query, &show.scope.measurements)?,
     };
+    let mut charge = scan.charge();
+    charge.set(catalogue::bytes(&series))?;
     let mut measurements: BTreeMap<&str, Vec<&Series<'_>>> = BTreeMap::new();
-    for series in series.iter().filter(|series| query.takes(&series.origin)) {
+    for series in &series {
         measurements.entry(series.measurement()).or_default().push(series);
     }
+    // As in InfluxDB only tags narrow a list. What a condition says of fields counts as true.
+    for series in measurements.values_mut() {
+        let keys = if show.list == List::Measurements {
+            Keys::without_fields(series, condition)
+        } else {
+            Keys::of(&mut scan, series, &all, condition)?
+        };
+        let narrowed = filter(&keys.with_unknown_as_tags())?;
+        series.retain(|series| narrowed.takes(&series.origin));
+    }
+    measurements.retain(|_, series| !series.is_empty());
     let mut table = Table { answer, paging: show.rows };
     match show.list {
         List::Databases => {
@@ -38,7 +56,7 @@ pub(super) fn run(
                 catalogue::databases(&snapshot, &mut scan, &query)?.into_iter().chain([DATABASE_OF_ALL]);
             table.put("databases", ["name"], names.map(|name| [name]));
         }
-        List::RetentionPolicies => retention_policy(answer),
+        List::RetentionPolicies => retention_policy(answer, retention_ms(&snapshot, &all)),
         List::Measurements => table.put("measurements", ["name"], measurements.keys().map(|name| [name])),
         List::Series => table.put("", ["key"], measurements.values().flatten().map(|series| [key(series)])),
         List::TagKeys => {
@@ -87,10 +105,35 @@ impl Table<'_, '_> {
     }
 }
 
-fn retention_policy(answer: &mut Answer<'_>) {
+/// The longest retention among the query's collections; `None` for ever.
+fn retention_ms(snapshot: &Snapshot, query: &Query) -> Option<i64> {
+    let names = snapshot.collections().filter(|name| query.all_collections || *name == &*query.collection);
+    names.map(|name| snapshot.retention_ms(name)).try_fold(0, |longest, next| Some(next?.max(longest)))
+}
+
+fn retention_policy(answer: &mut Answer<'_>, retention_ms: Option<i64>) {
     answer.begin_series("", &[], &["name", "duration", "shardGroupDuration", "replicaN", "default"]);
-    let texts = ["autogen", "0s", "168h0m0s"].map(|text| Value::Text(text.into()));
+    let retention_ms = retention_ms.unwrap_or(0);
+    // There are no shards, so this is the length that InfluxDB would choose.
+    let shard_ms = match retention_ms / DAY_MS {
+        _ if retention_ms == 0 => 7 * DAY_MS,
+        ..2 => HOUR_MS,
+        2..180 => DAY_MS,
+        180.. => 7 * DAY_MS,
+    };
+    let texts = ["autogen".to_owned(), duration(retention_ms), duration(shard_ms)]
+        .map(|text| Value::Text(text.into()));
     answer.row(texts.into_iter().chain([Value::Number(1.0), Value::Truth(true)]));
+}
+
+/// A duration as Go writes it: `720h0m0s`.
+fn duration(ms: i64) -> String {
+    let seconds = (ms % 60_000) as f64 / 1000.0;
+    match (ms / HOUR_MS, ms % HOUR_MS / 60_000) {
+        (0, 0) => format!("{seconds}s"),
+        (0, minutes) => format!("{minutes}m{seconds}s"),
+        (hours, minutes) => format!("{hours}h{minutes}m{seconds}s"),
+    }
 }
 
 fn key(series: &Series<'_>) -> String {

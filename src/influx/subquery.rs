@@ -3,7 +3,7 @@
 
 use gatewayd_documents::json::Object;
 use gatewayd_ingest::DATABASE_TOPICS;
-use gatewayd_series::{MEASUREMENT_TAG, Member, Origin, Value};
+use gatewayd_series::{Charge, MEASUREMENT_TAG, Member, Origin, Value};
 use jiff::tz::TimeZone;
 
 use super::answer::Output;
@@ -32,28 +32,42 @@ pub(super) fn inheriting(inner: &Select, outer: &Select) -> Result<Select, Error
 }
 
 /// Collects the rows of subqueries as series in memory.
-#[derive(Default)]
-pub(super) struct Derived {
+pub(super) struct Derived<'c> {
     members: Vec<Member>,
     /// The names of the current series' columns, without that of the time.
     names: Vec<String>,
     rows: u64,
     bytes: usize,
+    charge: &'c mut Charge,
+    /// Why no more rows are taken.
+    error: Option<Error>,
 }
 
-impl Derived {
+impl<'c> Derived<'c> {
+    pub const fn new(charge: &'c mut Charge) -> Self {
+        Self { members: Vec::new(), names: Vec::new(), rows: 0, bytes: 0, charge, error: None }
+    }
+
     pub fn members(self) -> Result<Vec<Member>, Error> {
+        self.error.map_or(Ok(self.members), Err)
+    }
+
+    /// Charges what is held. False if that is too much.
+    fn has_room(&mut self) -> bool {
         if self.bytes > BYTES_MAX {
-            return refuse(format!(
-                "a subquery gives more than {} MiB; use a longer interval or a shorter span",
-                BYTES_MAX >> 20
-            ));
+            let mib = BYTES_MAX >> 20;
+            let why =
+                format!("a subquery gives more than {mib} MiB; use a longer interval or a shorter span");
+            self.error = Some(Error(why));
+        } else if self.error.is_none() {
+            // Each row also has an allocation of its own, and a place in the walk that reads it.
+            self.error = self.charge.set(self.bytes / 2 * 3).err().map(Error::from);
         }
-        Ok(self.members)
+        self.error.is_none()
     }
 }
 
-impl Output for Derived {
+impl Output for Derived<'_> {
     fn series(&mut self, name: &str, tags: &[(&str, &str)], columns: &[&str]) -> bool {
         let mut tags: Vec<_> = tags
             .iter()
@@ -66,7 +80,7 @@ impl Output for Derived {
         self.bytes += size_of::<Member>() + size_of_val(&*origin.tags) + origin.bytes();
         self.members.push(Member::derived(origin));
         self.names = columns[1..].iter().map(|name| (*name).to_owned()).collect();
-        self.bytes <= BYTES_MAX
+        self.has_room()
     }
 
     fn point(&mut self, time_ms: i64, _: Option<&TimeZone>, values: Vec<Value>) -> bool {
@@ -77,6 +91,6 @@ impl Output for Derived {
         self.rows += 1;
         let member = self.members.last_mut().expect("a series begins before its rows");
         self.bytes += member.push(time_ms, self.rows, &fields.end());
-        self.bytes <= BYTES_MAX
+        self.has_room()
     }
 }

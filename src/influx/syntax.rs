@@ -10,7 +10,16 @@ pub(super) const NS_PER_MS: i64 = 1_000_000;
 pub(super) enum Statement {
     Select(Select),
     Show(Show),
-    CreateDatabase,
+    CreateDatabase(String),
+    Delete(Deletion),
+}
+
+/// `DELETE`, `DROP SERIES` or `DROP MEASUREMENT`.
+#[derive(Debug)]
+pub(super) struct Deletion {
+    pub scope: Scope,
+    /// Whether its condition may speak of time.
+    pub takes_time: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -71,6 +80,8 @@ pub(super) struct Scope {
     pub database: Option<String>,
     /// Empty for all measurements.
     pub measurements: Vec<Names>,
+    /// For each measurement after a retention policy, both names with their dot.
+    pub with_policy: Vec<Names>,
     pub condition: Option<Expression>,
 }
 

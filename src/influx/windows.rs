@@ -1,9 +1,10 @@
 //! The aggregates of one series of an answer: a row for each window, the empty ones filled as `fill()` says.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use gatewayd_series::{Aggregate, Function, Member, Query, Scan, Value};
 
+use super::budget::MemoryBudget;
 use super::integral::Integral;
 use super::plan::{Input, Plan, Reducer};
 use super::syntax::{Fill, NS_PER_MS};
@@ -12,71 +13,70 @@ use super::{Error, ranking, refuse};
 /// Windows of one series, and values in all of them.
 const WINDOWS_MAX: usize = 100_000;
 const VALUES_MAX: usize = 500_000;
-/// Memory of these values, texts included.
-const BYTES_MAX: usize = 32 << 20;
 
 /// A time, and for each input its value. `None` is no point at all; [`Value::Missing`] is one that shows as
 /// `null`.
 pub(super) type Row = (i64, Vec<Option<Value>>);
 
-/// Counts the memory that the values of one series take.
-#[derive(Default)]
-pub(super) struct MemoryBudget(usize);
+/// The times and values of one input, in the order of time.
+type Column = Vec<(i64, Value)>;
 
-impl MemoryBudget {
-    pub fn take(&mut self, values: &[Option<Value>]) {
-        self.0 += Self::bytes(values);
-    }
-
-    pub fn give_back(&mut self, values: &[Option<Value>]) {
-        self.0 -= Self::bytes(values);
-    }
-
-    pub fn check(&self) -> Result<(), Error> {
-        if self.0 > BYTES_MAX {
-            return refuse(format!("a series has more than {} MiB; ask for fewer rows", BYTES_MAX >> 20));
-        }
-        Ok(())
-    }
-
-    fn bytes(values: &[Option<Value>]) -> usize {
-        size_of::<Row>()
-            + values
-                .iter()
-                .map(|value| value.as_ref().map_or(size_of::<Value>(), Value::bytes))
-                .sum::<usize>()
-    }
-}
+/// Takes a time and the values of the inputs. It returns false to stop.
+type Write<'w> = dyn FnMut(i64, &[Option<Value>]) -> bool + 'w;
 
 struct Table<'t> {
     budget: MemoryBudget,
     plan: &'t Plan<'t>,
     members: &'t [&'t Member],
-    rows: BTreeMap<i64, Vec<Option<Value>>>,
-    /// For a lone selector: each row's time, and that of the reading that was picked.
-    picked: Vec<(i64, i64)>,
+    columns: Vec<Column>,
+    /// For a lone selector, the time of the reading that each of its points was picked from.
+    picked: Vec<i64>,
 }
 
-/// The rows in the order of the answer.
-pub(super) fn rows(
+/// Calls `write` with the rows in the order of the answer.
+pub(super) fn each_row(
     plan: &Plan<'_>,
     scan: &mut Scan<'_>,
     members: &[&Member],
     query: &Query,
-) -> Result<Vec<Row>, Error> {
+    write: &mut Write<'_>,
+) -> Result<(), Error> {
     let lead = plan.inputs.iter().map(|input| input.lead).max().unwrap_or(0);
+    let mut budget = MemoryBudget::new(scan.charge());
     let mut rows = if let Some((column, ranking)) = plan.ranking() {
-        ranking::rows(plan, column, ranking, scan, members, &to_read(plan, &widened(query, lead), lead))?
+        let query = to_read(plan, &widened(query, lead), lead);
+        ranking::rows(plan, column, ranking, scan, members, &query, &mut budget)?
     } else if plan.reducers() == [Reducer::Plain(Function::Distinct)] {
-        distinct(plan, scan, members, query)?
+        distinct(plan, scan, members, query, &mut budget)?
     } else {
-        Table { budget: MemoryBudget::default(), plan, members, rows: BTreeMap::new(), picked: Vec::new() }
-            .rows(scan, query)?
+        let columns = vec![Column::new(); plan.inputs.len()];
+        let mut table = Table { budget, plan, members, columns, picked: Vec::new() };
+        table.compute(scan, query)?;
+        join(table.columns, query.newest_first, write);
+        return Ok(());
     };
     if query.newest_first {
         rows.reverse();
     }
-    Ok(rows)
+    rows.iter().all(|(time, inputs)| write(*time, inputs));
+    Ok(())
+}
+
+/// Writes a row for each time at which a column has a point.
+fn join(mut columns: Vec<Column>, newest_first: bool, write: &mut Write<'_>) {
+    if !newest_first {
+        columns.iter_mut().for_each(|column| column.reverse());
+    }
+    let mut row = Vec::new();
+    loop {
+        let times = columns.iter().filter_map(|column| Some(column.last()?.0));
+        let Some(time) = (if newest_first { times.max() } else { times.min() }) else { return };
+        row.clear();
+        row.extend(columns.iter_mut().map(|column| Some(column.pop_if(|(at, _)| *at == time)?.1)));
+        if !write(time, &row) {
+            return;
+        }
+    }
 }
 
 fn aggregate(input: &Input) -> Option<Aggregate> {
@@ -109,10 +109,10 @@ fn distinct(
     scan: &mut Scan<'_>,
     members: &[&Member],
     query: &Query,
+    budget: &mut MemoryBudget,
 ) -> Result<Vec<Row>, Error> {
     let input = &plan.inputs[0];
     let mut rows = Vec::new();
-    let mut budget = MemoryBudget::default();
     scan.buckets(
         members,
         &Query { aggregates: Vec::from_iter(aggregate(input)), ..to_read(plan, query, input.lead) },
@@ -146,13 +146,16 @@ const fn is_count(input: &Input) -> bool {
 }
 
 impl Table<'_> {
-    fn rows(mut self, scan: &mut Scan<'_>, query: &Query) -> Result<Vec<Row>, Error> {
+    fn compute(&mut self, scan: &mut Scan<'_>, query: &Query) -> Result<(), Error> {
         let inputs = &self.plan.inputs;
         let plain = || (0..inputs.len()).filter(|at| matches!(inputs[*at].reducer, Some(Reducer::Plain(_))));
         for lead in plain().map(|at| inputs[at].lead).collect::<BTreeSet<_>>() {
             let columns: Vec<usize> = plain().filter(|at| inputs[*at].lead == lead).collect();
             let query = widened(query, lead);
             self.read(scan, &query, &columns)?;
+            if self.plan.is_lone_selector() && inputs.len() > 1 {
+                self.add_fields(scan, &query, columns[0])?;
+            }
             self.fill(&query, &columns)?;
         }
         for (column, input) in inputs.iter().enumerate() {
@@ -160,20 +163,18 @@ impl Table<'_> {
                 self.integrate(scan, &widened(query, input.lead), column, unit_ns)?;
             }
         }
-        if self.plan.is_lone_selector() && inputs.len() > 1 {
-            self.add_fields(scan, query)?;
-        }
-        Ok(self.rows.into_iter().collect())
+        Ok(())
     }
 
-    fn check(&self) -> Result<(), Error> {
-        check_count(self.rows.len(), self.rows_max())?;
+    fn check(&mut self) -> Result<(), Error> {
+        check_count(self.columns.iter().map(Vec::len).max().unwrap_or(0), self.rows_max())?;
         self.budget.check()
     }
 
-    fn set(&mut self, time: i64, column: usize, value: Option<Value>) {
-        self.budget.take(std::slice::from_ref(&value));
-        *self.cell(time, column) = value;
+    /// Adds a point after the others of its column.
+    fn push(&mut self, time: i64, column: usize, value: Value) {
+        self.budget.take_point(&value);
+        self.columns[column].push((time, value));
     }
 
     /// Computes a column of `integral()`. As in InfluxDB, `fill()` does not apply.
@@ -189,7 +190,7 @@ impl Table<'_> {
         let forward = Query { newest_first: false, ..to_read(self.plan, query, input.lead) };
         let mut keep = |(start, area): (i64, f64)| {
             let time = query.every_ms.map(|_| start).or(query.since).unwrap_or(0);
-            self.set(time, column, Some(Value::of(area * NS_PER_MS as f64 / unit_ns as f64)));
+            self.push(time, column, Value::of(area * NS_PER_MS as f64 / unit_ns as f64));
             self.check().is_ok()
         };
         let mut integral = Integral::default();
@@ -206,10 +207,6 @@ impl Table<'_> {
         WINDOWS_MAX.min(VALUES_MAX / self.plan.inputs.len())
     }
 
-    fn cell(&mut self, time: i64, column: usize) -> &mut Option<Value> {
-        &mut self.rows.entry(time).or_insert_with(|| vec![None; self.plan.inputs.len()])[column]
-    }
-
     fn read(&mut self, scan: &mut Scan<'_>, query: &Query, columns: &[usize]) -> Result<(), Error> {
         let is_lone_selector = self.plan.is_lone_selector();
         let aggregates = columns.iter().filter_map(|at| aggregate(&self.plan.inputs[*at])).collect();
@@ -223,9 +220,9 @@ impl Table<'_> {
                 // a number.
                 let point =
                     if *value == Value::Null { Some(Value::Missing) } else { input.typed(value.clone()) };
-                if point.is_some() && !(is_count(input) && *value == Value::Number(0.0)) {
-                    self.set(time, *column, point);
-                    self.picked.extend(picked_at.map(|at| (time, at)));
+                if let Some(point) = point.filter(|_| !(is_count(input) && *value == Value::Number(0.0))) {
+                    self.push(time, *column, point);
+                    self.picked.extend(picked_at);
                 }
             }
             self.check().is_ok()
@@ -239,65 +236,89 @@ impl Table<'_> {
         if fill == Fill::None {
             return Ok(());
         }
-        let (Some(every_ms), Some(first)) = (query.every_ms, self.rows.keys().next()) else { return Ok(()) };
+        let first = self.columns.iter().filter_map(|column| Some(column.first()?.0)).min();
+        let Some((every_ms, first)) = query.every_ms.zip(first) else { return Ok(()) };
         let window = |time| query.alignment.window(every_ms, time);
         let windows =
-            std::iter::successors(Some(window(query.since.unwrap_or(*first))), |last| Some(window(last.end)));
+            std::iter::successors(Some(window(query.since.unwrap_or(first))), |last| Some(window(last.end)));
         let starts = windows.map(|window| window.start).take_while(|start| Some(*start) < query.until);
         let mut starts: Vec<i64> = starts.take(self.rows_max() + 1).collect();
         check_count(starts.len(), self.rows_max())?;
         if query.newest_first {
             starts.reverse();
         }
+        self.budget.set_overhead(size_of_val(&*starts));
         for column in columns {
             let counts = fill == Fill::Null && is_count(&self.plan.inputs[*column]);
-            self.fill_column(*column, &starts, if counts { Fill::Number(0.0) } else { fill })?;
+            self.fill_column(
+                *column,
+                &starts,
+                query.newest_first,
+                if counts { Fill::Number(0.0) } else { fill },
+            )?;
         }
         Ok(())
     }
 
-    fn fill_column(&mut self, column: usize, starts: &[i64], fill: Fill) -> Result<(), Error> {
-        let known: Vec<(i64, Value)> =
-            starts.iter().filter_map(|start| Some((*start, self.cell(*start, column).clone()?))).collect();
+    /// `starts` are in the order of the answer, which is also that of `fill(previous)`.
+    fn fill_column(
+        &mut self,
+        column: usize,
+        starts: &[i64],
+        newest_first: bool,
+        fill: Fill,
+    ) -> Result<(), Error> {
+        let mut known = std::mem::take(&mut self.columns[column]);
+        if newest_first {
+            known.reverse();
+        }
+        self.columns[column].reserve_exact(starts.len());
         let mut before = None;
-        let mut after = known.iter().peekable();
+        let mut after = known.into_iter().peekable();
         for start in starts {
+            let is_passed = |(time, _): &(i64, Value)| if newest_first { time > start } else { time < start };
+            self.columns[column].extend(std::iter::from_fn(|| after.next_if(is_passed)));
             if let Some(here) = after.next_if(|(time, _)| time == start) {
-                before = Some(here);
+                before = Some(here.clone());
+                self.columns[column].push(here);
                 continue;
             }
             let value = match fill {
                 Fill::Null | Fill::None => None,
                 Fill::Number(number) => self.plan.inputs[column].typed(Value::Number(number)),
-                Fill::Previous => before.map(|(_, value)| value.clone()),
-                Fill::Linear => {
-                    before.zip(after.peek()).and_then(|(before, after)| between(before, after, *start))
-                }
+                Fill::Previous => before.as_ref().map(|(_, value)| value.clone()),
+                Fill::Linear => before
+                    .as_ref()
+                    .zip(after.peek())
+                    .and_then(|(before, after)| between(before, after, *start)),
             };
-            self.set(*start, column, Some(value.unwrap_or_default()));
+            self.push(*start, column, value.unwrap_or_default());
             self.budget.check()?;
+        }
+        self.columns[column].extend(after);
+        if newest_first {
+            self.columns[column].reverse();
         }
         Ok(())
     }
 
     /// Adds the other fields and tags of the readings that a lone selector has picked.
-    fn add_fields(&mut self, scan: &mut Scan<'_>, query: &Query) -> Result<(), Error> {
-        let inputs = &self.plan.inputs;
+    fn add_fields(&mut self, scan: &mut Scan<'_>, query: &Query, selector: usize) -> Result<(), Error> {
         let field_refs = self.plan.field_refs();
-        let selector = inputs.iter().position(|input| input.reducer.is_some()).expect("there is a selector");
-        for (time, picked_at) in &self.picked {
-            let row = self.rows.get_mut(time).expect("a reading was picked for it");
+        for (at, picked_at) in std::mem::take(&mut self.picked).into_iter().enumerate() {
+            let (time, selected) = self.columns[selector][at].clone();
             let instant =
-                Query { since: Some(*picked_at), until: Some(picked_at.saturating_add(1)), ..query.clone() };
+                Query { since: Some(picked_at), until: Some(picked_at.saturating_add(1)), ..query.clone() };
+            let mut found = None;
             scan.fields(self.members, &instant, &field_refs, &mut |_, values| {
-                let found = self.plan.typed(values);
-                let is_it = found[selector] == row[selector];
-                if is_it {
-                    *row = found;
-                }
-                !is_it
+                found = Some(self.plan.typed(values)).filter(|row| row[selector].as_ref() == Some(&selected));
+                found.is_none()
             })?;
-            self.budget.take(row);
+            for (column, value) in found.into_iter().flatten().enumerate() {
+                if let Some(value) = value.filter(|_| column != selector) {
+                    self.push(time, column, value);
+                }
+            }
             self.budget.check()?;
         }
         Ok(())

@@ -111,6 +111,17 @@ SELECT top(mean, host, 2) FROM (SELECT mean(v) FROM m GROUP BY host)
 SELECT count(v) FROM (SELECT v FROM m), (SELECT v FROM days)
 SELECT sum(a) / sum(b) FROM (SELECT v AS a FROM m), (SELECT w AS b FROM m)
 SELECT max(sum) FROM (SELECT sum(x) FROM (SELECT last(v) AS x FROM m GROUP BY time(10s), host) GROUP BY time(1m)) WHERE {SPAN}
+SHOW RETENTION POLICIES ON month
+SHOW TAG VALUES FROM m WITH KEY = host WHERE b = true
+SHOW TAG VALUES WITH KEY = host WHERE s = 'none' AND site =~ /1/
+SHOW TAG VALUES WITH KEY = site WHERE zone =~ /.*/
+SHOW TAG VALUES WITH KEY = site WHERE zone = 'a'
+SHOW TAG KEYS FROM m WHERE b = false
+SHOW SERIES FROM m WHERE b = true AND host = 'a'
+SELECT count(v) FROM m, days WHERE site =~ /.*/
+SELECT count(v) FROM m WHERE host != "a"
+SELECT count(v) FROM (SELECT v, host FROM m) WHERE host = 'a'
+SELECT count(v) FROM (SELECT v FROM m) WHERE host =~ /.*/
 """.splitlines()
 RAW = "*|v|w, s|b, host|v * 2 + w|derivative(v)|difference(w)|cumulative_sum(v)|moving_average(v, 3)|abs(v)|elapsed(s, 2s)"
 AGGREGATES = (
@@ -127,6 +138,18 @@ INNER = (
     "max(w) AS x FROM m GROUP BY time(10s), host|cumulative_sum(last(v)) AS x FROM m GROUP BY time(10s), *"
 )
 CONDITIONS = "true|true|host = 'a'|site = ''|host !~ /a/|v > 0|s != 'on'|b = true|(w < 50 OR host = 'b')|s =~ /^o/"
+# No series has the tag `zone`, only some have `site`, and only one has the field `note`.
+MISSING = (
+    "zone =~ /.*/|zone =~ /^(a)$/|zone = ''|zone != ''|zone != 'a'|zone !~ /a/|zone !~ /.*/|zone::tag = ''|zone != 3|"
+    "'' = zone|(zone = 'a' OR v > 9)|site =~ /.*/|site != 'n/1'|host = 1|note != 'x'|note =~ /.*/|host = 'a' AND note != 'x'"
+)
+# Each takes readings away from what the one before it has left.
+DELETIONS = f"""DELETE FROM m WHERE host = 'a' AND time >= {T0 + 100_000}ms AND time <= {T0 + 200_000}ms
+DROP SERIES FROM m WHERE host =~ /b/ AND site = ''
+DELETE WHERE time < {T0 + 50_000}ms
+DROP SERIES WHERE site != '' AND host != 'c'
+DROP MEASUREMENT m
+""".splitlines()
 
 
 def random_statement(dice):
@@ -164,22 +187,44 @@ def random_ranking_integral_or_subquery(dice):
     ])
 
 
+def random_missing_tag_or_policy(dice):
+    def pick(options):
+        return dice.choice(options.split("|"))
+
+    source = pick('m|m|autogen.m|d.autogen.m|d..m|"venus"."venus_default"."solar"|venus.venus_default./^s/')
+    by, condition = pick("|GROUP BY zone|GROUP BY host, zone|GROUP BY *"), pick(MISSING)
+    return dice.choice([
+        f"SELECT {pick('count(v)|max(v)|v')} FROM {source} WHERE {condition} AND {SPAN} {by}",
+        f"SELECT sum(x) FROM (SELECT max(v) AS x FROM {source} WHERE {condition} GROUP BY host) WHERE {SPAN} {by}",
+        f"SELECT count(v) FROM (SELECT v FROM {source} {by}) WHERE {condition} AND {SPAN}",
+    ])
+
+
 def test_influxdb_gives_the_same_answers(gateway):
-    gateway.set("collection.d", retention="", series_max=4).start()
+    gateway.set("collection.d", retention="", series_max=4).set("collection.month", retention="30d").start()
     dice, lines = random.Random(1), []
     for second in dice.sample(range(600), 300):
         tags = "host=" + dice.choice("abc") + dice.choice(["", ",site=n/1"])
         fields = f'v={dice.uniform(-9, 30):.4f},s="{dice.choice(["on", "off", "idle"])}",b={dice.choice("tf")}'
         lines.append(f"m,{tags} {fields}{dice.choice(['', f',w={dice.uniform(0, 99):.4f}'])} {T0 // 1000 + second}")
     lines += [f"days v=1 {day + hour * 3600}" for day in (1743120000, 1761264000) for hour in range(120)]
+    lines.append(f'm,host=c v=1,note="y" {T0 // 1000 + 600}')
+    solar = [f"solar,host={dice.choice('ab')} v={dice.uniform(0, 20):.4f} {T0 // 1000 + 9 * n}" for n in range(40)]
     statements = STATEMENTS + [random_statement(dice) for _ in range(int(os.environ.get("INFLUX_QUERIES", "200")))]
     statements += [random_ranking_integral_or_subquery(dice) for _ in range(len(statements) // 2)]
+    statements += [random_missing_tag_or_policy(dice) for _ in range(len(statements) // 3)]
+    for deletion in DELETIONS:
+        statements += [deletion, "SELECT count(v) FROM m, days GROUP BY *"]
     with influxd() as influxdb:
+        policies = "CREATE DATABASE venus WITH NAME venus_default"
+        call("/query", "", server=influxdb, q=f"{policies}; CREATE DATABASE month WITH DURATION 30d")
         for server in (None, influxdb):
             assert call("/write", "\n".join(lines), server=server, db="d", precision="s")[0] == 204
+            assert call("/write", "\n".join(solar), server=server, db="venus", rp="venus_default", precision="s")[0] == 204
         different = 0
         for number, text in enumerate(statements):
-            ours, theirs = (ask(text, server=server, epoch=["ms", ""][number % 2]) for server in (None, influxdb))
+            options = {"epoch": ["ms", ""][number % 2], "body": "" if text in DELETIONS else None}
+            ours, theirs = (ask(text, server=server, **options) for server in (None, influxdb))
             if not is_same(ours, theirs):
                 different += 1
                 print(f"{text}\n  ours   {ours}\n  theirs {theirs}")

@@ -59,7 +59,7 @@ def test_each_role_opens_its_routes_and_those_below(gateway):
     # Routes that come later are closed to strangers, too.
     for path, methods in json.load(Http("viewer").ask("GET openapi.json"))["paths"].items():
         for method in methods:
-            expected = {"/healthz": 200, "/readyz": 200, "/ping": 204}.get(path, 401)
+            expected = {"/healthz": 200, "/readyz": 200, "/health": 200, "/ping": 204}.get(path, 401)
             same(Http().status(f"{method.upper()} {path.replace('{', '').replace('}', '')}"), expected, path)
     admin = Http("admin")
     gateway.set("auth", admins=[], default_role="viewer").write()

@@ -14,10 +14,12 @@ const SINCE: Argument = Argument {
 const UNTIL: Argument = Argument { name: "until", kind: Kind::Text, summary: "Before this moment" };
 const TOPIC: Argument =
     Argument { name: "topic", kind: Kind::Text, summary: "Topics, as an MQTT filter such as sensors/+/temp" };
+const TAGS: Argument =
+    Argument { name: "tags", kind: Kind::Text, summary: "Only series with these tags: site=north,room=2" };
 const WHERE: Argument = Argument {
     name: "where",
     kind: Kind::Text,
-    summary: "Condition such as \"value >= 25 and unit = 'C'\"; and, or, not, exists(field), contains",
+    summary: "Condition such as \"value >= 25 and unit = 'C'\"; and, or, not, exists(field), contains, + - * /",
 };
 
 pub(super) const QUERY: Verb = Verb {
@@ -28,8 +30,13 @@ pub(super) const QUERY: Verb = Verb {
         SINCE,
         UNTIL,
         TOPIC,
+        TAGS,
         WHERE,
-        Argument { name: "every", kind: Kind::Text, summary: "Aggregate for each window of this length: 1m" },
+        Argument {
+            name: "every",
+            kind: Kind::Text,
+            summary: "Aggregate for each window of this length: 1m, 1d, 1mo, 1y",
+        },
         Argument {
             name: "agg",
             kind: Kind::Text,
@@ -73,6 +80,7 @@ pub(super) const TAIL: Verb = Verb {
             summary: "A collection, or an MQTT filter with /, + or # in it: sensors/#, alarm/# for alarm itself",
         },
         TOPIC,
+        TAGS,
         WHERE,
     ],
     asks: Some(Operation::TailCollection),
@@ -87,6 +95,7 @@ pub(super) const EXPORT: Verb = Verb {
         SINCE,
         UNTIL,
         TOPIC,
+        TAGS,
         WHERE,
         Argument {
             name: "format",
@@ -104,12 +113,13 @@ pub(super) const EXPORT: Verb = Verb {
 
 pub(super) const DELETE: Verb = Verb {
     name: "delete",
-    summary: "Delete readings by time or topic",
+    summary: "Delete readings by time, topic or tags",
     arguments: &[
         COLLECTION,
         SINCE,
         UNTIL,
         TOPIC,
+        TAGS,
         Argument { name: "all", kind: Kind::Flag, summary: "All of them" },
         Argument { name: "yes", kind: Kind::Flag, summary: "Do not ask on a terminal" },
     ],

@@ -99,11 +99,8 @@ impl Authorization {
         }
         let role = self.check_role(core, client)?;
         let administers = self.user.is_none() && self.route.access.role() > Some(Role::Viewer);
-        if administers && core.guard().auth().loopback_admin == LoopbackAdmin::Warn {
-            tracing::warn!(
-                "an HTTP caller on this machine administers the gateway without a login: use the control socket and set \
-                 auth.loopback_admin = \"deny\", or set it to \"allow\""
-            );
+        if administers {
+            warn_of_admin_without_login(core);
         }
         Ok(role)
     }
@@ -186,6 +183,16 @@ pub(super) fn listed_roles(auth: &Auth) -> impl DoubleEndedIterator<Item = (&str
     let lists =
         [(Role::Admin, &auth.admins), (Role::Operator, &auth.operators), (Role::Viewer, &auth.viewers)];
     lists.into_iter().flat_map(|(role, users)| users.iter().map(move |name| (name.as_str(), role)))
+}
+
+/// Logs that a caller without a name does what needs a role, unless the settings allow that.
+pub(super) fn warn_of_admin_without_login(core: &Core) {
+    if core.guard().auth().loopback_admin == LoopbackAdmin::Warn {
+        tracing::warn!(
+            "an HTTP caller on this machine administers the gateway without a login: use the control socket and set \
+             auth.loopback_admin = \"deny\", or set it to \"allow\""
+        );
+    }
 }
 
 fn role_of(auth: &Auth, user: &str) -> Option<Role> {

@@ -85,6 +85,7 @@ pub(super) async fn answer(
         Operation::QueryCollection => return collections::query(state, call, caller).await,
         Operation::TailCollection => return collections::tail(state, call, caller).await,
         Operation::InfluxPing
+        | Operation::InfluxHealth
         | Operation::InfluxQuery
         | Operation::InfluxForm
         | Operation::InfluxWrite

@@ -1,5 +1,11 @@
 //! Who makes an HTTP request, as the handlers see it once the request is admitted.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+
 use crate::auth::Role;
 use crate::gateway::Inspector;
 use crate::net::core::Core;
@@ -28,6 +34,10 @@ pub(super) struct Caller {
     pub holder: Box<str>,
     /// The topics that the caller may read. `None` allows all.
     pub allowed: Option<Allowed>,
+    /// Closes the caller's connection when it is notified.
+    pub hang_up: Arc<Notify>,
+    /// What the request has administered although its route is open to all users, for the audit log.
+    pub audit_notes: Rc<RefCell<Vec<String>>>,
 }
 
 impl Caller {

@@ -56,7 +56,7 @@ pub(super) async fn query(state: &HttpState, call: &Call, caller: Caller) -> Res
     let permit = state.request_limits.acquire_query(&caller)?;
     let may_list = caller.may_list(core);
     let query = Query { allowed: caller.allowed, ..query };
-    let pieces = core.series().query(query, format).map_err(ApiError::unavailable)?;
+    let pieces = core.series().query(query, format, caller.hang_up).map_err(ApiError::unavailable)?;
     match stream_after_first_piece(pieces, format.media_type(), permit).await {
         Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),
         answer => answer,
@@ -74,12 +74,16 @@ pub(super) async fn tail(state: &HttpState, call: &Call, caller: Caller) -> Resu
 pub(super) async fn delete(state: &HttpState, call: &Call) -> Result<Response, ApiError> {
     let may_list = true;
     let query = query_of_existing(state.core(), call, may_list).await?;
+    Ok(ok(&Deleted { deleted: delete_selected(state, query).await? }))
+}
+
+/// Deletes the readings of the series that a query selects, within its span. Returns how many.
+pub(super) async fn delete_selected(state: &HttpState, query: Query) -> Result<u64, ApiError> {
     // Readings that still wait in the row log would come back after a power cut, so they are stored first.
     flush(&state.rounds).await.map_err(|why| {
         ApiError::Unavailable(format!("nothing is deleted, readings are not stored: {why}"))
     })?;
-    let deleted = state.core().series().delete(query).await?;
-    Ok(ok(&Deleted { deleted }))
+    Ok(state.core().series().delete(query).await?)
 }
 
 /// Reads the query of a request, and checks that its collection exists.

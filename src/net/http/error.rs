@@ -56,17 +56,24 @@ impl ApiError {
     }
 
     pub fn into_response(self) -> Response {
-        let status = self.status();
         match self {
             Self::Routing(response) => response,
-            Self::Unauthorized => Response::error(status, "a user name and password are needed"),
+            other => Response::error(other.status(), &other.into_text()),
+        }
+    }
+
+    /// The reason, for an answer that has no status of its own.
+    pub fn into_text(self) -> String {
+        match self {
+            Self::Routing(response) => response.body.into_owned(),
+            Self::Unauthorized => "a user name and password are needed".to_owned(),
             Self::BadRequest(why)
             | Self::Forbidden(why)
             | Self::NotFound(why)
             | Self::RequestTimeout(why)
             | Self::Conflict(why)
             | Self::ContentTooLarge(why)
-            | Self::Unavailable(why) => Response::error(status, &why),
+            | Self::Unavailable(why) => why,
         }
     }
 }
@@ -108,6 +115,7 @@ impl From<PieceError> for ApiError {
         match error {
             PieceError::Query(error) => error.into(),
             PieceError::Statement(why) => Self::BadRequest(why),
+            PieceError::Forbidden(why) => Self::Forbidden(why),
             PieceError::Backup(error) => Self::unavailable(error),
         }
     }

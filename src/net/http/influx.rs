@@ -3,19 +3,22 @@
 //! Telegraf drops a batch after any 4xx and sends it again after a 5xx. So every failure that may be
 //! temporary gets 503.
 
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
-use hyper::{Request, Uri};
+use hyper::{Method, Request, Uri};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::influx_changes::ChangeSender;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, stream_after_first_piece, whole};
 use super::state::HttpState;
@@ -24,8 +27,9 @@ use crate::http::query_string::pairs;
 use crate::http::routes::{Call, Operation};
 use crate::http::{self, Response};
 use crate::influx::write::{BODY_BYTES_MAX, Batch, inflate};
-use crate::influx::{self, VERSION};
+use crate::influx::{self, Refusal, VERSION};
 use crate::net::core::Core;
+use crate::net::stores::collections::is_stalled;
 use crate::net::stores::errors::PieceError;
 
 const JSON: &str = "application/json";
@@ -80,6 +84,10 @@ pub(super) async fn answer(
             Ok(whole(Response::of(200, JSON, format!("{{\"version\":\"{VERSION}\"}}"))))
         }
         Operation::InfluxPing => Ok(no_content()),
+        Operation::InfluxHealth => {
+            let core = state.core();
+            Ok(whole(http::influx::health(core.gateway().is_healthy() && !is_stalled(core))))
+        }
         Operation::InfluxQuery | Operation::InfluxForm => query(state, call, caller, request).await,
         _ => write(state, call, &caller, request).await.map(|()| no_content()),
     };
@@ -98,16 +106,29 @@ async fn query(
     request: Request<Incoming>,
 ) -> Result<HttpResponse, ApiError> {
     let core = state.core();
+    let (mut changes, mut change_requests) = ChangeSender::new(&caller, request.method() == Method::POST);
     let (form, _) = Body::receive(state, &caller, request, FORM_BYTES_MAX).await?;
     let form = form.inflated()?;
     let request =
         http::influx::query(core.now(), call, &form, caller.allowed.clone()).map_err(ApiError::BadRequest)?;
     let permit = retry(|| state.request_limits.acquire_query(&caller).ok()).await;
     let permit = permit.ok_or_else(|| ApiError::unavailable("too many queries at once"))?;
-    let pieces = core.series().work(None, move |source, out| {
-        influx::answer(&request, source, &mut |piece| out(piece)).map_err(PieceError::Statement)
+    let pieces = core.series().work(None, Arc::clone(&caller.hang_up), move |source, out| {
+        influx::answer_with_changes(&request, source, &mut changes, &mut |piece| out(piece)).map_err(
+            |refusal| match refusal {
+                Refusal::Syntax(why) => PieceError::Statement(why),
+                Refusal::Forbidden(why) => PieceError::Forbidden(why),
+            },
+        )
     });
-    stream_after_first_piece(pieces.map_err(ApiError::unavailable)?, JSON, permit).await
+    let mut answer = pin!(stream_after_first_piece(pieces.map_err(ApiError::unavailable)?, JSON, permit));
+    loop {
+        tokio::select! {
+            biased;
+            answer = &mut answer => return answer,
+            Some(change) = change_requests.recv() => change.carry_out(state, &caller).await,
+        }
+    }
 }
 
 async fn write(
@@ -209,7 +230,7 @@ fn too_large(bytes_max: usize) -> ApiError {
     ApiError::ContentTooLarge(format!("the body has more than {bytes_max} bytes; send it in parts"))
 }
 
-fn refusal(refused: PublishRefused) -> ApiError {
+pub(super) fn refusal(refused: PublishRefused) -> ApiError {
     match refused {
         PublishRefused::NotAllowed => {
             ApiError::forbidden("the ACL does not allow writing to the topic influx/DATABASE")

@@ -12,6 +12,7 @@ pub(super) mod connections;
 mod error;
 pub(super) mod followers;
 mod influx;
+mod influx_changes;
 mod inventory;
 mod limits;
 mod lists;
@@ -24,8 +25,10 @@ pub(super) mod status_only;
 mod uplinks;
 mod workers;
 
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
@@ -35,7 +38,7 @@ use hyper::service::service_fn;
 use hyper::{Request, StatusCode, Version, header};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
 
 use super::guard::audit::{Actor, Audit, Event};
@@ -80,9 +83,10 @@ where
 {
     let state = Rc::clone(state);
     spawn_local(async move {
+        let hang_up = Arc::new(Notify::new());
         let service = service_fn(|request| async {
             let has_login_form = has_login_form(&request);
-            let answered = Box::pin(answer(&state, &source, request)).await;
+            let answered = Box::pin(answer(&state, &source, &hang_up, request)).await;
             let (mut response, active_request) =
                 answered.unwrap_or_else(|error| (whole(error.into_response()), None));
             if has_login_form && response.status() == StatusCode::UNAUTHORIZED {
@@ -98,6 +102,12 @@ where
             .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(HEAD_BYTES_MAX)
             .serve_connection(TokioIo::new(stream), service);
+        let serving = async {
+            tokio::select! {
+                served = serving => served,
+                () = hang_up.notified() => Ok(()),
+            }
+        };
         let served = match &source {
             ConnectionSource::Control { .. } => Some(serving.await),
             ConnectionSource::Listener(connection) => connection.client.slot.run_until_evicted(serving).await,
@@ -118,6 +128,7 @@ fn has_login_form(request: &Request<Incoming>) -> bool {
 async fn answer(
     state: &HttpState,
     source: &ConnectionSource,
+    hang_up: &Arc<Notify>,
     request: Request<Incoming>,
 ) -> Result<(HttpResponse, Option<ActiveRequest>), ApiError> {
     let core = state.core();
@@ -137,6 +148,7 @@ async fn answer(
         user: None,
         is_admitted: false,
         status: None,
+        notes: Rc::default(),
     };
     let admitted = admit(state, source, &request, &mut entry).await;
     let (caller, active_request) = admitted.inspect_err(|error| entry.status = Some(error.status()))?;
@@ -145,6 +157,7 @@ async fn answer(
     let has_role = caller.role >= route.access.role() || route.operation == Operation::Page;
     assert!(has_role, "only a caller with the route's role is admitted");
     entry.is_admitted = true;
+    let caller = Caller { hang_up: Arc::clone(hang_up), audit_notes: Rc::clone(&entry.notes), ..caller };
     let answered = api::answer(state, &call, caller, request).await;
     let response = answered.unwrap_or_else(|error| whole(error.into_response()));
     entry.status = Some(response.status().as_u16());
@@ -198,6 +211,7 @@ struct AuditEntry<'a> {
     user: Option<String>,
     is_admitted: bool,
     status: Option<u16>,
+    notes: Rc<RefCell<Vec<String>>>,
 }
 
 impl Drop for AuditEntry<'_> {
@@ -205,13 +219,14 @@ impl Drop for AuditEntry<'_> {
         let Route { method, access, operation, .. } = self.route;
         let changes = *method != "GET" && access.role() > Some(Role::Viewer);
         let discloses = matches!(operation, Operation::Backup | Operation::PeekQueue);
+        let notes: String = self.notes.borrow().iter().map(|note| format!("; {note}")).collect();
         let event = match self.status {
             Some(403) => Event::Denied,
-            _ if self.is_admitted && (changes || discloses) => Event::Administered,
+            _ if self.is_admitted && (changes || discloses || !notes.is_empty()) => Event::Administered,
             _ => return,
         };
         let outcome = self.status.map_or_else(|| "unanswered".to_owned(), |status| status.to_string());
-        let detail = format_args!("{outcome} {method} {}", self.uri);
+        let detail = format_args!("{outcome} {method} {}{notes}", self.uri);
         self.audit.record(event, self.source.actor(self.user.as_deref()), &detail);
     }
 }

@@ -40,8 +40,10 @@ impl From<StoreError> for RequestError {
 #[derive(Debug)]
 pub(in crate::net) enum PieceError {
     Query(QueryError),
-    /// An InfluxQL statement cannot be answered. The text says why.
+    /// A query or an InfluxQL statement cannot be answered as it is written. The text says why.
     Statement(String),
+    /// The caller may not send such a statement. The text says why.
+    Forbidden(String),
     /// The archive of a backup could not be finished.
     Backup(std::io::Error),
 }
@@ -50,7 +52,7 @@ impl fmt::Display for PieceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Query(error) => error.fmt(f),
-            Self::Statement(why) => f.write_str(why),
+            Self::Statement(why) | Self::Forbidden(why) => f.write_str(why),
             Self::Backup(error) => error.fmt(f),
         }
     }

@@ -3,6 +3,7 @@
 pub(super) mod backup;
 pub(super) mod collections;
 pub(super) mod errors;
+mod query_memory;
 mod query_thread;
 mod series_inbox;
 pub(super) mod series_opening;

@@ -34,7 +34,6 @@ use crate::series::{
     wants,
 };
 use crate::store::StoreError;
-use crate::topic::matches_text;
 use crate::units::DAY;
 
 /// The first pause before a retry. It doubles up to [`PAUSE_MAX`].
@@ -187,7 +186,7 @@ impl SeriesThread {
         answer.await.ok()
     }
 
-    /// Deletes readings by collection, topic and time. Returns how many.
+    /// Deletes readings by collection, topic, tags and time. Returns how many.
     pub async fn delete(&self, query: Query) -> Result<u64, RequestError> {
         let (reply, answer) = oneshot::channel();
         self.send(Request::Delete(Box::new(query), reply));
@@ -483,10 +482,7 @@ impl SeriesWorker {
     }
 
     fn delete(&mut self, query: &Query) -> Result<u64, RequestError> {
-        let topic = query.topic.clone();
-        let wanted = |origin: &crate::series::Origin| {
-            topic.as_deref().is_none_or(|topic| matches_text(topic, &origin.topic))
-        };
+        let wanted = |origin: &crate::series::Origin| query.takes_all_of(origin);
         let span = query.since.unwrap_or(i64::MIN)..query.until.unwrap_or(i64::MAX);
         self.store.delete(&query.collection, &wanted, span).map_err(|error| {
             self.recover("readings were not deleted", &error);

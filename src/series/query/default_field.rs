@@ -37,7 +37,7 @@ impl Query {
             source.snapshot(&self)?.ok_or_else(|| QueryError::NoCollection(self.collection.clone()))?;
         let mut scan = Scan::new(&snapshot, source);
         let mut found = Found::default();
-        let mut sample = Query { condition: None, ..self.clone() };
+        let mut sample = Self { condition: None, ..self.clone() };
         for member in snapshot.members() {
             found.add(member, &mut scan, &self, &mut sample)?;
             if found.has_value && (self.by.is_empty() || found.others.len() > FIELDS_MAX) {

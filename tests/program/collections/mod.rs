@@ -10,6 +10,7 @@ mod limits;
 
 mod payloads;
 mod queries;
+mod questions;
 mod repeats;
 mod sparkplug;
 mod starts;
