@@ -14,7 +14,7 @@ use super::{Error, refuse};
 /// Bytes of the origins that are told apart within shared series.
 const SHARED_BYTES_MAX: usize = 4 << 20;
 /// Fields that are listed.
-const FIELDS_MAX: usize = 1000;
+pub(super) const FIELDS_MAX: usize = 1000;
 
 /// The readings of one origin.
 pub(super) struct Series<'s> {
@@ -27,11 +27,14 @@ impl Series<'_> {
         self.origin.tag(MEASUREMENT_TAG).unwrap_or_else(|| self.member.collection())
     }
 
+    /// True if its readings came by a write, or are the rows of a subquery.
+    pub fn is_written(&self) -> bool {
+        self.origin.tag(MEASUREMENT_TAG).is_some() && self.origin.topic.starts_with(DATABASE_TOPICS)
+    }
+
     /// The topic is a tag, unless it only repeats database and measurement of a write.
     pub fn tags(&self) -> BTreeMap<&str, &str> {
-        let is_written =
-            self.origin.tag(MEASUREMENT_TAG).is_some() && self.origin.topic.starts_with(DATABASE_TOPICS);
-        let topic = (!is_written).then_some(("topic", &*self.origin.topic));
+        let topic = (!self.is_written()).then_some(("topic", &*self.origin.topic));
         let tags = self.origin.tags.iter().map(|(name, value)| (&**name, &**value));
         topic
             .into_iter()

@@ -355,6 +355,11 @@ fn wildcard<'e>(expression: &'e Expression, call: Option<&'e str>) -> Option<Wil
     }
 }
 
+/// True for a column that stands for several fields.
+pub(super) fn has_wildcard(expression: &Expression) -> bool {
+    wildcard(expression, None).is_some()
+}
+
 /// The expression with `key` in place of its wildcard.
 fn with_key(expression: &Expression, key: Expression) -> Expression {
     let Expression::Call(name, arguments) = expression else { return key };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gatewayd_series::{Alignment, Charge, Member, Query, Scan, Snapshot, Source, Value};
+use gatewayd_series::{Alignment, Charge, FieldType, Member, Query, Scan, Snapshot, Source, Value};
 
 use super::answer::Output;
 use super::catalogue::{self, Series};
@@ -44,9 +44,8 @@ fn derive(
     source: &mut dyn Source,
     charge: &mut Charge,
 ) -> Result<Option<Snapshot>, Error> {
-    let lead = select.columns.iter().map(|(column, _)| plan::lead(column)).max().unwrap_or(0);
     let within = Query { since: outer.since, until: outer.until, ..Query::default() };
-    let span = windows::widened(&query(request, select, &within, &Keys::default())?, lead);
+    let span = span(request, select, &within)?;
     let mut derived = Derived::new(charge);
     let mut snapshot = None;
     for inner in &select.subqueries {
@@ -66,21 +65,19 @@ fn write_series(
 ) -> Result<(), Error> {
     let mut scan = Scan::new(snapshot, source);
     // Which names are tags is known only after the series are, and those are looked for within the span.
-    let span = Query { condition: None, ..query(request, select, all, &Keys::default())? };
+    let span = span(request, select, all)?;
     let series = catalogue::series(snapshot, &mut scan, &span, &select.scope.measurements)?;
     if series.is_empty() {
         check_policies(select, snapshot, &mut scan, &span)?;
     }
     let mut charge = scan.charge();
     charge.set(catalogue::bytes(&series))?;
-    let mut series: Vec<&Series<'_>> = series.iter().collect();
-    let keys = Keys::of(&mut scan, &series, all, select.scope.condition.as_ref())?;
+    let measured: Vec<&Series<'_>> = series.iter().collect();
+    let keys = Keys::of(&mut scan, &measured, all, select.scope.condition.as_ref())?;
     let query = query(request, select, all, &keys)?;
-    series.retain(|series| query.takes(&series.origin));
+    let series: Vec<&Series<'_>> = series.iter().filter(|series| query.takes(&series.origin)).collect();
     let schema = Schema {
-        fields: catalogue::fields(&mut scan, &series, &query, &|fields| {
-            select.columns.iter().all(|(column, _)| plan::is_settled(column, fields))
-        })?,
+        fields: fields(select, &mut scan, (&series, &query), (&measured, all))?,
         grouped: grouped(select, &keys.tags),
         tags: keys.tags,
     };
@@ -113,6 +110,36 @@ fn write_series(
         write_rows(&plan, &mut scan, &members, &query, output)?;
     }
     Ok(())
+}
+
+/// The statement's span, with the windows before it that its transformations read.
+fn span(request: &Request, select: &Select, all: &Query) -> Result<Query, Error> {
+    let lead = select.columns.iter().map(|(column, _)| plan::lead(column)).max().unwrap_or(0);
+    Ok(Query { condition: None, ..windows::widened(&query(request, select, all, &Keys::default())?, lead) })
+}
+
+/// The fields of the `selected` series. As in InfluxDB, a wildcard also stands for the fields that were
+/// written to the other series of their measurements. Topics share a measurement without having anything in
+/// common, so their fields do not count for each other.
+fn fields(
+    select: &Select,
+    scan: &mut Scan<'_>,
+    (selected, query): (&[&Series<'_>], &Query),
+    (measured, all): (&[&Series<'_>], &Query),
+) -> Result<BTreeMap<String, FieldType>, Error> {
+    let columns = || select.columns.iter().map(|(column, _)| column);
+    let is_enough = |fields: &_| columns().all(|column| plan::is_settled(column, fields));
+    let mut fields = catalogue::fields(scan, selected, query, &is_enough)?;
+    if columns().any(plan::has_wildcard) {
+        let written: Vec<_> = measured.iter().copied().filter(|series| series.is_written()).collect();
+        let of_all_times = Query { until: None, ..all.clone() };
+        for (name, found) in catalogue::fields(scan, &written, &of_all_times, &|_| false)? {
+            if fields.len() < catalogue::FIELDS_MAX {
+                fields.entry(name).or_insert(found);
+            }
+        }
+    }
+    Ok(fields)
 }
 
 /// Refuses `FROM a.b`, which has found no measurement `b`, if there is a measurement `"a.b"`.

@@ -113,7 +113,7 @@ SELECT sum(a) / sum(b) FROM (SELECT v AS a FROM m), (SELECT w AS b FROM m)
 SELECT max(sum) FROM (SELECT sum(x) FROM (SELECT last(v) AS x FROM m GROUP BY time(10s), host) GROUP BY time(1m)) WHERE {SPAN}
 SHOW RETENTION POLICIES ON month
 SHOW TAG VALUES FROM m WITH KEY = host WHERE b = true
-SHOW TAG VALUES WITH KEY = host WHERE s = 'none' AND site =~ /1/
+SHOW TAG VALUES WITH KEY = host WHERE b = false AND site =~ /1/
 SHOW TAG VALUES WITH KEY = site WHERE zone =~ /.*/
 SHOW TAG VALUES WITH KEY = site WHERE zone = 'a'
 SHOW TAG KEYS FROM m WHERE b = false
@@ -344,4 +344,6 @@ def test_what_got_204_outlives_a_kill_and_is_stored_once(gateway):
     for _ in ["sent", "sent again"]:
         write_within_and_beyond_the_limits()
         gateway.kill().start()
-        assert json.loads(gateway.verb("query d0 --agg count")) == {"count": 3002}
+        # The two lines of the measurement m have one time, so the second revises the first.
+        assert json.loads(gateway.verb("query d0 --agg count")) == {"count": 3001}
+        assert values("SELECT v FROM m", db="d0") == [[T0, 2]]
