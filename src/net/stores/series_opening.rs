@@ -67,7 +67,9 @@ pub(in crate::net) fn open(
     if let Ok(store) = &mut store {
         pending_correction_ms.take_if(|ahead_ms| store.correct_times(*ahead_ms).is_ok());
         if store.is_migrating() {
-            tracing::warn!("{FILE} is still being migrated from format 1; streams and deletions wait for that");
+            tracing::warn!(
+                "{FILE} is still being migrated from format 1; streams and deletions wait for that"
+            );
         }
     }
     let store = match store {

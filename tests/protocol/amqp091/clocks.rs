@@ -31,6 +31,24 @@ fn heartbeats_leave_twice_an_interval_and_two_missed_ones_end_the_connection() {
 }
 
 #[test]
+fn short_heartbeats_leave_twice_an_interval_too() {
+    for heartbeat_s in [1, 2, 3] {
+        let mut bench = Bench { heartbeat_s, ..Bench::new() };
+        let id = bench.open();
+        let mut heartbeat = Vec::new();
+        encode_heartbeat(&mut heartbeat);
+        let mut count = 0;
+        // Timers fire a little late, as real ones do.
+        for _ in 0..12_050 / 7 {
+            bench.pass(7);
+            bench.gateway.receive(bench.now, id, &heartbeat);
+            count += u16::from(bench.take_bytes(id) == heartbeat);
+        }
+        assert_eq!(count, 24 / heartbeat_s);
+    }
+}
+
+#[test]
 fn a_message_expires_on_time_however_it_came_to_the_front() {
     for way in ["get", "consume", "overflow"] {
         let mut bench = Bench::new();

@@ -29,6 +29,8 @@ struct Bench {
     gateway: Gateway,
     closed: Vec<ConnectionId>,
     now: Now,
+    /// What its clients ask for.
+    heartbeat_s: u16,
 }
 
 impl Bench {
@@ -41,7 +43,7 @@ impl Bench {
         let broker = Broker::new(broker_policy(config, 1 << 24, 0), 1, NOW, BatchNumber(0), 1);
         let policy = GatewayPolicy::new(config, "bench".into());
         let gateway = Gateway::new(policy, None, acl, broker, RecoverySummary::default(), 1, NOW);
-        Self { gateway, closed: Vec::new(), now: NOW }
+        Self { gateway, closed: Vec::new(), now: NOW, heartbeat_s: 10 }
     }
 
     fn accept(&mut self) -> ConnectionId {
@@ -82,7 +84,11 @@ impl Bench {
                 locale: "en_US",
             },
         );
-        self.send(id, 0, &connection::TuneOk { channel_max: 0, frame_max: 4096, heartbeat: 10 });
+        self.send(
+            id,
+            0,
+            &connection::TuneOk { channel_max: 0, frame_max: 4096, heartbeat: self.heartbeat_s },
+        );
         self.send(id, 0, &connection::Open { virtual_host: "/" });
         self.send(id, 1, &channel::Open {});
         assert_eq!(self.take(id).last().map(String::as_str), Some("1 Channel(OpenOk(OpenOk))"));

@@ -103,6 +103,10 @@ impl Model {
             Self::Ack(packet_type, acknowledgement) => {
                 encode_acknowledgement(&mut out, *packet_type, acknowledgement).unwrap();
             }
+            // Only MQTT 3.1 may send it, and the encoder never writes it.
+            Self::Subscribe(identifier, None, list) if list.is_empty() && version == ProtocolVersion::V31 => {
+                out = [[0x82, 2], identifier.number().to_be_bytes()].concat();
+            }
             Self::Subscribe(identifier, kept, list) => {
                 encode_subscribe(&mut out, *identifier, *kept, list).unwrap();
             }
