@@ -11,7 +11,7 @@ use gatewayd::cli::{self, Exit, Invocation, Io, Request, Show, StorageCommand};
 use gatewayd::config::{Config, Files, default_state_path};
 use gatewayd::net::client::Client;
 use gatewayd::net::target::Target;
-use gatewayd::net::{self, log};
+use gatewayd::net::{self, Clock, log};
 use gatewayd::settings::SettingsSource;
 
 /// Between two screens of `status --watch`.
@@ -71,6 +71,9 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
             let program = env::args_os().next().unwrap_or_else(|| "gatewayd".into());
             return net::demo::run(Path::new(&program), *duration, io);
         }
+        Invocation::Setup(command) => return cli::setup(command, Clock::start().now().wall, io),
+        Invocation::Certificate(command) => return cli::certificate(command, Clock::start().now().wall, io),
+        Invocation::Support { config, .. } => return support(invocation, config.as_deref(), io),
         Invocation::ImportMosquittoDb { config, file } => {
             return net::import_mosquitto_db(config.as_deref(), file, io);
         }
@@ -79,6 +82,7 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
         }
         Invocation::Status { config, .. }
         | Invocation::Doctor { config }
+        | Invocation::DoctorJson { config }
         | Invocation::Reload { config }
         | Invocation::Ask { config, .. }
         | Invocation::Backup { config, .. }
@@ -100,6 +104,18 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
         has_colour: has_colour(),
     };
     repeated(invocation, io, |io| target.run(invocation, io))
+}
+
+/// `support` for the gateway of this machine. It is needed most when the configuration is wrong, and then looks
+/// for the gateway in the usual state folder.
+fn support(invocation: &Invocation, named: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
+    let config = Config::load(named, io.files).unwrap_or_else(|_| {
+        let mut config = Config::default();
+        config.storage.path = io.files.state_path();
+        config
+    });
+    let client = Client::local(control_socket(named, &config, io)?);
+    Target { client, config: Some(config), has_colour: false }.run(invocation, io)
 }
 
 /// A verb for the gateways of `--url`, one after the other. The exit status is the highest of theirs.
@@ -213,6 +229,7 @@ fn has_colour() -> bool {
 fn prints_json(invocation: &Invocation) -> bool {
     match invocation {
         Invocation::Status { json, .. } => *json,
+        Invocation::DoctorJson { .. } => true,
         Invocation::Ask { request, .. } => {
             matches!(request.show, Show::Raw | Show::Export | Show::TableOnTerminal)
         }

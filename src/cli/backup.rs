@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::progress::Progress;
 use super::state_folder;
 use super::{Exit, Io};
 use crate::backup::archive::{Ending, Writer};
@@ -49,13 +50,16 @@ pub fn backup(
     };
     let mut began = false;
     let mut failed = None;
+    let progress = Progress::new("writing the backup", None);
     let answer = online(&mut |bytes| {
         began = true;
+        progress.add(bytes.len());
         destination.write_all(bytes).map_err(|error| {
             failed = Some(error);
             io::ErrorKind::BrokenPipe.into()
         })
     });
+    drop(progress);
     let exit = match answer {
         _ if failed.is_some() => {
             writeln!(io.err, "{file}: {}", failed.map(|error| error.to_string()).unwrap_or_default())?;
@@ -174,7 +178,8 @@ impl From<StoreError> for CopyError {
 
 fn copy(disk: &Arc<dyn Disk>, config: &Config, destination: &mut Destination<'_>) -> Result<(), CopyError> {
     let newest = newest_change_ms(&config.storage.path);
-    let shadow = Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX).map_err(StoreError::from)?;
+    let disk = Progress::new("reading the state", None).of_disk(disk);
+    let shadow = Shadow::new(disk, SHADOW_BYTES_MAX).map_err(StoreError::from)?;
     let shadow: Arc<dyn Disk> = Arc::new(shadow);
     let options = StoreOptions { on_corrupt: store::OnCorrupt::Stop, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(CopyError::Open)?;
@@ -239,6 +244,8 @@ impl<'o> Destination<'o> {
         let finished = (|| {
             file.sync_all().map_err(|error| error.to_string())?;
             let written = File::open(&temporary).map_err(|error| error.to_string())?;
+            let bytes = written.metadata().ok().map(|found| found.len());
+            let written = Progress::new("checking the backup", bytes).of_reader(written);
             let contents = restore::check(BufReader::new(written)).map_err(|error| error.to_string())?;
             fs::rename(&temporary, &path)
                 .and_then(|()| sync_parent(&path))

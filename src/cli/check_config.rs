@@ -3,18 +3,25 @@
 use std::io;
 use std::path::Path;
 
+use super::service::{Service, Verdict};
 use super::{Exit, Io};
-use crate::settings::Settings;
+use crate::config::{Config, files};
 
 /// Prints the errors in the configuration and the files that it names, or that there are none. With
-/// `show_effective`, a sound configuration is printed in full.
+/// `show_effective`, a sound configuration is printed in full. The files of the installed service's
+/// configuration are judged as the service's user.
 ///
 /// # Errors
 /// Writing failed.
 pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) -> io::Result<Exit> {
-    let loaded = match Settings::load(path, io.files) {
-        Ok(loaded) => loaded,
-        Err(errors) => {
+    let service = Service::new(io.files, path);
+    let Verdict { settings, errors, notes } = service.check(path);
+    for note in &notes {
+        writeln!(io.err, "note: {note}")?;
+    }
+    let config = match Config::load(path, &service) {
+        Ok(config) if errors.is_empty() => config,
+        _ => {
             for error in &errors {
                 writeln!(io.err, "{error}")?;
             }
@@ -23,19 +30,19 @@ pub fn check_config(path: Option<&Path>, show_effective: bool, io: &mut Io<'_>) 
             return Ok(Exit::BadConfiguration);
         }
     };
-    for warning in &loaded.warnings {
+    for warning in settings.iter().flat_map(|settings| &settings.warnings) {
         writeln!(io.err, "warning: {warning}")?;
     }
     if show_effective {
-        io.out.write_all(loaded.config.show_effective().as_bytes())?;
+        io.out.write_all(config.show_effective().as_bytes())?;
         return Ok(Exit::Ok);
     }
-    if loaded.files.is_empty() {
+    let names: Vec<String> = files(path, &service).iter().map(|file| file.display().to_string()).collect();
+    if names.is_empty() {
         writeln!(io.out, "ok: no configuration file, the defaults hold")?;
-        return Ok(Exit::Ok);
+    } else {
+        writeln!(io.out, "ok: {}", names.join(", "))?;
     }
-    let names: Vec<String> = loaded.files.iter().map(|file| file.display().to_string()).collect();
-    writeln!(io.out, "ok: {}", names.join(", "))?;
     Ok(Exit::Ok)
 }
 

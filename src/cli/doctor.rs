@@ -14,9 +14,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::cell::{about_bytes, printable};
+use super::service::{Service, Verdict};
 use super::{Exit, Io};
 use crate::config::{Config, ConfigSource, show_bytes};
-use crate::documents::{Finding, Status};
+use crate::documents::{Document, Finding, Status};
 use crate::percent::encoded;
 use crate::time::Now;
 use crate::topic::matches_text;
@@ -24,6 +25,9 @@ use crate::units::DAY;
 
 /// The uptime in seconds from which rates are extrapolated to a day or a month.
 const RATE_SINCE_S: u64 = 600;
+
+/// This is said only when no finding is a problem.
+const HEALTHY: &str = "gateway: healthy";
 
 /// The severity of a finding.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,12 +76,28 @@ pub fn doctor(
 /// # Errors
 /// Writing failed.
 pub fn show_findings(findings: &[Finding], io: &mut Io<'_>) -> io::Result<Exit> {
-    let is_problem = |finding: &Finding| finding.level == Level::Problem.word();
     for finding in findings {
-        let word = if is_problem(finding) { "PROBLEM" } else { &finding.level };
-        writeln!(io.out, "{}", printable(&format!("{word:7}  {}", finding.text)))?;
+        writeln!(io.out, "{}", finding_line(finding))?;
     }
-    Ok(if findings.iter().any(is_problem) { Exit::Failed } else { Exit::Ok })
+    Ok(exit_of(findings))
+}
+
+/// Prints findings as the route `doctor` answers them. The exit status is that of [`show_findings`].
+pub(crate) fn show_findings_as_json(findings: &[Finding], io: &mut Io<'_>) -> io::Result<Exit> {
+    writeln!(io.out, "{}", findings.to_vec().to_json()).map(|()| exit_of(findings))
+}
+
+pub(super) fn finding_line(finding: &Finding) -> String {
+    let word = if is_problem(finding) { "PROBLEM" } else { &finding.level };
+    printable(&format!("{word:7}  {}", finding.text))
+}
+
+fn is_problem(finding: &Finding) -> bool {
+    finding.level == Level::Problem.word()
+}
+
+fn exit_of(findings: &[Finding]) -> Exit {
+    if findings.iter().any(is_problem) { Exit::Failed } else { Exit::Ok }
 }
 
 /// Runs all checks on this machine. The daemon calls it for the console and for `--url`.
@@ -92,19 +112,14 @@ pub fn findings(
     clock(now, &mut found);
     disk(config, &mut found);
     modes(config, &mut found);
-    certificates::check(config, now.wall, files, &mut found);
+    let service = Service::new(files, file);
+    certificates::check(config, now.wall, &service, &mut found);
     let status = ask("/api/v1/status").and_then(|status| {
         serde_json::from_str::<Status>(&status.to_string()).map_err(|error| error.to_string())
     });
     let acl = if status.is_ok() { ask("/api/v1/acl").ok() } else { None };
-    access::check(config, acl.as_ref(), files, &mut found);
-    for warning in
-        crate::settings::Settings::load(file, files).into_iter().flat_map(|settings| settings.warnings)
-    {
-        if !found.iter().any(|(_, text)| text.ends_with(&warning)) {
-            found.push((Level::Note, warning));
-        }
-    }
+    access::check(config, acl.as_ref(), &service, &mut found);
+    settings(&service, file, &mut found);
     match &status {
         Ok(status) => {
             running(status, &mut found);
@@ -116,7 +131,28 @@ pub fn findings(
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),
     }
+    if found.iter().any(|(level, _)| *level == Level::Problem)
+        && let Some((_, text)) = found.iter_mut().find(|(_, text)| text == HEALTHY)
+    {
+        "gateway: runs and can store messages".clone_into(text);
+    }
     found.into_iter().map(|(level, text)| Finding { level: level.word().to_owned(), text }).collect()
+}
+
+/// Adds what `check-config` would say, unless a check before has said it.
+fn settings(service: &Service<'_>, file: Option<&Path>, found: &mut Findings) {
+    let Verdict { settings, errors, notes } = service.check(file);
+    found.retain(|(_, text)| !service.is_about_unchecked(text));
+    let warnings = settings.into_iter().flat_map(|settings| settings.warnings);
+    let errors = errors.into_iter().map(|error| (Level::Problem, error));
+    for (level, text) in errors.chain(warnings.chain(notes).map(|note| (Level::Note, note))) {
+        // An error begins with the place of its key, which the other checks leave out.
+        let cause =
+            if level == Level::Problem { text.splitn(3, ": ").last().unwrap_or(&text) } else { &text };
+        if !found.iter().any(|(_, known)| known.ends_with(cause)) {
+            found.push((level, text));
+        }
+    }
 }
 
 fn clock(now: Now, found: &mut Findings) {
@@ -179,7 +215,7 @@ fn mode(file: &Path) -> Option<u32> {
 
 /// Turns the running gateway's status into findings.
 fn running(status: &Status, found: &mut Findings) {
-    let text = if status.healthy { "gateway: healthy" } else { "gateway: not healthy, see gatewayd status" };
+    let text = if status.healthy { HEALTHY } else { "gateway: not healthy, see gatewayd status" };
     found.push((Level::problem_unless(status.healthy), text.to_owned()));
     // The clock and the certificates have findings of their own.
     for problem in
@@ -187,10 +223,12 @@ fn running(status: &Status, found: &mut Findings) {
     {
         found.push((Level::Problem, format!("gateway: {}; {}", problem.what, problem.advice)));
     }
+    // A denial shows that the rules work. Whether a client was meant to pass is for the operator to say.
     for (kind, count) in status.denied.iter().filter(|(_, count)| **count > 0) {
-        let text =
-            format!("rights: {count} times denied to {kind}, see /api/v1/denials and gatewayd acl test");
-        found.push((Level::Problem, text));
+        let text = format!(
+            "rights: {count} times denied to {kind} since the start; gatewayd denial ls says to whom"
+        );
+        found.push((Level::Note, text));
     }
     let then = match status.lost.unacknowledged {
         0 => String::new(),

@@ -15,16 +15,21 @@ mod document;
 mod manual;
 mod mosquitto;
 mod plot;
+mod progress;
 mod reload;
 pub mod remote;
 mod request;
 mod restore;
 pub mod selection;
+mod service;
 mod settings_page;
+mod setup;
 mod state_folder;
 mod status;
 mod storage;
+pub(crate) mod support;
 mod table;
+mod trace;
 mod uplink;
 mod user;
 mod verbs;
@@ -47,6 +52,7 @@ pub use backup::{Online, backup};
 pub use check_config::check_config;
 pub use collection::{IngestTest, ingest_test};
 pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
+pub(crate) use doctor::show_findings_as_json;
 pub use doctor::{doctor, findings, show_findings};
 pub use mosquitto::{MosquittoImport, import_mosquitto};
 pub use reload::render_reload;
@@ -55,6 +61,7 @@ use remote::Remote;
 pub use request::Printer as Shower;
 pub use request::{Printer, Request, Show};
 pub use restore::{Restore, restore};
+pub use setup::{CertificateCommand, Setup, certificate, setup};
 pub use status::render_status;
 pub use storage::{StorageCommand, compact, own_state, refuse_repair, verify, verify_running};
 pub use user::{UserAction, UserCommand, user};
@@ -103,6 +110,17 @@ pub enum Invocation {
     Doctor {
         config: Option<PathBuf>,
     },
+    /// The same, as JSON.
+    DoctorJson {
+        config: Option<PathBuf>,
+    },
+    /// A file for support; `-` is standard output.
+    Support {
+        config: Option<PathBuf>,
+        file: String,
+    },
+    Setup(Setup),
+    Certificate(CertificateCommand),
     /// A backup to this file; `-` is standard output.
     Backup {
         config: Option<PathBuf>,
@@ -176,7 +194,7 @@ pub fn parse(args: impl IntoIterator<Item = OsString>) -> (Invocation, Option<Re
     }
 }
 
-/// Does what needs no running gateway; `None` for `run` and `status`.
+/// Does what needs neither a running gateway nor a clock; `None` for the other verbs.
 ///
 /// # Errors
 /// Writing failed: whoever reads has gone away.
@@ -187,6 +205,10 @@ pub fn run_local(invocation: &Invocation, io: &mut Io<'_>) -> io::Result<Option<
         | Invocation::Status { .. }
         | Invocation::Reload { .. }
         | Invocation::Doctor { .. }
+        | Invocation::DoctorJson { .. }
+        | Invocation::Support { .. }
+        | Invocation::Setup(_)
+        | Invocation::Certificate(_)
         | Invocation::Backup { .. }
         | Invocation::ImportMosquittoDb { .. }
         | Invocation::Storage { .. }
@@ -245,7 +267,16 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             Invocation::Usage("error: the demo writes its own configuration: leave --config out\n".to_owned())
         }
         Some(("demo", verb)) => demo(verb.get_one::<String>("for")),
+        Some(("doctor", verb)) if verb.get_flag("json") => Invocation::DoctorJson { config },
         Some(("doctor", _)) => Invocation::Doctor { config },
+        Some(("support", verb)) => Invocation::Support { config, file: word(verb, "FILE") },
+        Some(("setup", verb)) => Invocation::Setup(Setup::of(config, verb)),
+        Some(("cert", verb)) => match verb.subcommand() {
+            Some((action, arguments)) => {
+                Invocation::Certificate(CertificateCommand::of(config.as_deref(), action, arguments))
+            }
+            None => Invocation::Usage("the verb cert needs gateway, device or revoke\n".to_owned()),
+        },
         Some(("reload", _)) => Invocation::Reload { config },
         Some(("user", verb)) if !matches!(verb.subcommand_name(), Some("ls" | "unlock")) => {
             match verb.subcommand() {

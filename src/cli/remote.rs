@@ -81,6 +81,9 @@ impl Remote {
             Invocation::Backup { .. } if self.urls.len() > 1 => {
                 Err("backup writes one file: name one gateway")
             }
+            Invocation::Support { .. } if self.urls.len() > 1 => {
+                Err("support writes one file: name one gateway")
+            }
             Invocation::Ask { request, .. } if self.urls.len() > 1 && is_endless(request) => {
                 Err("tail does not end: name one gateway")
             }

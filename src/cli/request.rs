@@ -10,6 +10,7 @@ use super::cell::cell;
 use super::document::render_document;
 use super::plot::Plot;
 use super::table::{Table, render_table};
+use super::trace::trace_text;
 use super::verbs::{Kind, Verb};
 use crate::documents::Shape;
 use crate::http::routes::{self, Operation, PAGE_ROWS_MAX, Route};
@@ -412,81 +413,6 @@ fn plain(value: &Value) -> String {
         Value::Null => "-".to_owned(),
         value => value.to_string(),
     }
-}
-
-fn since(trace: &Value) -> String {
-    let since = trace.get("since_ms").and_then(Value::as_i64).unwrap_or(0);
-    calendar::show(since)
-}
-
-/// A step of a trace with its example as one text.
-fn step_row(step: &Value) -> Value {
-    let mut row = step.as_object().cloned().unwrap_or_default();
-    let last = row.remove("last").unwrap_or_default();
-    let part = |name: &str| last.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
-    let mut example: Vec<String> = [part("name"), part("why")].into_iter().flatten().map(cut).collect();
-    if let Some(payload) = part("payload") {
-        example.push(format!("\"{}\"", cut(payload)));
-    }
-    row.insert("last_at_ms".to_owned(), last.get("at_ms").cloned().unwrap_or_default());
-    row.insert(
-        "example".to_owned(),
-        if example.is_empty() { Value::Null } else { example.join(", ").into() },
-    );
-    Value::Object(row)
-}
-
-/// Shortens a text so that it fits into a cell of a table.
-fn cut(text: &str) -> String {
-    const CHARS_MAX: usize = 40;
-    match text.char_indices().nth(CHARS_MAX) {
-        Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
-        None => text.to_owned(),
-    }
-}
-
-/// Renders a trace, section by section. Empty sections are left out.
-fn trace_text(trace: &Value) -> String {
-    const STEPS: &[&str] = &["step", "count", "failed", "last_at_ms", "example", "key"];
-    const PUBLISHERS: &[&str] = &["client_identifier", "user_name", "protocol", "count", "last_at_ms"];
-    const SERIES: &[&str] = &["collection", "readings", "first_at_ms", "last_at_ms"];
-    const MALFORMED: &[&str] = &["collection", "received_at_ms", "why", "payload"];
-    const TAKERS: &[&str] = &["name", "kind", "connected", "ready", "in_flight", "oldest_ms", "dropped"];
-    const DENIALS: &[&str] = &["denied", "user_name", "client_identifier", "what", "count", "last_at_ms"];
-    const LOSSES: &[&str] = &["queue", "reason", "messages", "last_received_at_ms"];
-    let rows = |name: &str| trace.get(name).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let mut out = String::new();
-    let text = |path: &str| trace.pointer(path).map_or_else(|| "-".to_owned(), |value| cell(path, value));
-    out.push_str(&match trace.get("watched_ms").and_then(Value::as_u64) {
-        Some(0) => format!("counted from now on: ask again, within {}\n", text("/watched_on_s")),
-        _ => format!("counted for {}, since {}\n", text("/watched_ms"), since(trace)),
-    });
-    let steps: Vec<Value> = rows("steps").iter().map(step_row).collect();
-    render_table(&steps, STEPS, usize::MAX, &mut out);
-    out.push('\n');
-    for (name, title, columns) in [
-        ("publishers", "WHO PUBLISHED IT", PUBLISHERS),
-        ("series", "READINGS ON FLASH", SERIES),
-        ("malformed", "LOOKED LIKE JSON AND WAS NONE", MALFORMED),
-        ("takers", "WHO GETS IT", TAKERS),
-        ("denials", "DENIED", DENIALS),
-        ("refused_logins", "LOGINS REFUSED", DENIALS),
-        ("losses", "LOST FROM THESE QUEUES", LOSSES),
-    ] {
-        if !rows(name).is_empty() {
-            out.push_str(title);
-            out.push('\n');
-            render_table(rows(name), columns, usize::MAX, &mut out);
-            out.push('\n');
-        }
-    }
-    if let Some(value) = trace.pointer("/retained/payload") {
-        out.push_str(&format!("last known value: {}\n", cell("", value)));
-    }
-    for advice in rows("advice") {
-        out.push_str(&format!("! {}\n", cell("", advice)));
-    }
-    out
 }
 
 #[cfg(test)]

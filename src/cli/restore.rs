@@ -16,6 +16,7 @@ use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
 use rustix::io::Errno;
 
 use super::backup::{print_damage, sync_parent};
+use super::progress::Progress;
 use super::state_folder::{own_like, refused, state_in};
 use super::{Exit, Io};
 use crate::backup::restore::{self, Bounds, Contents, RestoreError};
@@ -63,7 +64,7 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
     if command.check || file != "-" {
         // The archive is checked before anything is changed. Standard input can be read only once, so it is
         // checked while it is restored.
-        let checked = match open(file, io.input) {
+        let checked = match open(file, io.input, "checking the backup") {
             Ok(source) => restore::check(source),
             Err(error) => Err(StoreError::from(error).into()),
         };
@@ -122,11 +123,14 @@ pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
     }
 }
 
-fn open<'i>(file: &str, input: &'i mut dyn Read) -> io::Result<Box<dyn Read + 'i>> {
+/// Opens the backup for a stage of the work, whose progress is shown.
+fn open<'i>(file: &str, input: &'i mut dyn Read, stage: &'static str) -> io::Result<Box<dyn Read + 'i>> {
     if file == "-" {
-        return Ok(Box::new(BufReader::new(input)));
+        return Ok(Box::new(BufReader::new(Progress::new(stage, None).of_reader(input))));
     }
-    Ok(Box::new(BufReader::new(File::open(file)?)))
+    let file = File::open(file)?;
+    let progress = Progress::new(stage, Some(file.metadata()?.len()));
+    Ok(Box::new(BufReader::new(progress.of_reader(file))))
 }
 
 fn describe(contents: &Contents) -> String {
@@ -161,7 +165,7 @@ fn put_in_place(
     let made = (|| {
         let disk = FileDisk::for_maintenance(&fresh).map_err(|error| StoreError::Io(error.to_string()))?;
         let disk: Arc<dyn Disk> = Arc::new(disk);
-        let source = open(&command.file, input).map_err(StoreError::from)?;
+        let source = open(&command.file, input, "restoring").map_err(StoreError::from)?;
         let contents = restore::restore(source, &disk, &bounds)?;
         let aside = if is_fixed {
             own_like(&fresh, path).and_then(|()| exchange::commit(path)).map(Some)

@@ -4,6 +4,7 @@ use std::io::{self, BufReader, Read, Write};
 use std::sync::Arc;
 
 use super::backup::SHADOW_BYTES_MAX;
+use super::progress::Progress;
 use super::state_folder::{own_like, take};
 use super::{Exit, Io};
 use crate::backup::restore;
@@ -38,7 +39,11 @@ pub fn verify(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
         Ok(disk) => disk,
         Err(exit) => return Ok(exit),
     };
-    let damage = match find_damage(&disk, config, io.out) {
+    // The report waits until the line of progress is gone.
+    let mut report = Vec::new();
+    let found = find_damage(&Progress::new("verifying", None).of_disk(&disk), config, &mut report);
+    io.out.write_all(&report)?;
+    let damage = match found {
         Ok(damage) => damage,
         Err(error) => {
             writeln!(io.err, "not all of it could be read: {error}")?;
@@ -64,7 +69,8 @@ pub fn verify(config: &Config, io: &mut Io<'_>) -> io::Result<Exit> {
 /// # Errors
 /// Writing to the terminal failed.
 pub fn verify_running(source: Box<dyn Read>, io: &mut Io<'_>) -> io::Result<Exit> {
-    match restore::check(BufReader::new(source)) {
+    let checked = restore::check(BufReader::new(Progress::new("verifying", None).of_reader(source)));
+    match checked {
         Ok(contents) => {
             let restore::Contents { ending, rows, parts, series } = contents;
             let at = calendar::show(ending.taken_at_ms);

@@ -3,6 +3,7 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use super::service::Service;
 use super::{Exit, Io};
 use crate::auth::{
     ITERATIONS_DEFAULT, PasswordFile, SALT_BYTES, Users, check_user_name, hash_password, replace_private,
@@ -33,9 +34,6 @@ pub enum UserAction {
 /// Longest password in bytes: the two-byte length of CONNECT's field. [MQTT-1.5.3-1]
 const PASSWORD_BYTES_MAX: u64 = 65_535;
 
-/// The user that the daemon runs as.
-const SERVICE_USER: &str = "gatewayd";
-
 /// Carries out `command`.
 ///
 /// # Errors
@@ -54,7 +52,7 @@ pub fn user(config: Option<&Path>, command: &UserCommand, io: &mut Io<'_>) -> io
 }
 
 /// Changes the password file. Returns the message for the user, and for a failure also the exit status.
-fn change_file(
+pub(super) fn change_file(
     config: Option<&Path>,
     command: &UserCommand,
     io: &mut Io<'_>,
@@ -95,8 +93,7 @@ fn change_file(
             if command.action == UserAction::Add { "added to" } else { "has a new password in" }
         }
     };
-    let accounts = io.files.read(Path::new("/etc/passwd")).unwrap_or_default();
-    replace_private(&path, &file.text(), service_owner(&String::from_utf8_lossy(&accounts)))
+    replace_private(&path, &file.text(), Service::owner(io.files))
         .map_err(|error| failed(format!("{}: cannot be written: {error}", path.display())))?;
     let mut message =
         format!("user {name} {done} {}; a running gateway knows after `gatewayd reload`", path.display());
@@ -169,14 +166,6 @@ fn password_of_input(input: &mut dyn io::Read) -> Result<String, String> {
         return Err("standard input holds more than one line".to_owned());
     }
     Ok(password.to_owned())
-}
-
-/// User and group of the daemon in the text of `/etc/passwd`, so that a file which root makes can be read by
-/// it.
-fn service_owner(accounts: &str) -> Option<(u32, u32)> {
-    let line = accounts.lines().find_map(|line| line.strip_prefix(SERVICE_USER)?.strip_prefix(':'))?;
-    let mut fields = line.split(':').skip(1);
-    Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -332,13 +321,5 @@ pub(super) mod tests {
         let (exit, out, _) = run("bob", "x", Some("bad"));
         assert_eq!(exit, Exit::Ok);
         assert!(out.ends_with("bad:1:1: not a line of the form NAME:HASH\nthe gateway refuses the file until these lines are right\n"), "{out}");
-    }
-
-    #[test]
-    fn the_service_user_is_found_by_its_whole_name() {
-        let accounts = "root:x:0:0:root:/root:/bin/sh\ngatewayd2:x:7:7::/:\ngatewayd:x:991:992:Gateway:/var/lib/gatewayd:/bin/false\n";
-        assert_eq!(service_owner(accounts), Some((991, 992)));
-        assert_eq!(service_owner("gatewayd:x:a:b\n"), None);
-        assert_eq!(service_owner(""), None);
     }
 }

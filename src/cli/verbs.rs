@@ -8,6 +8,7 @@ mod import;
 mod inventory;
 mod messaging;
 mod readings;
+mod setup;
 mod state;
 
 use clap::builder::{Resettable, StyledStr};
@@ -44,6 +45,12 @@ pub(super) enum Kind {
     Flag,
     /// `--name PATH`
     Path,
+    /// `--name FOLDER`
+    Folder,
+    /// `--name TEXT`, any number of times or between commas.
+    List,
+    /// One or more words at the end.
+    Words,
     /// `--name N`
     Number { min: i64, max: i64 },
     /// `--name TEXT`
@@ -74,9 +81,12 @@ pub(super) const SEARCH: Argument =
 pub(super) static VERBS: &[Verb] = &[
     gateway::RUN,
     gateway::DEMO,
+    setup::SETUP,
+    setup::CERT,
     gateway::CHECK_CONFIG,
     gateway::STATUS,
     gateway::DOCTOR,
+    gateway::SUPPORT,
     messaging::QUEUES,
     super::uplink::UPLINK,
     super::uplink::REPLAY,
@@ -106,6 +116,34 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::MANUAL,
     gateway::OPENAPI,
     gateway::COMPLETIONS,
+];
+
+/// The names of values, each with the options that take such a value.
+const VALUE_NAMES: &[(&str, &[&str])] = &[
+    ("ADDRESS", &["address"]),
+    ("AGGREGATES", &["agg"]),
+    ("CHARACTER", &["separator", "decimal"]),
+    ("CLIENT_ID", &["client"]),
+    ("COLLECTION", &["collection"]),
+    ("CONDITION", &["where"]),
+    ("DURATION", &["for", "every", "timeout"]),
+    ("EXCHANGE", &["exchange"]),
+    ("FIELD", &["field"]),
+    ("FORMAT", &["format"]),
+    ("GROUPS", &["by"]),
+    ("KIND", &["kind"]),
+    ("N", &["newest"]),
+    ("NAME", &["name"]),
+    ("ORDER", &["order"]),
+    ("PAYLOAD", &["payload"]),
+    ("QUEUE", &["queue"]),
+    ("STATE", &["state"]),
+    ("TIME", &["since", "until", "from", "to"]),
+    ("TOPIC", &["topic"]),
+    ("UPLINK", &["uplink"]),
+    ("USER", &["user", "admin"]),
+    ("WORDS", &["search"]),
+    ("ZONE", &["zone"]),
 ];
 
 const EXIT_CODES: &str = "Exit codes: 0 ok, 1 failed, 2 usage, 3 daemon unreachable, 78 bad configuration";
@@ -148,19 +186,30 @@ fn subcommand(verb: &Verb) -> Command {
         .subcommands(verb.verbs.iter().map(subcommand))
 }
 
+/// What the help calls the value of an option.
+fn value_name(option: &str) -> &'static str {
+    VALUE_NAMES.iter().find(|(_, options)| options.contains(&option)).map_or("TEXT", |(name, _)| name)
+}
+
 fn argument(argument: &Argument) -> Arg {
     let arg = Arg::new(argument.name).help(argument.summary);
+    let named = || arg.clone().long(argument.name).value_name(value_name(argument.name));
     match argument.kind {
         Kind::Flag => arg.long(argument.name).action(ArgAction::SetTrue),
         Kind::Path => {
             arg.long(argument.name).value_name("FILE").value_parser(value_parser!(std::path::PathBuf))
         }
+        Kind::Folder => {
+            arg.long(argument.name).value_name("FOLDER").value_parser(value_parser!(std::path::PathBuf))
+        }
+        Kind::List => named().action(ArgAction::Append).value_delimiter(','),
+        Kind::Words => arg.required(true).num_args(1..),
         Kind::Number { min, max } => {
             arg.long(argument.name).value_name("N").value_parser(value_parser!(u32).range(min..=max))
         }
-        Kind::Text => arg.long(argument.name).value_name("TEXT").allow_hyphen_values(true),
-        Kind::Required => arg.long(argument.name).value_name("TEXT").allow_hyphen_values(true).required(true),
-        Kind::Choice(words) => arg.long(argument.name).value_name("FORMAT").value_parser(words.to_vec()),
+        Kind::Text => named().allow_hyphen_values(true),
+        Kind::Required => named().allow_hyphen_values(true).required(true),
+        Kind::Choice(words) => named().value_parser(words.to_vec()),
         Kind::Word => arg.required(true),
         Kind::OptionalWord => arg,
         Kind::OneOf(words) => arg.required(true).value_parser(words.to_vec()),

@@ -270,5 +270,15 @@ documents! {
         pub what: String,
         /// What to do.
         pub advice: String,
+        /// The actions of the API that mend it or tell more, the mildest first.
+        pub remedies: Vec<Remedy>,
+    }
+
+    /// An action that mends a problem.
+    pub struct Remedy {
+        /// `acknowledge_losses`, `remove_session`, `purge_queue`, `purge_session` or `test_uplink`.
+        pub action: String,
+        /// The queue, session or uplink that it is done to.
+        pub name: String,
     }
 }

@@ -5,7 +5,7 @@ use super::{Denial, Loss, Queue, documents};
 documents! {
     /// Where the messages of a topic go.
     pub struct Trace {
-        /// The topic.
+        /// The topic, or the filter.
         pub topic: String,
         /// When counting began.
         pub since_ms: u64,
@@ -21,6 +21,8 @@ documents! {
         pub takers: Vec<Queue>,
         /// The topic's retained message.
         pub retained: Option<RetainedValue>,
+        /// Topics that publishers used and that almost match.
+        pub near_misses: Vec<NearMiss>,
         /// Denied operations on the topic.
         pub denials: Vec<Denial>,
         /// Refused logins of any client.
@@ -53,6 +55,8 @@ documents! {
     pub struct Example {
         /// When it happened.
         pub at_ms: u64,
+        /// The topic of the message, if the event is about one.
+        pub topic: Option<String>,
         /// The client, queue or collection.
         pub name: String,
         /// The reason.
@@ -61,6 +65,20 @@ documents! {
         pub payload: Option<String>,
         /// Size of the whole payload.
         pub payload_bytes: Option<usize>,
+    }
+
+    /// A topic that almost matches the traced one.
+    pub struct NearMiss {
+        /// The topic as it was published to.
+        pub topic: String,
+        /// What keeps it from matching, such as `a leading slash`.
+        pub difference: String,
+        /// Messages that were published to it.
+        pub messages: u64,
+        /// The ACL denied them.
+        pub denied: bool,
+        /// When the last came.
+        pub last_at_ms: u64,
     }
 
     /// A client that published to the topic.
@@ -89,6 +107,8 @@ documents! {
     pub struct TracedSeries {
         /// The collection.
         pub collection: String,
+        /// The topic.
+        pub topic: String,
         /// How many it holds.
         pub readings: u64,
         /// Time of the oldest.
@@ -103,6 +123,8 @@ documents! {
         pub collection: String,
         /// When the gateway received it.
         pub received_at_ms: i64,
+        /// Its topic.
+        pub topic: String,
         /// What is wrong with it.
         pub why: String,
         /// Its first bytes.

@@ -1,5 +1,5 @@
 //! The routes that list what the gateway holds and knows: sessions, subscriptions, topics, retained messages,
-//! exchanges, bindings and users. The routes of the login and the logout are here too.
+//! exchanges, bindings, users and its recent log. The routes of the login and the logout are here too.
 
 use gatewayd_documents::{self as documents, Document};
 
@@ -22,6 +22,7 @@ pub enum InventoryOperation {
     Exchanges,
     Bindings,
     Users,
+    Log,
 }
 
 /// The most rows of a page, which is also the default.
@@ -188,6 +189,15 @@ pub(super) static ROUTES: &[Route] = &[
             "/api/v1/users",
             "users",
             "List users with their roles",
+        )
+    },
+    Route {
+        access: Access::Admin,
+        ..route::<Vec<String>>(
+            InventoryOperation::Log,
+            "/api/v1/log",
+            "log",
+            "Show the last lines of the log",
         )
     },
     Route {

@@ -119,7 +119,7 @@ pub(super) static ROUTES: &[Route] = &[
             name: "topic",
             kind: Kind::Text,
             required: true,
-            summary: "Topic name, without wildcards",
+            summary: "A topic, or an MQTT filter",
         }],
         answer: Answer::Json(documents::Trace::SHAPE),
         ..PLAIN

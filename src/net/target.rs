@@ -2,9 +2,11 @@
 //! answer.
 
 use std::io::{self, IsTerminal};
+use std::path::Path;
 
 use super::client::{Client, refusal};
 use super::clock::Clock;
+use crate::cli::support::{Subject, support};
 use crate::cli::{self, Exit, Invocation, Io, Printer, Request, StorageCommand};
 use crate::config::Config;
 use crate::documents::{Finding, ReloadRefused, Report, Status};
@@ -22,6 +24,8 @@ pub struct Target {
 /// Status and body of an answer, or why there is none.
 type Answer = io::Result<(u16, String)>;
 
+type ShowFindings = fn(&[Finding], &mut Io<'_>) -> io::Result<Exit>;
+
 impl Target {
     /// Runs a verb.
     ///
@@ -34,7 +38,15 @@ impl Target {
                     |status: &Status| status.healthy && (*ignore_losses || status.lost.unacknowledged == 0);
                 self.status(*json, |status| !check || is_healthy(status), io)
             }
-            Invocation::Doctor { config } => self.doctor(config.as_deref(), io),
+            Invocation::Doctor { config } => self.doctor(config.as_deref(), cli::show_findings, io),
+            Invocation::DoctorJson { config } => {
+                self.doctor(config.as_deref(), cli::show_findings_as_json, io)
+            }
+            Invocation::Support { config, file } => {
+                let subject =
+                    self.client.socket().map_or(Subject::Remote, |_| Subject::Local(config.as_deref()));
+                support(&subject, file, Clock::start().now(), &|path| self.client.document(path), io)
+            }
             Invocation::Reload { .. } => self.reload(io),
             Invocation::Ask { request, .. } => self.ask(request, io),
             Invocation::Backup { file, .. } => {
@@ -73,14 +85,15 @@ impl Target {
         Ok(if passes(&status) { Exit::Ok } else { Exit::Failed })
     }
 
-    fn doctor(&self, file: Option<&std::path::Path>, io: &mut Io<'_>) -> io::Result<Exit> {
+    fn doctor(&self, file: Option<&Path>, show: ShowFindings, io: &mut Io<'_>) -> io::Result<Exit> {
         if let Some(config) = &self.config {
-            return cli::doctor(config, file, Clock::start().now(), &|path| self.client.document(path), io);
+            let ask = |path: &str| self.client.document(path);
+            return show(&cli::findings(config, file, Clock::start().now(), &ask, io.files), io);
         }
         let answer = self.send("GET", path(Operation::Doctor), &[]);
         let Ok((200, body)) = &answer else { return self.failed(answer, io) };
         let Ok(findings) = serde_json::from_str::<Vec<Finding>>(body) else { return self.failed(answer, io) };
-        cli::show_findings(&findings, io)
+        show(&findings, io)
     }
 
     fn reload(&self, io: &mut Io<'_>) -> io::Result<Exit> {

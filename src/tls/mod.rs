@@ -3,6 +3,7 @@
 //!
 //! The cryptography is ring's; nothing else is compiled in. Versions are TLS 1.2 and 1.3 with rustls' suites.
 
+pub(crate) mod authority;
 mod certificate;
 mod client;
 mod devices;

@@ -78,7 +78,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// The content of each block with this label. One whose first line is commented out does not count.
-fn blocks(text: &str, label: &str) -> Result<Vec<Vec<u8>>, String> {
+pub(super) fn blocks(text: &str, label: &str) -> Result<Vec<Vec<u8>>, String> {
     let begin = format!("-----BEGIN {label}-----");
     let end = format!("-----END {label}-----");
     let parts = text.split(&begin);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use gatewayd_base::message::Message;
 use gatewayd_base::text::shortened;
 use gatewayd_base::time::{Mono, Now, Wall};
+use gatewayd_base::topic::matches_text;
 
 use crate::ledger::held::Held;
 
@@ -60,6 +61,7 @@ impl TraceStep {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TraceExample {
     pub at: Wall,
+    pub address: Box<str>,
     /// The queue or client; empty where there is none.
     pub name: Box<str>,
     /// Details, such as the reason for a drop; may be empty.
@@ -87,7 +89,7 @@ pub struct Publisher {
     pub last_at: Wall,
 }
 
-/// An address that is watched.
+/// An address that is watched, or all that match an MQTT filter.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Watch {
     address: Box<str>,
@@ -115,6 +117,7 @@ impl Watch {
         traced.count += 1;
         traced.last = Some(TraceExample {
             at: now.wall,
+            address: message.address.clone(),
             name: shortened(name, NAME_CHARS_MAX).into(),
             why: shortened(why, NAME_CHARS_MAX).into(),
             payload: String::from_utf8_lossy(beginning).into(),
@@ -133,7 +136,7 @@ impl Traces {
     }
 
     pub fn watches(&self, address: &str) -> bool {
-        self.0.iter().any(|watch| *watch.address == *address)
+        self.0.iter().any(|watch| matches_text(&watch.address, address))
     }
 
     /// Names the publisher of the messages that were just received. The broker itself knows only connections.
@@ -173,8 +176,8 @@ impl Traces {
         }
     }
 
-    fn find(&mut self, address: &str) -> Option<&mut Watch> {
-        self.0.iter_mut().find(|watch| *watch.address == *address)
+    fn matching<'a>(&'a mut self, address: &'a str) -> impl Iterator<Item = &'a mut Watch> {
+        self.0.iter_mut().filter(|watch| matches_text(&watch.address, address))
     }
 
     /// Starts to watch an address, or prolongs its watch.
@@ -211,28 +214,29 @@ impl Traces {
 
     #[cold]
     pub fn note(&mut self, now: Now, step: TraceStep, message: &Message, name: &str, why: &str) {
-        if let Some(watch) = self.find(&message.address) {
-            watch.note(now, step, message, name, why);
-        }
+        self.matching(&message.address).for_each(|watch| watch.note(now, step, message, name, why));
     }
 
+    /// Counts a message that a publisher handed over. Answers its address if that is watched.
     #[cold]
     pub fn received(&mut self, now: Now, message: &Message) -> Option<Box<str>> {
         // Expired watches end here, so that the next message costs nothing.
         self.0.retain(|watch| watch.until > now.mono);
-        let watch = self.find(&message.address)?;
-        watch.note(now, TraceStep::Received, message, "", "");
-        watch.unnamed += 1;
-        Some(watch.address.clone())
+        for watch in self.matching(&message.address) {
+            watch.note(now, TraceStep::Received, message, "", "");
+            watch.unnamed += 1;
+        }
+        self.watches(&message.address).then(|| message.address.clone())
     }
 
     #[cold]
     pub fn unwanted(&mut self, now: Now, address: &str) {
-        let Some(watch) = self.find(address) else { return };
-        let example = watch.step(TraceStep::Received).last.clone();
-        let unwanted = &mut watch.steps[TraceStep::Unwanted as usize];
-        unwanted.count += 1;
-        unwanted.last = example.map(|example| TraceExample { at: now.wall, ..example });
+        for watch in self.matching(address) {
+            let example = watch.step(TraceStep::Received).last.clone();
+            let unwanted = &mut watch.steps[TraceStep::Unwanted as usize];
+            unwanted.count += 1;
+            unwanted.last = example.map(|example| TraceExample { at: now.wall, ..example });
+        }
     }
 }
 
@@ -276,10 +280,10 @@ mod tests {
             traces.watch(at(n), "kept");
         }
         assert_eq!(traces.0.len(), WATCHES_MAX);
-        assert!(traces.find("kept").is_some() && traces.find("0").is_none() && traces.find("10").is_some());
+        assert!(traces.watches("kept") && !traces.watches("0") && traces.watches("10"));
         traces.received(at(20), &message("kept", &[b'x'; 10_000]));
         let long = "ä".repeat(1000);
-        let watch = traces.find("kept").unwrap();
+        let watch = traces.matching("kept").next().unwrap();
         watch.note(at(20), TraceStep::Dropped, &message("kept", b""), &long, &long);
         let received = watch.step(TraceStep::Received).last.as_ref().unwrap();
         assert_eq!((received.payload.len(), received.payload_bytes), (PAYLOAD_BYTES_MAX, 10_000));

@@ -26,6 +26,7 @@ fn status() -> Value {
 }
 
 fn config(scratch: &Scratch) -> Config {
+    scratch.write("gateway.toml", "");
     let mut config = Config::default();
     config.storage.path = scratch.path("");
     config.storage.reserve_free = 1;
@@ -88,7 +89,8 @@ fn what_is_wrong_is_told_with_what_to_do() {
         format!("PROBLEM  rights: {shown}:3: `topic in/#` is for ada, but there is no auth.password_file"),
         format!("note     rights: {shown}:1: `topic read #` matched nothing since the rules were read"),
         "PROBLEM  gateway: session s is 90 % full; purge it".to_owned(),
-        "PROBLEM  rights: 2 times denied to login, see /api/v1/denials and gatewayd acl test".to_owned(),
+        "note     rights: 2 times denied to login since the start; gatewayd denial ls says to whom".to_owned(),
+        "ok       gateway: runs and can store messages".to_owned(),
         "PROBLEM  write rate: 10GiB a day as it goes now of 8GiB (storage.bytes_per_day_budget): commits will be \
          spread; send less with QoS 1, or raise the budget if the flash can take it"
             .to_owned(),

@@ -8,7 +8,7 @@ const PASSWORD_FILE: Argument = Argument {
     kind: Kind::Path,
     summary: "File to change [default: auth.password_file of the configuration]",
 };
-const PASSWORD_STDIN: Argument = Argument {
+pub(super) const PASSWORD_STDIN: Argument = Argument {
     name: "password-stdin",
     kind: Kind::Flag,
     summary: "Read the password from standard input instead of asking twice",

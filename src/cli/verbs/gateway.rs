@@ -52,7 +52,20 @@ pub(super) const STATUS: Verb = Verb {
 pub(super) const DOCTOR: Verb = Verb {
     name: "doctor",
     summary: "Diagnose problems and suggest fixes",
+    arguments: &[JSON],
     asks: Some(Operation::Status),
+    ..VERB
+};
+
+pub(super) const SUPPORT: Verb = Verb {
+    name: "support",
+    summary: "Write versions, configuration, findings and log into one file, without secrets",
+    examples: &["gatewayd support plant-7.txt"],
+    arguments: &[Argument {
+        name: "FILE",
+        kind: Kind::Word,
+        summary: "File to write; - for standard output",
+    }],
     ..VERB
 };
 

@@ -119,7 +119,11 @@ pub(super) const TRACE: Verb = Verb {
     name: "trace",
     summary: "Show where a topic's messages go",
     arguments: &[
-        Argument { name: "TOPIC", kind: Kind::Word, summary: "Topic name, without wildcards" },
+        Argument {
+            name: "TOPIC",
+            kind: Kind::Word,
+            summary: "A topic, or an MQTT filter such as 'sensors/#'",
+        },
         JSON,
         Argument { name: "watch", kind: Kind::Flag, summary: "Show it again every two seconds" },
     ],

@@ -7,6 +7,7 @@ pub(super) mod figures;
 pub(super) mod followers;
 pub(super) mod listing;
 pub(super) mod losses;
+mod near_misses;
 pub(super) mod operator;
 mod overview;
 mod payload;

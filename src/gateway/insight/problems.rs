@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReason, Overflow, QueueKind, QueueStatus};
-use gatewayd_documents::{Problem, UplinkStatus};
+use gatewayd_documents::{Problem, Remedy, UplinkStatus};
 
 use super::figures::{Figures, fill};
 use super::losses::unacknowledged;
@@ -94,7 +94,18 @@ impl Gateway {
                 }
                 reason => remedy(reason).to_owned(),
             };
-            critical("loss", what, &format!("{remedy}; then gatewayd losses ack"))
+            let advice = format!("{remedy}; then gatewayd losses ack");
+            let session = self.broker.find_queue(queue, Some(QueueKind::Session));
+            if session.and_then(|index| self.broker.status_of_queue(index)).is_some_and(|one| !one.connected)
+            {
+                let advice = format!("{advice}; or, if its device is retired, gatewayd session rm");
+                return with_remedies(
+                    critical("loss", what, &advice),
+                    queue,
+                    &["acknowledge_losses", "remove_session"],
+                );
+            }
+            with_remedies(critical("loss", what, &advice), queue, &["acknowledge_losses"])
         });
         problems.collect()
     }
@@ -124,7 +135,8 @@ fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
     if uplink.troubled {
         let reason = uplink.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         let advice = uplink.advice.clone().unwrap_or_else(|| format!("run gatewayd uplink test {name}"));
-        problems.push(warning("uplink", format!("uplink {name} is {state}{reason}"), &advice));
+        let problem = warning("uplink", format!("uplink {name} is {state}{reason}"), &advice);
+        problems.push(with_remedies(problem, name, &["test_uplink"]));
     }
     if uplink.fill >= FILL_WARNING {
         let what = format!("the spool of uplink {name} is {:.0} % full", uplink.fill * 100.0);
@@ -144,11 +156,14 @@ fn filling(queue: &QueueStatus) -> Problem {
         _ if queue.connected => "its consumer is too slow: add consumers, or raise its limit under [queue.*]",
         _ => "it has no consumer: connect one, purge it, or raise its limit under [queue.*]",
     };
-    warning(
-        "queue",
-        format!("{} {} is {} % full, {then}", queue.kind.name(), queue.name, percent(queue)),
-        advice,
-    )
+    let actions: &[&str] = match queue.kind {
+        QueueKind::Collection => &[],
+        QueueKind::Session if queue.connected => &["purge_session"],
+        QueueKind::Session => &["purge_session", "remove_session"],
+        QueueKind::Named => &["purge_queue"],
+    };
+    let what = format!("{} {} is {} % full, {then}", queue.kind.name(), queue.name, percent(queue));
+    with_remedies(warning("queue", what, advice), &queue.name, actions)
 }
 
 const fn remedy(reason: LossReason) -> &'static str {
@@ -168,7 +183,19 @@ const fn remedy(reason: LossReason) -> &'static str {
 }
 
 fn warning(subject: &str, what: String, advice: &str) -> Problem {
-    Problem { subject: subject.to_owned(), critical: false, what, advice: advice.to_owned() }
+    Problem {
+        subject: subject.to_owned(),
+        critical: false,
+        what,
+        advice: advice.to_owned(),
+        remedies: Vec::new(),
+    }
+}
+
+fn with_remedies(problem: Problem, name: &str, actions: &[&str]) -> Problem {
+    let remedies =
+        actions.iter().map(|action| Remedy { action: (*action).to_owned(), name: name.to_owned() });
+    Problem { remedies: remedies.collect(), ..problem }
 }
 
 fn critical(subject: &str, what: String, advice: &str) -> Problem {

@@ -2,11 +2,14 @@
 //! the topic. Each step on the way shows how many messages reached it, the last example, and the setting that
 //! governs it.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
 use gatewayd_auth::{Denial, Denied};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
-use gatewayd_base::topic::TopicName;
+use gatewayd_base::topic::{literal_beginning, matches_text, parse_typed};
 use gatewayd_broker::{
     Delivery, Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR,
     Watch,
@@ -19,23 +22,27 @@ use gatewayd_series::document::Payload;
 
 use super::figures::fill;
 use super::status::loss_document;
+use super::topics::Walk;
 use crate::Gateway;
 
 /// The reason that is shown when a client may not, or cannot, take a message.
 const NOT_TAKEN: &str = "not allowed, or not taken";
 
+/// The most topics of a filter whose takers and series are looked up.
+const TOPICS_MAX: usize = 32;
+/// The most takers that are shown.
+const TAKERS_MAX: usize = 100;
+
 impl Gateway {
-    /// Watches `topic` from now on. Reports what became of its messages since the watch began, which queues
+    /// Watches a topic or filter from now on. Reports what became of its messages since the watch began, which queues
     /// get them now, the denials and losses, and advice.
     ///
     /// # Errors
-    /// `topic` is not a valid topic name.
+    /// `topic` is neither a topic name nor a filter.
     pub fn trace(&mut self, now: Now, topic: &str) -> Result<Trace, String> {
-        TopicName::parse(topic).map_err(|error| format!("topic: {error}"))?;
-        let takers = self.broker.takers(topic);
-        let takers: Vec<QueueStatus> =
-            takers.into_iter().filter_map(|index| self.broker.status_of_queue(index)).collect();
-        let about_topic = |denial: &Denial| denial.denied != Denied::Login && *denial.what == *topic;
+        parse_typed(topic).map_err(|why| format!("topic: the filter {why}"))?;
+        let takers = self.takers(topic);
+        let about_topic = |denial: &Denial| denial.denied != Denied::Login && is_about(denial, topic);
         let denials = self.denials_where(about_topic);
         let logins = self.denials_where(|denial| denial.denied == Denied::Login);
         let losses = self
@@ -69,6 +76,23 @@ impl Gateway {
         })
     }
 
+    /// The queues that get a topic. For a filter, those that get all of it or one of its first known topics.
+    fn takers(&mut self, filter: &str) -> Vec<QueueStatus> {
+        // Only a wildcard matches a level that has a zero in it.
+        let mut topics = vec![filter.replace(['+', '#'], "\0")];
+        let _has_more = Walk::new(literal_beginning(filter)).step(self, |view| {
+            if topics.len() < TOPICS_MAX && matches_text(filter, view.topic) {
+                topics.push(view.topic.to_owned());
+            }
+        });
+        let takers: BTreeSet<_> = topics.iter().flat_map(|topic| self.broker.takers(topic)).collect();
+        let mut takers: Vec<_> =
+            takers.into_iter().filter_map(|index| self.broker.status_of_queue(index)).collect();
+        takers.sort_by_key(|taker| (taker.kind != QueueKind::Collection, Reverse(taker.messages)));
+        takers.truncate(TAKERS_MAX);
+        takers
+    }
+
     fn advice(&self, takers: &[QueueStatus], denied: bool) -> Vec<String> {
         let mut advice: Vec<String> = takers.iter().flat_map(advice_of).collect();
         if takers.is_empty() {
@@ -88,14 +112,13 @@ impl Gateway {
     }
 
     /// The way of a message, step by step. `count` came to the step and through it, `failed` ended there.
+    /// Connections and logins have no topic, so those of all clients since the start count.
     fn steps(&self, watch: &Watch, topic: &str, collections: bool) -> Vec<Step> {
-        let open = self.connections.len() as u64;
-        let joined = self.joined() as u64;
         let refused = self.counters.refused + self.counters.protocol_errors;
         let denials = &self.tally.denials;
         let login = newest(&denials.remembered(), |denial| denial.denied == Denied::Login);
         let denied: Vec<Denial> = denials.remembered();
-        let publish = |denial: &Denial| denial.denied == Denied::Publish && *denial.what == *topic;
+        let publish = |denial: &Denial| denial.denied == Denied::Publish && is_about(denial, topic);
         let times_denied: u64 =
             denied.iter().filter(|denial| publish(denial)).map(|denial| denial.count).sum();
         let of = |step: TraceStep| watch.step(step);
@@ -107,10 +130,16 @@ impl Gateway {
         let drop_key = dropped.last.as_ref().map_or("queue.*", |last| key_of(&last.why));
         let wanted = Traced { count: received.count - unwanted.count, last: received.last.clone() };
         vec![
-            step("connected", Some(open), Some(refused), publisher, "limits.connections_max, listener.*"),
+            step(
+                "connected",
+                Some(self.counters.connections),
+                Some(refused),
+                publisher,
+                "limits.connections_max, listener.*",
+            ),
             step(
                 "authenticated",
-                Some(joined),
+                Some(self.counters.joined),
                 Some(denials.count(Denied::Login)),
                 login,
                 "auth.password_file",
@@ -147,10 +176,6 @@ impl Gateway {
             ),
             counted("acknowledged", of(TraceStep::Acknowledged), of(TraceStep::Returned), "the client"),
         ]
-    }
-
-    fn joined(&self) -> usize {
-        self.connections.iter().filter(|(_, endpoint)| endpoint.protocol.is_joined()).count()
     }
 
     /// Records the publisher of the messages just received, if any topic is watched.
@@ -200,21 +225,31 @@ impl Gateway {
 /// or not.
 pub fn add_series(trace: &mut Trace, collection: Collection) {
     let series = collection.series.into_iter().flatten();
-    let series = series.filter(|series| series.topic.as_ref() == Some(&trace.topic));
-    trace.series.extend(series.map(|series| TracedSeries {
-        collection: collection.name.clone(),
-        readings: series.readings,
-        first_at_ms: series.first,
-        last_at_ms: series.last,
-    }));
+    let series = series.filter_map(|series| {
+        Some(TracedSeries {
+            collection: collection.name.clone(),
+            topic: series.topic.filter(|topic| matches_text(&trace.topic, topic))?,
+            readings: series.readings,
+            first_at_ms: series.first,
+            last_at_ms: series.last,
+        })
+    });
+    let series: Vec<_> = series.take(TOPICS_MAX).collect();
+    trace.series.extend(series);
     let examples = collection.errors.into_iter().flat_map(|lane| lane.examples);
-    let examples = examples.filter(|example| example.topic == trace.topic);
+    let examples = examples.filter(|example| matches_text(&trace.topic, &example.topic));
     trace.malformed.extend(examples.map(|example| TracedPayload {
         collection: collection.name.clone(),
+        topic: example.topic,
         received_at_ms: example.received_at,
         why: example.why,
         payload: example.payload,
     }));
+}
+
+/// Whether a denial names a traced filter itself, or a topic that matches it.
+fn is_about(denial: &Denial, filter: &str) -> bool {
+    *denial.what == *filter || matches_text(filter, &denial.what)
 }
 
 fn step(name: &str, count: Option<u64>, failed: Option<u64>, last: Option<Example>, key: &str) -> Step {
@@ -228,8 +263,9 @@ fn counted(name: &str, through: &Traced, failed: &Traced, key: &str) -> Step {
 }
 
 fn example(traced: &Traced) -> Option<Example> {
-    traced.last.as_ref().map(|TraceExample { at, name, why, payload, payload_bytes }| Example {
+    traced.last.as_ref().map(|TraceExample { at, address, name, why, payload, payload_bytes }| Example {
         at_ms: at.0,
+        topic: Some(address.to_string()),
         name: name.to_string(),
         why: why.to_string(),
         payload: Some(payload.to_string()),

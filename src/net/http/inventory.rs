@@ -15,6 +15,7 @@ use crate::gateway::Listing;
 use crate::http::Response;
 use crate::http::routes::{Call, InventoryOperation, PAGE_ROWS_MAX};
 use crate::net::core::Core;
+use crate::net::log::recent;
 
 /// Lets two listings take steps at a time, so that many callers do not lengthen the core's rounds.
 static LISTING_PERMITS: Semaphore = Semaphore::const_new(2);
@@ -74,6 +75,7 @@ pub(super) async fn answer(
             let listing = Listing::bindings(&core.gateway(), exchange, call.parameter("queue"), selection);
             Response::page(&complete(core, listing).await)
         }
+        InventoryOperation::Log => ok(&recent::lines()),
         InventoryOperation::Users => {
             let listing = {
                 let auth = core.guard().auth();

@@ -5,12 +5,13 @@ use hyper::{Request, header};
 
 use super::caller::Caller;
 use super::error::ApiError;
+use super::inventory::complete;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, ok, stream};
 use super::state::HttpState;
 use crate::auth::{Identity, Role};
-use crate::documents::{Published, Purged};
-use crate::gateway::{self, DirectPublish, PendingPeek, PublishRefused};
+use crate::documents::{NearMiss, Published, Purged};
+use crate::gateway::{self, DirectPublish, Listing, PendingPeek, PublishRefused};
 use crate::http::Response;
 use crate::http::routes::Call;
 use crate::limits;
@@ -123,8 +124,15 @@ pub(super) fn no_queue() -> ApiError {
 
 pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
     let topic = call.parameter("topic").unwrap_or_default();
-    let may_read = caller.allowed.as_ref().is_none_or(|allowed| allowed.takes(topic));
-    if caller.role < Some(Role::Admin) && !may_read {
+    let allowed = caller.allowed.as_ref().filter(|_| caller.role < Some(Role::Admin));
+    let may_read = |topic: &str| allowed.is_none_or(|allowed| allowed.takes(topic));
+    let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
+    let may_trace = if topic.contains(['+', '#']) {
+        allowed.is_none() || core.gateway().acl().is_none_or(|acl| acl.may_subscribe(identity, topic))
+    } else {
+        may_read(topic)
+    };
+    if !may_trace {
         return Err(ApiError::forbidden(
             "a trace shows payloads, and the ACL does not allow reading this topic",
         ));
@@ -135,6 +143,18 @@ pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<R
         if let Some(collection) = core.series().overview(name).await {
             gateway::add_series(&mut trace, collection);
         }
+    }
+    // A filter may reach further than the caller's rights.
+    trace.series.retain(|series| may_read(&series.topic));
+    trace.malformed.retain(|malformed| may_read(&malformed.topic));
+    for step in &mut trace.steps {
+        step.last.take_if(|last| last.topic.as_deref().is_some_and(|topic| !may_read(topic)));
+    }
+    trace.near_misses = complete(core, Listing::near_misses(topic, caller.inspector())).await;
+    if let Some(NearMiss { topic, difference, .. }) = trace.near_misses.first() {
+        trace
+            .advice
+            .insert(0, format!("a client publishes to \"{topic}\", which is another topic: {difference}"));
     }
     Ok(ok(&trace))
 }

@@ -5,6 +5,7 @@
 #![expect(clippy::disallowed_types, reason = "lines of all threads leave one after another")]
 
 pub(super) mod journal;
+pub(super) mod recent;
 pub(super) mod repeats;
 
 use std::fmt;
@@ -164,7 +165,12 @@ impl<S: Subscriber> Layer<S> for Lines {
             String::new()
         };
         parts.message.push_str(&added);
-        self.write(metadata, &parts, &format!("{line}{added}"));
+        let line = line + &added;
+        let level = *metadata.level();
+        if level <= Level::INFO {
+            recent::remember(level <= Level::WARN, &format!("{} {level:>5} {line}", moment()));
+        }
+        self.write(metadata, &parts, &line);
     }
 }
 

@@ -83,7 +83,7 @@ expect 0 readings "${admin[@]}" storage usage
 expect 0 verifies "${admin[@]}" storage verify
 expect 0 'checked after it was written' "${admin[@]}" backup one.backup
 expect 0 'deleted 2' "${admin[@]}" delete readings --all
-expect '[01]' 'certificate own: fits its key.*gateway: healthy' "${admin[@]}" doctor
+expect '[01]' 'certificate own: fits its key.*ok  *gateway: ' "${admin[@]}" doctor
 expect 0 'id = "plant-1"' "${admin[@]}" check-config --show-effective
 expect 0 'no ACL file' "${admin[@]}" acl test --user vera --topic a
 expect 0 'collection readings' "${admin[@]}" ingest test --topic sensors/a --payload 1

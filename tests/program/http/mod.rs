@@ -3,6 +3,7 @@
 
 mod bodies;
 mod description;
+mod diagnosis;
 mod guards;
 mod inventory;
 mod login;

@@ -138,7 +138,7 @@ fn a_topic_is_traced() {
     let (_, out, _) = run(&daemon, &["trace", "nobody/wants/it"]);
     assert!(out.starts_with("counted from now on"), "{out}");
     assert!(out.contains("! no session, queue or route wants this topic"), "{out}");
-    let (code, _, err) = run(&daemon, &["trace", "plant/#"]);
+    let (code, _, err) = run(&daemon, &["trace", "plant/#/a"]);
     assert!(code == 1 && err.starts_with("topic: "), "{err}");
 }
 

@@ -1,0 +1,74 @@
+//! Writes the files of `setup` and `cert`, so that a power cut leaves the old file or the new one.
+
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown, fchown};
+use std::path::Path;
+
+use crate::cli::backup::sync_parent;
+
+pub(super) const PUBLIC: u32 = 0o644;
+pub(super) const PRIVATE: u32 = 0o600;
+
+/// A user and a group.
+pub(super) type Owner = (u32, u32);
+
+/// Writes a file with this mode, whatever the umask. If root writes it, it goes to `owner`.
+pub(super) fn write(path: &Path, text: &str, mode: u32, owner: Option<Owner>) -> Result<(), String> {
+    let temporary = path.with_added_extension("new");
+    let written = (|| {
+        // A leftover is removed, not reused: it may be a link, or open in another process.
+        drop(fs::remove_file(&temporary));
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(&temporary)?;
+        if let Some((user, group)) = owner.filter(|_| is_root()) {
+            fchown(&file, Some(user), Some(group))?;
+        }
+        file.set_permissions(Permissions::from_mode(mode))?;
+        file.write_all(text.as_bytes())?;
+        File::sync_all(&file)?;
+        fs::rename(&temporary, path)?;
+        sync_parent(path)
+    })();
+    written.map_err(|error| {
+        drop(fs::remove_file(&temporary));
+        refusal(path, "written", &error)
+    })
+}
+
+/// The content of a file; `None` when there is none.
+pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, String> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(refusal(path, "read", &error)),
+    }
+}
+
+/// Makes a folder, and those above it, unless they are there. A new folder has the owner of its parent, and
+/// everybody may enter it. Returns the folder's owner.
+pub(super) fn create_folder(path: &Path) -> Result<Owner, String> {
+    let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
+    if let Ok(found) = fs::metadata(path) {
+        return Ok((found.uid(), found.gid()));
+    }
+    let (user, group) = path.parent().filter(|_| path != Path::new(".")).map_or(Ok((0, 0)), create_folder)?;
+    let created = (|| {
+        fs::create_dir(path)?;
+        if is_root() {
+            chown(path, Some(user), Some(group))?;
+        }
+        fs::set_permissions(path, Permissions::from_mode(0o755))?;
+        sync_parent(path)
+    })();
+    created.map(|()| (user, group)).map_err(|error| refusal(path, "made", &error))
+}
+
+fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
+fn refusal(path: &Path, action: &str, error: &io::Error) -> String {
+    let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
+    let advice = if is_denied { "; use sudo, or name a configuration of your own with --config" } else { "" };
+    format!("{} cannot be {action}: {error}{advice}", path.display())
+}

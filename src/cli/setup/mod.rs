@@ -1,0 +1,231 @@
+//! `setup`: opens a gateway to its network. It makes the certificates, a first administrator, and a drop-in with
+//! listeners that speak TLS. It replaces nothing that an operator may have made or changed, so it can be run again.
+
+mod certificates;
+mod files;
+mod machine;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::ArgMatches;
+
+pub use certificates::{CertificateCommand, certificate};
+
+use super::user::{self, UserAction, UserCommand};
+use super::{Exit, Io};
+use crate::auth::{Users, check_user_name};
+use crate::config::{Config, DEFAULT_PATH};
+use crate::settings::Settings;
+use crate::time::Wall;
+use certificates::Folder;
+use files::{PUBLIC, create_folder, write};
+
+const DROP_IN: &str = "gateway.d/50-setup.toml";
+
+const LISTENERS: &str = r#"# `gatewayd setup` wrote this file and never changes it. After editing it, run `gatewayd reload`.
+
+# Devices log in with a certificate, or with a user name and password.
+[listener.mqtts]
+kind = "mqtt"
+bind = "[::]:8883"
+tls = "server"
+client_cert = "optional"
+
+[listener.amqps]
+kind = "amqp"
+bind = "[::]:5671"
+tls = "server"
+client_cert = "optional"
+
+# The console and the HTTP API.
+[listener.https]
+kind = "http"
+bind = "[::]:8443"
+tls = "server"
+"#;
+
+/// The arguments of `setup`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Setup {
+    config: Option<PathBuf>,
+    admin: String,
+    password_stdin: bool,
+    names: Vec<String>,
+}
+
+/// Why a verb of this module failed.
+struct Failure(Exit, String);
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Self(Exit::Failed, why)
+    }
+}
+
+impl Setup {
+    pub(super) fn of(config: Option<PathBuf>, matches: &ArgMatches) -> Self {
+        let admin = super::word(matches, "admin");
+        Self {
+            config,
+            admin,
+            password_stdin: matches.get_flag("password-stdin"),
+            names: words(matches, "name"),
+        }
+    }
+}
+
+/// Carries out `setup`.
+///
+/// # Errors
+/// Writing to the terminal failed.
+pub fn setup(command: &Setup, now: Wall, io: &mut Io<'_>) -> io::Result<Exit> {
+    let mut report = Vec::new();
+    let outcome = open_gateway(command, now, io, &mut report);
+    print(&report, outcome, io)
+}
+
+fn open_gateway(
+    command: &Setup,
+    now: Wall,
+    io: &mut Io<'_>,
+    report: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let Setup { admin, .. } = command;
+    check_user_name(admin).map_err(|why| Failure(Exit::Usage, format!("--admin: {why}")))?;
+    let names = certificates::checked_names(&command.names)?;
+    let named = command.config.as_deref();
+    let base = base_folder(named);
+    let drop_in = base.join(DROP_IN);
+    if let Some(file) = named.filter(|file| !file.exists()) {
+        write(
+            file,
+            "# Your own settings go here. The files in gateway.d apply after this one.\n",
+            PUBLIC,
+            None,
+        )?;
+    }
+    let config = Config::load(named, io.files).map_err(|errors| {
+        Failure(Exit::BadConfiguration, errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
+    })?;
+    if !drop_in.exists() {
+        refuse_clash(&config)?;
+    }
+
+    // The password is asked for first, so that a slip leaves nothing half done.
+    let password_file = config.auth.password_file.clone().unwrap_or_else(|| base.join("gateway/passwd"));
+    create_folder(&base.join("gateway"))?;
+    report.push(add_admin(command, &password_file, io)?);
+    let folder = Folder::beside(named);
+    let names = folder.issue_to_gateway(names, None, now, io.files, report)?;
+    if drop_in.exists() {
+        report.push(format!("kept {}", drop_in.display()));
+        if !config.auth.admins.contains(admin) {
+            report
+                .push(format!("warning: {admin} cannot administer until auth.admins there names this user"));
+        }
+    } else {
+        create_folder(&base.join("gateway.d"))?;
+        // A folder that was named may be moved as a whole, so its paths are relative to the drop-in.
+        let own_files = if named.is_some() { "../gateway" } else { "/etc/gateway" };
+        write(&drop_in, &drop_in_text(&config, admin, own_files), PUBLIC, None)?;
+        if let Err(errors) = Settings::load(named, io.files) {
+            drop(std::fs::remove_file(&drop_in));
+            let why = format!("{}\nso {} was removed again", errors.join("\n"), drop_in.display());
+            return Err(Failure(Exit::BadConfiguration, why));
+        }
+        report
+            .push(format!("wrote {}: MQTT on port 8883, AMQP on 5671 and HTTPS on 8443", drop_in.display()));
+        if config.auth.password_file.is_none() {
+            report.push("clients on this machine need a login from now on too".to_owned());
+        }
+    }
+    report.extend(next_steps(named, &names));
+    Ok(())
+}
+
+/// Refuses a configuration that has tables of the names that the drop-in would take over.
+fn refuse_clash(config: &Config) -> Result<(), String> {
+    let is_taken = |name: &&str| config.listeners.iter().any(|listener| listener.name == *name);
+    let listener =
+        ["mqtts", "amqps", "https"].into_iter().find(is_taken).map(|name| format!("listener.{name}"));
+    match listener.or_else(|| config.tls.contains_key("server").then(|| "tls.server".to_owned())) {
+        None => Ok(()),
+        Some(table) => Err(format!(
+            "the configuration has [{table}] already, which setup would override; `gatewayd cert gateway` and \
+             `gatewayd user add` do its other steps"
+        )),
+    }
+}
+
+fn add_admin(command: &Setup, file: &Path, io: &mut Io<'_>) -> Result<String, Failure> {
+    let name = &command.admin;
+    let users = io.files.read(file).ok().and_then(|bytes| Users::parse(&bytes).ok());
+    if users.is_some_and(|users| users.entry(name).is_some()) {
+        return Ok(format!("kept the user {name} and the password in {}", file.display()));
+    }
+    let add = UserCommand {
+        action: UserAction::Add,
+        name: name.clone(),
+        password_file: Some(file.to_owned()),
+        password_stdin: command.password_stdin,
+        iterations: None,
+    };
+    user::change_file(command.config.as_deref(), &add, io).map_err(|(exit, why)| Failure(exit, why))?;
+    Ok(format!("added the user {name} to {}", file.display()))
+}
+
+fn drop_in_text(config: &Config, admin: &str, own_files: &str) -> String {
+    let mut text = format!("{LISTENERS}\n[tls.server]\n");
+    for (key, file) in
+        [("cert", "server.pem"), ("key", "server.key"), ("client_ca", "ca.pem"), ("crl", "crl.pem")]
+    {
+        text.push_str(&format!("{key} = \"{own_files}/certs/{file}\"\n"));
+    }
+    // A list replaces the one of an earlier file, so it repeats that.
+    let others = config.auth.admins.iter().map(String::as_str).filter(|name| *name != admin);
+    let admins: Vec<_> =
+        others.chain([admin]).map(|name| serde_json::Value::from(name).to_string()).collect();
+    text.push_str(&format!("\n[auth]\nadmins = [{}]\n", admins.join(", ")));
+    if config.auth.password_file.is_none() {
+        text.push_str(&format!("password_file = \"{own_files}/passwd\"\n"));
+        text.push_str(
+            "# Other users publish and subscribe, and do not see the console.\ndefault_role = \"none\"\n",
+        );
+    }
+    text
+}
+
+fn next_steps(config: Option<&Path>, names: &[String]) -> [String; 5] {
+    let program =
+        config.map_or_else(|| "gatewayd".to_owned(), |file| format!("gatewayd --config {}", file.display()));
+    let host = names.first().map_or("localhost", String::as_str);
+    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+    [
+        String::new(),
+        "Next:".to_owned(),
+        format!("  {program} reload            opens the listeners of a running gateway"),
+        format!("  {program} cert device NAME  makes the files for a device"),
+        format!("  The console is at https://{host}:8443/ for a browser that trusts ca.pem."),
+    ]
+}
+
+/// The folder of the configuration file.
+fn base_folder(config: Option<&Path>) -> PathBuf {
+    config.unwrap_or_else(|| Path::new(DEFAULT_PATH)).parent().map(Path::to_owned).unwrap_or_default()
+}
+
+fn words(matches: &ArgMatches, name: &str) -> Vec<String> {
+    matches.get_many::<String>(name).into_iter().flatten().cloned().collect()
+}
+
+/// Prints what was done, and why the rest was not.
+fn print(report: &[String], outcome: Result<(), Failure>, io: &mut Io<'_>) -> io::Result<Exit> {
+    for line in report {
+        writeln!(io.out, "{line}")?;
+    }
+    match outcome {
+        Ok(()) => Ok(Exit::Ok),
+        Err(Failure(exit, why)) => writeln!(io.err, "{why}").map(|()| exit),
+    }
+}

@@ -1,0 +1,149 @@
+//! `support`: gathers what somebody needs to help with a gateway into one text file, which its owner can read
+//! before sending it. The file has no passwords, keys or payloads. A part that cannot be had says why.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+
+use super::cell::printable;
+use super::doctor::{AskGateway, finding_line, findings};
+use super::{Exit, Io};
+use crate::config::{Config, ConfigSource};
+use crate::documents::Finding;
+use crate::time::{Now, calendar};
+
+/// The running gateway's documents that are copied, each under its heading.
+const DOCUMENTS: [(&str, &str); 5] = [
+    ("Status", "/api/v1/status"),
+    ("The 20 fullest queues", "/api/v1/queues?limit=20"),
+    ("Loss receipts", "/api/v1/losses"),
+    ("Denials", "/api/v1/denials"),
+    ("The last 20 disconnects", "/api/v1/disconnects?limit=20"),
+];
+
+/// The gateway that the file is about.
+pub(crate) enum Subject<'a> {
+    /// The gateway of this machine, with the configuration file that was named. It may be stopped, and its
+    /// configuration may be wrong.
+    Local(Option<&'a Path>),
+    Remote,
+}
+
+/// Writes the file, `-` being standard output.
+pub(crate) fn support(
+    subject: &Subject<'_>,
+    file: &str,
+    now: Now,
+    ask: &AskGateway<'_>,
+    io: &mut Io<'_>,
+) -> io::Result<Exit> {
+    let mut sections = vec![("Versions", Ok(versions(subject, now, ask, io.files)))];
+    match *subject {
+        Subject::Local(path) => {
+            let config = Config::load(path, io.files);
+            let config =
+                config.map_err(|errors| errors.iter().map(|error| format!("\n{error}")).collect::<String>());
+            let found =
+                config.as_ref().map(|config| finding_lines(&findings(config, path, now, ask, io.files)));
+            sections.push(("Findings", found.map_err(|_| "the configuration is wrong".to_owned())));
+            sections.push(("Effective configuration", config.map(|config| config.show_effective())));
+        }
+        Subject::Remote => {
+            let found = ask("/api/v1/doctor")
+                .map(|found| serde_json::from_value::<Vec<_>>(found).unwrap_or_default());
+            sections.push(("Findings", found.map(|found| finding_lines(&found))));
+            let toml =
+                ask("/api/v1/config").map(|config| config["toml"].as_str().unwrap_or_default().to_owned());
+            sections.push(("Effective configuration", toml));
+        }
+    }
+    for (heading, path) in DOCUMENTS {
+        sections.push((heading, ask(path).map(|document| format!("{:#}", without_payloads(document)))));
+    }
+    sections.push(("Recent log of the running gateway", ask("/api/v1/log").map(|lines| log_lines(&lines))));
+    if matches!(subject, Subject::Local(None)) {
+        sections.push(("Journal of gatewayd.service", journal()));
+    }
+
+    let mut text = String::new();
+    for (heading, content) in sections {
+        let content = content.unwrap_or_else(|why| format!("not available: {why}"));
+        text.push_str(&format!("===== {heading} =====\n"));
+        content.lines().for_each(|line| text.push_str(&(printable(line) + "\n")));
+        text.push('\n');
+    }
+    if file == "-" {
+        return io.out.write_all(text.as_bytes()).map(|()| Exit::Ok);
+    }
+    let opened = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
+    match opened.and_then(|mut opened| opened.write_all(text.as_bytes())) {
+        Ok(()) => {
+            let content =
+                "no passwords, keys or payloads, but names of users, clients and topics, and addresses";
+            writeln!(io.out, "wrote {file}; it has {content}").map(|()| Exit::Ok)
+        }
+        Err(error) => writeln!(io.err, "{file}: {error}").map(|()| Exit::Failed),
+    }
+}
+
+fn versions(subject: &Subject<'_>, now: Now, ask: &AskGateway<'_>, files: &dyn ConfigSource) -> String {
+    let running = ask("/api/v1/status").ok().and_then(|status| Some(status["version"].as_str()?.to_owned()));
+    let mut text = format!(
+        "written at: {}\nthis program: {} for {}\nrunning gateway: {}\n",
+        calendar::show(now.wall.0.cast_signed()),
+        env!("CARGO_PKG_VERSION"),
+        std::env::consts::ARCH,
+        running.as_deref().unwrap_or("none answers"),
+    );
+    if matches!(subject, Subject::Remote) {
+        return text;
+    }
+    for (what, path, prefix) in [
+        ("system", "/etc/os-release", "PRETTY_NAME="),
+        ("kernel", "/proc/sys/kernel/osrelease", ""),
+        ("board", "/proc/device-tree/model", ""),
+        ("memory", "/proc/meminfo", "MemTotal:"),
+        ("available memory", "/proc/meminfo", "MemAvailable:"),
+    ] {
+        let bytes = files.read(Path::new(path)).unwrap_or_default();
+        if let Some(value) =
+            String::from_utf8_lossy(&bytes).lines().find_map(|line| line.strip_prefix(prefix))
+        {
+            text.push_str(&format!("{what}: {}\n", value.trim_matches([' ', '"', '\0'])));
+        }
+    }
+    text
+}
+
+fn finding_lines(findings: &[Finding]) -> String {
+    findings.iter().map(|finding| finding_line(finding) + "\n").collect()
+}
+
+fn log_lines(lines: &Value) -> String {
+    lines.as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join("\n")
+}
+
+/// A document without the members that show what a client sent.
+fn without_payloads(document: Value) -> Value {
+    match document {
+        Value::Array(items) => items.into_iter().map(without_payloads).collect(),
+        Value::Object(members) => {
+            let kept =
+                members.into_iter().filter(|(name, _)| !matches!(name.as_str(), "payload" | "examples"));
+            kept.map(|(name, member)| (name, without_payloads(member))).collect()
+        }
+        other => other,
+    }
+}
+
+/// The end of the service's journal. Unlike the running gateway's memory, it tells of earlier runs.
+fn journal() -> Result<String, String> {
+    let mut command = Command::new("journalctl");
+    command.args(["--unit=gatewayd", "--lines=500", "--no-pager", "--utc", "--output=short-iso"]);
+    let output = command.stdin(Stdio::null()).output().map_err(|error| format!("journalctl: {error}"))?;
+    Ok(String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned())
+}
