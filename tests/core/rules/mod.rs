@@ -1,0 +1,181 @@
+//! Rules through the whole machine, from a device's publish to the messages that they keep on flash.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod alarms;
+mod clocks;
+mod costs;
+mod cuts;
+mod deadbands;
+mod presence;
+mod summaries;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use gatewayd_config::{Config, ConfigSource};
+use gatewayd_documents::{Alarm, RuleStatus, Selection};
+use gatewayd_rules::{AlarmFilter, Rules};
+use gatewayd_test_support::driver::{Setup, World};
+use serde_json::Value;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3600);
+const HOUR_MS: i64 = 3_600_000;
+const YEAR_MS: i64 = 365 * 24 * HOUR_MS;
+
+/// Readings on `sensors/#` have the time of their arrival, and those on `timed/#` bring their own. The
+/// collection `out` is the durable taker of what rules publish.
+const ROUTES: &str = r#"
+[ingest.readings]
+[ingest.timed]
+collection = "readings"
+topics = ["timed/+room"]
+time = "ts"
+[ingest.out]
+topics = ["alarms/#", "out/#"]
+[collection.readings]
+retention = ""
+[collection.out]
+retention = ""
+[storage]
+bytes_per_day_budget = ""
+"#;
+
+const WARM: &str = r#"
+[rule.warm]
+topics = ["sensors/+room/temp"]
+raise = "value > -15"
+clear = "value < -17"
+for = "10m"
+silent = "15m"
+publish = "alarms/{room}/warm"
+"#;
+
+/// The only file of a configuration.
+struct File(String);
+
+impl ConfigSource for File {
+    fn read(&self, _: &Path) -> io::Result<Vec<u8>> {
+        Ok(self.0.clone().into_bytes())
+    }
+
+    fn list(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
+        Ok(Vec::new())
+    }
+}
+
+fn config(rules: &str) -> Config {
+    Config::load(None, &File(format!("{ROUTES}{rules}"))).unwrap()
+}
+
+/// A gateway with rules, and one device that publishes for all sensors.
+struct Site {
+    world: World,
+    /// How many messages of the collection `out` were handed out.
+    seen: usize,
+}
+
+impl Site {
+    fn new(rules: &str) -> Self {
+        Self::with(rules, |_| {})
+    }
+
+    fn with(rules: &str, change: impl FnOnce(&mut Setup)) -> Self {
+        let mut setup = Setup { config: config(rules), series: true, ..Setup::default() };
+        change(&mut setup);
+        Self { world: World::new(setup), seen: 0 }
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.world.now.wall.0.cast_signed()
+    }
+
+    /// Publishes with QoS 1 in the next round.
+    fn queue(&mut self, topic: &str, payload: &str) {
+        if !self.world.is_connected("device") {
+            self.world.send("device", "CONNECT client=device clean=1 keep_alive=0");
+        }
+        let payload = payload.replace('"', "\\\"");
+        self.world.queue("device", &format!("PUBLISH topic={topic} qos=1 id=1 payload=\"{payload}\""));
+    }
+
+    fn publish(&mut self, topic: &str, payload: &str) {
+        self.queue(topic, payload);
+        self.world.settle();
+    }
+
+    fn temperature(&mut self, room: &str, value: impl std::fmt::Display) {
+        self.publish(&format!("sensors/{room}/temp"), &format!("{{\"value\":{value}}}"));
+    }
+
+    /// Sends the same temperature now and after each of so many minutes.
+    fn hold(&mut self, room: &str, value: impl std::fmt::Display + Copy, minutes: u32) {
+        self.temperature(room, value);
+        for _ in 0..minutes {
+            self.world.pass(MINUTE);
+            self.temperature(room, value);
+        }
+    }
+
+    fn reload(&mut self, rules: &str) {
+        let world = &mut self.world;
+        world.setup.config = config(rules);
+        let series = world.series.as_mut().unwrap();
+        series.collector.set_routes(world.setup.config.routes.clone());
+        series.store.set_rules(gatewayd_gateway::collection_rules(&world.setup.config));
+        world.gateway.reconfigure(world.now, &world.setup.config, (None, None), &[true]);
+        world.settle();
+    }
+
+    /// The power is off for a while.
+    fn power_off(&mut self, downtime_ms: i64) {
+        self.world.now.wall.0 = self.world.now.wall.0.saturating_add_signed(downtime_ms);
+        self.world.setup.system_boot += 1;
+        self.world.cut_power();
+    }
+
+    fn stored(&self, collection: &str) -> Vec<Value> {
+        self.world.series.as_ref().unwrap().readings(collection)
+    }
+
+    /// The messages that rules have published since the last call, in the order of their publication.
+    fn published(&mut self) -> Vec<(String, Value)> {
+        let store = &mut self.world.series.as_mut().unwrap().store;
+        let query = gatewayd_series::Query { collection: "out".into(), ..Default::default() };
+        let page = store.read_stream(&query, gatewayd_series::StreamStart::First).unwrap();
+        assert!(page.caught_up);
+        let new = page.readings.iter().skip(std::mem::replace(&mut self.seen, page.readings.len()));
+        new.map(|one| {
+            (one.origin.topic.to_string(), serde_json::from_slice(&one.payload).unwrap_or_default())
+        })
+        .collect()
+    }
+
+    /// As [`Site::published`], each as its topic and its `state`.
+    fn states(&mut self) -> Vec<String> {
+        let state = |payload: &Value| payload["state"].as_str().unwrap().to_owned();
+        self.published().iter().map(|(topic, payload)| format!("{topic} {}", state(payload))).collect()
+    }
+
+    fn retained(&self, topic: &str) -> Option<Value> {
+        let held = self.world.gateway.broker().retained_value(topic)?;
+        Some(serde_json::from_slice(&held.message.body).unwrap())
+    }
+
+    fn rule(&self, name: &str) -> RuleStatus {
+        self.world.gateway.rules().status(self.world.now).into_iter().find(|rule| rule.name == name).unwrap()
+    }
+
+    fn open_alarms(&self) -> Vec<Alarm> {
+        self.world.gateway.rules().open_alarms(AlarmFilter::default(), &Selection::default()).rows
+    }
+
+    fn history(&self) -> Vec<Alarm> {
+        Rules::alarm_history(self.world.gateway.broker(), AlarmFilter::default(), &Selection::default()).rows
+    }
+}
+
+const NOTHING: [&str; 0] = [];

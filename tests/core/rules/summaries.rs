@@ -1,0 +1,154 @@
+//! Summaries against the query for the same windows, and the collection that `keep` makes.
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::random::Random;
+use gatewayd_base::time::zone;
+use gatewayd_series::{Aggregate, Alignment, Bucket, FieldRef, Item, Query, Sink, run};
+use gatewayd_test_support::effort;
+use serde_json::{Value, json};
+
+use super::{HOUR, HOUR_MS, MINUTE, Site};
+
+const AGGREGATES: [&str; 7] =
+    ["avg(value)", "count", "first(value)", "increase(value)", "max(value)", "p90(value)", "stddev(value)"];
+
+/// The values of each window and topic.
+#[derive(Default, PartialEq, Debug)]
+struct Table(BTreeMap<(i64, String), Vec<Value>>);
+
+impl Sink for Table {
+    fn item(&mut self, _: &Item<'_>) -> bool {
+        true
+    }
+
+    fn bucket(&mut self, bucket: &Bucket<'_>) -> bool {
+        let values = bucket.values.iter().map(|value| serde_json::from_str(&value.json()).unwrap());
+        self.0.insert((bucket.start.unwrap(), bucket.group[0].to_string()), values.collect());
+        true
+    }
+}
+
+#[test]
+fn summaries_equal_the_query_with_late_and_shuffled_readings_on_days_of_23_and_25_hours() {
+    // The days before 29 March and 25 October 2026 begin at these times in Berlin.
+    let days = [(1_774_652_400_000, 23), (1_792_792_800_000, 25)];
+    let fields: Vec<String> = (0..).zip(AGGREGATES).map(|(at, text)| format!("f{at} = '{text}'")).collect();
+    let rule = format!(
+        "[rule.daily]\nevery = '1d'\nzone = 'Europe/Berlin'\nkeep = '3650d'\nfields = {{ {} }}",
+        fields.join(", ")
+    );
+    for (seed, (first_ms, hours)) in (0..effort(2, 8)).zip(days.into_iter().cycle()) {
+        let mut random = Random::new(seed);
+        let mut site = Site::new("");
+        site.world.step_wall(first_ms - site.now_ms());
+        site.reload(&rule);
+        for _ in 0..48 {
+            site.world.pass(HOUR + 30 * MINUTE);
+            for _ in 0..random.below(4) {
+                let late_ms = random.below((site.now_ms() - first_ms).cast_unsigned()) >> random.below(6);
+                let reading =
+                    json!({"ts": site.now_ms() - late_ms.cast_signed(), "value": random.below(1000)});
+                site.publish(&format!("timed/{}", random.below(2)), &reading.to_string());
+            }
+            if random.below(20) == 0 {
+                site.power_off(HOUR_MS);
+            }
+        }
+        site.world.pass(26 * HOUR);
+        let query = Query {
+            collection: "readings".into(),
+            every_ms: Some(24 * HOUR_MS),
+            alignment: Alignment { offset_ms: 0, zone: zone::named("Europe/Berlin").ok() },
+            aggregates: AGGREGATES.iter().map(|text| Aggregate::parse(text, None).unwrap()).collect(),
+            by: vec![FieldRef::Topic],
+            ..Query::default()
+        };
+        let mut expected = Table::default();
+        run(&query, &mut &site.world.series.as_ref().unwrap().store, &mut expected).unwrap();
+        let stored = site.stored("daily");
+        let summaries = stored.iter().map(|summary| {
+            let topic = summary["_topic"].as_str().unwrap().replace("daily/", "");
+            let values = (0..AGGREGATES.len()).map(|at| summary[format!("f{at}")].clone());
+            ((summary["time"].as_i64().unwrap(), topic), values.collect())
+        });
+        assert_eq!(Table(summaries.collect()), expected, "seed {seed}");
+        assert_eq!(stored.len(), expected.0.len(), "a revision replaces the stored summary");
+        assert!(stored.iter().any(|summary| summary["revision"].is_u64()));
+        assert!(expected.0.contains_key(&(first_ms + (24 + hours) * HOUR_MS, "timed/0".to_owned())));
+    }
+}
+
+#[test]
+fn one_short_table_keeps_every_number_with_its_tags() {
+    let mut site = Site::new("[rule.hourly]\nevery = '1h'\nkeep = '3650d'");
+    let hour_ms = site.now_ms();
+    site.publish("timed/a", &json!({"ts": hour_ms, "value": 1, "unit": "C", "pm2": "3"}).to_string());
+    site.publish("timed/a", &json!({"ts": hour_ms + 1, "value": 4, "unit": "C", "pm3": "5"}).to_string());
+    site.publish("sensors/bare", "7");
+    site.world.pass(HOUR + super::SECOND * 9);
+    assert_eq!(site.stored("hourly"), Vec::<Value>::new(), "the rule waits ten seconds");
+    site.world.pass(5 * HOUR);
+    let expected = [
+        json!({"_topic": "hourly/sensors/bare", "_measured_at": hour_ms, "time": hour_ms, "count": 1,
+            "value": 7, "value_min": 7, "value_max": 7}),
+        json!({"_topic": "hourly/timed/a", "_tags": {"room": "a"}, "_measured_at": hour_ms, "time": hour_ms,
+            "count": 2, "value": 2.5, "value_min": 1, "value_max": 4,
+            "pm2": 3, "pm2_min": 3, "pm2_max": 3, "pm3": 5, "pm3_min": 5, "pm3_max": 5}),
+    ];
+    assert_eq!(site.stored("hourly"), expected, "empty windows publish nothing");
+    assert_eq!(site.world.setup.config.collections["hourly"].retention, Some(3650 * 24 * HOUR));
+}
+
+#[test]
+fn late_readings_are_revised_at_most_once_a_minute() {
+    let mut site =
+        Site::new("[rule.hourly]\nevery = '1h'\npublish = 'out/{topic}'\nfields = { n = 'count' }");
+    let hour_ms = site.now_ms();
+    site.world.pass(2 * HOUR);
+    for second in 0..90 {
+        site.publish("timed/a", &json!({"ts": hour_ms + second}).to_string());
+        site.world.pass(super::SECOND);
+    }
+    site.world.pass(HOUR);
+    let published = site.published();
+    let revisions: Vec<_> =
+        published.iter().map(|(_, one)| (one["revision"].clone(), one["n"].clone())).collect();
+    assert_eq!(revisions, [(json!(1), json!(10)), (json!(2), json!(70)), (json!(3), json!(90))]);
+}
+
+#[test]
+fn a_rule_can_raise_an_alarm_on_the_summaries_of_another() {
+    let mut site = Site::new(
+        "[rule.means]\nevery = '5m'\nkeep = '1d'\n\
+         [rule.high]\ncollection = 'means'\nraise = 'value > 5'\npublish = 'alarms/{topic}'",
+    );
+    site.temperature("a", 9);
+    site.hold("a", 0, 4);
+    site.world.pass(MINUTE);
+    site.hold("a", 6, 4);
+    assert_eq!(site.states(), super::NOTHING);
+    site.world.pass(2 * MINUTE);
+    assert_eq!(site.states(), ["alarms/means/sensors/a/temp raised"]);
+}
+
+#[test]
+fn more_windows_than_one_job_holds_are_summarised_once_each_across_a_cut() {
+    let mut site = Site::new("[rule.fine]\nevery = '1s'\nwait = '1h'\nkeep = '1d'");
+    let first_ms = site.now_ms();
+    for second in 0..1100 {
+        site.queue(
+            &format!("timed/{}", second % 2),
+            &json!({"ts": first_ms + second * 1000, "value": 1}).to_string(),
+        );
+    }
+    site.world.settle();
+    site.world.hold();
+    site.world.step_wall(2 * HOUR_MS);
+    site.world.persist();
+    assert!(site.world.has_batch(), "a part of the summaries is not on flash");
+    site.power_off(0);
+    assert_eq!(site.stored("fine").len(), 1100);
+    assert!((1..1100).contains(&site.rule("fine").messages), "only that part is made again");
+    assert_eq!(site.world.series.as_ref().unwrap().store.counters().repeated, 0);
+}
