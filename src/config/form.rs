@@ -175,6 +175,13 @@ pub const TEXT: Text<String> = Text("text in quotes", |text| Ok(text.to_owned())
 pub const NAME: Text<String> =
     Text("a name", |text| check_name(text).map(|()| text.to_owned()), String::clone);
 
+/// The name of a collection.
+pub(super) const COLLECTION: Text<String> = Text(
+    "a name",
+    |text| gatewayd_series::check_collection_name(text).map(|()| text.to_owned()),
+    String::clone,
+);
+
 impl<T> Form<T> for Text<T> {
     fn read(&self, written: &mut Written<'_>) -> Option<T> {
         let text = written.text(self.0)?;

@@ -13,8 +13,8 @@ use gatewayd_ingest::route::{
 use super::Config;
 use super::findings::{Findings, join};
 use super::form::{
-    Count, Description, Flag, Form, Labels, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words,
-    check_name,
+    COLLECTION, Count, Description, Flag, Form, Labels, List, OrEmpty, Required, Size, TEXT, Text, Time,
+    Words, check_name,
 };
 use super::reader::{Reader, Written};
 use super::table::{Shape, keys, table};
@@ -92,7 +92,7 @@ keys! {
         /// Topic filters. A named `+` becomes a tag: `"sensors/+site/temp"`.
         filters as "topics": Vec<Filter>, Required(List(FILTER), "a list such as [\"sensors/#\"]");
         /// Target collection; by default the route's name.
-        collection: String, NAME;
+        collection: String, COLLECTION;
         /// Tag templates: `{ place = "{site}-{room}" }`. If empty, each name is a tag.
         tags: BTreeMap<String, String>, Labels;
         /// Payload fields that are tags too, to tell apart sensors that share a topic.

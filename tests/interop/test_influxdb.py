@@ -7,13 +7,14 @@ import json
 import math
 import os
 import random
+import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlencode
 
-from helpers.gateway import HOST, PORTS, ROOT, run, unused_ports
+from helpers.gateway import HOST, PORTS, PROGRAM, ROOT, run, unused_ports
 
 T0 = 1_764_000_000_000
 
@@ -320,6 +321,58 @@ def test_clients_log_in_write_and_see_only_their_own(gateway):
     assert call("/query", q="SHOW DATABASES", u="bob", p="wrong-secret")[0] == 401
     gateway.logged("/write")
     assert "secret" not in gateway.stop().log(), "a refusal is logged without the password"
+
+
+def blocks(page, language):
+    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
+
+
+def test_the_configurations_of_the_pages_are_valid(gateway):
+    passwords = gateway.users("grafana").tables["auth"]["password_file"]
+    pages = ["influxdb.md", "guides/grafana.md", "guides/move-from-influxdb.md"]
+    # Those with a table in double brackets are Telegraf's.
+    ours = [block for page in pages for block in blocks(page, "toml") if "[[" not in block]
+    assert len(ours) == 3
+    for block in ours:
+        (gateway.folder / "gateway.toml").write_text(block.replace("/etc/gateway/passwd", passwords))
+        gateway.verb("check-config")
+
+
+def test_the_guide_to_grafana_works_as_typed(gateway):
+    gateway.start()
+    *commands, printed = blocks("guides/grafana.md", "console")[0].splitlines()
+    script = "\n".join(command.removeprefix("$ ") for command in commands)
+    assert run("sh", "-ec", script.replace("127.0.0.1:8380", gateway.address("http"))).strip() == printed
+    call("/api/v1/publish", '{"pos": {"speed": 3}, "kwh": 7}', topic="sensors/van")
+    panels = re.findall(r"\| `(S.*)` \|", (ROOT / "docs/guides/grafana.md").read_text())
+    assert len(panels) == 4
+    for panel in panels:
+        assert values(panel.replace("$timeFilter", "time > now() - 1h").replace("$__interval", "1m"), db="gateway"), panel
+
+
+def test_the_guide_to_a_move_works_as_typed(gateway):
+    """Debian has no influx_inspect, so the test writes the file that it would export."""
+    gateway.set("collection.home", retention="").start()
+    head = "# DDL\nCREATE DATABASE home WITH NAME autogen\n# DML\n# CONTEXT-DATABASE:home\n# CONTEXT-RETENTION-POLICY:autogen\n"
+    lines = [f'°C,entity_id=t{n % 9} value={n / 8},state="on",n={n}i {T0 + n}000000\n' for n in range(6000)]
+    Path("home.txt").write_text(head + "".join(lines))
+    commands = "".join(blocks("guides/move-from-influxdb.md", "sh")).splitlines()
+    cardinality, _, importing, theirs, ours, back = commands
+    with influxd() as influxdb:
+
+        def typed(command, address):
+            host, port = address.split(":")
+            return run("sh", "-c", command.replace(" -port 8380", "").replace("influx ", f"influx -host {host} -port {port} "))
+
+        typed(importing, influxdb)
+        assert typed(cardinality, influxdb).split()[-1] == "9"
+        for _ in ["imported", "imported again"]:
+            typed(importing, gateway.address("http"))
+        counts = typed(theirs, influxdb)
+        assert "6000" in counts and typed(ours, gateway.address("http")) == counts
+        run("sh", "-c", back.replace("gatewayd", f"{PROGRAM} --config {gateway.folder}/gateway.toml").replace("2026", "2025"))
+        assert call("/write", Path("new.txt").read_bytes(), server=influxdb, db="export") == (204, "")
+        assert values('SELECT count(n) FROM "°C"', server=influxdb, db="export") == [[0, 6000]]
 
 
 def write_within_and_beyond_the_limits():

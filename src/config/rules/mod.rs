@@ -20,7 +20,7 @@ use forms::{Bands, CONDITION, Formulas, TOPIC, WINDOW};
 pub use template::Template;
 pub use topics::has_payload_tags;
 
-use super::form::{Flag, List, NAME, OrEmpty, TEXT, Text, Time};
+use super::form::{COLLECTION, Flag, List, OrEmpty, TEXT, Text, Time};
 use super::ingest::{BUILT_IN_ROUTE, FILTER, ZONE};
 use super::table::table;
 
@@ -36,7 +36,7 @@ table! {
     /// `[rule.NAME]`.
     pub struct Rule {
         /// The collection that the rule reads.
-        collection: String = BUILT_IN_ROUTE.to_owned(), NAME;
+        collection: String = BUILT_IN_ROUTE.to_owned(), COLLECTION;
         /// Topic filters. A named `+` can be used in `publish`: `"sensors/+room/temp"`.
         topics: Vec<Filter> = Filter::parse("#").into_iter().collect(), List(FILTER);
         /// A condition as for `--where`. Other readings do not exist for the rule.

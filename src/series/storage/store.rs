@@ -546,8 +546,10 @@ impl SeriesStore {
     pub fn admit(&mut self, name: &str) -> Result<(), String> {
         let known = self.collections();
         if !known.contains(name) && known.len() - self.limits.configured.len() >= UNCONFIGURED_MAX {
+            let is_bare = name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
+            let key = if is_bare { name.to_owned() } else { format!("\"{name}\"") };
             return Err(format!(
-                "{UNCONFIGURED_MAX} collections exist without configuration; add [collection.{name}] to gateway.toml and reload"
+                "{UNCONFIGURED_MAX} collections exist without configuration; add [collection.{key}] to gateway.toml and reload"
             ));
         }
         self.registry.add_collection(name);
