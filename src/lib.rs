@@ -31,6 +31,7 @@ pub use gatewayd_http as http;
 pub use gatewayd_influx as influx;
 pub use gatewayd_ingest as ingest;
 pub use gatewayd_protocols::{amqp, amqp10, amqp091, endpoint, mqtt, stream};
+pub use gatewayd_rules as rules;
 pub use gatewayd_series as series;
 pub use gatewayd_store as store;
 pub use gatewayd_uplink as uplink;

@@ -20,6 +20,7 @@ mod protocols;
 mod readings;
 mod reconfigure;
 mod refusal;
+mod rules;
 mod services;
 mod start;
 mod turns;
@@ -60,6 +61,7 @@ use readings::Readings;
 pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
 pub use refusal::Refusal;
+use rules::RuleService;
 pub use services::ServiceEvent;
 pub use start::{RecoveredBroker, recover_broker};
 use workers::Workers;
@@ -143,6 +145,7 @@ pub struct Gateway {
     loss_watch: LossWatch,
     workers: Workers,
     readings: Readings,
+    rules: RuleService,
     uplinks: Uplinks,
     streams: Streams,
     random: gatewayd_base::random::Random,
@@ -197,6 +200,7 @@ impl Gateway {
             activity: Activity::default(),
             workers: Workers::default(),
             readings,
+            rules: RuleService::new(now, seed),
             random: gatewayd_base::random::Random::new(seed),
             counters: GatewayCounters::default(),
             tally: Tally::default(),
@@ -363,6 +367,7 @@ impl Gateway {
 
     /// The gateway stops: every connection ends, and what it leaves is in the next batch.
     pub fn shut_down(&mut self, now: Now) {
+        self.stop_rules(now);
         self.with_uplinks(now, Uplinks::shut_down);
         for id in self.connections.ids() {
             self.end_for(now, id, Cause::Shutdown);
@@ -422,6 +427,7 @@ impl Gateway {
             self.streams.deadline(&self.broker),
             self.logins.next(),
             self.uplinks.poll_timeout(),
+            self.rules().poll_timeout(&self.broker),
         ]
         .into_iter()
         .flatten()
@@ -573,6 +579,7 @@ impl Gateway {
         }
         self.note_disconnect(now, id, &end);
         self.end_endpoint(now, id, &end);
+        self.rules.presence.leave(now, &mut self.broker, id, end.name());
         self.outputs.push_back(Output::Close { connection: id, end });
         self.drain(now);
     }

@@ -350,6 +350,7 @@ fn recover(
     let mut gateway =
         Gateway::new(policy, settings.users.clone(), settings.acl.clone(), broker, summary, seed, began);
     gateway.configure_access(began, config);
+    gateway.configure_rules(clock.now(), config);
     gateway.set_facts(Facts {
         recovery_ms: u64::try_from(took_ms).unwrap_or(u64::MAX),
         last_stop,

@@ -78,14 +78,23 @@ impl Rules {
         }
     }
 
+    /// The numbers of open alarms alone, which show no reading.
+    #[must_use]
+    pub fn alarm_counts(&self) -> Alarms {
+        Alarms {
+            raised: self.rules().map(|(_, rule)| open_counts(rule).0).sum(),
+            silent: self.rules().map(|(_, rule)| open_counts(rule).1).sum(),
+            newest: Vec::new(),
+        }
+    }
+
     /// The numbers of open alarms, and the newest of those that `allowed` lets the caller read.
     #[must_use]
     pub fn alarm_overview(&self, allowed: Option<&Allowed>) -> Alarms {
         let filter = AlarmFilter { allowed, ..AlarmFilter::default() };
         Alarms {
-            raised: self.rules().map(|(_, rule)| open_counts(rule).0).sum(),
-            silent: self.rules().map(|(_, rule)| open_counts(rule).1).sum(),
             newest: self.open_alarms(filter, &Selection::new("", 0, Some(NEWEST))).rows,
+            ..self.alarm_counts()
         }
     }
 

@@ -8,3 +8,4 @@ mod named_queues;
 mod named_queues_large;
 mod reading_accounts;
 mod readings;
+mod rules;

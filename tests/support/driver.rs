@@ -23,6 +23,7 @@ use gatewayd_store::{Batch, Store, StoreOptions};
 
 use super::disk::{Fault, SimDisk};
 use super::packet;
+use super::rules::RuleDriver;
 use super::series::Series;
 
 /// 2026-03-01 12:00:00 UTC.
@@ -185,7 +186,8 @@ impl World {
         });
         let policy = GatewayPolicy::new(&setup.config, "gw".into());
         let (users, acl) = (setup.users.clone(), setup.acl.clone());
-        let gateway = Gateway::new(policy, users, acl, broker, recovery, seed, now);
+        let mut gateway = Gateway::new(policy, users, acl, broker, recovery, seed, now);
+        gateway.configure_rules(now, &setup.config);
         let mut world = Self {
             setup,
             now,
@@ -504,7 +506,9 @@ impl World {
 
     /// Closes the batch and sends.
     fn round(&mut self) -> bool {
-        let mut moved = false;
+        let series = self.series.as_ref();
+        let mut moved =
+            series.is_some_and(|series| RuleDriver::run(&mut self.gateway, &series.store, self.now));
         if let Some(batch) = self.gateway.close_batch(self.now) {
             assert!(self.under_way.replace(batch).is_none(), "one batch at a time");
             moved = true;

@@ -15,6 +15,7 @@ mod effort;
 pub mod model;
 pub mod packet;
 pub mod packet5;
+pub mod rules;
 pub mod series;
 pub mod transcript;
 

@@ -8,11 +8,13 @@ use gatewayd_ingest::Collector;
 use gatewayd_series::{FlushTo, Item, Query, SeriesStore, Sink, Start, put_json, run};
 
 use super::disk::SimDisk;
+use super::rules::RuleDriver;
 
 /// The open store, and a flush that waits.
 pub struct Series {
     pub store: SeriesStore,
     pub collector: Collector,
+    pub rules: RuleDriver,
     /// Flushes wait until [`Series::held`] is false again.
     pub held: bool,
     /// Flushes fail until [`Series::refuses`] is false again.
@@ -39,7 +41,15 @@ impl Series {
             store.forget_watermarks().expect("the disk works");
         }
         let collector = Collector::new(config.routes.clone());
-        Self { store, collector, held: false, refuses: false, flush: None, flushes: 0 }
+        Self {
+            store,
+            collector,
+            rules: RuleDriver::default(),
+            held: false,
+            refuses: false,
+            flush: None,
+            flushes: 0,
+        }
     }
 
     /// Does what the gateway asks for. True when there was something.
@@ -74,7 +84,7 @@ impl Series {
             }
             moved = true;
         }
-        moved
+        moved | self.rules.serve(gateway, &mut self.store, now)
     }
 
     /// The readings of a collection as JSON objects, in order of time.

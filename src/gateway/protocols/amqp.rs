@@ -77,6 +77,7 @@ impl Gateway {
             Next::Joined => {
                 self.counters.joined += 1;
                 self.outputs.push_back(Output::Joined { connection: id });
+                self.note_presence(now, id);
                 self.renew_deadline(id);
             }
             Next::Verify { password } => self.check_password(now, id, password),

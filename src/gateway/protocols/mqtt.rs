@@ -129,6 +129,7 @@ impl Gateway {
                 let credit_max = connection.credit_max(self.policy.mqtt.inflight_max);
                 self.broker.attach(now, queue, id, credit_max);
             }
+            self.note_presence(now, id);
             self.renew_deadline(id);
         }
         self.mark_dirty(now, id);
