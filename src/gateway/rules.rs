@@ -176,6 +176,7 @@ impl Gateway {
                     critical: false,
                     what,
                     advice: advice.to_owned(),
+                    remedies: Vec::new(),
                 });
             };
             match rule.state.as_str() {
