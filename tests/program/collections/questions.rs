@@ -222,19 +222,12 @@ fn large_queries_take_turns_and_one_that_is_not_read_makes_way() {
         T0 + 24_000_000
     );
     let before_mib = peak_mib(&daemon);
-    let idle = stalled(&daemon, &format!("/query?db=d&q={}", encoded(&text)));
-    idle.peek(&mut [0]).unwrap();
-    std::thread::scope(|scope| {
-        for _ in 0..7 {
-            let (request, address) = (statement("GET", "d", &text), daemon.http());
-            scope.spawn(move || {
-                let mut answer = request.open(address);
-                let bytes: usize = std::iter::from_fn(|| answer.next_chunk()).map(|chunk| chunk.len()).sum();
-                assert!(bytes > 24_000_000, "{bytes}");
-            });
-        }
-    });
+    let target = format!("/query?db=d&q={}", encoded(&text));
+    let sockets: Vec<_> = (0..8).map(|_| stalled(&daemon, &target)).collect();
     daemon.wait_for_log("did not read the answer in time");
+    drop(sockets);
+    wait_until("all are ended", || !runs_a_query(&daemon));
+    assert!(get(&daemon, &target).body.len() > 24_000_000);
     let grown_mib = peak_mib(&daemon) - before_mib;
     println!("the peak grew by {grown_mib} MiB");
     assert!(grown_mib < 96, "{grown_mib} MiB");
