@@ -111,7 +111,7 @@ impl Queue {
 }
 
 /// True for a message of QoS 0. A transient message of AMQP has the same assurance, but may be confirmed.
-fn is_never_acknowledged(message: &Message) -> bool {
+pub(super) fn is_never_acknowledged(message: &Message) -> bool {
     let is_amqp = matches!(message.properties.first(), Some(&(PROPERTIES_AMQP091 | PROPERTIES_AMQP10)));
     message.assurance == Assurance::AtMostOnce && !is_amqp
 }

@@ -15,6 +15,7 @@ use gatewayd_base::message::{Annotations, Assurance, Message};
 use gatewayd_base::time::{Mono, Wall};
 
 use super::cold::ChunkRef;
+use super::collection::is_never_acknowledged;
 use super::entry::{Entry, make_room};
 use super::{Offered, Queue};
 use crate::context::QueueContext;
@@ -127,7 +128,7 @@ impl Queue {
 
     /// Appends a copy of a message to the stream. It is written to flash whatever its publisher asked for.
     pub fn append(&mut self, context: &mut QueueContext<'_>, published: &Held) -> Option<Offered> {
-        if published.message.assurance == Assurance::AtMostOnce && self.is_overrun(context) {
+        if is_never_acknowledged(&published.message) && self.is_overrun(context) {
             // Nothing holds back a publisher of MQTT's QoS 0, which must not push out confirmed messages.
             context.trace(TraceStep::Refused, &self.name, published, "");
             let run = LostRun::of(&published.message, published.key());

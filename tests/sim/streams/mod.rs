@@ -1,8 +1,11 @@
 //! Streams under seeded misfortune: readers of both versions follow a collection through flushes, lost
 //! connections, failing writes, power cuts and clocks that start in the past. `SIM_SEEDS` and `SIM_FIRST`
-//! choose the seeds.
+//! choose the seeds. `declared` does the same with a declared stream, and `costs` counts what readers cost.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
+mod costs;
+mod declared;
+mod publisher;
 mod reader;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -49,8 +52,14 @@ struct Site {
 
 impl Site {
     fn new(seed: u64) -> Self {
+        Self::with(seed, |_| {})
+    }
+
+    /// The site of a seed, with a changed plan.
+    fn with(seed: u64, change: impl FnOnce(&mut Plan)) -> Self {
         let mut random = Random::new(seed);
-        let plan = Plan { ingest: true, has_interval: seed % 4 == 3, ..Plan::of(&mut random, false) };
+        let mut plan = Plan { ingest: true, has_interval: seed % 4 == 3, ..Plan::of(&mut random, false) };
+        change(&mut plan);
         let readers = (0..4).map(|at| Reader {
             is_version10: at % 2 == 0,
             credit: 1 << random.below(7),

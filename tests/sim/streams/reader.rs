@@ -29,7 +29,13 @@ pub struct Seen {
 
 #[derive(Debug, Default)]
 pub struct Reader {
+    /// The declared stream that it reads; `None` for the collection.
+    pub stream: Option<&'static str>,
     pub is_version10: bool,
+    /// Over 0-9-1 its channel has so many more consumers like the first.
+    pub twins: u16,
+    /// Over 0-9-1 it takes deliveries, but never acknowledges one.
+    pub is_stalled: bool,
     pub credit: u16,
     pub filter: Option<&'static str>,
     pub seen: Vec<Seen>,
@@ -41,8 +47,7 @@ impl Reader {
     /// Connects if need be, takes what was sent and gives credit for more. True when readings came.
     pub fn read(&mut self, gateway: &mut Gateway, now: Now) -> bool {
         let Some((id, count)) = self.link.filter(|(id, _)| gateway.connection_info(*id).is_some()) else {
-            let accept = Accept { allow_anonymous: true, ..Accept::default() };
-            let id = gateway.accept(now, Protocol::Amqp, accept).unwrap();
+            let id = accept(gateway, now);
             self.link = Some((id, 0));
             let start = self.seen.last().map_or(0, |last| last.offset + 1);
             gateway.receive(
@@ -52,14 +57,7 @@ impl Reader {
             );
             return false;
         };
-        let mut input = Vec::new();
-        while let Some(output) = gateway.output(id).filter(|output| !output.is_empty()) {
-            let mut slices = [IoSlice::new(&[])];
-            output.slices(&mut slices);
-            input.extend_from_slice(&slices[0]);
-            let taken = slices[0].len();
-            gateway.sent(now, id, taken);
-        }
+        let input = take_output(gateway, now, id);
         let seen = if self.is_version10 { transfers(&input) } else { deliveries(&input) };
         let count = count + u32::try_from(seen.len()).unwrap();
         let mut out = Vec::new();
@@ -76,7 +74,7 @@ impl Reader {
                     ..Flow::default()
                 },
             );
-        } else if !seen.is_empty() {
+        } else if !seen.is_empty() && !self.is_stalled {
             encode_method(&mut out, 1, &basic::Ack { delivery_tag: count.into(), multiple: true }).unwrap();
         }
         self.seen.extend(&seen);
@@ -89,7 +87,7 @@ impl Reader {
         let topic = self.filter.map(|topic| ("rabbitmq:stream-filter", Value::string(topic)));
         let filter =
             Encoded::fields(topic.into_iter().chain([("rabbitmq:stream-offset-spec", Value::Long(start))]));
-        let address = format!("/queues/{COLLECTION}");
+        let address = format!("/queues/{}", self.stream.unwrap_or(COLLECTION));
         let source =
             Encoded::of(&Source { address: Some(&address), filter: filter.value(), ..Source::default() });
         let snd_settle_mode = Some(settle_mode::SETTLED);
@@ -110,36 +108,57 @@ impl Reader {
         if let Some(topic) = self.filter {
             table.push("x-stream-filter", FieldValue::LongString(topic.as_bytes())).unwrap();
         }
-        let login = connection::StartOk {
-            client_properties: FieldTable::EMPTY,
-            mechanism: "ANONYMOUS",
-            response: LongString(b""),
-            locale: "en_US",
-        };
-        let consume = basic::Consume {
-            queue: COLLECTION,
-            consumer_tag: "c",
-            no_local: false,
-            no_ack: false,
-            exclusive: false,
-            no_wait: false,
-            arguments: table.table(),
-        };
-        let mut out = v091::PROTOCOL_HEADER.to_vec();
-        encode_method(&mut out, 0, &login).unwrap();
-        encode_method(&mut out, 0, &connection::TuneOk { channel_max: 1, frame_max: 65_536, heartbeat: 0 })
-            .unwrap();
-        encode_method(&mut out, 0, &connection::Open { virtual_host: "/" }).unwrap();
-        encode_method(&mut out, 1, &channel::Open {}).unwrap();
-        encode_method(
-            &mut out,
-            1,
-            &basic::Qos { prefetch_size: 0, prefetch_count: self.credit, global: false },
-        )
-        .unwrap();
-        encode_method(&mut out, 1, &consume).unwrap();
+        let mut out = opening();
+        let qos = basic::Qos { prefetch_size: 0, prefetch_count: self.credit, global: false };
+        encode_method(&mut out, 1, &qos).unwrap();
+        for number in 0..=self.twins {
+            let consume = basic::Consume {
+                queue: self.stream.unwrap_or(COLLECTION),
+                consumer_tag: &number.to_string(),
+                no_local: false,
+                no_ack: false,
+                exclusive: false,
+                no_wait: false,
+                arguments: table.table(),
+            };
+            encode_method(&mut out, 1, &consume).unwrap();
+        }
         out
     }
+}
+
+pub fn accept(gateway: &mut Gateway, now: Now) -> ConnectionId {
+    gateway.accept(now, Protocol::Amqp, Accept { allow_anonymous: true, ..Accept::default() }).unwrap()
+}
+
+/// The frames that open a connection of 0-9-1 and its channel 1.
+pub fn opening() -> Vec<u8> {
+    let login = connection::StartOk {
+        client_properties: FieldTable::EMPTY,
+        mechanism: "ANONYMOUS",
+        response: LongString(b""),
+        locale: "en_US",
+    };
+    let mut out = v091::PROTOCOL_HEADER.to_vec();
+    encode_method(&mut out, 0, &login).unwrap();
+    encode_method(&mut out, 0, &connection::TuneOk { channel_max: 1, frame_max: 65_536, heartbeat: 0 })
+        .unwrap();
+    encode_method(&mut out, 0, &connection::Open { virtual_host: "/" }).unwrap();
+    encode_method(&mut out, 1, &channel::Open {}).unwrap();
+    out
+}
+
+/// All that the gateway has to send on a connection.
+pub fn take_output(gateway: &mut Gateway, now: Now, id: ConnectionId) -> Vec<u8> {
+    let mut input = Vec::new();
+    while let Some(output) = gateway.output(id).filter(|output| !output.is_empty()) {
+        let mut slices = [IoSlice::new(&[])];
+        output.slices(&mut slices);
+        input.extend_from_slice(&slices[0]);
+        let taken = slices[0].len();
+        gateway.sent(now, id, taken);
+    }
+    input
 }
 
 fn transfers(input: &[u8]) -> Vec<Seen> {
