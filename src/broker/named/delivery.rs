@@ -87,6 +87,10 @@ impl Queue {
     }
 
     pub fn would_overflow(&self, charge: u64) -> bool {
+        if self.messages == 0 && self.named().is_some_and(|named| named.refill.is_some()) {
+            // The reader of a stream would wait for ever before a message that is larger than its bounds.
+            return false;
+        }
         self.messages >= self.bounds.messages_max
             || self.bytes + charge > self.bounds.bytes_max
             || self.named().is_some_and(|named| named.would_overflow(self.ready_len() as u64, charge))
