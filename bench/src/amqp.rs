@@ -3,6 +3,7 @@
 //! Two threads, one for each direction, with blocking sockets that read and write in bursts. What is measured
 //! lies between the warm-up and the last delivery.
 
+pub mod stream;
 mod version10;
 
 use std::collections::BTreeSet;

@@ -41,6 +41,14 @@ pub fn cpu_time(pid: u32) -> io::Result<CpuTime> {
     Ok(CpuTime { user_s: user as f64 / per_second, system_s: system as f64 / per_second })
 }
 
+/// The most memory that has been resident, in bytes, from /proc/PID/status.
+pub fn resident_bytes_max(pid: u32) -> io::Result<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    let kib = line.and_then(|line| line.split_ascii_whitespace().next()?.parse::<u64>().ok());
+    Ok(kib.ok_or_else(|| bad("status"))? * 1024)
+}
+
 /// Resident memory in bytes, from /proc/PID/statm.
 pub fn resident_bytes(pid: u32) -> io::Result<u64> {
     let statm = fs::read_to_string(format!("/proc/{pid}/statm"))?;

@@ -105,6 +105,18 @@ const LOAD: &[Known] = &[
     JSON,
 ];
 
+const STREAM: &[Known] = &[
+    HOST,
+    ("port", Some("5672"), "broker's port"),
+    ("amqp10", None, "write and read by AMQP 1.0, not 0-9-1"),
+    SIZE,
+    ("window", Some("256"), "messages that are not confirmed"),
+    COUNT,
+    WARM_UP,
+    PID,
+    JSON,
+];
+
 const AMQP: &[Known] = &[
     HOST,
     ("port", Some("5672"), "broker's port"),
@@ -212,6 +224,7 @@ const VERBS: &[Verb] = &[
     ("startup", "time from start to listening, memory of an idle server", STARTUP, startup_verb),
     ("ledger", "acknowledgements against deliveries over kills of the broker", LEDGER, ledger_verb),
     ("amqp", "AMQP: one publisher, one queue, one consumer", AMQP, amqp_verb),
+    ("stream", "AMQP: a declared stream is written, then read from its first offset", STREAM, stream_verb),
     ("sync-rate", "FILE: 64-byte appends and syncs a second on its file system", SYNC_RATE, sync_rate_verb),
     ("compare", "two brokers side by side, as a markdown table", compare::OPTIONS, compare::verb),
 ];
@@ -518,6 +531,34 @@ fn amqp_verb(options: &Options) -> Result<(), Failure> {
     report.set_rounded("client_cpu_s", done.client_cpu.total_s());
     if let Some(cost) = done.server_cpu_s_per_million() {
         report.set_rounded("server_cpu_s_per_million", cost);
+    }
+    Ok(report.print(options.flag("json"))?)
+}
+
+fn stream_verb(options: &Options) -> Result<(), Failure> {
+    let plan = AmqpPlan {
+        address: options.address()?,
+        mqtt: options.address()?,
+        row: Row::Persistent,
+        version10: options.flag("amqp10"),
+        window: options.number("window")?,
+        count: options.number("count")?,
+        warm_up: options.number("warm-up")?,
+        payload_bytes: options.number("size")?,
+        pid: options.number_if_given("pid")?,
+    };
+    let done = amqp::stream::run(&plan)?;
+    let mut report = Report::default();
+    report.set("delivered", plan.warm_up + plan.count);
+    let costs = [
+        ("writing_cpu_s_per_million", done.writing_cpu, plan.count),
+        ("reading_cpu_s_per_million", done.reading_cpu, plan.warm_up + plan.count),
+    ];
+    for (name, cpu, count) in costs {
+        cpu.into_iter().for_each(|cpu| report.set_rounded(name, cpu.total_s() * 1e6 / count as f64));
+    }
+    if let Some(bytes) = done.resident_bytes_max {
+        report.set_rounded("resident_mib_max", bytes as f64 / f64::from(1 << 20));
     }
     Ok(report.print(options.flag("json"))?)
 }

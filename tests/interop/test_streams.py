@@ -7,6 +7,7 @@ import time
 
 import pika
 from helpers.amqp10 import channel, connect, drain, refused
+from helpers.gateway import until
 from helpers.paho import Paho
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
@@ -153,3 +154,52 @@ def test_filter_values_and_times_of_arrival_reach_every_protocol(gateway):
     check_labels()
     gateway.stop().start()
     check_labels()
+
+
+def test_a_collection_refuses_what_it_would_only_pretend(gateway):
+    gateway.set("ingest.plant", topics=["plant/+line"]).start()
+    stream = {"x-queue-type": "stream"}
+    refused("it is a collection", channel().basic_publish, "", "plant", "m")
+    refused("it is a collection", connect().create_sender, "/queues/plant")
+    refused("it is a collection", channel().queue_bind, "plant", "amq.topic", "#")
+    refused("it is a collection", channel().queue_delete, "plant")
+    refused("[collection.plant]", channel().queue_declare, "plant", durable=True, arguments=stream | {"x-max-age": "1h"})
+    refused("does not keep 'reply_to'", reader, "first", "amqp:properties-filter", {symbol("reply-to"): "a"})
+    refused("does not keep 'group_id'", reader, "first", "amqp:sql-filter", "p.group_id = 'a'")
+
+
+def test_a_queue_of_the_same_name_does_not_take_the_readers_of_a_collection(gateway):
+    gateway.set("ingest.plant", topics=["plant/+line"]).start()
+    write(range(3))
+    side = channel()
+    side.queue_declare("plant", durable=True)
+    gateway.logged("a new queue has the name of a collection", "plant")
+    side.basic_publish("", "plant", "for the queue")
+    assert numbers(drain(*reader("first"), 9)) == [0, 1, 2]
+    assert len(by_pika(3, offset="first")) == 3
+    assert side.basic_get("plant")[2] == b"for the queue"
+
+
+def test_readers_that_never_acknowledge_cost_a_spool_nothing(gateway):
+    far = gateway.sibling("far").start()
+    gateway.set("limits", memory_max="16MiB").set("ingest.plant", topics=["plant/+line"])
+    gateway.set("uplink.cloud", url=f"mqtt://{far.address('mqtt')}", source=["alarms/#"], overflow="reject")
+    gateway.start().verb("uplink pause cloud")
+    side = channel()
+    for n in range(100):
+        side.basic_publish("amq.topic", "plant.a", json.dumps({"n": n, "text": "x" * 5000}))
+    stalled = channel()
+    stalled.basic_qos(prefetch_count=1000)
+    for _ in range(30):
+        stalled.basic_consume("plant", print, arguments={"x-stream-offset": "first"})
+
+    def readers():
+        return [row for row in json.loads(gateway.verb("queue ls --json")) if row["name"].startswith("amq.stream.")]
+
+    until(lambda: all(row["bytes"] for row in readers()), "deliveries to all readers")
+    assert sum(row["bytes"] for row in readers()) <= 4 << 20
+    sensor = Paho()
+    assert [sensor.publish("alarms/a", "m") for _ in range(5)] == ["Success"] * 5
+    status = json.loads(gateway.verb("status --json"))
+    assert status["uplinks"][0]["waiting_messages"] == 5
+    assert numbers(drain(*reader("first"), 200)) == list(range(100))

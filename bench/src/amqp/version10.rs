@@ -44,6 +44,18 @@ pub(super) struct Link {
 
 impl Link {
     pub fn open(address: SocketAddr, receives: bool, durable: bool) -> io::Result<Self> {
+        Self::attach(address, receives, durable, NULL)
+    }
+
+    /// A receiver that reads a stream from its first offset.
+    pub fn open_from_first(address: SocketAddr) -> io::Result<Self> {
+        let name = text(0xa3, "rabbitmq:stream-offset-spec");
+        let entry = [&name[..], &[0], &name, &text(0xa1, "first")].concat();
+        let size = u8::try_from(entry.len() + 1).map_err(io::Error::other)?;
+        Self::attach(address, true, true, &[&[0xc1, size, 2], &entry[..]].concat())
+    }
+
+    fn attach(address: SocketAddr, receives: bool, durable: bool, filter: &[u8]) -> io::Result<Self> {
         let stream = TcpStream::connect_timeout(&address, PATIENCE)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
@@ -64,7 +76,8 @@ impl Link {
         let (name, address) = (text(0xa1, "bench"), text(0xa1, &format!("/queues/{QUEUE}")));
         link.call(&[b"AMQP\0\x01\0\0", &frame(OPEN, &[&name], &[])[..]].concat(), OPEN)?;
         link.call(&frame(BEGIN, &[NULL, ZERO, WINDOW, WINDOW], &[]), BEGIN)?;
-        let [source, target] = [0x28, 0x29].map(|code| composite(code, &[&address]));
+        let source = composite(0x28, &[&address, NULL, NULL, NULL, NULL, NULL, NULL, filter]);
+        let target = composite(0x29, &[&address]);
         let mode = [0x50, u8::from(!durable)];
         link.call(
             &frame(

@@ -3,3 +3,4 @@
 mod hostile;
 mod lifecycle;
 mod load;
+mod streams;

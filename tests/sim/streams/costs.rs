@@ -173,10 +173,10 @@ fn thirty_readers_that_never_acknowledge_leave_room_for_a_queue_and_a_healthy_re
 
 #[test]
 fn a_publisher_waits_for_at_most_one_page_of_two_hundred_readers_that_catch_up() {
-    const STORED: u32 = 300;
+    const STORED: u32 = 60;
     for stream in BOTH_KINDS {
         let mut counted = Counted::new(stream, 64 << 20);
-        counted.write(STORED, 400);
+        counted.write(STORED, 2000);
         counted.add_readers(CROWD, Reader { credit: 100, ..Reader::default() });
         counted.site.readers[0].read(&mut counted.site.machine.gateway, counted.site.now);
         (0..40).for_each(|_| counted.serve());
