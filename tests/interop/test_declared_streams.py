@@ -117,9 +117,9 @@ def test_filters_see_the_properties_of_the_publisher(gateway):
     gateway.start()
     side = declare()
     sender, name, big = connect().create_sender("/queues/log"), uuid.uuid4(), 2**60
-    sender.send(Message(id=name, subject="order.new", priority=9, annotations={symbol(LABEL): "red"}, properties={"total": 12.5}))
-    sender.send(Message(id=ulong(big), subject="order.paid", reply_to="desk", properties={"total": 99, "key": b"\x01"}))
-    sender.send(Message(id=ulong(big + 1), annotations={symbol(LABEL): "blue"}, properties={"urgent": True}))
+    sender.send(Message("m", id=name, subject="order.new", priority=9, annotations={symbol(LABEL): "red"}, properties={"total": 12.5}))
+    sender.send(Message("m", id=ulong(big), subject="order.paid", reply_to="desk", properties={"total": 99, "key": b"\x01"}))
+    sender.send(Message("m", id=ulong(big + 1), annotations={symbol(LABEL): "blue"}, properties={"urgent": True}))
     side.basic_publish("", "log", "", pika.BasicProperties(correlation_id="c", headers={LABEL: "red", "total": 50}))
     for filters, expected in [
         ({"filter": "red"}, [0, 3]),
@@ -199,11 +199,11 @@ def test_retention_is_shown_and_raises_no_alarm(gateway):
     until(lambda: listed(gateway)["bytes"] < 22_000 and listed(gateway, "brief")["ready"] == 0, "retention")
     row = listed(gateway)
     assert (row["kind"], row["state"], row["bytes_max"], row["next_offset"]) == ("stream", "ok", 20_000, 100)
+    status = json.loads(gateway.verb("status --json"))
+    assert (status["problems"], status["sessions"]["queued"]) == ([], 0)
     messages = drain(*receiver(ulong(0)), 200)
     assert [message.annotations[OFFSET] for message in messages] == list(range(row["first_offset"], 100))
     assert messages[0].annotations["x-opt-stream-gap"]
-    status = json.loads(gateway.verb("status --json"))
-    assert (status["problems"], status["sessions"]["queued"]) == ([], 0)
     assert "expired" in gateway.verb("losses ls")
     metrics = Http().ask("GET /metrics").read().decode()
     for line in ['gatewayd_queues{class="stream"} 2', f'gatewayd_queue_ready_messages{{class="stream"}} {len(messages)}']:

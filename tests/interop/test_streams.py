@@ -183,7 +183,7 @@ def test_a_queue_of_the_same_name_does_not_take_the_readers_of_a_collection(gate
 def test_readers_that_never_acknowledge_cost_a_spool_nothing(gateway):
     far = gateway.sibling("far").start()
     gateway.set("limits", memory_max="16MiB").set("ingest.plant", topics=["plant/+line"])
-    gateway.set("uplink.cloud", url=f"mqtt://{far.address('mqtt')}", source=["alarms/#"], overflow="reject")
+    gateway.set("uplink.cloud", url=f"amqp://{far.address('amqp')}", source=["alarms/#"], overflow="reject")
     gateway.start().verb("uplink pause cloud")
     side = channel()
     for n in range(100):
