@@ -184,6 +184,8 @@ def test_no_settlement_repeats_a_message_and_a_deletion_ends_the_readers(gateway
     assert next(deliveries)[2] == b"b"
     declared = side.queue_declare("log", passive=True).method
     assert (declared.message_count, declared.consumer_count) == (2, 1)
+    own_queue = next(row["name"] for row in json.loads(gateway.verb("queue ls --json")) if row["kind"] == "queue")
+    refused("unroutable", channel().basic_publish, "", own_queue, "stray", mandatory=True)
     refused("in use", channel().queue_delete, "log", if_unused=True)
     side.queue_delete("log")
     assert list(deliveries) == []

@@ -202,4 +202,6 @@ def test_readers_that_never_acknowledge_cost_a_spool_nothing(gateway):
     assert [sensor.publish("alarms/a", "m") for _ in range(5)] == ["Success"] * 5
     status = json.loads(gateway.verb("status --json"))
     assert status["uplinks"][0]["waiting_messages"] == 5
-    assert numbers(drain(*reader("first"), 200)) == list(range(100))
+    healthy, found = reader("first"), []
+    until(lambda: found.extend(numbers(drain(*healthy, 200))) or len(found) >= 100, "all readings")
+    assert found == list(range(100))

@@ -249,12 +249,13 @@ impl Streams {
         self.work
     }
 
-    /// Whether the stream may hold more for the reader of this queue.
+    /// Whether more may come for the reader of this queue without its client's help. A reader that has no room
+    /// is not behind: its client may wait for the end of a drain before it settles anything.
     #[must_use]
     pub fn is_behind(&self, queue: QueueIndex) -> bool {
-        let Some(reader) = self.by_queue.get(&queue).and_then(|id| self.readers.get(id)) else {
-            return false;
-        };
+        let Some(id) = self.by_queue.get(&queue) else { return false };
+        let has_no_room = |reader: &Reader| reader.refused_bytes.is_some() && self.paused.contains(id);
+        let Some(reader) = self.readers.get(id).filter(|reader| !has_no_room(reader)) else { return false };
         let tail = self.feeds.get(&reader.feed).and_then(|feed| feed.tail.as_ref());
         reader.state != State::Records || tail.is_some_and(|tail| tail.has_more)
     }

@@ -44,7 +44,7 @@ impl Streams {
         let end = self.work + STEP_WORK;
         self.take_news(broker, now);
         if self.retry_at.take_if(|at| *at <= now.mono).is_some() {
-            std::mem::take(&mut self.paused).into_iter().for_each(|id| self.wake(id, &State::Client));
+            std::mem::take(&mut self.paused).into_iter().for_each(|id| self.wake(id));
         }
         while self.work < end
             && let Some(task) = self.tasks.pop_front()
@@ -67,7 +67,7 @@ impl Streams {
             match news {
                 StreamNews::Drained(queue) => {
                     if let Some(id) = self.by_queue.get(&queue) {
-                        self.wake(*id, &State::Client);
+                        self.wake(*id);
                     }
                 }
                 StreamNews::ReaderEnded(queue) => {
@@ -93,10 +93,11 @@ impl Streams {
         }
     }
 
-    /// Gives a reader a turn, if it is in this state.
-    fn wake(&mut self, id: ReaderId, state: &State) {
-        if let Some(reader) = self.readers.get_mut(&id).filter(|reader| reader.state == *state) {
+    /// Gives a reader a turn, if it waits for its client or for a time.
+    fn wake(&mut self, id: ReaderId) {
+        if let Some(reader) = self.readers.get_mut(&id).filter(|reader| reader.state == State::Client) {
             reader.state = State::Turn;
+            self.paused.remove(&id);
             self.tasks.push_back(Task::Serve(id));
         }
     }
