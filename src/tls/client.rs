@@ -11,7 +11,8 @@ use rustls::sign::SingleCertAndKey;
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, RootCertStore};
 
-use super::{Certificates, TlsError, certificates, devices, far_ends, provider, unreadable};
+use super::trust::Trust;
+use super::{Certificates, TlsError, certificates, far_ends, provider, unreadable};
 use crate::config::{ConfigSource, TlsFiles};
 use crate::time::Wall;
 
@@ -73,13 +74,12 @@ impl ClientCertificates {
         let builder = ClientConfig::builder_with_details(provider(), Arc::new(FixedTime(now)))
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?;
-        let trust = self.roots.clone().and_then(|listed| devices::Trust::new(listed).ok());
-        let builder = match self.roots.zip(trust) {
-            Some((listed, trust)) => {
+        let trust = self.roots.and_then(|listed| Trust::new(listed).ok());
+        let builder = match trust {
+            Some(trust) => {
                 let web_pki = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
                 let web_pki = web_pki.map_err(|error| error.to_string())?;
-                let private = devices::Verifier { trust: Arc::new(trust), is_mandatory: true };
-                let verifier = far_ends::Verifier { listed, web_pki, private };
+                let verifier = far_ends::Verifier { web_pki, trust };
                 builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
             }
             None => builder.with_root_certificates(roots),

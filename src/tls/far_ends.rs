@@ -13,22 +13,19 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::server::danger::ClientCertVerifier as _;
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
 use super::certificate::{client_name, server_names};
-use super::devices::{self, is_version_1, within_time};
+use super::trust::{Trust, is_version_1, within_time};
 use crate::config::UsernameFromCert;
 
 /// The verifier for an uplink with a `ca` of its own.
 #[derive(Debug)]
 pub(super) struct Verifier {
-    pub listed: Vec<CertificateDer<'static>>,
     pub web_pki: Arc<dyn ServerCertVerifier>,
-    /// Knows the authorities of `ca`, and checks the handshake signatures of certificates of any version.
-    pub private: devices::Verifier,
+    pub trust: Trust,
 }
 
 impl ServerCertVerifier for Verifier {
@@ -52,18 +49,18 @@ impl ServerCertVerifier for Verifier {
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
             )
         );
-        if !is_self_signed && !is_version_1(&certificate) && !lacks_name {
-            return Err(refusal);
-        }
-        let is_trusted = if is_self_signed {
-            self.listed.iter().any(|listed| listed[..] == der[..])
+        if self.trust.lists(&certificate) {
+            within_time(&certificate, now)?;
+        } else if !is_self_signed && (is_version_1(&certificate) || lacks_name) {
+            let issued = self.trust.verify_issued(&certificate, der, now);
+            issued.map_err(|error| if lacks_name { refusal } else { error })?;
         } else {
-            self.private.trust.has_issued(&certificate, der)
-        };
-        if !is_trusted {
-            return Err(if lacks_name { refusal } else { CertificateError::UnknownIssuer.into() });
+            return Err(if is_self_signed && !lacks_name {
+                CertificateError::UnknownIssuer.into()
+            } else {
+                refusal
+            });
         }
-        within_time(&certificate, now)?;
         check_name(der, host)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -74,7 +71,7 @@ impl ServerCertVerifier for Verifier {
         der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.private.verify_tls12_signature(message, der, signed)
+        self.trust.verify_tls12_signature(message, der, signed)
     }
 
     fn verify_tls13_signature(
@@ -83,7 +80,7 @@ impl ServerCertVerifier for Verifier {
         der: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.private.verify_tls13_signature(message, der, signed)
+        self.trust.verify_tls13_signature(message, der, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -12,6 +12,7 @@ mod far_ends;
 pub(crate) mod hello;
 mod pem;
 mod revocation;
+mod trust;
 
 use std::fmt;
 use std::io;
@@ -36,7 +37,7 @@ use revocation::Revocations;
 #[derive(Clone, Debug)]
 pub struct Certificates {
     key: Arc<CertifiedKey>,
-    clients: Option<Arc<devices::Trust>>,
+    clients: Option<Arc<trust::Trust>>,
     version_min: TlsVersion,
     revocations: Arc<Revocations>,
     /// The validity period of the gateway's own certificate.
@@ -215,8 +216,8 @@ fn private_key(
     Ok(key)
 }
 
-fn trust(file: &Path, listed: Vec<CertificateDer<'static>>) -> Result<Arc<devices::Trust>, TlsError> {
-    devices::Trust::new(listed).map(Arc::new).map_err(|error| TlsError {
+fn trust(file: &Path, listed: Vec<CertificateDer<'static>>) -> Result<Arc<trust::Trust>, TlsError> {
+    trust::Trust::new(listed).map(Arc::new).map_err(|error| TlsError {
         key: "client_ca",
         file: file.to_owned(),
         reason: format!("holds a certificate that can sign for nobody: {error}"),

@@ -19,7 +19,7 @@ use x509_cert::name::Name;
 use x509_cert::time::Time;
 
 use super::certificate::wall;
-use super::devices::has_signed;
+use super::trust::has_signed;
 use crate::time::Wall;
 
 /// The revocation lists of one file.
