@@ -154,8 +154,11 @@ fn load_certificates(
 fn check_uplink_files(config: &Config, places: &KeyLocations, source: &dyn ConfigSource) -> Vec<String> {
     let mut errors = Vec::new();
     for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
-        for (key, credential) in [("password", &uplink.password), ("proxy_password", &uplink.proxy_password)]
-        {
+        for (key, credential) in [
+            ("password", &uplink.password),
+            ("proxy_password", &uplink.proxy_password),
+            ("token", &uplink.token),
+        ] {
             if let Some(secret @ Secret::File(path)) = credential.as_ref().and_then(|one| one.place.as_ref())
                 && let Err(error) = secret.resolve(&|_| source.read(path))
             {

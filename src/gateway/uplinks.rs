@@ -5,6 +5,7 @@ use gatewayd_base::time::Now;
 use gatewayd_codec::batch::ID_HEADER;
 use gatewayd_config::uplink::Protocol;
 use gatewayd_documents::UplinkStatus;
+use gatewayd_ingest::Forwarded;
 use gatewayd_uplink::link::amqp10::Amqp10Link;
 use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
@@ -22,6 +23,12 @@ pub(super) const PROTOCOLS: Protocols = Protocols { open_link, header };
 fn header(message: &Message, name: &str) -> Option<Value> {
     let found = (interop::READER.header)(message, name);
     found.or_else(|| (name == ID_HEADER).then(|| (interop::READER.property)(message, "message_id"))?)
+}
+
+/// Where a message was first received, if another gateway has forwarded it.
+pub(super) fn forwarded(message: &Message) -> Option<Forwarded> {
+    let received_at = PROTOCOLS.first_arrival(message)?.at.0.cast_signed();
+    Some(Forwarded { received_at, id_hash: PROTOCOLS.forwarded_id_hash(message) })
 }
 
 fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {

@@ -10,6 +10,7 @@ use gatewayd_series::{EstimatedBy, Origin, Reading, SeriesStore, Twins};
 pub use super::decoder::fault;
 use super::decoder::{Decoded, Decoder, Outcome};
 use super::faults::{Fault, Noted, is_remark};
+use super::forwarded::{self, Forwarded};
 use super::is_write_to;
 use super::lane::Record;
 pub use super::lane::{Example, Lane};
@@ -35,6 +36,8 @@ pub struct Taken {
     pub replayed: bool,
     /// A tag that the publisher gave: name and value. A route's tag of that name takes precedence.
     pub tag: Option<(&'static str, Box<str>)>,
+    /// Set for a message that another gateway has forwarded.
+    pub forwarded: Option<Forwarded>,
     pub payload: Bytes,
 }
 
@@ -149,7 +152,10 @@ impl Collector {
         {
             origin.tags.insert(at, ((*name).into(), value.clone()));
         }
-        (Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, store), route)
+        let mut outcome =
+            Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, store);
+        forwarded::apply(taken, &mut outcome.readings, &mut outcome.fractions_ns);
+        (outcome, route)
     }
 
     fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Routed {

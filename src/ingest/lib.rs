@@ -9,6 +9,7 @@ pub mod collector;
 mod csv;
 mod decoder;
 mod faults;
+mod forwarded;
 mod json;
 mod lane;
 pub mod last_values;
@@ -25,6 +26,7 @@ mod time;
 pub use collector::{Collector, Lane, Taken, fault};
 pub use decoder::Decoded;
 pub use faults::Fault;
+pub use forwarded::Forwarded;
 pub use route::{Durability, Route};
 
 /// A write to InfluxDB's API is a message on this topic and the name of its database.

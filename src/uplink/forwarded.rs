@@ -28,9 +28,14 @@ impl Protocols {
         Some(Arrival { at: Wall(u64::try_from(at_ms).ok()?), is_estimated })
     }
 
-    /// The identifier under which another gateway has forwarded a message.
+    /// A hash of the identifier under which another gateway has forwarded a message.
     #[must_use]
-    pub fn forwarded_id(&self, message: &Message) -> Option<String> {
+    pub fn forwarded_id_hash(&self, message: &Message) -> u32 {
+        crc32fast::hash(self.forwarded_id(message).unwrap_or_default().as_bytes())
+    }
+
+    /// That identifier.
+    pub(super) fn forwarded_id(&self, message: &Message) -> Option<String> {
         self.path_of(message)?;
         self.text(message, ID_HEADER)
     }

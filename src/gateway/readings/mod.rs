@@ -292,6 +292,7 @@ impl Gateway {
             collection,
             sequence: delivery.tag,
             tag: filter_tag(message),
+            forwarded: super::uplinks::forwarded(message),
             topic: message.address.clone(),
             received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
             estimated,
