@@ -1,6 +1,8 @@
 //! Uplinks and bridges to a second gatewayd, through a line that fails and with kill -9 of either end. Other
 //! far ends are in `tests/peers/uplink`.
 
+mod far_gateway;
+
 use std::fs;
 
 use crate::daemon::Daemon;
@@ -44,6 +46,32 @@ fn a_message_above_the_limit_of_a_second_gatewayd_is_parked() {
         sense(&edge, "sensors/a", 0..1);
         wait_until(&edge, |uplink| uplink["parked"] == 1 && uplink["confirmed"] == 1);
     }
+}
+
+#[test]
+fn a_connection_string_in_the_password_file_logs_in_and_a_renamed_uplink_gets_the_old_spool() {
+    let mut far = Daemon::new("uplink-far", "");
+    far.configure(&far.write_users(&["send"], "user send\ntopic write #\n"));
+    far.start_listening();
+    let edge = Daemon::started(
+        "uplink-edge",
+        &format!("[uplink.old]\nurl = 'amqp://{}'", crate::daemon::free_address()),
+    );
+    sense(&edge, "sensors/a", 0..3);
+    assert!(verb(&edge, "uplink move old --to old").unwrap_err().contains("still configured"));
+
+    let text =
+        format!("Endpoint=sb://{}/;SharedAccessKeyName=send;SharedAccessKey=secret\n", far.amqp().ip());
+    fs::write(edge.folder().join("azure"), text).unwrap();
+    edge.configure(&format!(
+        "[uplink.cloud]\nurl = 'amqp://{}'\nprotocol = 'amqp10'\npassword.file = 'azure'",
+        far.amqp()
+    ));
+    assert!(verb(&edge, "reload").unwrap().contains("gatewayd uplink move old --to NEW"));
+    assert!(verb(&edge, "uplink move old --to other").unwrap_err().contains("no enabled uplink"));
+    verb(&edge, "uplink move old --to cloud").unwrap();
+    wait_until(&edge, |uplink| uplink["confirmed"] == 3);
+    assert!(!verb(&edge, "uplink ls").unwrap().contains("old"));
 }
 
 #[test]

@@ -23,6 +23,8 @@ pub struct RabbitMq {
     /// Further lines of its configuration.
     conf: String,
     mqtt_port: Option<u16>,
+    /// For a node of a cluster, the port on which the nodes find each other.
+    cluster_port: Option<u16>,
     folder: PathBuf,
     server: Option<Server>,
 }
@@ -38,6 +40,30 @@ impl RabbitMq {
     }
 
     pub fn started_with(is_four: bool, conf: &str, has_mqtt: bool) -> Self {
+        let mut rabbit = Self::new(is_four, conf, has_mqtt);
+        rabbit.start(None);
+        rabbit
+    }
+
+    /// Three nodes of RabbitMQ 4 that have formed a cluster.
+    pub fn cluster() -> [Self; 3] {
+        let mut nodes = [(); 3].map(|()| Self::new(true, "", false));
+        let ports = nodes.each_ref().map(|node| node.address.port());
+        let peers = ports.map(|port| {
+            format!("cluster_formation.classic_config.nodes.{port} = gateway-compare-{port}@localhost\n")
+        });
+        std::thread::scope(|scope| {
+            for node in &mut nodes {
+                node.conf +=
+                    &format!("cluster_formation.peer_discovery_backend = classic_config\n{}", peers.concat());
+                node.cluster_port = Some(ports[0] + 1);
+                scope.spawn(|| node.start(None));
+            }
+        });
+        nodes
+    }
+
+    fn new(is_four: bool, conf: &str, has_mqtt: bool) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         // It takes four ports of 127.0.0.1, below those of outgoing connections.
         let candidates =
@@ -48,17 +74,16 @@ impl RabbitMq {
         let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("rabbitmq-{port}"));
         let conf = format!("max_message_size = 50000\n{conf}");
         let mqtt_port = has_mqtt.then_some(port + 3);
-        let mut rabbit = Self {
+        Self {
             address: ([127, 0, 0, 1], port).into(),
             keys: "",
             is_four,
             conf,
             mqtt_port,
+            cluster_port: None,
             folder,
             server: None,
-        };
-        rabbit.start(None);
-        rabbit
+        }
     }
 
     fn start(&mut self, keep: Option<&str>) {
@@ -69,7 +94,8 @@ impl RabbitMq {
             .args(keep)
             .arg(&self.folder)
             .arg(self.address.port().to_string())
-            .args(self.mqtt_port.map(|port| port.to_string()));
+            .args(self.mqtt_port.map(|port| port.to_string()))
+            .envs(self.cluster_port.map(|port| ("CLUSTER_PORT", port.to_string())));
         let server =
             self.server.insert(Server::adopt(command.env("RABBITMQ_CONF", &self.conf).spawn().unwrap()));
         server
@@ -77,7 +103,7 @@ impl RabbitMq {
             .expect("RabbitMQ starts; scripts/setup installs it");
     }
 
-    fn kill(&mut self) {
+    pub fn kill(&mut self) {
         let Some(mut script) = self.server.take() else { return };
         let file = self.folder.join("pid");
         if let Some(pid) =
@@ -161,7 +187,7 @@ impl Mosquitto {
         Self { address, subscriber: None, _server: server, host }
     }
 
-    fn client(&self, program: &str, arguments: &str) -> Tool {
+    pub fn client(&self, program: &str, arguments: &str) -> Tool {
         let all = format!("-h {} -p {} -q 1 {arguments}", self.address.ip(), self.address.port());
         Tool::start(&self.host, program, &all.split(' ').collect::<Vec<_>>())
     }

@@ -4,9 +4,12 @@
 mod activemq;
 mod amqp10;
 mod certificates;
+mod cluster;
 mod far_ends;
+mod guides;
 mod objections;
 mod operator;
+mod port_443;
 
 use std::net::SocketAddr;
 

@@ -71,6 +71,21 @@ fn a_missing_command_queue_stops_no_reading(far: &RabbitMq, table: &str, name: &
     wait_until(&edge, |uplink| uplink["troubled"] == false);
 }
 
+fn a_missing_exchange_stops_no_command(far: &RabbitMq, table: &str, name: &str) {
+    let mut edge = Daemon::new(
+        "uplink-no-exchange",
+        &format!("{table}\n{QUICK}downlink = {{ queue = '{name}', unknown_age = 'take' }}"),
+    );
+    cloud(&edge, far.address, &["bind", name, name, "{}"]);
+    edge.start_listening();
+    sense(&edge, "sensors/good", 0..1);
+    let actuator = subscribe(&edge, &["-t", "cmd/#", "-C", "1"]);
+    wait_until(&edge, |uplink| uplink["state"] == "down");
+    cloud(&edge, far.address, &["publish", name, name, "open", "0"]);
+    assert!(actuator.succeed().contains("open"));
+    wait_until(&edge, |uplink| uplink["troubled"] == true && uplink["waiting_messages"] == 1);
+}
+
 #[test]
 fn rabbitmq_4_objects_and_gets_all_that_it_takes() {
     let host = Daemon::new("uplink-definitions", "");
@@ -84,6 +99,13 @@ fn rabbitmq_4_objects_and_gets_all_that_it_takes() {
     for protocol in ["amqp091", "amqp10"] {
         a_missing_binding_is_a_problem_and_loses_nothing(&far, &uplink(protocol), protocol);
         a_missing_command_queue_stops_no_reading(&far, &uplink(protocol), &format!("down-{protocol}"));
+        let missing =
+            if protocol == "amqp10" { "address = '/exchanges/missing/a'" } else { "exchange = 'missing'" };
+        a_missing_exchange_stops_no_command(
+            &far,
+            &format!("{}\n{missing}", uplink(protocol)),
+            &format!("only-{protocol}"),
+        );
     }
 }
 

@@ -3,7 +3,9 @@
 use gatewayd_base::message::Message;
 use gatewayd_config::uplink::{Downlink, Uplink, Url};
 use gatewayd_uplink::link::amqp10::Amqp10Link;
-use gatewayd_uplink::link::{FailureKind, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token, Wire};
+use gatewayd_uplink::link::{
+    FailureKind, HeaderValue, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing, Token, Wire,
+};
 
 use super::*;
 
@@ -28,7 +30,11 @@ fn token_response(status: i32) -> Vec<u8> {
 impl Line {
     /// Logged in, with credit for one message on the far end's handle 9.
     fn ready() -> Self {
-        let mut line = Self::authorizing("amqps://rule:key@example.servicebus.windows.net/q", None);
+        Self::ready_with("amqps://rule:key@example.servicebus.windows.net/q", Uplink::default())
+    }
+
+    fn ready_with(url: &str, keys: Uplink) -> Self {
+        let mut line = Self::authorizing(url, keys);
         assert_eq!(line.say(&[token_response(202)]).unwrap(), ["attach"]);
         line.say(&[attach("g.u-3", 9, Role::Receiver, ""), credit(9, 1)]).unwrap();
         assert_eq!(std::mem::take(&mut line.wire.events), [LinkEvent::LoggedIn, LinkEvent::Ready]);
@@ -36,9 +42,8 @@ impl Line {
     }
 
     /// Waiting for the response to its token.
-    fn authorizing(url: &str, downlink: Option<Downlink>) -> Self {
-        let uplink =
-            Uplink { name: "u".into(), heartbeat: std::time::Duration::ZERO, downlink, ..Uplink::default() };
+    fn authorizing(url: &str, keys: Uplink) -> Self {
+        let uplink = Uplink { name: "u".into(), heartbeat: std::time::Duration::ZERO, ..keys };
         let url = Url::parse(url).unwrap();
         let setup = LinkSetup {
             uplink: &uplink,
@@ -182,7 +187,10 @@ fn a_command_of_iot_hub_has_a_topic_and_lives_until_its_expiry_time() {
         ("orders", 0, Some(("", None))),
     ] {
         let downlink = Downlink { queue: "devicebound".into(), ..Downlink::default() };
-        let mut line = Line::authorizing("amqps://pump:a2V5@hub.azure-devices.net", Some(downlink));
+        let mut line = Line::authorizing(
+            "amqps://pump:a2V5@hub.azure-devices.net",
+            Uplink { downlink: Some(downlink), ..Uplink::default() },
+        );
         line.say(&[token_response(202)]).unwrap();
         line.say(&[attach("g.u-3", 10, Role::Sender, ""), attach("g.u-4", 9, Role::Receiver, "")]).unwrap();
         let absolute_expiry_time = Value::Timestamp(expires_at_ms);
@@ -197,5 +205,66 @@ fn a_command_of_iot_hub_has_a_topic_and_lives_until_its_expiry_time() {
             _ => None,
         });
         assert_eq!(found, expected);
+    }
+}
+
+/// Offers a message as an uplink would, alone or as a batch, and returns the payload of the transfer.
+fn sent(line: &mut Line, is_batch: bool) -> Vec<u8> {
+    let outgoing = Outgoing {
+        // This link's messages have no stored sections, so the body is a whole section: an amqp-value of null.
+        message: &Message::received(START, "sensors/a", b"\0Sw\x40"),
+        key: "sensors.a",
+        id: "gw/cloud/17".into(),
+        headers: vec![("x-received-at", HeaderValue::Integer(7)), ("x-replayed", HeaderValue::Flag(true))],
+        content_type: None,
+        time_to_live_ms: None,
+        redelivered: false,
+    };
+    if is_batch {
+        line.link.offer_batch(START, Token(1), &[outgoing], &mut line.wire);
+    } else {
+        line.link.offer(START, Token(1), &outgoing, &mut line.wire);
+    }
+    let output = waiting(&line.wire.output);
+    let Ok(Decoded::Frame { frame, .. }) = decode(&output, usize::MAX) else { panic!("nothing was sent") };
+    Performative::decode(frame.body).unwrap().1.to_vec()
+}
+
+#[test]
+fn iot_hub_gets_identifiers_of_its_alphabet_properties_as_text_and_what_its_routing_needs() {
+    let keys = Uplink {
+        content_type: Some("application/json".into()),
+        content_encoding: Some("utf-8".into()),
+        ..Uplink::default()
+    };
+    let bytes = sent(
+        &mut Line::ready_with("HostName=hub.azure-devices.us;DeviceId=pump;SharedAccessKey=a2V5", keys),
+        false,
+    );
+    let sections = Sections::decode(&bytes).unwrap();
+    let Properties { message_id, content_type, content_encoding, .. } =
+        Properties::from_list(sections.properties).unwrap();
+    assert_eq!(
+        [message_id, content_type, content_encoding].map(Value::as_str),
+        ["gw:cloud:17", "application/json", "utf-8"].map(Some)
+    );
+    let texts: Vec<_> =
+        sections.application_properties.entries().map(|(_, value)| value.as_str().unwrap()).collect();
+    assert_eq!(texts, ["2023-11-14T22:13:20.000Z", "7", "true"]);
+}
+
+#[test]
+fn a_session_of_service_bus_is_also_the_partition_key_of_a_message_and_of_a_batch() {
+    let bus =
+        "Endpoint=sb://n.servicebus.chinacloudapi.cn/;SharedAccessKeyName=r;SharedAccessKey=k;EntityPath=q";
+    for is_batch in [false, true] {
+        let keys = Uplink { session_id: Some("north".into()), ..Uplink::default() };
+        let bytes = sent(&mut Line::ready_with(bus, keys), is_batch);
+        let sections = Sections::decode(&bytes).unwrap();
+        let session = Properties::from_list(sections.properties).unwrap().group_id;
+        assert_eq!(
+            [session, sections.message_annotations.get("x-opt-partition-key")].map(Value::as_str),
+            [Some("north"); 2]
+        );
     }
 }

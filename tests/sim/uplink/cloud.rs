@@ -1,4 +1,4 @@
-//! A model of the far end: a server of AMQP 0-9-1 or MQTT that records what arrives and answers as it is
+//! A model of the far end: a server of AMQP 0-9-1, MQTT or HTTP that records what arrives and answers as it is
 //! told.
 
 use std::collections::BTreeMap;
@@ -7,7 +7,10 @@ use gatewayd_codec::amqp091::method::{basic, channel, confirm, connection, excha
 use gatewayd_codec::amqp091::{
     self as amqp, Arguments, BasicProperties, FieldTable, FrameType, LongString, Method, ShortString,
 };
+use gatewayd_codec::batch;
 use gatewayd_codec::mqtt::{self as mqtt, ControlPacket, Properties, ProtocolVersion, ReasonCode};
+
+use super::web::{self, WebSocket};
 
 const FRAME_BYTES: u32 = 4096;
 
@@ -52,6 +55,12 @@ pub struct Cloud {
     pub second: (u64, u32),
     /// The down-link's queue does not exist, and subscriptions to filters with "denied" are refused.
     pub refuses_inbound: bool,
+    /// The exchange does not exist.
+    pub lacks_exchange: bool,
+    /// The response to every HTTP request, in place of an answer. Nothing is stored then.
+    pub response: Option<String>,
+    /// The will of each CONNECT and each publish with QoS 0, as topic and payload. All are retained.
+    pub states: Vec<String>,
     /// The filters of each SUBSCRIBE.
     pub subscribed: Vec<Vec<String>>,
     /// What the down-link's queue holds when a link opens.
@@ -67,6 +76,10 @@ pub struct Session {
     pub number: u64,
     input: Vec<u8>,
     is_amqp: bool,
+    has_input: bool,
+    websocket: Option<WebSocket>,
+    /// The body that is arriving.
+    body: Vec<u8>,
     version: Option<ProtocolVersion>,
     is_closed: bool,
     /// The far end has closed the socket behind its output.
@@ -89,6 +102,9 @@ impl Default for Cloud {
             rate_limit: None,
             second: (0, 0),
             refuses_inbound: false,
+            lacks_exchange: false,
+            response: None,
+            states: Vec::new(),
             subscribed: Vec::new(),
             commands_waiting: 0,
             verdicts,
@@ -119,6 +135,18 @@ impl Session {
     }
 
     pub fn receive(&mut self, cloud: &mut Cloud, bytes: &[u8]) {
+        if !self.has_input && bytes.starts_with(b"G") {
+            self.websocket = Some(WebSocket::default());
+        }
+        self.has_input |= !bytes.is_empty();
+        let Some(websocket) = &mut self.websocket else { return self.receive_plain(cloud, bytes) };
+        let payload = websocket.unwrap(bytes, &mut self.output);
+        let framed = self.output.len();
+        self.receive_plain(cloud, &payload);
+        WebSocket::wrap(&self.output.split_off(framed), &mut self.output);
+    }
+
+    fn receive_plain(&mut self, cloud: &mut Cloud, bytes: &[u8]) {
         let input = [&self.input, bytes].concat();
         let mut taken = 0;
         while !self.is_closed
@@ -170,6 +198,19 @@ impl Session {
             self.handle_frame(cloud, frame);
             return Some(consumed);
         }
+        if self.version.is_none() && *input.first()? == b'P' {
+            let (arrival, length) = web::read_request(input, self.number)?;
+            let (response, closes) = match &cloud.response {
+                Some(response) => {
+                    cloud.offered += 1;
+                    (response.as_str(), false)
+                }
+                None => web::response(cloud.take(arrival)),
+            };
+            self.output.extend(response.bytes());
+            self.has_hung_up = closes;
+            return Some(length);
+        }
         if self.version.is_none() && *input.first()? == b'A' {
             assert_eq!(input.get(..8)?, amqp::PROTOCOL_HEADER);
             self.is_amqp = true;
@@ -213,9 +254,10 @@ impl Session {
                 *properties = header.encoded_properties.to_vec();
                 *body_bytes = header.body_bytes;
             }
-            FrameType::Body => arrival.body += std::str::from_utf8(frame.payload).unwrap(),
+            FrameType::Body => self.body.extend(frame.payload),
         }
-        if arrival.body.len() as u64 == *body_bytes {
+        if self.body.len() as u64 == *body_bytes {
+            arrival.body = text_of(&std::mem::take(&mut self.body));
             self.answer_publish(cloud);
         }
     }
@@ -240,6 +282,7 @@ impl Session {
             Method::Connection(connection::Method::TuneOk(_)) => {}
             Method::Channel(channel::Method::Open(_)) => self.send(1, &channel::OpenOk {}),
             Method::Confirm(_) => self.send(1, &confirm::SelectOk {}),
+            Method::Exchange(_) if cloud.lacks_exchange => self.close(404, "NOT_FOUND - no exchange"),
             Method::Exchange(_) => self.send(1, &exchange::DeclareOk {}),
             Method::Queue(_) if cloud.refuses_inbound => self.close(404, "NOT_FOUND - no queue 'q'"),
             Method::Queue(_) => self.send(
@@ -305,7 +348,17 @@ impl Session {
     }
 
     fn handle_packet(&mut self, cloud: &mut Cloud, packet: ControlPacket<'_>) {
+        if let ControlPacket::Connect(connect) = &packet
+            && let Some(will) = &connect.will
+        {
+            assert!(will.retain);
+            cloud.states.push(format!("will {} {}", will.topic.as_str(), text_of(will.payload)));
+        }
         match packet {
+            ControlPacket::Publish(publish) if publish.packet_identifier.is_none() => {
+                assert!(publish.retain);
+                cloud.states.push(format!("{} {}", publish.topic.as_str(), text_of(publish.payload)));
+            }
             ControlPacket::Connect(connect)
                 if *self.version.insert(connect.version) == ProtocolVersion::V5 =>
             {
@@ -363,7 +416,7 @@ impl Session {
         let mut headers: BTreeMap<String, String> =
             pairs.map(|(name, value)| (name.into(), value.into())).collect();
         let (key, id) = (publish.topic.as_str().into(), headers.remove("message-id").unwrap_or_default());
-        let body = String::from_utf8(publish.payload.to_vec()).unwrap();
+        let body = text_of(publish.payload);
         let reason = match cloud.take(Arrival { connection: self.number, key, id, headers, body }) {
             Answer::Confirm => ReasonCode::Success,
             Answer::Ignore => return,
@@ -390,6 +443,11 @@ impl Session {
         };
         mqtt::encode_acknowledgement(&mut self.output, mqtt::PacketType::PubAck, &puback).unwrap();
     }
+}
+
+/// A body as text, inflated if it is gzip.
+pub fn text_of(body: &[u8]) -> String {
+    String::from_utf8(batch::inflated(body, usize::MAX).unwrap().into()).unwrap()
 }
 
 fn short(text: &str) -> ShortString<'_> {

@@ -2,6 +2,7 @@
 
 use gatewayd_codec::amqp091::BasicProperties;
 use gatewayd_test_support::driver::Setup;
+use gatewayd_uplink::Order;
 
 use super::site::{AMQP, MQTT5, MQTT311, Site};
 
@@ -141,4 +142,25 @@ fn inbound_topics_go_eight_to_a_packet_and_a_refused_one_fails_alone() {
         assert_eq!(site.cloud.subscribed[2], ["denied"]);
         assert_eq!((site.status().troubled, site.status().connections), (false, 1));
     }
+}
+
+#[test]
+fn a_missing_exchange_stops_no_command_and_is_used_once_it_exists() {
+    let mut site = Site::offline(AMQP, "downlink.queue = 'q'");
+    site.world.send("valve", ACTUATOR);
+    site.world.send("valve", "SUBSCRIBE id=1 filter=cmd/valve qos=1");
+    site.cloud.lacks_exchange = true;
+    site.go_online();
+    site.publish([1]);
+    for _ in 0..20 {
+        site.pass(50);
+        site.session().deliver("valve", "open", None, None);
+    }
+    site.pass(1);
+    let status = site.status();
+    assert_eq!((status.state.as_str(), status.commands["published"]), ("down", 20));
+    assert!(status.reason.unwrap().contains("no exchange") && status.connections < 50);
+    site.cloud.lacks_exchange = false;
+    site.order(Order::Flush { parked: false });
+    assert_eq!((site.cloud.bodies(), site.status().troubled), (vec!["1"], false));
 }

@@ -1,6 +1,6 @@
 //! What the configuration refuses, and that it never shows a password.
 
-use super::site::{AMQP, MQTT5, parse};
+use super::site::{AMQP, HTTP, MQTT5, parse};
 
 #[test]
 fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
@@ -25,6 +25,17 @@ fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
         (AMQP, "backlog_share = 50", "0 to 1"),
         (AMQP, "in_flight = 5\nbatch.messages = 6", "no batch could fill"),
         (AMQP, MQTT5, "each spool needs its own"),
+        (bare, "url = 'wss://cloud.test'", "belongs in [bridge.NAME]"),
+        (bare, "url = ['https://a.test/s3cret', 'amqp://b.test']", "all HTTP or all AMQP"),
+        (bare, "url = 'HostName=h.azure-devices.net;SharedAccessKey=s3cret'", "the device's page"),
+        (HTTP, "token = 's3cret'", "write https://"),
+        (HTTP, "insecure = true\ntoken = 's3cret'\nuser = 'gw'", "keep one"),
+        (HTTP, "downlink.queue = 'q'", "has no effect over HTTP"),
+        (HTTP, "headers.Host = 'other'", "cannot be added"),
+        (AMQP, "body = 'line-protocol'", "needs a URL with http://"),
+        (AMQP, "compress = 'gzip'", "needs batches"),
+        (AMQP, "session_id = '{id}'", "amqp10"),
+        (MQTT5, "state_topic = 'a/#'", "is no topic"),
         (MQTT5, "exchange = 'x'", "unknown key"),
     ] {
         let errors = parse(&format!("{table}{keys}")).expect_err(keys);

@@ -159,3 +159,39 @@ fn an_idle_line_closes_counts_no_failure_and_wakes_nobody() {
         assert_eq!((status.confirmed, status.connections, status.connect_failures), (24, 24, failures));
     }
 }
+
+#[test]
+fn a_renamed_uplinks_spool_moves_as_the_new_one_has_room_and_across_a_power_cut() {
+    let mut site = Site::offline(&AMQP.replace("uplink.cloud", "uplink.old"), "");
+    site.publish(0..500);
+    site.pass(800);
+    site.reload(&format!("{AMQP}messages_max = 100\ndrain = 'fifo'"));
+    site.world.gateway.order_uplink(site.world.now, "old", Order::Move("cloud".into())).unwrap();
+    site.pass(5);
+    let waiting = |site: &Site| -> Vec<u64> {
+        site.world.gateway.uplink_status(site.world.now).iter().map(|one| one.waiting_messages).collect()
+    };
+    assert_eq!(waiting(&site), [100, 400]);
+    site.restart(World::cut_power);
+    site.go_online();
+    site.pass(5);
+    assert_eq!(site.cloud.bodies(), (0..500).map(|number| number.to_string()).collect::<Vec<_>>());
+    assert_eq!((waiting(&site), site.world.gateway.broker().loss_receipts().count()), (vec![0], 0));
+}
+
+#[test]
+fn the_links_state_is_a_local_topic_and_a_will_at_the_far_end() {
+    for table in [MQTT5, MQTT311] {
+        let mut site = Site::online(table, "state_topic = 'state/{id}'");
+        site.world.send("panel", "CONNECT client=panel");
+        site.world.send("panel", "SUBSCRIBE id=1 filter=$SYS/broker/connection/cloud/state qos=0");
+        site.cut_line();
+        site.pass(2);
+        site.world.gateway.order_uplink(site.world.now, "cloud", Order::Pause).unwrap();
+        site.settle();
+        let lines = site.world.lines_of("panel");
+        let told: Vec<_> = lines.iter().filter_map(|line| line.split('"').nth(1)).collect();
+        assert!(told == ["1", "0", "1", "0"] && lines[2].contains("retain"), "{lines:?}");
+        assert_eq!(site.cloud.states, ["will state/gw 0", "state/gw 1"].repeat(2));
+    }
+}

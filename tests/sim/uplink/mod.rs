@@ -1,5 +1,5 @@
-//! The uplink's world: the real gateway, a line, and a model of the cloud over AMQP 0-9-1, MQTT 5 and MQTT
-//! 3.1.1.
+//! The uplink's world: the real gateway, a line, and a model of the cloud over AMQP 0-9-1, MQTT 5, MQTT
+//! 3.1.1, WebSocket and HTTP.
 //!
 //! `seeds` brings misfortune at random; the other files each show a group of rules.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
@@ -7,10 +7,13 @@
 mod answers;
 mod cloud;
 mod commands;
+mod http;
 mod keys;
 mod line;
+mod metered;
 mod objections;
 mod pace;
 mod seeds;
 mod site;
 mod spool;
+mod web;

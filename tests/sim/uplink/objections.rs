@@ -8,9 +8,9 @@ use gatewayd_test_support::effort;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
-use super::site::{AMQP, MQTT5, MQTT311, Site};
+use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
 
-const WAYS: [(&str, Answer); 10] = [
+const WAYS: [(&str, Answer); 12] = [
     (AMQP, Answer::Return),
     (AMQP, Answer::Refuse),
     (AMQP, Answer::Forbid),
@@ -21,6 +21,8 @@ const WAYS: [(&str, Answer); 10] = [
     (MQTT5, Answer::Forbid),
     (MQTT5, Answer::HangUp),
     (MQTT311, Answer::HangUp),
+    (HTTP, Answer::Refuse),
+    (HTTP, Answer::HangUp),
 ];
 
 /// A site whose cloud gives `answer` to the messages of topics that end in "bad".
@@ -44,7 +46,11 @@ fn losses(site: &Site) -> usize {
 
 #[test]
 fn one_message_never_blocks_the_rest() {
-    for (table, answer) in WAYS.into_iter().chain([(MQTT311, Answer::Ignore)]) {
+    for (table, answer) in WAYS.into_iter().chain([
+        (MQTT311, Answer::Ignore),
+        (WEBSOCKET, Answer::Forbid),
+        (HTTP, Answer::Irregular),
+    ]) {
         let mut site = site(table, "", answer);
         site.publish(0..3);
         site.publish_to("sensors/bad", ["x"]);

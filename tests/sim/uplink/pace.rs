@@ -10,7 +10,8 @@ use crate::trace::show;
 
 #[test]
 fn a_rate_limit_is_found_and_mostly_used() {
-    let limit = effort(10, 20);
+    // `UPLINK_RATE_LIMIT=100` is the limit of AWS IoT Core.
+    let limit = crate::number("UPLINK_RATE_LIMIT").unwrap_or_else(|| effort(10, 20));
     for (table, excess) in [(MQTT311, Answer::Ignore), (MQTT5, Answer::HangUp), (AMQP, Answer::HangUp)] {
         let mut site = Site::offline(table, "");
         site.world.counts_only = true;
@@ -18,15 +19,19 @@ fn a_rate_limit_is_found_and_mostly_used() {
         site.cloud.receive_maximum = 100;
         site.publish(0..limit * 601);
         site.go_online();
-        site.pass(600);
+        site.pass(150);
+        let early = site.status().confirmed;
+        site.pass(450);
         let status = site.status();
         show(format_args!(
-            "{} {excess:?}: {} of {}, {} connections",
+            "{} {excess:?}: {early} of {} in 150 s, {} of {} in 600 s, {} connections",
             status.protocol,
+            limit * 150,
             status.confirmed,
             limit * 600,
             status.connections
         ));
+        assert!(early >= limit * 150 * 8 / 10, "{excess:?}: {early}");
         assert!(
             status.confirmed >= limit * 600 * 8 / 10 && status.parked == 0 && status.connections < 40,
             "{status:?}"

@@ -12,10 +12,12 @@ use gatewayd_test_support::effort;
 use gatewayd_uplink::{DialEvent, Order};
 
 use super::cloud::{Answer, Arrival};
-use super::site::{AMQP, MQTT5, MQTT311, Site};
+use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
 use crate::number;
 
 const STEPS: usize = 500;
+/// Seeds above this one go through port 443, or over a metered line.
+const LAST_PLAIN_SEED: u64 = 100_000;
 
 struct Run {
     site: Site,
@@ -59,8 +61,9 @@ fn objects_to_sevens(objection: Answer) -> impl FnMut(&Arrival) -> Answer {
 impl Run {
     fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
-        let (table, window) =
-            (pick(&mut random, &[AMQP, AMQP, MQTT5, MQTT311]), pick(&mut random, &[3, 8, 50]));
+        let is_plain = seed <= LAST_PLAIN_SEED;
+        let tables = if is_plain { [AMQP, AMQP, MQTT5, MQTT311] } else { [HTTP, HTTP, WEBSOCKET, AMQP] };
+        let (table, window) = (pick(&mut random, &tables), pick(&mut random, &[3, 8, 50]));
         let drain = pick(&mut random, &["fifo", "fifo", "interleave", "newest_first"]);
         let extras = [
             "",
@@ -71,10 +74,11 @@ impl Run {
             "idle_close = '1s'",
             "age_max = '5m'",
         ];
-        let config = format!(
-            "{table}in_flight = {window}\ndrain = '{drain}'\nbackoff.max = '2s'\n{}\n",
-            pick(&mut random, &extras)
-        );
+        let topic = if table == HTTP { "" } else { "batch_topic = '$batch/{id}/{name}'" };
+        let packed = format!("batch.messages = 3\ncompress = 'gzip'\n{topic}");
+        let metered = ["", &packed, &packed, "connect_interval = '20s'", "messages_max = 30"];
+        let extra = pick(&mut random, if is_plain { &extras } else { &metered });
+        let config = format!("{table}in_flight = {window}\ndrain = '{drain}'\nbackoff.max = '2s'\n{extra}\n");
         let mut site = Site::with(&config, Setup { seed, ..Setup::default() });
         let odd = pick(
             &mut random,
@@ -84,7 +88,12 @@ impl Run {
         site.cloud.answer = Box::new(move |_| if moods.below(6) == 0 { odd } else { Answer::Confirm });
         let objection = (seed.is_multiple_of(3) && odd == Answer::Confirm).then(|| {
             let ways = [Answer::HangUp, Answer::Forbid, Answer::Refuse, Answer::Irregular, Answer::Return];
-            if table == MQTT311 { Answer::HangUp } else { pick(&mut Random::new(seed / 3), &ways) }
+            match pick(&mut Random::new(seed / 3), &ways) {
+                _ if table == MQTT311 => Answer::HangUp,
+                // HTTP takes a missing right for a wrong setting, whatever the message.
+                Answer::Forbid if table == HTTP => Answer::Refuse,
+                way => way,
+            }
         });
         if let Some(objection) = objection {
             site.cloud.answer = Box::new(objects_to_sevens(objection));
@@ -129,7 +138,10 @@ impl Run {
             186 => site.restart(World::cut_power),
             187 => site.restart(pick(random, &[World::cut_power, World::stop])),
             188 => site.world.step_wall(pick(random, &[-86_400_000, 3_600_000])),
-            189 => site.reload(&format!("{}heartbeat = '{}s'", self.config, random.below(90))),
+            189 => {
+                let key = if self.config.starts_with(HTTP) { "idle_close" } else { "heartbeat" };
+                site.reload(&format!("{}{key} = '{}s'", self.config, random.below(90)));
+            }
             190 => {
                 // Long enough for rows to move to the backlog.
                 site.is_online = false;
@@ -163,7 +175,8 @@ impl Run {
     fn check_objections_block_nothing(&mut self, objection: Answer) {
         self.site.pass(3600);
         let has_bounds = self.config.contains("_max = ");
-        let returns_batches = objection == Answer::Return && self.config.contains("batch");
+        let returns_batches =
+            objection == Answer::Return && self.config.contains("batch") && !self.config.contains("gzip");
         if has_bounds || returns_batches {
             return;
         }
@@ -223,12 +236,13 @@ fn run(seed: u64) -> (Vec<Arrival>, Vec<String>) {
 
 #[test]
 fn seeds_hold_and_repeat_themselves() {
-    let seeds = number("UPLINK_SEED")
-        .map_or_else(|| 1..=number("UPLINK_SEEDS").unwrap_or_else(|| effort(12, 40)), |seed| seed..=seed);
+    let count = number("UPLINK_SEEDS").unwrap_or_else(|| effort(12, 40));
+    let all = (1..=count).chain(LAST_PLAIN_SEED + 1..=LAST_PLAIN_SEED + count / 2);
+    let seeds: Vec<u64> = number("UPLINK_SEED").map_or_else(|| all.collect(), |seed| vec![seed]);
     let holds = |seed: u64| {
         std::panic::catch_unwind(|| run(seed)).is_ok_and(|seen| !seed.is_multiple_of(4) || seen == run(seed))
     };
-    let failed: Vec<u64> = seeds.filter(|seed| !holds(*seed)).collect();
+    let failed: Vec<u64> = seeds.into_iter().filter(|seed| !holds(*seed)).collect();
     assert!(failed.is_empty(), "UPLINK_SEED = {failed:?}");
 }
 

@@ -17,6 +17,8 @@ pub const AMQP: &str = "[uplink.cloud]\nurl = 'amqp://cloud.test'\n";
 pub const MQTT5: &str = "[bridge.cloud]\nurl = 'mqtt://cloud.test'\ntopics = 'sensors/#'\n";
 pub const MQTT311: &str =
     "[bridge.cloud]\nurl = 'mqtt://cloud.test'\ntopics = 'sensors/#'\nprotocol = 'mqtt311'\n";
+pub const WEBSOCKET: &str = "[bridge.cloud]\nurl = 'ws://cloud.test'\ntopics = 'sensors/#'\n";
+pub const HTTP: &str = "[uplink.cloud]\nurl = 'http://cloud.test/hook?key=s3cret'\n";
 
 pub struct Site {
     pub world: World,

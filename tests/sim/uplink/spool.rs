@@ -6,7 +6,7 @@ use gatewayd_test_support::driver::World;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
-use super::site::{AMQP, Site};
+use super::site::{AMQP, MQTT5, Site};
 use crate::trace::show;
 
 /// Messages that the receipts in the cloud add up to.
@@ -149,6 +149,27 @@ fn a_message_that_has_passed_this_gateway_is_not_sent_again() {
     site.settle();
     assert_eq!((site.cloud.stored.len(), site.status().looped), (1, 1));
     assert_eq!(site.cloud.stored[0].headers["x-gateway"], "north,gw");
+    let receipts: Vec<_> =
+        site.world.gateway.broker().loss_receipts().map(|one| (&*one.queue, one.messages)).collect();
+    assert_eq!(receipts, [("amq.uplink.cloud", 1)]);
+    site.pass(60);
+    assert_eq!(site.cloud.stored.len(), 1, "a report of the loss would go round the same loop");
+}
+
+#[test]
+fn a_forwarded_message_keeps_the_time_of_its_first_gateway() {
+    for (keys, kept) in
+        [("", "\"x-received-at\": \"7\""), ("batch.messages = 2", r#"time\":7,\"via\":\"north"#)]
+    {
+        let mut site = Site::online(MQTT5, keys);
+        site.world.send("other", "CONNECT client=other version=5");
+        site.world.send(
+            "other",
+            "PUBLISH topic=sensors/a payload=1 property=x-gateway:north property=x-received-at:7",
+        );
+        site.pass(3);
+        assert!(format!("{:?}", site.cloud.stored).contains(kept), "{:?}", site.cloud.stored);
+    }
 }
 
 /// Ten messages a second. The usual run scales the week and the bound down by a hundred;

@@ -1,0 +1,146 @@
+//! A second gatewayd that unpacks batches: what it stores, whose rights count, and what it refuses.
+
+use std::fs;
+
+use gatewayd_codec::batch::gzip;
+use serde_json::Value;
+
+use crate::daemon::{self, Daemon};
+use crate::support::http::get;
+use crate::support::mqtt::{self, Client};
+use crate::support::uplink::{QUICK, sense, verb, wait_until};
+
+const PACKED: &str =
+    "batch_topic = '$batch/{id}/{name}'\ncompress = 'gzip'\nbatch = { messages = 8, wait = '50ms' }\n";
+
+/// The head of a table for each protocol, with the login `login` in its URL.
+fn tables(far: &Daemon, login: &str) -> [String; 4] {
+    let uplink = format!("[uplink.cloud]\nurl = 'amqp://{login}{}'\n", far.amqp());
+    let bridge = format!("[bridge.cloud]\nurl = 'mqtt://{login}{}'\ntopics = 'sensors/#'\n", far.mqtt());
+    [format!("{uplink}protocol = 'amqp10'\n"), format!("{bridge}protocol = 'mqtt311'\n"), uplink, bridge]
+}
+
+/// The time and the payload of each stored reading of a topic.
+fn stored(daemon: &Daemon, topic: &str) -> Vec<(String, String)> {
+    let rows = get(daemon, &format!("/api/v1/collections/readings/query?topic={topic}&format=jsonl")).body;
+    let pair = |row: Value| {
+        let time = row.get("_measured_at").or_else(|| row.get("_received_at"))?;
+        Some((time.to_string(), row["n"].to_string()))
+    };
+    let mut pairs: Vec<_> = rows.lines().filter_map(|line| pair(line.parse().ok()?)).collect();
+    pairs.sort();
+    pairs
+}
+
+#[test]
+fn readings_keep_their_first_time_and_a_repeat_is_stored_once_even_after_a_kill() {
+    let mut far = Daemon::started("uplink-far", "");
+    let [amqp10, mqtt311, amqp091, mqtt5] = tables(&far, "");
+    let packed = [&amqp10, &mqtt311, &amqp091].map(|table| format!("{table}{PACKED}"));
+    for (number, table) in packed.into_iter().chain([amqp091, mqtt5]).enumerate() {
+        let topic = format!("sensors/{number}");
+        let mut edge = Daemon::started("uplink-edge", &format!("{table}{QUICK}"));
+        verb(&edge, "uplink pause cloud").unwrap();
+        let mut sensor = Client::new(&edge);
+        // Equal readings of one millisecond are no repeats.
+        (0..20).for_each(|n| sensor.send(&topic, format!("{{\"n\":{}}}", n / 2), 1, false));
+        sensor.wait_acknowledged();
+        edge.terminate();
+        let copy = edge.folder().join("copy");
+        assert!(
+            std::process::Command::new("cp")
+                .arg("-a")
+                .arg(edge.state())
+                .arg(&copy)
+                .status()
+                .unwrap()
+                .success()
+        );
+
+        for is_repeat in [false, true] {
+            edge.start_listening();
+            verb(&edge, "uplink resume cloud").unwrap();
+            wait_until(&edge, |uplink| uplink["confirmed"] == 20);
+            let sent = stored(&edge, &topic);
+            assert_eq!((sent.len(), &stored(&far, &topic)), (20, &sent), "{table}");
+            if !is_repeat {
+                edge.terminate();
+                fs::remove_dir_all(edge.state()).unwrap();
+                fs::rename(&copy, edge.state()).unwrap();
+                far.kill_and_restart();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_denied_inner_topic_is_parked_at_the_sender_and_the_rest_arrives() {
+    let mut far = Daemon::new("uplink-far", "");
+    let acl = "user gw\ntopic read #\ntopic write $batch/#\ntopic write sensors/good/#\n";
+    far.configure(&far.write_users(&["gw"], acl));
+    far.start_listening();
+    for (number, table) in tables(&far, "gw:secret@").into_iter().enumerate() {
+        let good = format!("sensors/good/{number}");
+        let edge = Daemon::started("uplink-edge", &format!("{table}{PACKED}{QUICK}"));
+        verb(&edge, "uplink pause cloud").unwrap();
+        sense(&edge, &good, 0..3);
+        sense(&edge, "sensors/denied", 0..1);
+        sense(&edge, &good, 3..7);
+        verb(&edge, "uplink resume cloud").unwrap();
+        let uplink = wait_until(&edge, |uplink| uplink["confirmed"] == 7);
+        assert_eq!(uplink["waiting_messages"].as_u64().unwrap() + uplink["parked"].as_u64().unwrap(), 1);
+        let counts = [&good, "sensors/denied"].map(|topic| {
+            verb(&far, &format!("query readings --topic {topic} --format jsonl"))
+                .unwrap()
+                .matches("_topic")
+                .count()
+        });
+        assert_eq!(counts, [7, 0], "{table}");
+    }
+}
+
+#[test]
+fn a_message_without_a_queue_is_not_lost_inside_a_batch() {
+    let far = Daemon::started("uplink-far", "");
+    let [amqp10, _, amqp091, _] = tables(&far, "");
+    for table in [amqp10, amqp091] {
+        let edge = Daemon::started("uplink-edge", &format!("{table}source = '#'\n{PACKED}{QUICK}"));
+        verb(&edge, "uplink pause cloud").unwrap();
+        sense(&edge, "unwanted", 0..1);
+        sense(&edge, "sensors/a", 0..7);
+        verb(&edge, "uplink resume cloud").unwrap();
+        wait_until(&edge, |uplink| uplink["confirmed"] == 7 && uplink["returned"] == 1);
+    }
+}
+
+#[test]
+fn a_batch_that_is_malformed_or_unpacks_to_too_much_is_refused_whole() {
+    let far = Daemon::started("uplink-far", "[limits]\nmessage_bytes_max = '256KiB'");
+    let line = |topic: &str, text: &str| {
+        format!(r#"{{"id":"1","topic":"{topic}","time":1,"text":"{text}"}}"#) + "\n"
+    };
+    let good = line("sensors/a", "x");
+    let long_names = format!("$batch/{}/u", "g".repeat(200));
+    for (topic, body) in [
+        // Each member inflates to 1 MiB, and all of them to 200 MiB.
+        ("$batch/g/u", gzip(&vec![b'\n'; 1 << 20]).repeat(200)),
+        ("$batch/g/u", gzip(good.repeat(10_001).as_bytes())),
+        ("$batch/g/u", gzip(line("sensors/a", &"x".repeat(300_000)).as_bytes())),
+        ("$batch/g/u", format!("{good}{}", line("sensors/#", "x")).into()),
+        ("$batch/g/u", format!("{good}{}", line("$SYS/x", "x")).into()),
+        ("$batch/g/u", format!("{good}{}", line("$batch/g/u", "x")).into()),
+        ("$batch/g/u", format!("{good}no JSON").into()),
+        ("$batch/g", good.clone().into()),
+        (&long_names, good.clone().into()),
+    ] {
+        let mut sender = Client::new(&far);
+        sender.send(topic, body, 1, false);
+        assert!(sender.is_closed_unacknowledged(), "{topic}");
+    }
+    let status = fs::read_to_string(format!("/proc/{}/status", far.pid())).unwrap();
+    let peak_kib =
+        status.split("VmHWM:").nth(1).and_then(|rest| rest.split_whitespace().next()?.parse().ok());
+    assert!(peak_kib.is_some_and(|kib: u64| kib < 100 << 10), "{peak_kib:?}");
+    mqtt::publish(&far, "$batch/g/u", &good);
+    daemon::wait_until("the one good batch is stored", || stored(&far, "sensors/a").len() == 1);
+}

@@ -1,0 +1,136 @@
+//! A metered line: batches across topics, gzip, fewer headers and rare connections.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use gatewayd_base::random::Random;
+use gatewayd_test_support::driver::Setup;
+use gatewayd_test_support::effort;
+use gatewayd_uplink::Order;
+use serde_json::Value;
+
+use super::cloud::Answer;
+use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
+use crate::trace::show;
+
+const PACKED: &str = "batch_topic = 'north/all'\ncompress = 'gzip'\n";
+
+fn lines(site: &Site) -> Vec<Value> {
+    site.cloud.stored.iter().flat_map(|one| one.body.lines()).map(|line| line.parse().unwrap()).collect()
+}
+
+#[test]
+fn a_noisy_reading_of_36_bytes_costs_at_most_25_on_the_line() {
+    let tables = [AMQP, MQTT5, HTTP, MQTT311, WEBSOCKET];
+    for table in &tables[..effort(2, 5).try_into().unwrap()] {
+        let keys = if *table == HTTP { "compress = 'gzip'\n" } else { PACKED };
+        let mut site = Site::online(table, &format!("{keys}batch = {{ messages = 500, wait = '1m' }}"));
+        site.world.counts_only = true;
+        let mut random = Random::new(1);
+        for _ in 0..1000 {
+            let sensor = random.below(300);
+            let [value, rssi, volts] = [random.below(9000), random.below(60), random.below(60)];
+            let body = format!(
+                r#"{{"value":{:.2},"rssi":-{},"v":3.{volts:02}}}"#,
+                value as f64 / 100.0 + 10.0,
+                rssi + 40
+            );
+            site.publish_to(&format!("sensors/hall-{}/meter-{sensor}/power", sensor % 7), [body]);
+            site.world.pass(Duration::from_millis(random.below(60)));
+        }
+        site.settle();
+        let status = site.status();
+        let each = (status.bytes_sent + status.bytes_received) as f64 / 1000.0;
+        show(format_args!("{}: {each:.1} line bytes a reading", status.url));
+        assert!(lines(&site).len() == 1000 && each <= 25.0, "{each}: {status:?}");
+    }
+}
+
+#[test]
+fn a_batch_spans_topics_with_their_prefixes_and_keeps_the_mark_of_an_untrusted_clock() {
+    let bridge = MQTT5.replace("'sensors/#'", "'sensors/# out 1 \"\" n/'");
+    for (table, key) in [(format!("{AMQP}routing_key = 'n.{{topic}}'\n"), "north.all"), (bridge, "north/all")]
+    {
+        let setup = Setup { clock_trusted: false, ..Setup::default() };
+        let mut site = Site::with(&format!("{table}{PACKED}batch.messages = 2"), setup);
+        site.publish_to("sensors/a.b", [1]);
+        site.publish_to("sensors/c", [2]);
+        site.go_online();
+        let [batch] = &site.cloud.stored[..] else { panic!("{:?}", site.cloud.stored) };
+        assert_eq!((batch.key.as_str(), batch.headers["content-encoding"].as_str()), (key, "gzip"));
+        let found: Vec<_> =
+            lines(&site).iter().map(|line| format!("{} {}", line["topic"], line["estimated"])).collect();
+        assert_eq!(found, ["\"n/sensors/a.b\" true", "\"n/sensors/c\" true"]);
+    }
+}
+
+#[test]
+fn the_window_holds_sixteen_batches_unless_it_is_written() {
+    for (keys, in_flight) in [("", 1600), ("in_flight = 300", 300)] {
+        let mut site = Site::online(AMQP, &format!("batch.messages = 100\n{keys}"));
+        site.world.counts_only = true;
+        site.publish(0..1700);
+        while site.carry_up(usize::MAX) {}
+        assert_eq!(site.status().in_flight, in_flight);
+    }
+}
+
+#[test]
+fn a_denied_topic_soon_stops_costing_its_batches_anything() {
+    for (table, answer) in [(AMQP, Answer::Forbid), (MQTT311, Answer::HangUp), (MQTT5, Answer::Return)] {
+        let mut site = Site::online(table, "batch_topic = '$batch/{id}/{name}'\nbatch.messages = 16");
+        site.cloud.answer =
+            Box::new(move |one| if one.body.contains("/bad") { answer } else { Answer::Confirm });
+        let mut costs = Vec::new();
+        for round in 0..12 {
+            site.publish(round * 16..round * 16 + 5);
+            site.publish_to("sensors/bad", ["x"]);
+            site.publish(round * 16 + 5..round * 16 + 16);
+            site.pass(if round < 4 { 200 } else { 3 });
+            costs.push((site.cloud.stored.len(), site.status().connections));
+        }
+        let arrived: BTreeSet<_> = lines(&site).iter().map(|line| line["payload"].as_u64()).collect();
+        assert_eq!(arrived.len(), 12 * 16, "{answer:?}");
+        assert!(costs[11].0 == costs[5].0 + 6 && costs[11].1 <= costs[5].1 + 1, "{answer:?}: {costs:?}");
+    }
+}
+
+#[test]
+fn without_the_gateways_headers_only_the_configured_ones_are_sent() {
+    for table in [AMQP, MQTT5] {
+        let mut site =
+            Site::online(table, "gateway_headers = false\nheaders.a = 'b'\n[gateway]\nlabels.site = 'north'");
+        site.publish([1]);
+        site.settle();
+        assert_eq!(site.cloud.stored[0].headers.keys().collect::<Vec<_>>(), ["a"]);
+    }
+}
+
+#[test]
+fn an_uplink_connects_once_an_hour_however_often_readings_come() {
+    let batched = "batch = { messages = 25, wait = '1h' }";
+    for (table, keys) in [(AMQP, "downlink.queue = 'q'"), (MQTT5, batched), (HTTP, batched)] {
+        let mut site = Site::online(table, &format!("connect_interval = '1h'\n{keys}"));
+        for minute in 0..181 {
+            site.publish([minute]);
+            site.pass(60);
+            site.go_online();
+        }
+        let status = site.status();
+        assert_eq!((status.connections, status.state.as_str()), (4, "idle"), "{status:?}");
+        assert!(status.waiting_messages <= 1 && site.line.is_none(), "{status:?}");
+        site.publish([0]);
+        site.order(Order::Flush { parked: false });
+        assert_eq!(site.status().waiting_messages, 0);
+    }
+}
+
+#[test]
+fn a_spool_that_fills_up_does_not_wait_for_the_hour() {
+    let mut site = Site::online(AMQP, "connect_interval = '1h'\nmessages_max = 20");
+    for number in 0..50 {
+        site.publish([number]);
+        site.pass(1);
+    }
+    assert_eq!((site.status().confirmed, site.status().connections), (50, 6));
+}
