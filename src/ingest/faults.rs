@@ -12,15 +12,15 @@ const EXCERPT_BYTES: usize = 256;
 pub(super) const SKIPPED_LINE: &str = "skipped_line";
 /// The names of a table's columns are a guess.
 pub(super) const COLUMN_NAMES: &str = "column_names";
-/// A value such as `21.5 °C` stays text.
-pub(super) const NUMBER_WITH_UNIT: &str = "number_with_unit";
+/// A value such as `21.5 °C`, or `#DIV/0!` in a column of numbers, stays text.
+pub(super) const NOT_A_NUMBER: &str = "not_a_number";
 /// A birth of Sparkplug is filed at its arrival.
 pub(super) const BIRTH_OUT_OF_ORDER: &str = "birth_out_of_order";
 
 /// Whether this name stands for a remark. A remark tells how a payload was read, and does not make it
 /// malformed.
 pub(super) fn is_remark(name: &str) -> bool {
-    [SKIPPED_LINE, COLUMN_NAMES, NUMBER_WITH_UNIT, BIRTH_OUT_OF_ORDER].contains(&name)
+    [SKIPPED_LINE, COLUMN_NAMES, NOT_A_NUMBER, BIRTH_OUT_OF_ORDER].contains(&name)
 }
 
 /// A fault with the part of the payload that has it.

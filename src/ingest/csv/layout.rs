@@ -95,7 +95,11 @@ fn sample(records: Records<'_>) -> Vec<Record<'_>> {
     records.filter(|record| !record.is_comment()).take(SAMPLE_RECORDS).collect()
 }
 
-fn is_value(cell: &str) -> bool {
+pub(super) fn is_missing(cell: &str) -> bool {
+    MISSING.iter().any(|word| cell.eq_ignore_ascii_case(word))
+}
+
+pub(super) fn is_value(cell: &str) -> bool {
     Numeral::of(cell).is_number() || time::looks_like_one(cell)
 }
 
@@ -144,8 +148,7 @@ fn table_start(sample: &[Record<'_>]) -> usize {
 
 /// Whether the first line of a table holds names.
 fn is_header(first: &Record<'_>, next: Option<&Record<'_>>, columns: &[String]) -> bool {
-    let is_word =
-        |cell: &str| !cell.is_empty() && !is_value(cell) && !MISSING.contains(&&*cell.to_lowercase());
+    let is_word = |cell: &str| !cell.is_empty() && !is_value(cell) && !is_missing(cell);
     let mut pairs = next.into_iter().flat_map(|next| first.cells.iter().zip(&next.cells));
     let names_a_value = pairs.any(|(name, cell)| is_word(name) && is_value(cell));
     if first.mistake.is_some() {
@@ -167,7 +170,7 @@ fn unit_lines(below: &[Record<'_>]) -> usize {
         let mut pairs = line.cells.iter().zip(&below[count].cells);
         line.mistake.is_none()
             && line.width() <= below[count].cells.len()
-            && !line.filled().all(|cell| MISSING.contains(&&*cell.to_lowercase()))
+            && !line.filled().all(|cell| is_missing(cell) && cell != "-")
             && pairs.all(|(unit, cell)| unit.is_empty() || cell.is_empty() || is_value(cell))
     };
     if below[..count].iter().all(is_units) { count } else { 0 }

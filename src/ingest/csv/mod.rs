@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 
 use gatewayd_documents::json::Object;
 
-use super::faults::{Faults, NUMBER_WITH_UNIT};
+use super::faults::{Faults, NOT_A_NUMBER};
 use super::number::Numeral;
 use super::route::{Decimal, Route};
 use super::text::is_binary;
-use layout::{Layout, names_by_header};
+use layout::{Layout, is_missing, is_value, names_by_header};
 use records::{Record, Records};
 
 /// DOS and some loggers end a file with Ctrl-Z.
@@ -22,23 +22,33 @@ const END_OF_FILE: char = '\u{1a}';
 /// The characters of a unit behind a number, such as `kWh`.
 const UNIT_CHARS_MAX: usize = 5;
 
+/// The field that has the text of a bad row. As a bare payload, a row such as `3` would count as a number.
+const UNREAD: &str = "_unread";
+/// What spreadsheets write before the sums below a table, in lower case.
+const TOTALS: [&str; 10] =
+    ["total", "totals", "grand total", "sum", "summe", "gesamt", "totale", "totaal", "average", "mittelwert"];
+
 /// A row of a table.
-pub(super) enum Row<'t> {
+pub(super) enum Row {
     Object(String),
-    /// The text of a row that does not fit the table.
-    Bad(&'t str),
+    /// The payload of a reading that keeps a row which does not fit the table.
+    Bad(String),
 }
 
-/// The decimal signs that numbers show beyond doubt: `21,5` shows a comma, and `1,234` shows nothing.
+/// What the numbers of a column show. A decimal sign must be beyond doubt: `21,5` shows a comma, and `1,234`
+/// shows nothing.
 #[derive(Clone, Copy, Default)]
 struct Shown {
     point: bool,
     comma: bool,
+    /// By how many its numbers outnumber its texts.
+    numbers_lead: isize,
 }
 
 impl Shown {
     fn add(&mut self, cell: &str) {
         let numeral = Numeral::of(cell);
+        self.numbers_lead += if numeral.is_number() { 1 } else { -1 };
         // Two groups of thousands may as well be a version.
         self.point |= numeral.with_point.is_some() && numeral.with_comma.is_none() && cell.contains('.');
         self.comma |= numeral.with_comma.is_some() && numeral.with_point.is_none() && cell.contains(',');
@@ -56,7 +66,10 @@ impl Shown {
 /// A table that is being read.
 pub(super) struct Table<'t> {
     route: &'t Route,
+    text: &'t str,
     rows: Records<'t>,
+    /// The last good row.
+    previous: Option<Record<'t>>,
     separator: char,
     names: Vec<String>,
     /// The cells of the header, or else the route's columns, in lower case.
@@ -77,17 +90,28 @@ impl<'t> Table<'t> {
         let mut shown_by_column = vec![Shown::default(); names.len()];
         for record in rows.clone() {
             let cells = shown_by_column.iter_mut().zip(&record.cells);
-            cells.filter(|(_, cell)| cell.contains(['.', ','])).for_each(|(shown, cell)| shown.add(cell));
+            cells.filter(|(_, cell)| !cell.is_empty()).for_each(|(shown, cell)| shown.add(cell));
         }
         let shown_by_table = Shown {
             point: shown_by_column.iter().any(|shown| shown.point),
             comma: shown_by_column.iter().any(|shown| shown.comma),
+            ..Shown::default()
         };
-        Self { route, rows, separator, names, header_cells, shown_by_column, shown_by_table }
+        Self {
+            route,
+            text,
+            previous: None,
+            rows,
+            separator,
+            names,
+            header_cells,
+            shown_by_column,
+            shown_by_table,
+        }
     }
 
     /// The next row. What is wrong with it goes to `faults`.
-    pub fn next_row(&mut self, faults: &mut Faults) -> Option<Row<'t>> {
+    pub fn next_row(&mut self, faults: &mut Faults) -> Option<Row> {
         loop {
             let record = self.rows.find(|record| !record.is_comment())?;
             if self.repeats_header(&record) {
@@ -100,11 +124,18 @@ impl<'t> Table<'t> {
                 continue;
             }
             let Some(mistake) = self.mistake(&record) else {
-                return Some(Row::Object(self.object(&record, faults)));
+                let object = self.object(&record, faults);
+                self.previous = Some(record);
+                return Some(Row::Object(object));
             };
             faults
                 .note("not_csv", record.text, || format!("line {} is kept as text: {mistake}", record.line));
-            return Some(Row::Bad(record.text));
+            if record.text == self.text.trim() {
+                return Some(Row::Bad(record.text.to_owned()));
+            }
+            let mut object = Object::default();
+            object.string(UNREAD, record.text);
+            return Some(Row::Bad(object.into_string()));
         }
     }
 
@@ -115,12 +146,23 @@ impl<'t> Table<'t> {
             && cells().collect::<BTreeSet<_>>() == self.header_cells
     }
 
+    /// Whether a row has a word such as `Total` where the row above has a time or a number.
+    fn is_total(&self, record: &Record<'_>) -> bool {
+        let mut pairs = record.cells.iter().zip(self.previous.iter().flat_map(|previous| &previous.cells));
+        pairs.find(|(cell, _)| !cell.is_empty()).is_some_and(|(cell, above)| {
+            TOTALS.iter().any(|word| cell.trim_end_matches(':').eq_ignore_ascii_case(word)) && is_value(above)
+        })
+    }
+
     fn mistake(&self, record: &Record<'_>) -> Option<String> {
         let columns = self.names.len();
         if let Some(mistake) = record.mistake {
             return Some(mistake.to_owned());
         }
-        if is_binary(record.text) {
+        if self.is_total(record) {
+            return Some("it sums up other rows".to_owned());
+        }
+        if record.filled().any(is_binary) {
             return Some("it has control characters".to_owned());
         }
         if record.cells.len() < columns {
@@ -160,11 +202,12 @@ impl<'t> Table<'t> {
         };
         let numeral = Numeral::of(cell);
         if !numeral.is_number() {
+            let is_among_numbers =
+                self.shown_by_column.get(column).is_some_and(|shown| shown.numbers_lead >= 0);
             if has_unit(cell) {
-                note(
-                    NUMBER_WITH_UNIT,
-                    "stays text, which aggregates skip; a unit belongs in the column's name",
-                );
+                note(NOT_A_NUMBER, "stays text, which aggregates skip; a unit belongs in the column's name");
+            } else if is_among_numbers && !is_missing(cell) {
+                note(NOT_A_NUMBER, "stands among numbers and stays text, which aggregates skip");
             }
             return None;
         }

@@ -71,7 +71,8 @@ impl<'t> Records<'t> {
         let Some(inside) = start.strip_prefix('"').or_else(|| start.strip_prefix("=\"")) else {
             let (cell, rest) = self.until_separator(start);
             self.rest = rest;
-            return Some(cell.trim().into());
+            // Exports of fixed width fill a cell with NULs.
+            return Some(cell.trim_end_matches('\0').trim().into());
         };
         let (quoted, after) = until_closing_quote(inside)?;
         let (tail, rest) = self.until_separator(after);

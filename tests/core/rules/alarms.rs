@@ -117,7 +117,10 @@ fn a_changed_rule_keeps_its_alarms_and_a_removed_one_deletes_them() {
     let changed = "[rule.warm]\ntopics = 'sensors/a/#'\nraise = 'value > 0'\npublish = 'alarms/{topic}'";
     site.reload(changed);
     assert_eq!(site.states(), ["alarms/sensors/a/temp raised"]);
-    assert_eq!(["a", "b"].map(|room| site.retained(&format!("alarms/warm/sensors/{room}/temp"))), [None, None]);
+    assert_eq!(
+        ["a", "b"].map(|room| site.retained(&format!("alarms/warm/sensors/{room}/temp"))),
+        [None, None]
+    );
     site.temperature("a", -10);
     site.temperature("a", 10);
     assert_eq!(site.states(), ["alarms/sensors/a/temp ok", "alarms/sensors/a/temp raised"]);

@@ -99,16 +99,20 @@ fn the_table_is_found_below_whatever_stands_above_it() {
             ("Logger 7;\r\nt;h\r\n21,5;40\r\n22;41\r\n", &skipping(1)),
             ("Site,North\n\nt,h\n21.5,40\n22,41", &skipping(1)),
             ("TOA5,station,CR1000,4711\nt,h\ndegC,%\nAvg,Smp\n21.5,40\n22,41", &skipping(3)),
+            ("t,h\n-,-\n21.5,40\n22,41", &skipping(1)),
             ("#made by logger,v2\nt,h\n21.5,40\n22,41", &skipping(1)),
             ("\"sep=;\"\nt;h\n21,5;40\n22;41", TWO_ROWS),
             ("# t,h\n21.5,40\n22,41", TWO_ROWS),
             ("t,h\n21.5,40\n\u{feff}t,h\nh,t\n41,22", r#"{"t":21.5,"h":40} {"h":41,"t":22}"#),
             ("#,t\n#1,21.5", r##"{"#":"#1","t":21.5}"##),
-            ("name,state\npump,on\nfan,3", r#"{"name":"pump","state":"on"} {"name":"fan","state":3}"#),
+            (
+                "name,state\npump,on\nfan,3",
+                r#"{"name":"pump","state":"on"} {"name":"fan","state":3} !not_a_number"#,
+            ),
             ("Plant\nname,state\npump,on", r#"{"name":"pump","state":"on"} !skipped_line"#),
             (
                 "t,h\nn/a,n/a\n1,2\nerr,err\n3,4",
-                r#"{"t":"n/a","h":"n/a"} {"t":1,"h":2} {"t":"err","h":"err"} {"t":3,"h":4}"#,
+                r#"{"t":"n/a","h":"n/a"} {"t":1,"h":2} {"t":"err","h":"err"} {"t":3,"h":4} !not_a_number !not_a_number"#,
             ),
             ("t\n21.5\n22", r#"{"t":21.5} {"t":22}"#),
         ],
@@ -145,7 +149,7 @@ fn no_column_hides_another_and_missing_names_are_told() {
             ("H;T;n\n40;21,5;1", r#"{"h":40,"t":21.5,"n":1}"#),
             ("h\n40", r#"{"h":40}"#),
             ("Temperatur,Feuchte\n21.5,40\n22,41", TWO_ROWS),
-            ("err,40\n22,41", r#"{"t":"err","h":40} {"t":22,"h":41}"#),
+            ("err,40\n22,41", r#"{"t":"err","h":40} {"t":22,"h":41} !not_a_number"#),
             ("t,h", ""),
         ],
     );
@@ -157,12 +161,21 @@ fn a_bad_row_alone_goes_to_the_error_lane() {
     check(
         &csv(),
         &[
-            ("# logger 7, firmware 2.1\na,b\n1,2\n3\n5,6", r#"{"a":1,"b":2} 3 {"a":5,"b":6} !not_csv"#),
-            ("a,b\n21,5,40\n5,6", r#"21,5,40 {"a":5,"b":6} !not_csv"#),
-            ("a,b\n1,\"x\n5,6", r#"1,"x {"a":5,"b":6} !not_csv"#),
-            ("a,b\n1,\"x\n5,\"y\"\n", r#"1,"x {"a":5,"b":"y"} !not_csv"#),
-            ("a,b\n1,\"x\r\ny\"\n5,6", r#"{"a":1,"b":"x\r\ny"} {"a":5,"b":6}"#),
-            ("a,b\n1,2\n\0\0\x003,4\n5,6", "{\"a\":1,\"b\":2} \0\0\x003,4 {\"a\":5,\"b\":6} !not_csv"),
+            (
+                "# logger 7, firmware 2.1\na,b\n1,2\n3\n5,6",
+                r#"{"a":1,"b":2} {"_unread":"3"} {"a":5,"b":6} !not_csv"#,
+            ),
+            ("a,b\n21,5,40\n5,6", r#"{"_unread":"21,5,40"} {"a":5,"b":6} !not_csv"#),
+            ("a,b\n1,\"x\n5,6", r#"{"_unread":"1,\"x"} {"a":5,"b":6} !not_csv"#),
+            ("a,b\n1,\"x\n5,\"y\"\n", r#"{"_unread":"1,\"x"} {"a":5,"b":"y"} !not_csv"#),
+            ("a,b\n1,\"x\r\ny\"\n5,6", r#"{"a":1,"b":"x\r\ny"} {"a":5,"b":6} !not_a_number"#),
+            (
+                "a,b\n1,2\n\0\0\x003,4\n5,6",
+                r#"{"a":1,"b":2} {"_unread":"\u0000\u0000\u00003,4"} {"a":5,"b":6} !not_csv"#,
+            ),
+            ("a,b\nx\0\0,2", r#"{"a":"x","b":2}"#),
+            ("n,kWh\n1,2\nTotal,2", r#"{"n":1,"kWh":2} {"_unread":"Total,2"} !not_csv"#),
+            ("phase,W\nL1,2\ntotal,2", r#"{"phase":"L1","W":2} {"phase":"total","W":2}"#),
             ("PK\x03\x04a,b\n1,2", "PK\x03\x04a,b\n1,2 !not_csv"),
         ],
     );
@@ -193,7 +206,8 @@ fn a_number_is_read_where_its_signs_leave_no_doubt() {
                 "a,b,c,d\n192.168.100.200,007,=\"08\",07.5",
                 r#"{"a":"192.168.100.200","b":"007","c":"08","d":7.5}"#,
             ),
-            ("a;b\n21,5 °C;1", r#"{"a":"21,5 °C","b":1} !number_with_unit"#),
+            ("a\n1\n(3.25)", r#"{"a":1} {"a":"(3.25)"} !not_a_number"#),
+            ("a;b\n21,5 °C;1", r#"{"a":"21,5 °C","b":1} !not_a_number"#),
         ],
     );
     check(
