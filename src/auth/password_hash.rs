@@ -1,5 +1,5 @@
-//! One password hash as Mosquitto's files hold it: `$6$`, `$7$` and `$argon2id$`. Owns their text and
-//! checking.
+//! One password hash as Mosquitto's files hold it, `$6$`, `$7$` and `$argon2id$`, or as `import rabbitmq`
+//! writes it. Owns their text and checking.
 #![cfg_attr(not(test), deny(clippy::indexing_slicing, clippy::arithmetic_side_effects))]
 
 use std::fmt;
@@ -7,7 +7,7 @@ use std::hint::black_box;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
-use sha2::{Digest as _, Sha512};
+use sha2::{Digest as _, Sha256, Sha512};
 
 /// Bytes of SHA-512, and of the hash in `$6$` and `$7$`.
 const HASH_BYTES: usize = 64;
@@ -20,6 +20,9 @@ pub const SALT_BYTES: usize = 12;
 /// 60 ms are expected of a Pi 3: two workers let a thousand devices back in within half a minute after a
 /// reboot. A guessable password deserves more.
 pub const ITERATIONS_DEFAULT: u32 = 10_000;
+
+/// Bytes of the salt in RabbitMQ's hashes.
+const RABBITMQ_SALT_BYTES: usize = 4;
 
 /// Iterations above which a file is refused: a single check would keep a small board busy for many seconds.
 const ITERATIONS_MAX: u32 = 5_000_000;
@@ -44,6 +47,10 @@ enum Scheme {
     Pbkdf2 { iterations: u32 },
     /// `$argon2id$v=19$m=KIB,t=PASSES,p=LANES$SALT$HASH`, as Mosquitto 2.1 writes it.
     Argon2id { memory_kib: u32, passes: u32, lanes: u32 },
+    /// `$rabbitmq-sha256$TEXT`, where TEXT is RabbitMQ's own: the salt, and SHA-256 of salt and password.
+    RabbitMqSha256,
+    /// `$rabbitmq-sha512$TEXT`, likewise.
+    RabbitMqSha512,
 }
 
 /// The `$7$` hash of `password`. The salt must be random and new for each password.
@@ -69,6 +76,12 @@ impl PasswordHash {
                 Self::from_parts(Scheme::Pbkdf2 { iterations }, &mut parts)
             }
             (Some(""), Some("argon2id")) => Self::parse_argon2id(&mut parts),
+            (Some(""), Some("rabbitmq-sha256")) => {
+                Self::parse_rabbitmq(Scheme::RabbitMqSha256, 32, &mut parts)
+            }
+            (Some(""), Some("rabbitmq-sha512")) => {
+                Self::parse_rabbitmq(Scheme::RabbitMqSha512, HASH_BYTES, &mut parts)
+            }
             (Some(""), Some(other)) if other.len() <= 2 || other.starts_with("argon2") => {
                 Err(format!("the scheme ${}$ is none of $6$, $7$, $argon2id$", other.escape_debug()))
             }
@@ -98,6 +111,20 @@ impl PasswordHash {
             return Err("something follows the hash".to_owned());
         }
         Ok(Self { scheme, salt: salt.into_boxed_slice(), hash: hash.into_boxed_slice() })
+    }
+
+    fn parse_rabbitmq<'t>(
+        scheme: Scheme,
+        hash_bytes: usize,
+        parts: &mut impl Iterator<Item = &'t str>,
+    ) -> Result<Self, String> {
+        let bytes = STANDARD.decode(parts.next().unwrap_or("")).map_err(|_| "the hash is not base64")?;
+        match bytes.split_at_checked(RABBITMQ_SALT_BYTES) {
+            Some((salt, hash)) if hash.len() == hash_bytes && parts.next().is_none() => {
+                Ok(Self { scheme, salt: salt.into(), hash: hash.into() })
+            }
+            _ => Err(format!("it is not a salt of {RABBITMQ_SALT_BYTES} bytes with a hash of {hash_bytes}")),
+        }
     }
 
     fn parse_argon2id<'t>(parts: &mut impl Iterator<Item = &'t str>) -> Result<Self, String> {
@@ -137,13 +164,12 @@ impl Scheme {
     /// Derives a hash into `out`; false when it cannot be done, which then is no match.
     fn derive(&self, password: &[u8], salt: &[u8], out: &mut [u8]) -> bool {
         match self {
-            Self::Sha512 => {
-                let digest = Sha512::new().chain_update(password).chain_update(salt).finalize();
-                if out.len() != digest.len() {
-                    return false;
-                }
-                out.copy_from_slice(&digest);
-                true
+            Self::Sha512 => fill(out, &Sha512::new().chain_update(password).chain_update(salt).finalize()),
+            Self::RabbitMqSha256 => {
+                fill(out, &Sha256::new().chain_update(salt).chain_update(password).finalize())
+            }
+            Self::RabbitMqSha512 => {
+                fill(out, &Sha512::new().chain_update(salt).chain_update(password).finalize())
             }
             Self::Pbkdf2 { iterations } => {
                 pbkdf2::pbkdf2_hmac::<Sha512>(password, salt, *iterations, out);
@@ -165,7 +191,10 @@ impl Scheme {
 impl fmt::Display for PasswordHash {
     /// The text of the password file.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let salt_and_hash = || STANDARD.encode([&*self.salt, &self.hash].concat());
         match self.scheme {
+            Scheme::RabbitMqSha256 => write!(f, "$rabbitmq-sha256${}", salt_and_hash()),
+            Scheme::RabbitMqSha512 => write!(f, "$rabbitmq-sha512${}", salt_and_hash()),
             Scheme::Sha512 => write!(f, "$6${}${}", STANDARD.encode(&self.salt), STANDARD.encode(&self.hash)),
             Scheme::Pbkdf2 { iterations } => {
                 write!(f, "$7${iterations}${}${}", STANDARD.encode(&self.salt), STANDARD.encode(&self.hash))
@@ -187,8 +216,19 @@ impl fmt::Debug for PasswordHash {
             Scheme::Sha512 => "PasswordHash($6$)",
             Scheme::Pbkdf2 { .. } => "PasswordHash($7$)",
             Scheme::Argon2id { .. } => "PasswordHash($argon2id$)",
+            Scheme::RabbitMqSha256 => "PasswordHash($rabbitmq-sha256$)",
+            Scheme::RabbitMqSha512 => "PasswordHash($rabbitmq-sha512$)",
         })
     }
+}
+
+/// Copies a digest into `out`; false when their lengths differ.
+const fn fill(out: &mut [u8], digest: &[u8]) -> bool {
+    let fits = out.len() == digest.len();
+    if fits {
+        out.copy_from_slice(digest);
+    }
+    fits
 }
 
 fn number(text: &str, what: &str, max: u32) -> Result<u32, String> {

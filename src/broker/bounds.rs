@@ -38,6 +38,10 @@ impl Broker {
                 QueueKind::Collection => continue,
             };
             let Some(queue) = self.queues.live_mut(index) else { continue };
+            let queue_policy = self.policy.queue_policy_of(&queue.name);
+            if let Some(named) = queue.role.named_mut() {
+                named.set_policy(queue_policy);
+            }
             let changed = queue.bounds != bounds;
             queue.bounds = bounds;
             if changed && bounds.overflow == Overflow::DropOldest {

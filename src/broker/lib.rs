@@ -100,7 +100,7 @@ pub use terms::client::{
     Client, ConsumeRefused, Credit, CreditPool, Outlet, Service, Settlement, Subscriber,
 };
 pub use terms::counters::{Counters, LossReason};
-pub use terms::policy::Policy;
+pub use terms::policy::{Policy, QueuePolicy};
 pub use terms::queue::{
     CollectionPlan, Flushable, Overflow, QueueBounds, QueueIndex, QueueKind, TopologyRefused,
 };

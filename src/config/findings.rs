@@ -70,6 +70,12 @@ impl Findings {
     }
 }
 
+/// The names of a key and of its tables as one text, such as `queue."a.b".bind`.
+#[must_use]
+pub fn key_path(names: &[&str]) -> String {
+    names.iter().fold(String::new(), |path, name| join(&path, name))
+}
+
 /// `path.key`, with quotes where TOML needs them.
 pub(super) fn join(path: &str, key: &str) -> String {
     let is_bare = !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');

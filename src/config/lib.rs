@@ -22,6 +22,7 @@ mod source;
 mod spelling;
 mod syntax;
 pub mod table;
+pub mod topology;
 pub mod uplink;
 mod warnings;
 
@@ -31,7 +32,7 @@ use std::path::{Path, PathBuf};
 
 pub use address::Bind;
 pub use error::{ConfigError, Location, Problem};
-pub use findings::KeyLocations;
+pub use findings::{KeyLocations, key_path};
 pub use ingest::Collection;
 pub use listeners::{ClientCert, Listener, ListenerKind, TlsFiles, TlsVersion, UsernameFromCert};
 pub use model::{

@@ -17,6 +17,7 @@ use super::queues::QueueClasses;
 use super::reader::{Document, Reader};
 use super::rules::{Presence, Rule};
 use super::table::{Section, Shape, entries, sections, table};
+use super::topology::Exchange;
 use super::uplink::{Bridge, Crossing, Uplink};
 
 /// State folder of a daemon that runs as root or under its own user.
@@ -46,6 +47,8 @@ sections! {
         /// messages, 16MiB), a queue or client, or a pattern such as `"big*"`. Unset keys come from
         /// `default`.
         queues as "queue": QueueClasses;
+        /// An AMQP exchange that is declared, as a durable one, at each start and reload.
+        exchanges as "exchange": Vec<Exchange>;
         /// State on flash.
         storage as "storage": Storage;
         /// Routes store messages as readings. The built-in route `readings` takes `sensors/#`; beside other
@@ -91,6 +94,8 @@ table! {
         labels: BTreeMap<String, String> = BTreeMap::from([("site".to_owned(), String::new())]), Labels;
         /// Adds the arrival time as `timestamp_in_ms` to AMQP 0-9-1 and MQTT 5 deliveries.
         timestamp_header: bool = false, Flag;
+        /// Further names by which AMQP clients may open the only virtual host, `/`.
+        virtual_hosts: Vec<String> = Vec::new(), List(TEXT);
     }
 }
 

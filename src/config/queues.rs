@@ -1,15 +1,17 @@
-//! `[queue.NAME]`: bounds of queues by class, by name and by pattern.
+//! `[queue.NAME]`: bounds and policies of queues by class, by name and by pattern, and queues to declare.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use gatewayd_base::units::{KIB, MIB, TIB, show_bytes};
+use gatewayd_base::units::{DAY, KIB, MIB, TIB, show_bytes};
 
 use super::Config;
 use super::findings::{Findings, join};
-use super::form::{Count, OrEmpty, Size, TEXT, Words};
+use super::form::{Count, Flag, OrEmpty, Size, TEXT, Time, Words};
 use super::reader::Reader;
 use super::table::{Shape, table};
+use super::topology::{ArgumentTable, Arguments, BINDINGS, Binding};
 
 table! {
     /// Bounds of one queue, in memory and on flash alike.
@@ -21,8 +23,18 @@ table! {
         /// Policy when full.
         overflow: Overflow = Overflow::DropOldest,
             Words(&[("drop_oldest", Overflow::DropOldest), ("reject", Overflow::Reject)]);
-        /// Dead-letter exchange; `[queue.session]` only.
+        /// Dead-letter exchange; `"amq.default"` is the default exchange. A queue's own argument comes first.
         dead_letter: Option<String> = None, OrEmpty(TEXT, "none");
+        /// Routing key of an AMQP queue's dead letters.
+        dead_letter_key: Option<String> = None, OrEmpty(TEXT, "their own");
+        /// Messages in an AMQP queue expire after this time, or sooner if the queue or the message says so.
+        time_to_live: Option<Duration> = None, OrEmpty(Time(Duration::ZERO, 3650 * DAY), "unlimited");
+        /// Declares NAME as a durable AMQP queue at each start and reload. `arguments` and `bind` imply it.
+        declare: bool = false, Flag;
+        /// As in `queue.declare`, such as `{ x-queue-type = "quorum" }`.
+        arguments: Arguments = Arguments::new(), ArgumentTable;
+        /// The exchanges that feed it, such as `[{ exchange = "amq.topic", key = "sensors.#" }]`.
+        bind: Vec<Binding> = Vec::new(), BINDINGS;
     }
 }
 
@@ -73,7 +85,12 @@ impl Shape for QueueClasses {
         Self {
             session: reader.built_in(
                 "session",
-                QueueBounds { messages_max: 4096, bytes_max: 16 * MIB, ..default.clone() },
+                QueueBounds {
+                    messages_max: 4096,
+                    bytes_max: 16 * MIB,
+                    overflow: default.overflow,
+                    ..QueueBounds::default()
+                },
             ),
             named: names.iter().map(|name| (name.clone(), reader.named(name, default.clone()))).collect(),
             default,
@@ -85,19 +102,19 @@ impl Shape for QueueClasses {
     }
 }
 
-/// Each queue must have room for the largest message, and only sessions have `dead_letter`.
+/// Each queue must have room for the largest message, and each key must be able to take effect.
 pub(super) fn check(config: &mut Config, findings: &mut Findings) {
     let message = config.limits.message_bytes_max;
-    for (name, bounds) in config.queues.tables() {
-        let key = join(&join("queue", name), "dead_letter");
-        match bounds.dead_letter.as_ref().filter(|_| findings.is_written(&key)) {
-            Some(_) if name != "session" => findings.refuse(
-                &key,
-                "is for [queue.session]; an AMQP queue is declared with x-dead-letter-exchange",
-            ),
-            Some(exchange) if exchange.len() > 255 => findings.refuse(&key, "is longer than 255 bytes"),
-            _ => {}
+    for (name, queue) in &mut config.queues.named {
+        let asks_for_it = !queue.bind.is_empty() || !queue.arguments.is_empty();
+        let key = join(&join("queue", name), "declare");
+        if asks_for_it && !queue.declare && findings.is_written(&key) {
+            findings.refuse(&key, "is false, but bind and arguments need a declared queue");
         }
+        queue.declare |= asks_for_it;
+    }
+    for (name, bounds) in config.queues.tables() {
+        check_keys(name, bounds, findings);
         let key = join(&join("queue", name), "bytes_max");
         let is_inherited = config.queues.named.contains_key(name) && !findings.is_written(&key);
         if bounds.bytes_max < message && !is_inherited {
@@ -106,6 +123,31 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
                 "{own} is less than limits.message_bytes_max, {message}: the largest message could never be queued"
             );
             findings.contradict([&key, "limits.message_bytes_max"], text);
+        }
+    }
+}
+
+fn check_keys(name: &str, queue: &QueueBounds, findings: &mut Findings) {
+    const ONE_QUEUE: &str = "is for a table that names one queue, not a class or a pattern";
+    const NO_SESSION: &str = "is for AMQP queues, not for MQTT sessions";
+    const TOO_LONG: &str = "is longer than 255 bytes";
+    let is_session = name == "session";
+    let is_many = is_session || name == "default" || name.contains('*');
+    let is_too_long = |text: &Option<String>| text.as_ref().is_some_and(|text| text.len() > 255);
+    let has_key = queue.dead_letter_key.is_some();
+    for (key, is_wrong, why) in [
+        ("declare", is_many && queue.declare, ONE_QUEUE),
+        ("arguments", is_many && !queue.arguments.is_empty(), ONE_QUEUE),
+        ("bind", is_many && !queue.bind.is_empty(), ONE_QUEUE),
+        ("time_to_live", is_session && queue.time_to_live.is_some(), NO_SESSION),
+        ("dead_letter", is_too_long(&queue.dead_letter), TOO_LONG),
+        ("dead_letter_key", is_session && has_key, NO_SESSION),
+        ("dead_letter_key", is_too_long(&queue.dead_letter_key), TOO_LONG),
+        ("dead_letter_key", has_key && queue.dead_letter.is_none(), "needs dead_letter, the exchange"),
+    ] {
+        let key = join(&join("queue", name), key);
+        if is_wrong && findings.is_written(&key) {
+            findings.refuse(&key, why);
         }
     }
 }

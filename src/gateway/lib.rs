@@ -57,6 +57,7 @@ use logins::Logins;
 pub use logins::{LoginCheck, LoginPolicy};
 pub use policy::{GatewayPolicy, broker_policy};
 pub use protocols::endpoint::{End, Protocol, ProtocolFamily};
+pub use protocols::topology::{Undeclared, check_topology};
 use readings::Readings;
 pub use readings::SeriesRequest;
 pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};

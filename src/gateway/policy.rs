@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gatewayd_auth::DEFAULT_EXCHANGE;
 use gatewayd_base::limits;
+use gatewayd_base::message::swap_separators;
 use gatewayd_broker as broker;
 use gatewayd_config::{self as config, Config};
 use gatewayd_protocols::mqtt::connection::ServerPolicy;
@@ -20,6 +22,8 @@ pub struct GatewayPolicy {
     pub id: String,
     /// Deliveries over AMQP 0-9-1 and MQTT 5 say when their message was received.
     pub timestamp_header: bool,
+    /// Further names of the only virtual host.
+    pub virtual_hosts: Vec<String>,
     /// For each collection whose acknowledgements do not wait for flash, the time within which its readings
     /// are written to the row log.
     pub keep_intervals: BTreeMap<Box<str>, Duration>,
@@ -45,6 +49,7 @@ impl GatewayPolicy {
             memory_max: config.limits.memory_max,
             id,
             timestamp_header: config.gateway.timestamp_header,
+            virtual_hosts: config.gateway.virtual_hosts.clone(),
             keep_intervals: super::readings::collections::keep_intervals(config),
             split_collections: super::readings::collections::split_collections(config),
         }
@@ -56,14 +61,17 @@ impl GatewayPolicy {
 pub fn broker_policy(config: &Config, flash_quota_bytes: u64, backlog_quota_bytes: u64) -> broker::Policy {
     // The broker uses the first pattern that matches a queue's name.
     let named = config.queues.closest_first();
+    let tables = named.iter().map(|(pattern, table)| (pattern.as_str(), *table));
+    let tables = tables.chain([("*", &config.queues.default)]);
     broker::Policy {
         session_bounds: bounds(&config.queues.session),
-        named_bounds: named.into_iter().map(|(pattern, b)| (pattern.as_str().into(), bounds(b))).collect(),
+        named_bounds: named.iter().map(|(pattern, b)| (pattern.as_str().into(), bounds(b))).collect(),
+        queue_policies: tables.map(|(pattern, table)| (pattern.into(), queue_policy(table))).collect(),
         queue_bounds: bounds(&config.queues.default),
         sessions_max: config.limits.sessions_max as usize,
         queues_max: config.limits.queues_max as usize,
         session_expiry_max: Some(config.limits.session_expiry_max).filter(|d| !d.is_zero()),
-        session_dead_letter: config.queues.session.dead_letter.as_deref().map(Into::into),
+        session_dead_letter: config.queues.session.dead_letter.as_deref().map(exchange_name),
         retained_max: config.limits.retained_max as usize,
         retained_bytes_max: config.limits.retained_bytes_max,
         elision_window: config.storage.elision_window,
@@ -72,6 +80,22 @@ pub fn broker_policy(config: &Config, flash_quota_bytes: u64, backlog_quota_byte
         flash_bytes_per_day: config.storage.bytes_per_day_budget,
         memory_max: config.limits.memory_max,
     }
+}
+
+fn queue_policy(table: &config::QueueBounds) -> broker::QueuePolicy {
+    let address = table.dead_letter_key.as_deref().map(|key| swap_separators(key).into());
+    broker::QueuePolicy {
+        time_to_live_ms: table.time_to_live.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
+        dead_letter: table
+            .dead_letter
+            .as_deref()
+            .map(|name| broker::DeadLetter { exchange: exchange_name(name), address }),
+    }
+}
+
+/// In the configuration an empty text means none, so the default exchange goes by its name in ACL files.
+fn exchange_name(name: &str) -> Box<str> {
+    if name == DEFAULT_EXCHANGE { "".into() } else { name.into() }
 }
 
 fn bounds(bounds: &config::QueueBounds) -> broker::QueueBounds {

@@ -62,6 +62,7 @@ impl Gateway {
             }
         }
         self.configure_access(now, config);
+        self.declare_topology(now, config);
         self.configure_rules(now, config);
         self.drain(now);
         revoked

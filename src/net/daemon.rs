@@ -350,6 +350,8 @@ fn recover(
     let mut gateway =
         Gateway::new(policy, settings.users.clone(), settings.acl.clone(), broker, summary, seed, began);
     gateway.configure_access(began, config);
+    gateway.declare_topology(began, config);
+    gateway.undeclared().iter().for_each(|undeclared| tracing::warn!("{undeclared}"));
     gateway.configure_rules(clock.now(), config);
     gateway.set_facts(Facts {
         recovery_ms: u64::try_from(took_ms).unwrap_or(u64::MAX),

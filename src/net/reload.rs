@@ -172,6 +172,7 @@ impl Reloader {
         let lists = (settings.users.clone(), settings.acl.clone());
         let anonymous = self.parts.listeners.anonymous();
         let mut ended = core.gateway_mut().reconfigure(now, &settings.config, lists, &anonymous);
+        let undeclared = core.gateway().undeclared().iter().map(ToString::to_string).collect();
         core.guard().configure(&settings);
         let removals = core.series().reconfigure(&settings.config);
         self.parts.dialer.configure(&settings.config);
@@ -185,7 +186,8 @@ impl Reloader {
         core.request_round();
         Ok(Reloaded {
             changed: changed(&old, &settings),
-            warnings: [settings.warnings.clone(), removals, self.parts.dialer.removal_warnings()].concat(),
+            warnings: [settings.warnings.clone(), undeclared, removals, self.parts.dialer.removal_warnings()]
+                .concat(),
             restart: needs_restart(&old.config, &settings.config),
             ended,
         })

@@ -169,6 +169,7 @@ impl Plan {
             cut_operations_max: 4 + random.below(120),
             policy: Policy {
                 session_dead_letter: None,
+                queue_policies: Vec::new(),
                 backlog_quota_bytes: 0,
                 session_bounds,
                 named_bounds: Vec::new(),

@@ -44,7 +44,8 @@ impl NamedContext<'_> {
         Ok((index, self.queues.write_record(index, &mut self.context)))
     }
 
-    pub fn insert_named(&mut self, id: QueueId, name: &str, named: Named, durable: bool) -> QueueIndex {
+    pub fn insert_named(&mut self, id: QueueId, name: &str, mut named: Named, durable: bool) -> QueueIndex {
+        named.set_policy(self.context.policy.queue_policy_of(name));
         self.context.counters.count_change();
         let hidden = named.delays.is_some();
         if !hidden {

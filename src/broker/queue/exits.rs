@@ -120,7 +120,7 @@ impl Queue {
 
     fn dead_letter_target(&self, policy: &Policy, message: &Message) -> Option<DeadLetter> {
         match &self.role {
-            Role::Named(named) => named.settings().dead_letter.clone(),
+            Role::Named(named) => named.dead_letter().cloned(),
             // Once only: the exchange may lead back to a session that refuses the message again.
             Role::Session(_) if message.annotations.as_ref().is_none_or(|notes| notes.deaths.is_empty()) => {
                 Some(DeadLetter { exchange: policy.session_dead_letter.clone()?, address: None })

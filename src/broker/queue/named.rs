@@ -19,6 +19,7 @@ use crate::ledger::held::Held;
 use crate::mutation::{Mutation, is_injected};
 use crate::routing::exchange::ExchangeIndex;
 use crate::terms::client::{Client, Credit, Subscriber};
+use crate::terms::policy::QueuePolicy;
 use crate::terms::queue::NEVER;
 
 /// Deliveries that a consumer without a limit of its own may have unsettled.
@@ -136,6 +137,7 @@ impl Consumer {
 #[derive(Debug)]
 pub(crate) struct Named {
     pub options: QueueOptions,
+    pub policy: Option<Box<QueuePolicy>>,
     /// The client that has the queue for itself: a connection, or the uplink for a spool.
     pub owner: Option<Client>,
     /// Set for a hidden queue that holds back the messages which this exchange delays.
@@ -166,6 +168,7 @@ impl Named {
         let levels = usize::from(options.settings.priority_max);
         Self {
             options,
+            policy: None,
             owner: None,
             delays: None,
             spool: None,
@@ -185,6 +188,22 @@ impl Named {
 
     pub fn settings(&self) -> &QueueSettings {
         &self.options.settings
+    }
+
+    /// Takes the operator's policy. Queues that delay, streams and their readers go by their own rules.
+    pub fn set_policy(&mut self, policy: Option<Box<QueuePolicy>>) {
+        self.policy = policy.filter(|_| self.delays.is_none() && self.log.is_none() && self.refill.is_none());
+    }
+
+    /// The shorter of the times to live that its arguments and its policy give to messages.
+    pub fn time_to_live_ms(&self) -> Option<u64> {
+        let of_policy = self.policy.as_ref().and_then(|policy| policy.time_to_live_ms);
+        self.settings().time_to_live_ms.into_iter().chain(of_policy).min()
+    }
+
+    /// Where its dead messages go: by its arguments, or else by its policy.
+    pub fn dead_letter(&self) -> Option<&DeadLetter> {
+        self.settings().dead_letter.as_ref().or_else(|| self.policy.as_ref()?.dead_letter.as_ref())
     }
 
     /// The number of its consumers or, for a stream, of its readers.
@@ -387,7 +406,7 @@ impl Named {
             // Only its retention removes a message from a stream.
             return None;
         }
-        match (self.settings().time_to_live_ms, message.time_to_live_ms) {
+        match (self.time_to_live_ms(), message.time_to_live_ms) {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         }

@@ -262,7 +262,7 @@ impl ColdRows {
 
 /// When the first message of a chunk may expire in a queue.
 fn first_expiry(now: Now, queue: &Queue, chunk: &Chunk) -> Mono {
-    let of_queue = queue.named().and_then(|named| named.settings().time_to_live_ms);
+    let of_queue = queue.named().and_then(|named| named.time_to_live_ms());
     let lasts_ms = match (of_queue, chunk.time_to_live_ms) {
         (Some(a), Some(b)) => a.min(b),
         (a, b) => match a.or(b) {

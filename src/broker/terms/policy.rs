@@ -5,6 +5,7 @@ use std::time::Duration;
 use gatewayd_base::glob;
 
 use super::queue::QueueBounds;
+use crate::queue::named::DeadLetter;
 
 /// The broker's bounds and settings from the configuration.
 #[derive(Clone, Debug)]
@@ -14,6 +15,8 @@ pub struct Policy {
     pub named_bounds: Vec<(Box<str>, QueueBounds)>,
     /// Bounds of a named queue, unless a pattern matches its name.
     pub queue_bounds: QueueBounds,
+    /// What a named queue gets beside its own arguments, by the first pattern that its name matches.
+    pub queue_policies: Vec<(Box<str>, QueuePolicy)>,
     pub sessions_max: usize,
     /// The most named queues.
     pub queues_max: usize,
@@ -34,7 +37,24 @@ pub struct Policy {
     pub memory_max: u64,
 }
 
+/// The settings that the operator gives a named queue. Unlike its arguments, they are not stored with it, and a
+/// declaration need not repeat them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueuePolicy {
+    pub time_to_live_ms: Option<u64>,
+    pub dead_letter: Option<DeadLetter>,
+}
+
 impl Policy {
+    /// The policy of a named queue, if it has one. The gateway's own queues have none.
+    pub(crate) fn queue_policy_of(&self, name: &str) -> Option<Box<QueuePolicy>> {
+        if name.starts_with("amq.") && !name.starts_with("amq.gen-") {
+            return None;
+        }
+        let (_, policy) = self.queue_policies.iter().find(|(pattern, _)| glob::matches(pattern, name))?;
+        (*policy != QueuePolicy::default()).then(|| Box::new(policy.clone()))
+    }
+
     /// True when rows are to be read back sparingly.
     pub(crate) const fn is_memory_short(&self, memory_bytes: u64) -> bool {
         memory_bytes > self.memory_max / 2

@@ -107,6 +107,8 @@ pub struct Facts {
 pub(crate) struct Outages {
     /// Why a listener does not listen, one text each.
     pub listeners: Vec<String>,
+    /// The exchanges, queues and bindings of the configuration that were refused.
+    pub undeclared: Vec<crate::Undeclared>,
     /// Why the series store is not open.
     pub series_closed: Option<String>,
     /// Says for how long the owner of the series store has not answered.

@@ -252,6 +252,7 @@ impl Gateway {
             users: self.users.as_ref(),
             acl: self.acl.as_ref(),
             message_bytes_max: self.policy.message_bytes_max,
+            virtual_hosts: &self.policy.virtual_hosts,
             random: self.random.next(),
             verified: &verified,
             properties: interop::for_amqp091(self.policy.timestamp_header),

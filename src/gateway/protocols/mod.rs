@@ -11,5 +11,6 @@ mod management;
 mod mqtt;
 pub(super) mod streams;
 mod switch;
+pub(super) mod topology;
 mod values;
 mod versions;

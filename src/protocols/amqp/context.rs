@@ -22,6 +22,8 @@ pub struct Context<'a> {
     /// The record of denied requests.
     pub denials: &'a Denials,
     pub message_bytes_max: u64,
+    /// Further names of the only virtual host.
+    pub virtual_hosts: &'a [String],
     /// A random number, for names that the gateway chooses.
     pub random: u64,
     /// Tells whether a name and a password were verified a short while ago.
@@ -36,6 +38,11 @@ pub struct Context<'a> {
 pub type PropertiesOf = fn(&Message) -> Cow<'_, [u8]>;
 
 impl Context<'_> {
+    /// Whether this is a name of the virtual host. Some clients send an empty name for `/`.
+    pub(crate) fn has_virtual_host(&self, name: &str) -> bool {
+        matches!(name, "/" | "") || self.virtual_hosts.iter().any(|known| known == name)
+    }
+
     /// Deletes a queue that belongs to a channel or a link, whatever consumers and messages it still has.
     pub(crate) fn delete_own_queue(&mut self, queue: QueueIndex) {
         let if_unused = false;

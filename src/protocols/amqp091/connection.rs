@@ -419,7 +419,7 @@ impl Connection {
                 Ok(Next::Continue)
             }
             (State::AwaitOpen, connection::Method::Open(open)) => {
-                self.handle_open(&open).map_err(with_method)
+                self.handle_open(context, &open).map_err(with_method)
             }
             (State::Open, connection::Method::UpdateSecret(update)) => {
                 self.handle_update_secret(context, update.new_secret.0).map_err(with_method)

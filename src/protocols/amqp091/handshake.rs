@@ -202,9 +202,12 @@ impl Connection {
         Ok(())
     }
 
-    pub(super) fn handle_open(&mut self, open: &connection::Open<'_>) -> Result<Next, Fault> {
-        // Some clients send an empty name for the default virtual host.
-        if !matches!(open.virtual_host, "/" | "") {
+    pub(super) fn handle_open(
+        &mut self,
+        context: &Context<'_>,
+        open: &connection::Open<'_>,
+    ) -> Result<Next, Fault> {
+        if !context.has_virtual_host(open.virtual_host) {
             let text = format!("vhost {} not found", open.virtual_host);
             return Err(Fault::new(ReplyCode::NotAllowed, text));
         }

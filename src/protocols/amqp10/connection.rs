@@ -151,7 +151,7 @@ impl Connection {
             decoded.as_ref().map_err(|error| Fault::new(condition::DECODE_ERROR, error.0))?;
         match (self.state, performative) {
             (State::AwaitInit, Performative::SaslInit(init)) => Ok(self.handle_init(context, init)),
-            (State::AwaitOpen, Performative::Open(open)) => self.handle_open(open),
+            (State::AwaitOpen, Performative::Open(open)) => self.handle_open(context, open),
             (State::Open | State::Closing, Performative::Close(_)) => {
                 self.close(context, None);
                 Ok(self.ended())

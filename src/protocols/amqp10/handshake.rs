@@ -138,7 +138,7 @@ impl Connection {
         Next::Continue
     }
 
-    pub(super) fn handle_open(&mut self, open: &Open<'_>) -> Result<Next, Fault> {
+    pub(super) fn handle_open(&mut self, context: &Context<'_>, open: &Open<'_>) -> Result<Next, Fault> {
         let frame_bytes_max = open.max_frame_size.unwrap_or(u32::MAX).min(FRAME_BYTES_MAX) as usize;
         if frame_bytes_max < FRAME_BYTES_MIN {
             let text = format!("max-frame-size {frame_bytes_max} is below {FRAME_BYTES_MIN}");
@@ -153,7 +153,7 @@ impl Connection {
         if let Some(name) = open
             .hostname
             .and_then(|host| host.strip_prefix("vhost:"))
-            .filter(|name| !matches!(*name, "/" | ""))
+            .filter(|name| !context.has_virtual_host(name))
         {
             return Err(Fault::new(
                 condition::NOT_FOUND,

@@ -91,6 +91,7 @@ impl World {
             queues_max: 100,
             session_expiry_max: None,
             session_dead_letter: None,
+            queue_policies: Vec::new(),
             retained_max: 10,
             retained_bytes_max: 1 << 20,
             elision_window: Duration::ZERO,

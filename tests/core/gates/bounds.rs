@@ -199,7 +199,7 @@ fn a_session_has_the_bounds_of_the_closest_pattern() {
             messages_max,
             bytes_max: 1 << 20,
             overflow: Overflow::DropOldest,
-            dead_letter: None,
+            ..QueueBounds::default()
         };
         for (pattern, messages_max) in [("*", 7), ("big*", 5), ("big-red*", 3), ("big-red-one", 2)] {
             setup.config.queues.named.insert(pattern.into(), bounds(messages_max));

@@ -40,6 +40,7 @@ fn policy() -> Policy {
         queues_max: 100,
         session_expiry_max: None,
         session_dead_letter: None,
+        queue_policies: Vec::new(),
         retained_max: 10,
         retained_bytes_max: 1 << 20,
         elision_window: Duration::from_millis(10),
