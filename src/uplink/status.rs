@@ -6,7 +6,7 @@ use std::time::Duration;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Now, calendar};
 use gatewayd_broker::{Broker, SpoolAccount, SpoolIndex};
-use gatewayd_config::uplink::{Protocol, Uplink};
+use gatewayd_config::uplink::{Protocol, Source, Uplink};
 use gatewayd_documents::UplinkStatus;
 
 use super::link::Step;
@@ -168,7 +168,9 @@ impl Machine {
         let parking = broker.named_queue(&config.parking_queue()).and_then(|queue| broker.queue_facts(queue));
         let parked_waiting = parking.map_or(0, |facts| facts.ready as u64);
         let oldest_age_ms = account.oldest_received_at.map(|at| now.wall.0.saturating_sub(at.0));
-        let (reason, advice) = self.explain(now, state, config, parked_waiting).unzip();
+        let stream_refusal = stream_refusal(broker, config);
+        let reads_stream = stream_refusal.is_some();
+        let (reason, advice) = self.explain(now, state, config, parked_waiting).or(stream_refusal).unzip();
         let waits = state == State::Down
             && self.connector.connection.as_ref().is_none_or(|connection| connection.is_receive_only);
         let fill = fill(account, config);
@@ -178,7 +180,7 @@ impl Machine {
             url: self.connector.url(config).map(ToString::to_string).unwrap_or_default(),
             state: state.name().to_owned(),
             state_age_ms: self.logged.since.map_or(0, |since| millis(now.mono.since(since))),
-            troubled: state.is_troubled() || self.connector.inbound_refusal().is_some(),
+            troubled: state.is_troubled() || self.connector.inbound_refusal().is_some() || reads_stream,
             reason,
             advice: advice.or_else(|| replay_advice(broker, spool, config).filter(|_| account.dropped > 0)),
             next_try_in_ms: waits.then(|| millis(self.connector.not_before.since(now.mono))),
@@ -290,6 +292,16 @@ impl Machine {
             _ => return None,
         })
     }
+}
+
+/// The reason and the advice if a source is a declared stream, which has no consumers.
+fn stream_refusal(broker: &Broker, config: &Uplink) -> Option<(String, String)> {
+    let name = config.sources.iter().find_map(|source| match source {
+        Source::Queue(name) => broker.declared_stream(name).map(|_| name),
+        Source::Topic(_) => None,
+    })?;
+    let advice = "name its topics as the source, or bind a queue beside the stream";
+    Some((format!("its source queue:{name} is a stream, from which nothing is forwarded"), advice.to_owned()))
 }
 
 /// The command that sends the dropped readings again, if a collection still has them.

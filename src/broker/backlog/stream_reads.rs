@@ -49,7 +49,7 @@ impl BacklogContext<'_> {
     /// The messages of a chunk from an offset on. A chunk that lacks some is dropped, with a receipt.
     fn run_of(&mut self, reading: PendingRead, offset: u64, read: ChunkRows) -> Option<StreamRun> {
         let stream = self.queues.get_mut(reading.index).filter(|queue| queue.id == reading.id)?;
-        let offsets = stream.chunks().find(|part| part.chunk.number == reading.number)?.offsets();
+        let offsets = stream.chunk_from(offset).filter(|part| part.chunk.number == reading.number)?.offsets();
         let first = offsets.start.max(offset);
         let wanted = (offsets.start..).zip(&read.rows).skip_while(|(offset, _)| *offset < first);
         let messages = wanted.map_while(|(offset, (_, _, body))| {

@@ -146,6 +146,11 @@ impl Region {
         self.chunks.iter()
     }
 
+    /// The first chunk for which `is_before` does not hold, by a binary search.
+    pub fn search(&self, is_before: impl Fn(&ChunkRef) -> bool) -> Option<&ChunkRef> {
+        self.chunks.get(self.chunks.partition_point(is_before))
+    }
+
     /// Moves the entries before the first chunk to `ready`. True when the region is empty afterwards.
     pub fn advance(&mut self, ready: &mut VecDeque<Entry>) -> bool {
         let order = &mut self.order;

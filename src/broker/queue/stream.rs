@@ -9,6 +9,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Annotations, Assurance, Message};
@@ -31,6 +32,9 @@ use crate::terms::stream::{StreamFacts, StreamLimits, StreamNews, StreamRun};
 /// The most messages and bytes that one read copies out of memory.
 const RUN_MESSAGES_MAX: usize = 256;
 const RUN_BYTES_MAX: u64 = 64 * 1024;
+
+/// A body up to this size is copied into a stream, and not shared with other queues.
+const COPIED_BYTES_MAX: usize = 256;
 
 /// A message for which no publisher waits is written after this time. Readers see it only then.
 const UNAWAITED_WRITE: Duration = Duration::from_millis(100);
@@ -80,6 +84,26 @@ pub(crate) struct Refill {
 /// The offset of a message that a stream stores.
 pub(crate) fn offset_of(message: &Message) -> Option<u64> {
     message.annotations.as_ref()?.serial.as_deref()?.parse().ok()
+}
+
+/// A message as a stream stores it.
+fn with_offset(message: &Message, offset: u64) -> Message {
+    // Sharing a buffer allocates a count, which is no cheaper than a small copy and keeps two allocations alive.
+    let own = |bytes: &Bytes| {
+        if bytes.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(bytes) } else { bytes.clone() }
+    };
+    let mut annotations = message.annotations.clone().unwrap_or_default();
+    annotations.serial = Some(offset.to_string().into());
+    annotations.publisher = None;
+    Message {
+        address: message.address.clone(),
+        body: own(&message.body),
+        retain: false,
+        properties: own(&message.properties),
+        exchange: message.exchange.clone(),
+        annotations: Some(annotations),
+        ..*message
+    }
 }
 
 /// A stored message as its publisher sent it.
@@ -136,10 +160,7 @@ impl Queue {
             return Some(Offered::Refused);
         }
         let log = self.log_mut().sure("the queue is a stream")?;
-        let mut message = Message { retain: false, ..published.message.clone() };
-        let annotations = message.annotations.get_or_insert_default();
-        annotations.serial = Some(log.next.to_string().into());
-        annotations.publisher = None;
+        let message = with_offset(&published.message, log.next);
         log.next += 1;
         let batch = context.ledger.open_batch();
         let is_same_batch = log.unkept.pop_back_if(|(last, _)| *last == batch).is_some();
@@ -184,10 +205,8 @@ impl Queue {
         let end = self.log()?.kept_end;
         let mut entries = self.entries_from(from).peekable();
         let in_memory = entries.peek().map_or(end, |entry| entry.offset().min(end)).max(from);
-        // After a rewrite of damaged files the chunks need not be in the order of their offsets.
-        let earlier = |part: &&ChunkRef| part.offsets().end > from && part.offsets().start < in_memory;
         if in_memory > from
-            && let Some(part) = self.chunks().filter(earlier).min_by_key(|part| part.offsets().start)
+            && let Some(part) = self.chunk_from(from).filter(|part| part.offsets().start < in_memory)
         {
             return Some(Found::Chunk(part));
         }
@@ -201,6 +220,16 @@ impl Queue {
             messages.push(without_offset(entry.held.message.clone()));
         }
         Some(Found::Memory(StreamRun { first: in_memory, messages, end }))
+    }
+
+    /// The chunk that holds an offset or, if none does, the first behind it.
+    pub fn chunk_from(&self, offset: u64) -> Option<&ChunkRef> {
+        let is_before = |part: &ChunkRef| part.offsets().end <= offset;
+        let found = self.cold.as_ref()?.regions.get(&0)?.search(is_before);
+        // After a rewrite of damaged files the chunks need not be in the order of their offsets.
+        let first_behind =
+            || self.chunks().filter(|part| !is_before(part)).min_by_key(|part| part.offsets().start);
+        found.filter(|part| part.offsets().contains(&offset)).or_else(first_behind)
     }
 
     /// The stream's messages in memory from an offset on, in order.

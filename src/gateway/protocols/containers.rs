@@ -49,6 +49,10 @@ pub(super) fn annotated(message: &Message, annotations: &[u8]) -> Vec<u8> {
     }
     let stored = amqp10_container(message);
     let container = Container::read(&stored).unwrap_or_default();
+    if container.annotations.is_null() && added.entries().count() == 1 {
+        // Nothing is to be merged. This is how a stream adds its offset to most messages.
+        return Container { annotations: added, ..container }.to_stored().into();
+    }
     let mut merged = BTreeMap::new();
     merged.extend(
         container

@@ -71,7 +71,14 @@ impl Gateway {
 fn with_offset(message: &Message, offset: u64, follows_gap: bool) -> Message {
     let gap = follows_gap.then_some((GAP, Value::Boolean(true)));
     let annotations = Encoded::fields([(OFFSET, Value::Long(offset.cast_signed()))].into_iter().chain(gap));
-    Message { properties: annotated(message, annotations.as_bytes()).into(), ..message.clone() }
+    Message {
+        address: message.address.clone(),
+        body: message.body.clone(),
+        properties: annotated(message, annotations.as_bytes()).into(),
+        exchange: message.exchange.clone(),
+        annotations: message.annotations.clone(),
+        ..*message
+    }
 }
 
 /// The tag for a publisher's filter value, which is a short text.
