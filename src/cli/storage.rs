@@ -120,7 +120,6 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
     let mut chunks = 0u64;
     for chunk in store.take_chunks() {
         chunks += 1;
-        recovered.chunk(chunk.number, chunk.charge, chunk.summary);
         let mut from = Some(RowKey(0));
         let mut damaged = false;
         while let Some(key) = from {
@@ -130,8 +129,16 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
             from = rows.next;
         }
         if damaged {
-            damage.push(format!("backlog.redb: chunk {} is damaged", chunk.number));
+            let of_stream = recovered.stream_of_chunk(&chunk.summary).map(|(name, offsets)| {
+                format!(": it holds offsets {} to {} of stream {name:?}", offsets.start(), offsets.end())
+            });
+            damage.push(format!(
+                "backlog.redb: chunk {} is damaged{}",
+                chunk.number,
+                of_stream.unwrap_or_default()
+            ));
         }
+        recovered.chunk(chunk.number, chunk.charge, chunk.summary);
     }
     damage.extend(recovered.check_backlog_age(Now::default(), store.highest_chunk()));
     // A file whose watermarks cannot be read is reported below.
@@ -139,6 +146,9 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
     let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes: 0 };
     damage.extend(log.check_series_age(&watermarks));
     writeln!(out, "{} rows in the window, {chunks} chunks in the backlog", report.rows)?;
+    for name in recovered.streams() {
+        writeln!(out, "these include the stream {name:?}")?;
+    }
     if shadow.open("gateway.essentials", false)?.is_some() && store.read_essentials().is_none() {
         damage.push("gateway.essentials does not verify".to_owned());
     }

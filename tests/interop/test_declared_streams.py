@@ -97,7 +97,12 @@ def test_a_reader_starts_where_it_says_and_a_backup_keeps_the_stream(gateway):
     fill(2, 10)
     until(lambda: " 0 parts of the backlog" not in gateway.verb("storage verify"), "rows in the backlog")
     gateway.verb("backup backup.tar")
-    assert "everything verifies" in gateway.stop().verb("storage verify")
+    report = gateway.stop().verb("storage verify")
+    assert "everything verifies" in report and 'the stream "log"' in report
+    with open("state/backlog.redb", "r+b") as file:
+        file.seek(file.read(16 << 20).index(b"x" * 1000))
+        file.write(b"damage")
+    assert 'of stream "log"' in gateway.verb("storage verify", status=1)
     gateway.set("storage", path=os.path.abspath("restored")).write()
     gateway.verb("restore backup.tar")
     gateway.start()
@@ -210,6 +215,14 @@ def test_retention_is_shown_and_raises_no_alarm(gateway):
     metrics = Http().ask("GET /metrics").read().decode()
     for line in ['gatewayd_queues{class="stream"} 2', f'gatewayd_queue_ready_messages{{class="stream"}} {len(messages)}']:
         assert line in metrics.splitlines()
+
+
+def test_an_uplink_says_that_it_does_not_forward_a_stream(gateway):
+    far = gateway.sibling("far").start()
+    gateway.set("uplink.cloud", url=f"amqp://{far.address('amqp')}", source=["queue:log"]).start()
+    declare().basic_publish("", "log", "m")
+    until(lambda: "queue:log is a stream" in gateway.verb("status"), "the warning")
+    assert offsets() == [0]
 
 
 def test_rabbitmqs_library_declares_a_stream_that_rhea_writes_and_reads(gateway):

@@ -5,6 +5,7 @@
 
 pub(crate) mod chunks;
 pub(crate) mod rewrite;
+mod streams;
 pub(crate) mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -325,3 +325,21 @@ fn no_offset_is_used_again_after_the_row_log_is_lost() {
     assert!(seen.iter().map(|seen| seen.number).eq(0..new.end));
     assert!(seen[100].follows_gap && seen.is_sorted_by(|a, b| a.offset < b.offset));
 }
+
+#[test]
+fn a_stream_keeps_its_order_when_the_row_log_is_written_anew() {
+    let mut site = StreamSite::new(1, None);
+    site.fill(100, 1000);
+    let disk = &site.site.machine.disk;
+    let content = disk.content("gateway.redb").unwrap();
+    for (at, _) in content.iter().enumerate().skip(4096).step_by(97).filter(|(_, byte)| **byte != 0) {
+        disk.flip("gateway.redb", at as u64, 1);
+    }
+    disk.fail_at(disk.operations(), Fault::Io);
+    site.fill(100, 1000);
+    site.settle();
+    assert_eq!(site.site.machine.written_anew, 1);
+    site.restart();
+    let stored = site.stored();
+    assert!(stored.iter().map(|seen| (seen.offset, seen.number)).eq((0..).zip(0..200)), "{stored:?}");
+}
