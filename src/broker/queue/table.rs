@@ -1,7 +1,7 @@
 //! The table of all queues, found by position, by name and by the identifier that they have on flash.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::hash_map;
 use gatewayd_base::hash_map::Map;
@@ -36,6 +36,8 @@ pub(crate) struct Queues {
     pub named: Map<Box<str>, QueueIndex>,
     pub collections: BTreeMap<Box<str>, QueueIndex>,
     pub durable: BTreeMap<QueueId, QueueIndex>,
+    /// The queues of stream readers.
+    readers: BTreeSet<QueueIndex>,
     /// Stream readers hold at most this many bytes. They are summed up only when this passes their share.
     readers_bytes_bound: Cell<u64>,
 }
@@ -49,6 +51,7 @@ impl Queues {
             named: hash_map::map(seed ^ 3),
             collections: BTreeMap::new(),
             durable: BTreeMap::new(),
+            readers: BTreeSet::new(),
             readers_bytes_bound: Cell::new(0),
         }
     }
@@ -159,6 +162,9 @@ impl Queues {
             Role::Named(named) if named.delays.is_some() => None,
             Role::Named(_) => self.named.insert(name, index),
         };
+        if is_stream_reader(&queue) {
+            self.readers.insert(index);
+        }
         if queue.durable {
             self.durable.insert(queue.id, index);
         }
@@ -175,6 +181,7 @@ impl Queues {
             Role::Named(_) => self.named.remove(&queue.name),
         };
         self.durable.remove(&queue.id);
+        self.readers.remove(&index);
         self.free.push(index);
         Some(queue)
     }
@@ -224,7 +231,7 @@ impl Queues {
         let added = charge + HELD_BYTES + ENTRY_BYTES;
         let mut held = self.readers_bytes_bound.get();
         if held + added > limit {
-            held = self.iter().filter(|queue| is_stream_reader(queue)).map(Queue::memory_bytes).sum();
+            held = self.readers.iter().filter_map(|index| self.get(*index)).map(Queue::memory_bytes).sum();
         }
         // A message that is larger than the share passes while the readers hold nothing.
         let is_crowded = held > 0 && held + added > limit;
