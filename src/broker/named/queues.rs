@@ -52,12 +52,14 @@ impl NamedContext<'_> {
             // A delay queue is charged with its exchange.
             self.allowance.charge(queue_bytes(name, &named.options));
         }
+        // Only its stream fills the queue of a reader.
+        let takes_publishes = !hidden && named.refill.is_none();
         let bounds = named_bounds(self.context.policy, name, Some(&named));
         let index = self
             .queues
             .insert(Queue::new(id, name.into(), durable, bounds, Role::Named(Box::new(named))))
             .index;
-        if !hidden && !self.queues.is_parking_queue(name) {
+        if takes_publishes && !self.queues.is_parking_queue(name) {
             let key = gatewayd_base::message::swap_separators(name);
             let arguments = BindingArguments::default();
             let binding = Binding { number: 0, record_batch: BatchNumber(0), arguments, target_hash: 0 };
