@@ -20,6 +20,7 @@ mod reload;
 pub mod remote;
 mod request;
 mod restore;
+mod rule;
 pub mod selection;
 mod service;
 mod settings_page;

@@ -105,6 +105,10 @@ pub enum Show {
     Trace,
     /// The answers of `uplink` and `replay`.
     Uplinks,
+    /// A list of alarms.
+    Alarms,
+    /// The answers of `rule test` and `rule replay`.
+    RuleRun,
     /// One number: the member that holds it, and a sentence in which `#` stands for it.
     Count(&'static str, &'static str),
 }
@@ -185,6 +189,8 @@ impl<'o> Printer<'o> {
                 | Show::Document(_)
                 | Show::Trace
                 | Show::Uplinks
+                | Show::Alarms
+                | Show::RuleRun
                 | Show::Columns(_)
                 | Show::Count(..)
         ) {
@@ -244,6 +250,14 @@ impl<'o> Printer<'o> {
                 let mut text = String::new();
                 render_document(shape, &serde_json::from_slice(&self.rest).unwrap_or_default(), &mut text);
                 self.out.write_all(text.as_bytes())
+            }
+            Show::Alarms => {
+                let alarms: Vec<_> = serde_json::from_slice(&self.rest).unwrap_or_default();
+                self.out.write_all(super::rule::alarms_text(&alarms).as_bytes())
+            }
+            Show::RuleRun => {
+                let run = serde_json::from_slice(&self.rest).unwrap_or_default();
+                self.out.write_all(super::rule::run_text(&run).as_bytes())
             }
             Show::Trace => {
                 let value: Value = serde_json::from_slice(&self.rest).unwrap_or_default();

@@ -42,6 +42,7 @@ pub fn render_status(status: &Status) -> String {
         ("denied", counted(&status.denied)),
         ("sessions", sessions(&status.sessions)),
         ("messages", messages(status)),
+        ("alarms", alarms(status)),
         ("flash", flash(status)),
         ("lost", format!("{} messages; {}", status.lost.messages, counted(&status.lost.by_reason))),
         ("memory", format!("{} in messages", about_bytes(status.memory_bytes))),
@@ -52,6 +53,10 @@ pub fn render_status(status: &Status) -> String {
     }
     for uplink in &status.uplinks {
         push_line(&mut out, &format!("{:<12} {}", "uplink", uplink.line));
+    }
+    if !status.alarms.newest.is_empty() {
+        out.push_str("\nNEWEST OPEN ALARMS\n");
+        out.push_str(&super::rule::alarms_text(&status.alarms.newest));
     }
     push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS);
     push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS);
@@ -102,6 +107,11 @@ fn messages(status: &Status) -> String {
         status.retained.count,
         about_bytes(status.retained.bytes),
     )
+}
+
+fn alarms(Status { rules, alarms, .. }: &Status) -> String {
+    let has_alarms = rules.iter().any(|rule| rule.kind == "alarm");
+    if has_alarms { format!("{} raised, {} silent", alarms.raised, alarms.silent) } else { String::new() }
 }
 
 fn flash(Status { flash, traffic, .. }: &Status) -> String {

@@ -88,6 +88,8 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::DOCTOR,
     gateway::SUPPORT,
     messaging::QUEUES,
+    super::rule::ALARM,
+    super::rule::RULE,
     super::uplink::UPLINK,
     super::uplink::REPLAY,
     messaging::LOSSES,

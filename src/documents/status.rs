@@ -39,6 +39,10 @@ documents! {
         pub fullest: Vec<QueueFill>,
         /// Uplinks and bridges.
         pub uplinks: Vec<super::UplinkStatus>,
+        /// Rules.
+        pub rules: Vec<super::RuleStatus>,
+        /// Their open alarms. These do not make the gateway unhealthy.
+        pub alarms: super::Alarms,
         /// The time series store.
         pub readings: Readings,
         /// Retained messages.

@@ -14,6 +14,7 @@ pub mod query_string;
 mod readings;
 mod request;
 pub mod routes;
+pub mod rules;
 pub mod uplinks;
 mod workers;
 

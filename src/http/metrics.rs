@@ -114,6 +114,13 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_series_syncs_total", Counter, &[], "Time series syncs"),
     Family("gatewayd_series_expired_readings_total", Counter, &[], "Readings removed by retention"),
     Family("gatewayd_series_shared_readings_total", Counter, &[], "Readings sharing a series: beyond series_max, or long topics"),
+    Family("gatewayd_alarms", Gauge, &["rule", "state"], "Open alarms: raised or silent"),
+    Family("gatewayd_rule_readings_total", Counter, &["rule"], "Readings that a rule has judged"),
+    Family("gatewayd_rule_messages_total", Counter, &["rule"], "Messages that it has published"),
+    Family("gatewayd_rule_unreadable_total", Counter, &["rule"], "Readings without the fields that it needs"),
+    Family("gatewayd_rule_late_total", Counter, &["rule"], "Readings behind newer ones, or behind their summary"),
+    Family("gatewayd_rule_faults_total", Counter, &["rule"], "Readings and messages that it could not handle"),
+    Family("gatewayd_rule_lag_seconds", Gauge, &["rule"], "Time for which it has been behind its collection"),
     Family("gatewayd_uplink_waiting_messages", Gauge, &["uplink"], "Spool length"),
     Family("gatewayd_uplink_waiting_bytes", Gauge, &["uplink"], "Spool size"),
     Family("gatewayd_uplink_fill_ratio", Gauge, &["uplink"], "Spool fill level"),
@@ -141,6 +148,7 @@ macro_rules! named {
     };
 }
 
+mod rules;
 mod uplinks;
 
 const fn family_named(name: &str) -> &'static Family {
@@ -203,6 +211,7 @@ pub fn render(
     if let Some((overview, counters)) = series {
         collection_metrics(&mut scrape, overview, *counters);
     }
+    rules::write(&mut scrape, &gateway.rules().status(now));
     uplinks::write(&mut scrape, &gateway.uplink_status(now));
     scrape.family(named!("process_resident_memory_bytes")).one(process.resident_bytes);
     scrape.family(named!("process_cpu_seconds_total")).one(process.cpu_s);

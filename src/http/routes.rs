@@ -51,6 +51,7 @@ pub enum Operation {
     ReleaseSession,
     Trace,
     Reload,
+    Rule(super::rules::RuleOperation),
     Uplink(super::uplinks::UplinkOperation),
     Backup,
     Publish,
@@ -216,6 +217,7 @@ static TABLES: &[&[Route]] = &[
     super::admission::ROUTES,
     super::influx::ROUTES,
     super::uplinks::ROUTES,
+    super::rules::ROUTES,
 ];
 
 /// All routes.

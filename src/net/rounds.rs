@@ -23,6 +23,7 @@ use super::guard::passwords::Passwords;
 use super::http::followers::Followers;
 use super::loss_log::LossLog;
 use super::socket::clients::ClientSockets;
+use super::stores::rules::run_rules;
 use super::stores::store_thread::Load;
 use super::stores::streams::PageTasks;
 use super::uplink::Dialer;
@@ -108,6 +109,7 @@ impl Rounds {
     pub fn run_one(&self) {
         let core = &self.core;
         let now = core.now();
+        run_rules(core, now);
         // After a single read no other client waits while the core thread itself waits for the flash.
         let load = if self.sockets.take_read_count() == 1 { Load::Light } else { Load::Busy };
         let batch = core.gateway_mut().close_batch(now);

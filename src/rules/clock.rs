@@ -69,6 +69,11 @@ impl Clock {
         Self { listened_ms, wall_ms, zero_ms: listened_ms - uptime_ms, started_ms: Some(wall(now)) }
     }
 
+    /// False until all readings of earlier starts were judged.
+    pub const fn has_caught_up(self) -> bool {
+        self.started_ms.is_none()
+    }
+
     /// The present moment, which the readings may not have reached.
     pub const fn at_uptime(self, uptime_ms: i64) -> i64 {
         self.zero_ms.saturating_add(uptime_ms)

@@ -228,7 +228,9 @@ impl Rules {
 
     /// One job runs at a time. The rules take turns, beginning behind the one that had the last.
     fn start_job(&mut self) -> Option<SummaryJob> {
-        let rules = self.readers.iter_mut().flat_map(|reader| &mut reader.rules);
+        // Until a reader has caught up, the store may still lack readings that wait in the row log.
+        let readers = self.readers.iter_mut().filter(|reader| reader.clock.has_caught_up());
+        let rules = readers.flat_map(|reader| &mut reader.rules);
         let mut waiting = Vec::new();
         for rule in rules {
             match &mut rule.machine {

@@ -9,7 +9,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_config::Config;
 use gatewayd_documents::RuleRun;
-use gatewayd_series::{Allowed, Member, Query, QueryError, Scan, Snapshot, Source};
+use gatewayd_series::{Allowed, Charge, Member, Query, QueryError, Scan, Snapshot, Source};
 
 use crate::Rules;
 use crate::alarm::Timers;
@@ -234,5 +234,9 @@ impl Source for Restricted<'_> {
 
     fn check(&mut self) -> Result<(), QueryError> {
         self.source.check()
+    }
+
+    fn charge(&self) -> Charge {
+        self.source.charge()
     }
 }

@@ -210,8 +210,9 @@ impl Check<'_> {
         let advice = nearest(name, &known).map_or_else(
             || {
                 format!(
-                    "the collections are {}; for one that writes feed, add [collection.{name}]",
-                    known.join(", ")
+                    "the collections are {}; for one that writes feed, add [{}]",
+                    known.join(", "),
+                    join("collection", name)
                 )
             },
             |meant| format!("did you mean \"{meant}\"?"),

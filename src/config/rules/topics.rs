@@ -64,7 +64,11 @@ pub(super) fn routes_to<'c>(config: &'c Config, collection: &'c str) -> impl Ite
 pub fn has_payload_tags(config: &Config, collection: &str) -> bool {
     let takes_tags = |route: &Route| {
         route.tags_from.is_some()
-            || matches!(route.format, PayloadFormat::LineProtocol | PayloadFormat::SparkplugB)
+            || !route.tag_fields.is_empty()
+            || matches!(
+                route.format,
+                PayloadFormat::LineProtocol | PayloadFormat::SparkplugB | PayloadFormat::Senml
+            )
     };
     routes_to(config, collection).next().is_none() || routes_to(config, collection).any(takes_tags)
 }

@@ -45,6 +45,7 @@ impl Gateway {
         problems.extend(self.loss_problems(figures.now));
         problems.extend(self.broker.shortages().map(|what| warning("flash", what.to_owned(), MAKE_ROOM)));
         problems.extend(self.uplink_status(figures.now).iter().flat_map(uplink_problems));
+        problems.extend(self.rule_problems(figures.now));
         if figures.now.wall_trusted {
             problems.extend(self.certificate_problems(figures.now));
         } else {

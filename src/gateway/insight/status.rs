@@ -55,6 +55,8 @@ impl Gateway {
                 exchanges: figures.broker.exchanges,
             },
             uplinks: self.uplink_status(now),
+            rules: self.rules().status(now),
+            alarms: self.rules().alarm_counts(),
             fullest,
             readings: documents::Readings {
                 store: figures.series_failing.unwrap_or("working").to_string(),

@@ -9,7 +9,8 @@ use super::error::ApiError;
 use super::response::{HttpResponse, ok, stream_after_first_piece, whole};
 use super::state::HttpState;
 use super::{
-    administration, admission, collections, influx, inventory, lists, login, messages, uplinks, workers,
+    administration, admission, collections, influx, inventory, lists, login, messages, rules, uplinks,
+    workers,
 };
 use crate::documents;
 use crate::http::routes::{Call, Operation};
@@ -18,6 +19,7 @@ use crate::net::core::Core;
 use crate::net::process;
 use crate::net::stores::backup::{self, StartError};
 use crate::net::stores::collections::{figures_unless_stalled, is_stalled};
+use crate::series::Allowed;
 
 /// Answers a request whose caller has the role that its route needs.
 pub(super) async fn answer(
@@ -35,7 +37,7 @@ pub(super) async fn answer(
         Operation::Readiness => Response::text(503, "the flash fails"),
         Operation::Metrics => show_metrics(core, call).await,
         Operation::Description => ok(&openapi::description()),
-        Operation::Status => status(core).await,
+        Operation::Status => status(core, caller.allowed.as_ref()).await,
         Operation::Queues => lists::queues(core, call),
         Operation::QueueHistory => lists::history(core, call)?,
         Operation::LatestReadings => collections::latest(core, call, caller).await?,
@@ -70,6 +72,7 @@ pub(super) async fn answer(
         Operation::ReleaseSession => admission::release(core, call).await?,
         Operation::AclLines => ok(&core.gateway().acl_lines()),
         Operation::Trace => messages::trace(core, call, &caller).await?,
+        Operation::Rule(operation) => rules::answer(state, operation, call, &caller).await?,
         Operation::Uplink(operation) => uplinks::answer(state, operation, call).await?,
         Operation::Inventory(operation) => inventory::answer(core, operation, call, &caller).await?,
         Operation::Login => login::log_in(core, caller)?,
@@ -94,10 +97,12 @@ pub(super) async fn answer(
     Ok(whole(response))
 }
 
-pub(super) async fn status(core: &Core) -> Response {
+/// An alarm shows a reading, so only those on topics that are `allowed` are named.
+pub(super) async fn status(core: &Core, allowed: Option<&Allowed>) -> Response {
     let (collections, _) = figures_unless_stalled(core).await.unwrap_or_default();
     let now = lists::refresh_rates(core);
-    ok(&documents::Status { collections, ..core.gateway().status(now) })
+    let alarms = core.gateway().rules().alarm_overview(allowed);
+    ok(&documents::Status { collections, alarms, ..core.gateway().status(now) })
 }
 
 async fn show_metrics(core: &Core, call: &Call) -> Response {

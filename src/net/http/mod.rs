@@ -20,6 +20,7 @@ mod login;
 mod messages;
 mod request_body;
 mod response;
+mod rules;
 pub(super) mod state;
 pub(super) mod status_only;
 mod uplinks;

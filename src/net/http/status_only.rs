@@ -38,5 +38,5 @@ async fn answer(core: &Core, request: Request<Incoming>, notice: &str) -> Result
         return Err(ApiError::unavailable(notice));
     }
     routes::call(route, names, request.uri().query().unwrap_or_default()).map_err(ApiError::Routing)?;
-    Ok(api::status(core).await)
+    Ok(api::status(core, None).await)
 }

@@ -39,7 +39,8 @@ pub(crate) struct Pass {
 #[derive(Debug)]
 pub(crate) enum Scope {
     Pass(Pass),
-    Revision(BTreeMap<Origin, Vec<Range<i64>>>),
+    /// The marked windows of some series, and the start of the first window that has no summary yet.
+    Revision(BTreeMap<Origin, Vec<Range<i64>>>, i64),
 }
 
 impl Scope {
@@ -50,7 +51,7 @@ impl Scope {
             Self::Pass(Pass { after: Some((last, _)), .. }) if origin < last => Vec::new(),
             Self::Pass(Pass { span, after: Some((last, end)) }) if origin == last => rest(span, *end),
             Self::Pass(Pass { span, .. }) => rest(span, span.start),
-            Self::Revision(spans) => spans.get(origin).cloned().unwrap_or_default(),
+            Self::Revision(spans, _) => spans.get(origin).cloned().unwrap_or_default(),
         }
     }
 }
@@ -98,7 +99,7 @@ impl SummaryJob {
             alignment: windows.alignment.clone(),
             ..Query::default()
         };
-        if let Scope::Revision(spans) = &self.scope {
+        if let Scope::Revision(spans, _) = &self.scope {
             query.origins = Some(spans.keys().cloned().collect());
         }
         let snapshot =
@@ -115,9 +116,15 @@ impl SummaryJob {
         members.sort_unstable_by_key(|(origin, _)| *origin);
         let mut scan = Scan::new(&snapshot, source);
         for (origin, member) in members {
-            for span in self.scope.spans(origin).into_iter().filter(|span| !span.is_empty()) {
-                query.since = Some(windows.containing(span.start).start);
-                query.until = Some(windows.containing(span.end - 1).end);
+            let mut done_ms = i64::MIN;
+            for span in self.scope.spans(origin) {
+                if span.is_empty() || span.end <= done_ms {
+                    continue;
+                }
+                let since_ms = windows.containing(span.start).start.max(done_ms);
+                done_ms = self.end_of(&mut scan, member, &mut query, windows.containing(span.end - 1))?;
+                query.since = Some(since_ms);
+                query.until = Some(done_ms);
                 self.summarise(&mut scan, (origin, member), &mut query, &mut page)?;
                 if page.summaries.len() >= SUMMARIES_MAX {
                     return Ok(page);
@@ -126,6 +133,30 @@ impl SummaryJob {
         }
         page.is_last = true;
         Ok(page)
+    }
+
+    /// The end of the windows to summarise, for a span whose last window is `last`. A counter's increase begins
+    /// at the reading before its window, so a revision goes on to the next window that has a reading.
+    fn end_of(
+        &self,
+        scan: &mut Scan<'_>,
+        member: &Member,
+        query: &mut Query,
+        last: Range<i64>,
+    ) -> Result<i64, QueryError> {
+        let windows = Windows::of(&self.plan);
+        let mut end_ms = last.end;
+        if let Scope::Revision(_, next_ms) = self.scope
+            && windows.look_back
+        {
+            query.since = Some(last.start);
+            query.until = Some(next_ms);
+            scan.readings(&[member], query, &mut |item| {
+                end_ms = windows.containing(item.time).end;
+                false
+            })?;
+        }
+        Ok(end_ms)
     }
 
     /// Adds the summaries of one series within the query's span, until the page is full.

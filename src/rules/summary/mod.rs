@@ -190,16 +190,19 @@ impl Summaries {
             }
             None => return,
         };
-        let unmarked = self.table.get_mut(index).filter(|(_, marked)| !marked.waiting.contains(item.time));
-        let Some((_, marked)) = unmarked else { return };
         let window = self.windows.containing(item.time);
+        let is_followed = self.windows.look_back && Some(window.end) < self.progress.next_ms;
+        let end_ms = if is_followed { self.windows.containing(window.end).end } else { window.end };
+        let affected = window.start..end_ms;
+        let unmarked = self.table.get_mut(index).filter(|(_, marked)| !marked.waiting.covers(&affected));
+        let Some((_, marked)) = unmarked else { return };
         if self.marked_end_ms.is_none() {
             // Late readings come in runs, which one revision should cover.
             let settled_ms = step.moment.listened_ms + self.wait_ms.min(REVISION_INTERVAL_MS);
             self.progress.revise_from_ms = self.progress.revise_from_ms.max(settled_ms);
         }
         self.marked_end_ms = Some(self.marked_end_ms.map_or(window.end, |end_ms| end_ms.min(window.end)));
-        marked.waiting.add(window);
+        marked.waiting.add(affected);
         self.table.touch(index);
     }
 
@@ -279,7 +282,10 @@ impl Summaries {
                 let spans = self.table.rows_from(0).map(|(_, origin, marked)| (origin, &marked.revising.0));
                 let spans = spans.filter(|(_, spans)| !spans.is_empty());
                 let spans = spans.map(|(origin, spans)| (origin.clone(), spans.clone()));
-                (Scope::Revision(spans.collect()), self.progress.revision)
+                (
+                    Scope::Revision(spans.collect(), self.progress.next_ms.unwrap_or(i64::MIN)),
+                    self.progress.revision,
+                )
             }
         };
         SummaryJob { ticket, plan: Arc::clone(plan), scope, revision }

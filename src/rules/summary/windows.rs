@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use gatewayd_base::units::DAY;
-use gatewayd_series::Alignment;
+use gatewayd_series::{Alignment, Function};
 
 use crate::plan::{Plan, millis};
 
@@ -15,6 +15,8 @@ const SPANS_MAX: usize = 8;
 pub(crate) struct Windows {
     pub every_ms: i64,
     pub alignment: Alignment,
+    /// A window's summary depends on the last reading before it, as a counter's increase does.
+    pub look_back: bool,
 }
 
 impl Windows {
@@ -23,7 +25,9 @@ impl Windows {
         let every_ms = plan.settings.every_ms.unwrap_or(1);
         let offset_ms = if every_ms % millis(7 * DAY) == 0 { Alignment::MONDAY_MS } else { 0 };
         let zone = plan.settings.zone.as_ref().map(|zone| zone.rules.clone());
-        Self { every_ms, alignment: Alignment { offset_ms, zone } }
+        let mut aggregates = plan.settings.fields.values().filter_map(|formula| formula.value.0.as_ref());
+        let look_back = aggregates.any(|one| matches!(one.function, Function::Increase | Function::Rate));
+        Self { every_ms, alignment: Alignment { offset_ms, zone }, look_back }
     }
 
     pub fn containing(&self, time_ms: i64) -> Range<i64> {
@@ -36,8 +40,8 @@ impl Windows {
 pub(super) struct Spans(pub Vec<Range<i64>>);
 
 impl Spans {
-    pub fn contains(&self, time_ms: i64) -> bool {
-        self.0.iter().any(|span| span.contains(&time_ms))
+    pub fn covers(&self, windows: &Range<i64>) -> bool {
+        self.0.iter().any(|span| span.start <= windows.start && windows.end <= span.end)
     }
 
     pub fn add(&mut self, window: Range<i64>) {
@@ -87,7 +91,8 @@ mod tests {
             assert!(spans.0.len() <= SPANS_MAX && spans.0.is_sorted_by(|one, next| one.end < next.start));
             let before = spans.take_before(300);
             for start in starts {
-                assert_eq!((before.contains(start), spans.contains(start)), (start < 300, start >= 300));
+                let window = start..start + 10;
+                assert_eq!((before.covers(&window), spans.covers(&window)), (start < 300, start >= 300));
             }
         }
     }

@@ -1,0 +1,114 @@
+//! The routes of rules and alarms.
+
+use gatewayd_documents::{Alarm, Document, Forgotten, RuleRun, RuleStatus};
+
+use super::console::{LIMIT, OFFSET, SEARCH};
+use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
+
+/// The operation of a route under `/rules` or `/alarms`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum RuleOperation {
+    List,
+    Test,
+    Replay,
+    Forget,
+    Alarms,
+    History,
+}
+
+const RULE: Parameter = text("rule", "Only those of this rule");
+const STATE: &str = "Only those in this state";
+
+/// A route by which an operator makes a rule do something.
+const fn control<D: Document>(
+    operation: RuleOperation,
+    path: &'static str,
+    name: &'static str,
+    summary: &'static str,
+) -> Route {
+    Route {
+        method: "POST",
+        access: Access::Operator,
+        ..json::<D>(Operation::Rule(operation), path, name, summary)
+    }
+}
+
+pub(super) static ROUTES: &[Route] = &[
+    json::<Vec<RuleStatus>>(Operation::Rule(RuleOperation::List), "/api/v1/rules", "rules", "List the rules"),
+    Route {
+        parameters: &[
+            text(
+                "since",
+                "From this moment on: 7d (ago), RFC 3339, or milliseconds since 1970 [default: 1d]",
+            ),
+            text("until", "Before this moment [default: now]"),
+            text("limit", "Messages to list at most [default: 50]").of(Kind::Integer { min: 0, max: 10_000 }),
+        ],
+        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The configuration files have a mistake")],
+        ..control::<RuleRun>(
+            RuleOperation::Test,
+            "/api/v1/rules/{rule}/test",
+            "testRule",
+            "Show what stored readings would have caused, by the rule as the files have it now",
+        )
+    },
+    Route {
+        parameters: &[
+            Parameter {
+                required: true,
+                ..text("from", "From this moment on: 7d (ago), RFC 3339, or milliseconds since 1970")
+            },
+            text("to", "Before this moment [default: now]"),
+        ],
+        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The rule is an alarm, or waits for the clock"), FLASH],
+        ..control::<RuleRun>(
+            RuleOperation::Replay,
+            "/api/v1/rules/{rule}/replay",
+            "replayRule",
+            "Publish what a rule makes of stored readings",
+        )
+    },
+    Route {
+        parameters: &[Parameter {
+            required: true,
+            ..text("topic", "The topics of the readings, as an MQTT filter")
+        }],
+        errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
+        ..control::<Forgotten>(
+            RuleOperation::Forget,
+            "/api/v1/rules/{rule}/forget",
+            "forgetSeries",
+            "Make a rule forget devices, and delete their alarms",
+        )
+    },
+    Route {
+        parameters: &[
+            RULE,
+            text("state", STATE).of(Kind::OneOf(&["raised", "silent"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        ..json::<Vec<Alarm>>(
+            Operation::Rule(RuleOperation::Alarms),
+            "/api/v1/alarms",
+            "alarms",
+            "List the open alarms, the newest first",
+        )
+    },
+    Route {
+        parameters: &[
+            RULE,
+            text("state", STATE).of(Kind::OneOf(&["raised", "silent", "ok", "forgotten"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
+        ..json::<Vec<Alarm>>(
+            Operation::Rule(RuleOperation::History),
+            "/api/v1/alarms/history",
+            "alarmHistory",
+            "List the last 1000 changes of alarms, the newest first",
+        )
+    },
+];
