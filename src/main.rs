@@ -73,6 +73,11 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
         }
         Invocation::Setup(command) => return cli::setup(command, Clock::start().now().wall, io),
         Invocation::Certificate(command) => return cli::certificate(command, Clock::start().now().wall, io),
+        Invocation::IngestTest(test) => {
+            let Some(config) = load(test.config.as_deref(), io)? else { return Ok(Exit::BadConfiguration) };
+            let is_taken = test.run(&config, Clock::start().now().wall, io.out)?;
+            return Ok(if is_taken { Exit::Ok } else { Exit::Failed });
+        }
         Invocation::Support { config, .. } => return support(invocation, config.as_deref(), io),
         Invocation::ImportMosquittoDb { config, file } => {
             return net::import_mosquitto_db(config.as_deref(), file, io);

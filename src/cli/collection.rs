@@ -2,7 +2,6 @@
 
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::ArgMatches;
 
@@ -12,7 +11,8 @@ use super::verbs::{Argument, Kind};
 use crate::config::{Config, show_duration};
 use crate::http::routes::Operation;
 use crate::ingest::{Collector, Taken};
-use crate::series::{Reading, put_json};
+use crate::series::{EstimatedBy, Item, Reading, put_json};
+use crate::time::Wall;
 use crate::topic::matches_text;
 
 const fn option(name: &'static str, summary: &'static str) -> Argument {
@@ -41,6 +41,15 @@ pub struct IngestTest {
 }
 
 impl IngestTest {
+    /// Prints the readings that each route makes of the message if it arrives `now`, and what the error lane
+    /// gets. Returns true when a route takes it.
+    ///
+    /// # Errors
+    /// Writing failed.
+    pub fn run(&self, config: &Config, now: Wall, out: &mut dyn Write) -> io::Result<bool> {
+        show_readings(config, self, Some(now), out)
+    }
+
     pub(super) fn read_payload(&self) -> Result<Vec<u8>, String> {
         if !self.from_file {
             return Ok(self.payload.clone());
@@ -121,20 +130,30 @@ pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) ->
     Ok(Request { is_confirmed: flag("yes"), ..Request::new(operation, &[&name], &parameters, show) })
 }
 
-/// Prints the readings that each route makes of a message. Returns true when a route takes it.
+/// As [`IngestTest::run`] on a gateway without a clock, for which no time is too old or too far ahead.
 ///
 /// # Errors
 /// Writing failed.
 pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> io::Result<bool> {
+    show_readings(config, test, None, out)
+}
+
+fn show_readings(
+    config: &Config,
+    test: &IngestTest,
+    now: Option<Wall>,
+    out: &mut dyn Write,
+) -> io::Result<bool> {
     let payload = match test.read_payload() {
         Ok(bytes) => bytes,
         Err(why) => return writeln!(out, "{why}").map(|()| false),
     };
-    let now_ms = now_ms();
+    let now_ms = now.map_or(0, |now| now.0.cast_signed());
     let message = Taken {
         topic: test.topic.as_str().into(),
         payload: payload.into(),
         received_at: now_ms,
+        estimated: now.is_none().then_some(EstimatedBy::ThisStart),
         ..Taken::default()
     };
     let mut collector = Collector::new(config.routes.clone());
@@ -150,7 +169,7 @@ pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> i
         let heading = format!("route {} -> collection {}", route.name, route.collection);
         for reading in &readings {
             let mut text = Vec::new();
-            put_json(&mut text, &reading.item());
+            put_json(&mut text, &Item { estimated: false, ..reading.item() });
             let text = String::from_utf8_lossy(&text)
                 .replace(&format!("\"_received_at\": {now_ms}"), "\"_received_at\": (now)");
             writeln!(out, "{heading}: {}", printable(&text))?;
@@ -186,10 +205,4 @@ fn expired(config: &Config, collection: &str, readings: &[Reading], now_ms: i64)
             show_duration(retention)
         )
     })
-}
-
-#[expect(clippy::disallowed_methods, reason = "the times of a payload are judged as if it arrived now")]
-fn now_ms() -> i64 {
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }

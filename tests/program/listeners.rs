@@ -52,7 +52,7 @@ fn frames_may_split_packets_anywhere_and_a_ping_stands_between_them() {
     // What is no WebSocket is told so in HTTP; a page from elsewhere gets nowhere where nobody logs in.
     for (request, status) in [
         ("GET /mqtt HTTP/1.1\r\nHost: localhost\r\n\r\n", "426"),
-        ("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", "404"),
+        ("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", "426"),
         ("\x10\x10\x00\x04MQTT\r\n\r\n", "400"),
         (
             "GET /mqtt HTTP/1.1\r\nHost: localhost\r\nOrigin: https://evil.example\r\nUpgrade: websocket\r\n\

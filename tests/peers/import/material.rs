@@ -7,7 +7,7 @@ use super::{Site, free_port};
 fn served(site: &Site, port: u16, more: &str) {
     site.write(
         "m.conf",
-        &format!("listener {port} 127.0.0.1\nallow_anonymous true\ncertfile c\nkeyfile k\n{more}"),
+        &format!("listener {port} 127.0.0.1\nallow_anonymous true\ncertfile c\nkeyfile k\nmessage_size_limit 65536\n{more}"),
     );
 }
 

@@ -201,7 +201,12 @@ fn a_mosquitto_installation_is_taken_over() {
     let (code, out, err) = site.gatewayd(&import);
     assert_eq!(code, Some(0), "{err}");
     assert!(out.starts_with("gateway.toml written; next: gatewayd check-config"), "{out}");
-    assert_eq!(err, format!("not mapped: {source}:12: sys_interval 5\n"));
+    let (note, rest) = err.split_once('\n').unwrap();
+    assert!(
+        note.ends_with("more than 2MiB: for pictures or firmware, raise limits.message_bytes_max"),
+        "{err}"
+    );
+    assert_eq!(rest, format!("not mapped: {source}:12: sys_interval 5\n"));
     // Written once; not over what is there.
     assert_eq!(site.gatewayd(&import).0, Some(1));
     site.write(
