@@ -2,10 +2,11 @@
 //!
 //! Times are written anew in nanoseconds, so that a message is plain line protocol for other subscribers.
 
+use std::fmt::Write as _;
 use std::io::Read as _;
 
 use flate2::read::MultiGzDecoder;
-use gatewayd_ingest::line_protocol::points;
+use gatewayd_ingest::line_protocol::Lines;
 
 use super::syntax::NS_PER_MS;
 
@@ -40,13 +41,18 @@ impl Batch {
     pub fn of(body: &[u8], unit_ns: i64, message_bytes_max: usize) -> Self {
         let mut batch = Self::default();
         let mut dropped = 0;
-        for (line, point) in points(&String::from_utf8_lossy(body)) {
-            let anew = point.and_then(|point| match point.time.map(|time| time.checked_mul(unit_ns)) {
-                None => Ok(line_of(point.untimed, None)),
-                Some(Some(time_ns)) => Ok(line_of(point.untimed, Some(time_ns))),
-                Some(None) => Err("time outside range; check the precision"),
+        // The lossy conversion checks valid text much more slowly.
+        let text = std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Into::into);
+        let mut lines = Lines::new(&text);
+        let mut anew = String::new();
+        while let Some((line, point)) = lines.next_line() {
+            let added = point.and_then(|point| {
+                let in_ns =
+                    |time: i64| time.checked_mul(unit_ns).ok_or("time outside range; check the precision");
+                anew.clear();
+                put_line(&mut anew, point.untimed, point.time.map(in_ns).transpose()?);
+                batch.add(&anew, message_bytes_max)
             });
-            let added = anew.and_then(|line| batch.add(line, message_bytes_max));
             if let Err(why) = added {
                 dropped += 1;
                 let shown = || line.chars().take(SHOWN_MAX).collect::<String>();
@@ -70,10 +76,11 @@ impl Batch {
         let mut dropped = 0;
         for message in self.messages.iter_mut().filter(|message| message.lines().any(may_be_expired)) {
             let mut kept = String::new();
-            for point in points(message).filter_map(|(_, point)| point.ok()) {
+            let mut lines = Lines::new(message);
+            while let Some((_, Ok(point))) = lines.next_line() {
                 match point.time {
                     Some(time_ns) if is_expired(time_ns) => dropped += 1,
-                    time_ns => kept.push_str(&line_of(point.untimed, time_ns)),
+                    time_ns => put_line(&mut kept, point.untimed, time_ns),
                 }
             }
             *message = kept;
@@ -87,18 +94,22 @@ impl Batch {
         self
     }
 
-    fn add(&mut self, line: String, bytes_max: usize) -> Result<(), &'static str> {
+    fn add(&mut self, line: &str, bytes_max: usize) -> Result<(), &'static str> {
         match self.messages.last_mut() {
             _ if line.len() > bytes_max => return Err("the line is too long"),
-            Some(last) if last.len() + line.len() <= MESSAGE_BYTES.min(bytes_max) => last.push_str(&line),
-            _ => self.messages.push(line),
+            Some(last) if last.len() + line.len() <= MESSAGE_BYTES.min(bytes_max) => last.push_str(line),
+            _ => self.messages.push(line.to_owned()),
         }
         Ok(())
     }
 }
 
-fn line_of(untimed: &str, time_ns: Option<i64>) -> String {
-    time_ns.map_or_else(|| format!("{untimed}\n"), |time_ns| format!("{untimed} {time_ns}\n"))
+fn put_line(out: &mut String, untimed: &str, time_ns: Option<i64>) {
+    out.push_str(untimed);
+    if let Some(time_ns) = time_ns {
+        write!(out, " {time_ns}").expect("a string takes any text");
+    }
+    out.push('\n');
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, members};
@@ -16,17 +16,18 @@ use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, m
 use super::collector::Taken;
 use super::csv::{Row, Table};
 use super::faults::{Fault, Faults, Noted};
+use super::line_protocol::{Line, Lines};
 use super::route::{Decimal, PayloadFormat, Route, TimeFormat};
 use super::senml::{self, Bases, Resolved, When};
 use super::sparkplug::{self, Births, Filed};
 use super::text::{self, Text};
 use super::time::{self, Moment};
-use super::{cbor, is_write_to, json, line_protocol, tags};
+use super::{cbor, is_write_to, json, tags};
 
 /// 2000-01-01. A sensor that reports an earlier time has no clock.
 const MEASURED_MS_MIN: i64 = 946_684_800_000;
-/// How far a sensor may be ahead of a trusted clock.
-const AHEAD_MS_MAX: i64 = 86_400_000;
+/// How far a time may be ahead of a trusted clock. Forecasts and tariffs are; a later time is of a wrong clock.
+const AHEAD_MS_MAX: i64 = 31 * 86_400_000;
 /// The readings of a message may take so many times its size in memory, and so many bytes at most. The bound
 /// on messages that wait for a flush thus bounds their readings too. An element of one digit leaves room for
 /// 256 bytes of topic, tags and shared members.
@@ -46,7 +47,7 @@ pub struct Decoded {
 /// All that was made of one message.
 pub(super) struct Outcome {
     pub readings: Vec<Reading>,
-    /// For each reading of line protocol, the nanoseconds that its millisecond leaves out.
+    /// For each reading the nanoseconds that its millisecond leaves out, up to the last that has any.
     pub fractions_ns: Vec<u32>,
     pub faults: Vec<Noted>,
 }
@@ -224,7 +225,12 @@ impl<'d> Decoder<'d> {
         let moved = self.route.and_then(|route| tags::moved_out(&json, route));
         let (tags, json) = moved.map_or((Vec::new(), json), |(tags, rest)| (tags, rest.into()));
         let origin = self.origin_of(&json, tags.iter().map(|(name, value)| (&**name, &**value)));
-        self.add(origin, self.bytes(json), time)
+        // Other routes tell readings apart by their payloads, which hold the whole time.
+        let replacing = self.route.filter(|route| route.replace);
+        let fraction_ns = replacing.and_then(|route| time::fraction_ns(&json, route));
+        self.add(origin, self.bytes(json), time)?;
+        self.set_fraction(fraction_ns.unwrap_or(0));
+        Ok(())
     }
 
     fn csv(&mut self, route: &Route) -> Result<(), Fault> {
@@ -288,37 +294,48 @@ impl<'d> Decoder<'d> {
         }
     }
 
-    /// The readings of a write get the measurement as one more level of their topic, for the ACL to go by.
     fn lines(&mut self, format: TimeFormat) -> Result<(), Fault> {
         let Text { text, not_utf8_at } = text::read(&self.taken.payload);
         if let Some(at) = not_utf8_at {
             return Err(not_utf8(at));
         }
-        for (line, point) in line_protocol::points(&text) {
+        let mut lines = Lines::new(&text);
+        let mut fields = Vec::new();
+        let mut payloads = BytesMut::with_capacity(text.len());
+        while let Some((line, point)) = lines.next_line() {
             let point = match point {
                 Ok(point) => point,
                 Err(why) => {
-                    self.keep_as_text(
-                        line,
-                        ("not_line_protocol", format!("not line protocol: {why}: {line:.80}")),
-                    )?;
-                    self.fractions_ns.push(0);
+                    let why = format!("not line protocol: {why}: {line:.80}");
+                    self.keep_as_text(line, ("not_line_protocol", why))?;
                     continue;
                 }
             };
-            let tags = point.tags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            let measurement = (MEASUREMENT_TAG, point.measurement.as_str());
-            let mut origin = self.origin_of(&point.fields, [measurement].into_iter().chain(tags));
-            if self.is_write {
-                origin.topic =
-                    format!("{}/{}", origin.topic, point.measurement.replace(['/', '+', '#', '\0'], "_"))
-                        .into();
-            }
+            fields.clear();
+            point.put_fields(&mut fields);
+            let origin = self.origin_of_line(point, &fields);
+            payloads.extend_from_slice(&fields);
             let time = point.time.map(|time| time::split(time, format));
-            self.add(origin, point.fields.into(), time.map(|(time_ms, _)| time_ms))?;
-            self.fractions_ns.push(time.map_or(0, |(_, fraction_ns)| fraction_ns));
+            self.add(origin, payloads.split().freeze(), time.map(|(time_ms, _)| time_ms))?;
+            self.set_fraction(time.map_or(0, |(_, fraction_ns)| fraction_ns));
         }
         Ok(())
+    }
+
+    /// The readings of a write get the measurement as one more level of their topic, for the ACL to go by.
+    fn origin_of_line(&mut self, point: &Line<'_>, fields: &[u8]) -> Origin {
+        let tags = point.tags.iter().map(|(name, value)| (&**name, &**value));
+        let tags = [(MEASUREMENT_TAG, &*point.measurement)].into_iter().chain(tags);
+        if !self.is_write {
+            return self.origin_of(&String::from_utf8_lossy(fields), tags);
+        }
+        let level =
+            point.measurement.chars().map(|c| if matches!(c, '/' | '+' | '#' | '\0') { '_' } else { c });
+        let mut topic = String::with_capacity(self.origin.topic.len() + 1 + point.measurement.len());
+        topic.push_str(&self.origin.topic);
+        topic.push('/');
+        topic.extend(level);
+        Origin { topic: topic.into(), tags: self.tags_of("", tags) }
     }
 
     fn sparkplug(&mut self, births: &mut Births, store: Option<&SeriesStore>) -> Result<(), Fault> {
@@ -336,17 +353,25 @@ impl<'d> Decoder<'d> {
         Ok(())
     }
 
-    /// The origin of a reading, with the tags of its format and those from its fields. The tags from the
-    /// topic take precedence: a payload cannot claim another site.
     fn origin_of<'t>(&mut self, json: &str, tags: impl IntoIterator<Item = (&'t str, &'t str)>) -> Origin {
-        let mut origin = self.origin.clone();
-        origin.tags.extend(tags.into_iter().map(|(name, value)| (name.into(), value.into())));
+        Origin { topic: self.origin.topic.clone(), tags: self.tags_of(json, tags) }
+    }
+
+    /// The tags of a reading, with those of its format and those from its fields. The tags from the topic take
+    /// precedence: a payload cannot claim another site.
+    fn tags_of<'t>(
+        &mut self,
+        json: &str,
+        tags: impl IntoIterator<Item = (&'t str, &'t str)>,
+    ) -> Vec<(Box<str>, Box<str>)> {
+        let own = tags.into_iter().map(|(name, value)| (name.into(), value.into()));
+        let mut all: Vec<_> = self.origin.tags.iter().cloned().chain(own).collect();
         if let Some(route) = self.route {
-            origin.tags.extend(tags::of_fields(json, route, &mut self.faults));
+            all.extend(tags::of_fields(json, route, &mut self.faults));
         }
-        origin.tags.sort_by(|one, other| one.0.cmp(&other.0));
-        origin.tags.dedup_by(|one, other| one.0 == other.0);
-        origin
+        all.sort_by(|one, other| one.0.cmp(&other.0));
+        all.dedup_by(|one, other| one.0 == other.0);
+        all
     }
 
     /// A text as a reading's payload. One that is a part of the message is not copied.
@@ -374,7 +399,7 @@ impl<'d> Decoder<'d> {
         // The point of a write keeps any time, as in InfluxDB.
         let plausible = time.filter(|time| self.is_write || self.plausible_times().contains(time));
         if plausible != time {
-            let why = || "the time is before 2000 or more than a day ahead".to_owned();
+            let why = || "the time is before 2000 or more than 31 days ahead".to_owned();
             self.faults.note("implausible_time", &payload, why);
         }
         self.add_at(origin, payload, plausible)
@@ -384,6 +409,14 @@ impl<'d> Decoder<'d> {
         self.spend(READING_BYTES + origin.bytes() + payload.len())?;
         self.readings.push(self.taken.reading(origin, payload, time));
         Ok(())
+    }
+
+    /// Gives the last reading the part of its time that lies below a millisecond, if it has kept its time.
+    fn set_fraction(&mut self, fraction_ns: u32) {
+        if fraction_ns != 0 && self.readings.last().is_some_and(|last| last.measured_at.is_some()) {
+            self.fractions_ns.resize(self.readings.len() - 1, 0);
+            self.fractions_ns.push(fraction_ns);
+        }
     }
 
     fn spend(&mut self, bytes: usize) -> Result<(), Fault> {

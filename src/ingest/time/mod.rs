@@ -77,6 +77,31 @@ pub(super) fn of_reading(json: &str, route: &Route, faults: &mut Faults) -> Opti
     moment.ok()
 }
 
+/// The nanoseconds after the millisecond of a reading's time.
+pub(super) fn fraction_ns(json: &str, route: &Route) -> Option<u32> {
+    let mut found = route.time.iter().filter_map(|path| path.text_in(json)).map(unquoted);
+    let first = found.next()?;
+    // A time of day may stand in a field after that of its day.
+    let text = if date::is_day_alone(&first) { found.next()? } else { first };
+    let (whole, decimals, unit_ns) = match text.split_once(':') {
+        None => {
+            let (whole, decimals) = text.split_once('.').unwrap_or((&text, ""));
+            let whole = whole.parse().ok()?;
+            let unit_ns = if let TimeFormat::Unix { unit_ns } = route.time_format {
+                unit_ns
+            } else {
+                unit_ns_of(whole)
+            };
+            (whole, decimals, unit_ns)
+        }
+        Some((_, after_hour)) => (0, after_hour.split_once(['.', ','])?.1, 1_000_000_000),
+    };
+    let digits: String = decimals.chars().take_while(char::is_ascii_digit).collect();
+    let billionths: i128 = format!("{digits:0<9.9}").parse().ok()?;
+    let time_ns = i128::from(whole) * i128::from(unit_ns) + billionths * i128::from(unit_ns) / 1_000_000_000;
+    u32::try_from(time_ns % NS_PER_MS).ok()
+}
+
 /// Whether a text is a date or a time of day, in whichever order its parts stand.
 pub(super) fn looks_like_one(text: &str) -> bool {
     text.len() <= TEXT_BYTES_MAX

@@ -112,12 +112,12 @@ impl SeriesStore {
     /// Takes a message that is one reading. See [`SeriesStore::push_message`].
     pub fn push(&mut self, reading: Reading) {
         let mut arrival = Arrival::new(Twins::Kept, 1, self.stream_end(&reading.collection));
-        self.push_reading(&reading, 0, &mut arrival);
+        self.push_reading(reading, 0, &mut arrival);
     }
 
     /// Takes the readings of one message into their series' tails. Sequences of one collection do not
-    /// descend. `fractions_ns` has for each reading the nanoseconds after its millisecond; it is empty when
-    /// all are 0.
+    /// descend. `fractions_ns` has for each reading the nanoseconds after its millisecond; it may end before
+    /// readings that have none.
     ///
     /// A reading with a measured time is left out if it is beyond retention already, or if an earlier message
     /// brought it: senders repeat what was not acknowledged. With [`Twins::Merged`] it revises the reading
@@ -125,20 +125,20 @@ impl SeriesStore {
     pub fn push_message(&mut self, readings: Vec<Reading>, fractions_ns: &[u32], twins: Twins) {
         let Some(first) = readings.first() else { return };
         let mut arrival = Arrival::new(twins, readings.len(), self.stream_end(&first.collection));
-        for (at, reading) in readings.iter().enumerate() {
+        for (at, reading) in readings.into_iter().enumerate() {
             self.push_reading(reading, fractions_ns.get(at).copied().unwrap_or(0), &mut arrival);
         }
     }
 
-    fn push_reading(&mut self, reading: &Reading, fraction_ns: u32, arrival: &mut Arrival) {
-        if let Some(time) = reading.measured_at.filter(|time| self.is_beyond_retention(reading, *time)) {
-            self.count_expired(reading, time);
+    fn push_reading(&mut self, reading: Reading, fraction_ns: u32, arrival: &mut Arrival) {
+        if let Some(time) = reading.measured_at.filter(|time| self.is_beyond_retention(&reading, *time)) {
+            self.count_expired(&reading, time);
             return;
         }
-        let (id, identity) = self.series_of(reading);
-        let (time, estimated) = self.time_of(reading);
+        let (id, identity) = self.series_of(&reading);
+        let (time, estimated) = self.time_of(&reading);
         let measured = reading.measured_at.is_some();
-        let payload = reading.payload.clone();
+        let payload = reading.payload;
         let row = Row { time, fraction_ns, offset: 0, revises: 0, measured, payload, identity };
         // As in InfluxDB, the lines of a message that have no time all have the same.
         let is_point = || measured || reading.origin.tag(MEASUREMENT_TAG).is_some();
