@@ -6,14 +6,12 @@ use std::fmt::Write as _;
 use std::io::Read as _;
 
 use flate2::read::MultiGzDecoder;
-use gatewayd_ingest::line_protocol::Lines;
+use gatewayd_ingest::line_protocol::{Lines, WRITE_MESSAGE_BYTES};
 
 use super::syntax::NS_PER_MS;
 
 /// Bytes of a body, before and after inflation.
 pub const BODY_BYTES_MAX: usize = 8 << 20;
-/// Bytes of a message, unless one line has more. Several fit into a collection's queue.
-const MESSAGE_BYTES: usize = 256 << 10;
 /// Characters of a bad line that an error shows.
 const SHOWN_MAX: usize = 200;
 
@@ -97,7 +95,9 @@ impl Batch {
     fn add(&mut self, line: &str, bytes_max: usize) -> Result<(), &'static str> {
         match self.messages.last_mut() {
             _ if line.len() > bytes_max => return Err("the line is too long"),
-            Some(last) if last.len() + line.len() <= MESSAGE_BYTES.min(bytes_max) => last.push_str(line),
+            Some(last) if last.len() + line.len() <= WRITE_MESSAGE_BYTES.min(bytes_max) => {
+                last.push_str(line)
+            }
             _ => self.messages.push(line.to_owned()),
         }
         Ok(())

@@ -10,6 +10,9 @@ use gatewayd_documents::json::Object;
 
 use super::number;
 
+/// Bytes of the messages that a write is cut into, unless one line has more. Several fit into a collection's
+/// queue, and the readings of one fit into memory.
+pub const WRITE_MESSAGE_BYTES: usize = 256 << 10;
 /// Bytes of a text field, as in InfluxDB. This also bounds the search for a closing quote.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 /// A plain decimal of this length is finite, and fits 128 bits if it is an integer.

@@ -85,7 +85,9 @@ pub(super) fn fraction_ns(json: &str, route: &Route) -> Option<u32> {
     let text = if date::is_day_alone(&first) { found.next()? } else { first };
     let (whole, decimals, unit_ns) = match text.split_once(':') {
         None => {
-            let (whole, decimals) = text.split_once('.').unwrap_or((&text, ""));
+            // The digits of a number with an exponent are not in their places.
+            let (whole, decimals) =
+                Some(&text).filter(|text| !text.contains(['e', 'E']))?.split_once('.').unwrap_or((&text, ""));
             let whole = whole.parse().ok()?;
             let unit_ns = if let TimeFormat::Unix { unit_ns } = route.time_format {
                 unit_ns

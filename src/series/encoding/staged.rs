@@ -27,6 +27,9 @@ const REVISION: u8 = 4;
 const ESTIMATED: u8 = 8;
 const TEMPLATE: u8 = 16;
 
+/// A run that has to grow makes room for at least so many bytes more.
+const SPARE_BYTES_MIN: usize = 128;
+
 const TAG_BITS: u32 = 3;
 const TAG_SAME: u8 = 6;
 const TAG_TEXT: u8 = 7;
@@ -106,7 +109,7 @@ impl Staged {
         let before = self.readings;
         if self.bytes.capacity() - self.bytes.len() < records.len() {
             // Thousands of runs grow side by side, so doubling would waste megabytes.
-            self.bytes.reserve_exact(records.len() + self.bytes.len() / 4);
+            self.bytes.reserve_exact(records.len() + (self.bytes.len() / 4).max(SPARE_BYTES_MIN));
         }
         self.bytes.extend_from_slice(records);
         let mut next = self.end;

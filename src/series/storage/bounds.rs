@@ -67,7 +67,7 @@ impl<'s> Change<'s> {
         let cutoffs = self.limits.cutoffs(now_ms);
         let registry = self.registry;
         let changed = self.outcome.extents.keys().filter_map(|id| Some((*id, registry.get(*id)?)));
-        let unchanged = registry.iter().filter(|(_, series)| cutoffs.may_have_chunk_before(series));
+        let unchanged = cutoffs.series(registry).filter(|(_, series)| cutoffs.may_have_chunk_before(series));
         let all: BTreeMap<SeriesId, i64> = changed
             .chain(unchanged.take(EXAMINED_MAX))
             .filter_map(|(id, series)| Some((id, cutoffs.of(&series.collection)?)))

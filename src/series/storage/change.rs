@@ -13,7 +13,7 @@ use crate::storage::database::{Rows, first_entry, get, last_entry, put, remove};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::offsets::{Marks, Offsets};
-use crate::storage::registry::{Extent, Origin, Registry, SeriesId, SeriesState, put_series};
+use crate::storage::registry::{Extent, Origin, Registry, SeriesId, SeriesState, put_name};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::staging::{LogChange, StagingLog};
 use crate::storage::store::{FILE_BYTES_MIN, SeriesCounters, accepts};
@@ -199,7 +199,7 @@ impl Change<'_> {
             }
             if self.unwritten.contains(id) {
                 record.clear();
-                put_series(&mut record, series);
+                put_name(&mut record, &series.collection, series.origin.as_ref());
                 put(rows, &name_key, &record)?;
             }
             record.clear();

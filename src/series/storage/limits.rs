@@ -14,7 +14,7 @@ use crate::encoding::chunk;
 use crate::storage::change::usable_bytes;
 use crate::storage::database::{Rows, put, remove};
 use crate::storage::keys;
-use crate::storage::registry::{Series, SeriesId};
+use crate::storage::registry::{Registry, Series, SeriesId};
 use crate::storage::retention::{DAY_MS, HOUR_MS};
 use crate::storage::store::{Rules, SeriesStore};
 
@@ -174,6 +174,14 @@ impl Limits {
 impl Cutoffs<'_> {
     pub fn of(&self, collection: &str) -> Option<i64> {
         self.0.iter().find(|(name, _)| *name == collection).map(|(_, cutoff)| *cutoff)
+    }
+
+    /// The series to look at: none if there is no cutoff.
+    pub fn series<'r>(
+        &self,
+        registry: &'r Registry,
+    ) -> impl Iterator<Item = (SeriesId, &'r Series)> + use<'r> {
+        registry.iter().take(if self.0.is_empty() { 0 } else { usize::MAX })
     }
 
     pub fn may_have_chunk_before(&self, series: &Series) -> bool {

@@ -96,8 +96,8 @@ impl<'s> Change<'s> {
         let mut ends = vec![0; parts.len()];
         let mut dues = Vec::new();
         for (id, tail) in self.tails {
-            let Some(series) = self.registry.get(*id) else { continue };
-            let Some(at) = parts.iter().position(|part| *part.collection == *series.collection) else {
+            let part = parts.iter().position(|part| part.collection == tail.collection);
+            let Some((at, series)) = part.zip(self.registry.get(*id)) else {
                 continue;
             };
             let due = tail.through(parts[at].through);
@@ -125,11 +125,8 @@ impl<'s> Change<'s> {
         if halvings == 0 {
             return 0;
         }
-        let of = |id: &SeriesId| {
-            self.registry.get(*id).is_some_and(|series| *series.collection == *part.collection)
-        };
-        let tails =
-            self.tails.iter().filter(|(id, _)| of(id)).flat_map(|(_, tail)| tail.through(part.through));
+        let of_part = self.tails.values().filter(|tail| tail.collection == part.collection);
+        let tails = of_part.flat_map(|tail| tail.through(part.through));
         let mut due: Vec<u64> = tails.map(|pending| pending.sequence).collect();
         due.sort_unstable();
         let kept = due.len().checked_shr(halvings).unwrap_or(0);
@@ -139,8 +136,7 @@ impl<'s> Change<'s> {
     /// Series with staged readings that are too old. Retention removes only chunks, so they must be packed.
     fn staged_beyond_retention(&self, now_ms: Option<i64>) -> Vec<SeriesId> {
         let cutoffs = self.limits.cutoffs(now_ms);
-        let is_beyond = |series: &Series| cutoffs.has_staged_before(series);
-        let beyond = self.registry.iter().filter(|(_, series)| is_beyond(series));
+        let beyond = cutoffs.series(self.registry).filter(|(_, series)| cutoffs.has_staged_before(series));
         beyond.map(|(id, _)| id).take(CHUNKS_MAX).collect()
     }
 

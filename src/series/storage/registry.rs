@@ -4,11 +4,10 @@
 //! those a collection's readings go to its *shared* series, whose chunks say for each reading where it came
 //! from.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::hash::BuildHasher;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
+use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::chunk::Row;
@@ -213,9 +212,10 @@ struct Totals {
 pub(crate) struct Registry {
     /// A snapshot shares a series until that changes.
     series: BTreeMap<SeriesId, Arc<Series>>,
-    /// An index by the hash of collection and origin, so that those texts are kept only once, in `series`.
-    by_origin: BTreeSet<(u64, SeriesId)>,
-    hash: FixedState,
+    /// The keys are in the stored form, so that a look-up compares one piece of memory and not every tag.
+    by_name: Map<Box<[u8]>, SeriesId>,
+    /// The key of the last look-up.
+    name: Vec<u8>,
     totals: BTreeMap<Box<str>, Totals>,
     /// Bytes of all origins.
     origins_bytes: usize,
@@ -223,11 +223,11 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    pub const fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         Self {
             series: BTreeMap::new(),
-            by_origin: BTreeSet::new(),
-            hash: FixedState::with_seed(seed),
+            by_name: hash_map::map(seed),
+            name: Vec::new(),
             totals: BTreeMap::new(),
             origins_bytes: 0,
             next: 1,
@@ -237,7 +237,8 @@ impl Registry {
     /// Adds a series that was found on flash.
     pub fn add(&mut self, id: SeriesId, collection: Box<str>, origin: Option<Origin>) {
         self.reserve(id);
-        self.by_origin.insert((self.hash_of(&collection, origin.as_ref()), id));
+        self.set_name(&collection, origin.as_ref());
+        self.by_name.entry(self.name[..].into()).or_insert(id);
         self.origins_bytes += origin.as_ref().map_or(0, Origin::bytes);
         self.totals.entry(collection.clone()).or_default().series += 1;
         self.series.insert(id, Arc::new(Series::new(collection, origin)));
@@ -265,15 +266,14 @@ impl Registry {
         (id, true)
     }
 
-    fn find(&self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
-        let hash = self.hash_of(collection, origin);
-        let found = self.by_origin.range((hash, SeriesId(0))..=(hash, SeriesId(u32::MAX)));
-        let is_it = |series: &Series| *series.collection == *collection && series.origin.as_ref() == origin;
-        found.map(|(_, id)| *id).find(|id| self.get(*id).is_some_and(is_it))
+    fn find(&mut self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
+        self.set_name(collection, origin);
+        self.by_name.get(&self.name[..]).copied()
     }
 
-    fn hash_of(&self, collection: &str, origin: Option<&Origin>) -> u64 {
-        self.hash.hash_one((collection, origin))
+    fn set_name(&mut self, collection: &str, origin: Option<&Origin>) {
+        self.name.clear();
+        put_name(&mut self.name, collection, origin);
     }
 
     pub fn get(&self, id: SeriesId) -> Option<&Series> {
@@ -308,7 +308,9 @@ impl Registry {
             }
             let origin = series.origin.as_ref();
             self.origins_bytes = self.origins_bytes.saturating_sub(origin.map_or(0, Origin::bytes));
-            self.by_origin.remove(&(self.hash_of(&series.collection, origin), id));
+            if self.find(&series.collection, origin) == Some(id) {
+                self.by_name.remove(&self.name[..]);
+            }
         }
     }
 
@@ -324,6 +326,10 @@ impl Registry {
     /// The bytes of each collection's chunks.
     pub fn collection_bytes(&self) -> impl Iterator<Item = (&str, u64)> {
         self.totals.iter().map(|(name, totals)| (&**name, totals.bytes))
+    }
+
+    pub fn len(&self) -> usize {
+        self.series.len()
     }
 
     pub fn add_collection(&mut self, name: &str) {
@@ -344,9 +350,9 @@ impl Registry {
 }
 
 /// The stored form of a series: collection (bytes), 0 for the shared one or 1 and its origin.
-pub(crate) fn put_series(out: &mut Vec<u8>, series: &Series) {
-    put_bytes(out, series.collection.as_bytes());
-    match &series.origin {
+pub(crate) fn put_name(out: &mut Vec<u8>, collection: &str, origin: Option<&Origin>) {
+    put_bytes(out, collection.as_bytes());
+    match origin {
         None => out.push(0),
         Some(origin) => {
             out.push(1);
@@ -355,7 +361,7 @@ pub(crate) fn put_series(out: &mut Vec<u8>, series: &Series) {
     }
 }
 
-/// Reads what [`put_series`] wrote.
+/// Reads what [`put_name`] wrote.
 pub(crate) fn read_series(bytes: &[u8]) -> Option<(Box<str>, Option<Origin>)> {
     let mut reader = Reader::new(bytes);
     let collection = reader.string()?.into();
@@ -393,7 +399,7 @@ mod tests {
         for id in registry.iter().map(|(id, _)| id).collect::<Vec<_>>() {
             registry.remove(id);
         }
-        assert_eq!((registry.origins_bytes, registry.by_origin.len()), (0, 0));
+        assert_eq!((registry.origins_bytes, registry.by_name.len()), (0, 0));
     }
 
     #[test]

@@ -8,6 +8,8 @@ pub(crate) const HOUR_MS: i64 = 3_600_000;
 pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
 /// The longest leap that is believed at once, and the size of a step.
 const STEP_MS: i64 = DAY_MS;
+/// For each so many series, flushes leave retention alone for a second.
+const SERIES_PER_PAUSE_S: usize = 1000;
 
 /// The time that retention goes by: the trusted wall clock, except that it follows a leap forward only in
 /// steps.
@@ -17,6 +19,8 @@ pub(crate) struct RetentionClock {
     pub reached_ms: Option<i64>,
     /// The clock has been trusted since the start.
     is_trusted: bool,
+    /// The moment at which a flush last looked for readings that are too old.
+    looked_ms: Option<i64>,
     /// The wall clock at the leap or at the last step, while retention is behind.
     stepped_ms: Option<i64>,
 }
@@ -46,6 +50,17 @@ impl RetentionClock {
     /// The moment that retention has reached, once the clock has been trusted since the start.
     pub fn trusted_ms(&self) -> Option<i64> {
         self.reached_ms.filter(|_| self.is_trusted)
+    }
+
+    /// Whether a flush at `now_ms` is to look for readings that are too old. That takes a pass through all
+    /// series, which a burst of flushes must not repeat each time.
+    pub fn is_due(&mut self, now_ms: i64, series: usize) -> bool {
+        let pause_ms = (series / SERIES_PER_PAUSE_S) as u64 * 1000;
+        let is_due = self.looked_ms.is_none_or(|looked_ms| looked_ms.abs_diff(now_ms) >= pause_ms);
+        if is_due {
+            self.looked_ms = Some(now_ms);
+        }
+        is_due
     }
 
     /// How far retention is behind the clock, if it is.

@@ -222,11 +222,9 @@ impl SeriesStore {
     /// Drops a collection's readings before `sequence` from the tails: they are stored by now, or lost to a
     /// bound.
     pub fn forget(&mut self, collection: &str, sequence: u64) {
-        let registry = &self.registry;
-        self.tails.retain(|id, tail| {
-            if tail.readings().first().is_some_and(|pending| pending.sequence < sequence)
-                && registry.get(*id).is_some_and(|series| &*series.collection == collection)
-            {
+        self.tails.retain(|_, tail| {
+            let has_older = tail.readings().first().is_some_and(|pending| pending.sequence < sequence);
+            if has_older && *tail.collection == *collection {
                 tail.retain(|pending| pending.sequence >= sequence);
             }
             !tail.readings().is_empty()
@@ -236,9 +234,8 @@ impl SeriesStore {
     /// Readings of one collection in memory.
     #[must_use]
     pub fn pending_of(&self, collection: &str) -> usize {
-        let of =
-            |id: &SeriesId| self.registry.get(*id).is_some_and(|series| &*series.collection == collection);
-        self.tails.iter().filter(|(id, _)| of(id)).map(|(_, tail)| tail.readings().len()).sum()
+        let tails = self.tails.values().filter(|tail| *tail.collection == *collection);
+        tails.map(|tail| tail.readings().len()).sum()
     }
 
     /// Readings of one collection that went to its shared series since the start, because it has too many.
@@ -258,6 +255,7 @@ impl SeriesStore {
             self.reopen()?;
         }
         let now_ms = self.advance_retention(now_ms);
+        let now_ms = now_ms.filter(|now_ms| self.retention.is_due(*now_ms, self.registry.len()));
         room::flush(self, now_ms, parts)?;
         self.taken_over_bytes = 0;
         // The readings are stored whatever becomes of this. `trim` reports a migration that fails.
@@ -569,10 +567,8 @@ impl SeriesStore {
 
     /// Bytes of payloads that a flush of `parts` would store.
     pub(crate) fn due_bytes(&self, parts: &[FlushTo]) -> u64 {
-        let due = self.tails.iter().filter_map(|(id, tail)| {
-            let collection = &*self.registry.get(*id)?.collection;
-            Some(tail.through(parts.iter().find(|part| *part.collection == *collection)?.through))
-        });
+        let part = |tail: &Tail| parts.iter().find(|part| part.collection == tail.collection);
+        let due = self.tails.values().filter_map(|tail| Some(tail.through(part(tail)?.through)));
         due.flatten().map(|pending| pending.row.payload.len() as u64).sum()
     }
 

@@ -12,7 +12,7 @@ use crate::storage::clock::EstimatedBy;
 use crate::storage::registry::{Origin, SeriesId};
 use crate::storage::repeats::{Arrival, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
-use crate::storage::store::SeriesStore;
+use crate::storage::store::{Rules, SeriesStore};
 
 /// A reading that comes in.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -59,6 +59,7 @@ pub(crate) struct Pending {
 /// The readings of one series that wait for a flush, in the order of their arrival.
 #[derive(Debug)]
 pub(crate) struct Tail {
+    pub collection: Arc<str>,
     readings: Vec<Pending>,
     /// No reading has a later time.
     time_max: i64,
@@ -66,14 +67,12 @@ pub(crate) struct Tail {
     indexes: Option<Box<[Option<TailIndex>; 2]>>,
 }
 
-impl Default for Tail {
-    fn default() -> Self {
-        // With thousands of series, most have one reading at a flush.
-        Self { readings: Vec::with_capacity(1), time_max: i64::MIN, indexes: None }
-    }
-}
-
 impl Tail {
+    fn new(collection: Arc<str>) -> Self {
+        // With thousands of series, most have one reading at a flush.
+        Self { collection, readings: Vec::with_capacity(1), time_max: i64::MIN, indexes: None }
+    }
+
     pub fn readings(&self) -> &[Pending] {
         &self.readings
     }
@@ -111,8 +110,7 @@ impl Tail {
 impl SeriesStore {
     /// Takes a message that is one reading. See [`SeriesStore::push_message`].
     pub fn push(&mut self, reading: Reading) {
-        let mut arrival = Arrival::new(Twins::Kept, 1, self.stream_end(&reading.collection));
-        self.push_reading(reading, 0, &mut arrival);
+        self.push_each([(reading, 0)].into_iter(), Twins::Kept);
     }
 
     /// Takes the readings of one message into their series' tails. Sequences of one collection do not
@@ -123,19 +121,29 @@ impl SeriesStore {
     /// brought it: senders repeat what was not acknowledged. With [`Twins::Merged`] it revises the reading
     /// that has its time.
     pub fn push_message(&mut self, readings: Vec<Reading>, fractions_ns: &[u32], twins: Twins) {
-        let Some(first) = readings.first() else { return };
-        let mut arrival = Arrival::new(twins, readings.len(), self.stream_end(&first.collection));
-        for (at, reading) in readings.into_iter().enumerate() {
-            self.push_reading(reading, fractions_ns.get(at).copied().unwrap_or(0), &mut arrival);
+        let fractions_ns = fractions_ns.iter().copied().chain(std::iter::repeat(0));
+        self.push_each(readings.into_iter().zip(fractions_ns), twins);
+    }
+
+    /// As [`SeriesStore::push_message`], for readings that are made one by one, each with its fraction.
+    pub fn push_each(&mut self, readings: impl Iterator<Item = (Reading, u32)>, twins: Twins) {
+        let count = readings.size_hint().0;
+        let mut readings = readings.peekable();
+        let Some((first, _)) = readings.peek() else { return };
+        let rules = self.rules(&first.collection);
+        let mut arrival = Arrival::new(twins, count, self.stream_end(&first.collection));
+        for (reading, fraction_ns) in readings {
+            self.push_reading(reading, fraction_ns, rules, &mut arrival);
         }
     }
 
-    fn push_reading(&mut self, reading: Reading, fraction_ns: u32, arrival: &mut Arrival) {
-        if let Some(time) = reading.measured_at.filter(|time| self.is_beyond_retention(&reading, *time)) {
+    fn push_reading(&mut self, reading: Reading, fraction_ns: u32, rules: Rules, arrival: &mut Arrival) {
+        let earliest_ms = self.earliest_under(rules, reading.time);
+        if let Some(time) = reading.measured_at.filter(|time| Some(*time) < earliest_ms) {
             self.count_expired(&reading, time);
             return;
         }
-        let (id, identity) = self.series_of(&reading);
+        let (id, identity) = self.series_of(&reading, rules.series_max);
         let (time, estimated) = self.time_of(&reading);
         let measured = reading.measured_at.is_some();
         let payload = reading.payload;
@@ -156,18 +164,19 @@ impl SeriesStore {
             None => self.offsets.entry(Box::from(&*reading.collection)).or_default(),
         };
         row.offset = offsets.assign(reading.time, reading.replayed);
-        self.tails.entry(id).or_default().push(Pending { sequence: reading.sequence, estimated, row });
-    }
-
-    fn is_beyond_retention(&self, reading: &Reading, measured_at: i64) -> bool {
-        self.earliest_ms(&reading.collection, reading.time).is_some_and(|earliest| measured_at < earliest)
+        let tail = self.tails.entry(id).or_insert_with(|| Tail::new(reading.collection));
+        tail.push(Pending { sequence: reading.sequence, estimated, row });
     }
 
     /// The earliest measured time that a collection takes from a message that arrives at `arrival_ms`. `None`
     /// when it takes any.
     #[must_use]
     pub fn earliest_ms(&self, collection: &str, arrival_ms: i64) -> Option<i64> {
-        let (kept, reached) = self.rules(collection).retention_ms.zip(self.retention.reached_ms)?;
+        self.earliest_under(self.rules(collection), arrival_ms)
+    }
+
+    fn earliest_under(&self, rules: Rules, arrival_ms: i64) -> Option<i64> {
+        let (kept, reached) = rules.retention_ms.zip(self.retention.reached_ms)?;
         Some(reached.min(arrival_ms).saturating_sub(kept))
     }
 
@@ -180,8 +189,7 @@ impl SeriesStore {
     }
 
     /// The reading's series and, if that is the shared one, its identity there.
-    fn series_of(&mut self, reading: &Reading) -> (SeriesId, Option<Bytes>) {
-        let series_max = self.rules(&reading.collection).series_max;
+    fn series_of(&mut self, reading: &Reading, series_max: u32) -> (SeriesId, Option<Bytes>) {
         let (id, new) = self.registry.of(&reading.collection, &reading.origin, series_max);
         if new {
             self.unwritten.insert(id);

@@ -62,11 +62,13 @@ fn times_are_read_in_every_form_and_a_wrong_one_keeps_the_reading() {
             Taken { received_at: 5, estimated: Some(EstimatedBy::ThisStart), ..message(json.as_bytes()) };
         assert_eq!(decoded(&route, &in_1970), format!("123 {json}"));
     }
+    let forecast = r#"{"ts":1764090000}"#;
+    assert_eq!(decoded(&route, &message(forecast.as_bytes())), format!("90000000 {forecast}"));
     for (json, fault) in [
         ("{}", "no_time"),
         (r#"{"ts":"noon"}"#, "bad_time"),
         (r#"{"ts":77}"#, "implausible_time"),
-        (r#"{"ts":1764090000}"#, "implausible_time"),
+        (r#"{"ts":1766700000}"#, "implausible_time"),
     ] {
         assert_eq!(decoded(&route, &message(json.as_bytes())), format!("- {json} | {fault}"));
     }

@@ -1,4 +1,4 @@
-//! Only a message that is sent again is a repeat: from the payload through the collector to the file.
+//! Only a message that is sent again is a repeat, and a point that is written again is one point: from the payload through the collector to the file.
 
 use gatewayd::ids::RowKey;
 use gatewayd::ingest::route::{Filter, Path, PayloadFormat, Route};
@@ -9,7 +9,8 @@ use gatewayd_test_support::disk::SimDisk;
 const NOW: i64 = 1_764_000_000_000;
 const WRITES: &str = "influx/readings";
 
-/// Gives the store a message. The topic `json` has arrays of samples, and `lines` has line protocol.
+/// Gives the store a message. The topic `json` has arrays of samples, `revised` has them with `replace`, and
+/// `lines` has line protocol.
 fn take(store: &mut SeriesStore, topic: &str, payload: &str) {
     let route = |filter| Route {
         filters: vec![Filter::parse(filter).unwrap()],
@@ -18,6 +19,7 @@ fn take(store: &mut SeriesStore, topic: &str, payload: &str) {
     };
     let json = Route { each: Path::parse("samples"), time: vec![Path::name("ts")], ..route("json") };
     let lines = Route { format: PayloadFormat::LineProtocol, ..route("lines") };
+    let revised = Route { replace: true, filters: route("revised").filters, ..json.clone() };
     let taken = Taken {
         collection: "readings".into(),
         topic: topic.into(),
@@ -25,7 +27,7 @@ fn take(store: &mut SeriesStore, topic: &str, payload: &str) {
         payload: payload.to_owned().into(),
         ..Taken::default()
     };
-    Collector::new(vec![json, lines]).take(taken, store);
+    Collector::new(vec![json, lines, revised]).take(taken, store);
 }
 
 fn open(disk: &SimDisk) -> SeriesStore {
@@ -123,4 +125,63 @@ fn a_resend_is_known_among_thousands_of_series_that_share_one() {
         }
         assert_eq!(count_and_sum(&store), "3000,3000");
     }
+}
+
+#[test]
+fn a_late_line_is_no_repeat_of_another_in_its_millisecond() {
+    for topic in ["lines", WRITES] {
+        let disk = SimDisk::new(4);
+        for step in [5, 20, 3, 5, 7, 3] {
+            let mut store = open(&disk);
+            take(&mut store, topic, &line(step));
+            flush(&mut store);
+            store.close().unwrap();
+        }
+        assert_eq!(count_and_sum(&open(&disk)), "4,4", "{topic}");
+    }
+}
+
+#[test]
+fn the_last_value_of_a_point_wins_wherever_its_earlier_one_is() {
+    let point = |fields: &str| format!("m {fields} {NOW}000000");
+    let document = |fields: &str| format!(r#"{{"ts": "2025-11-24T16:00:00.000{fields}}}"#);
+    let cases = [
+        (WRITES, [point("value=1"), point("value=2"), point("value=3")], "1,3"),
+        (WRITES, [point("value=230"), point("i=2"), point("u=1")], "1,230"),
+        (WRITES, [point("value=1"), point("value=2"), point("value=1")], "1,1"),
+        ("revised", [r#"Z", "value": 1"#, r#"Z", "value": 4"#, r#"Z", "i": 2"#].map(document), "1,4"),
+        ("revised", [r#"1Z", "value": 1"#, r#"2Z", "value": 2"#, r#"10Z", "value": 4"#].map(document), "2,6"),
+    ];
+    for (topic, payloads, expected) in cases {
+        for flushed_after in 0..8 {
+            let mut store = open(&SimDisk::new(5));
+            for (step, payload) in payloads.iter().enumerate() {
+                take(&mut store, topic, payload);
+                if (flushed_after >> step) & 1 == 1 {
+                    flush(&mut store);
+                }
+            }
+            assert_eq!(count_and_sum(&store), expected, "{payloads:?} {flushed_after:b}");
+        }
+        let mut store = open(&SimDisk::new(5));
+        take(&mut store, topic, &payloads.join("\n"));
+        assert_eq!(count_and_sum(&store), expected, "{payloads:?} in one message");
+    }
+}
+
+#[test]
+fn lines_without_a_time_are_one_point_only_within_a_write() {
+    let mut store = open(&SimDisk::new(6));
+    take(&mut store, WRITES, "m value=1\nm value=2\nm i=7");
+    take(&mut store, WRITES, "m value=2");
+    assert_eq!(count_and_sum(&store), "2,4");
+}
+
+#[test]
+fn short_lines_that_revise_a_large_point_take_bounded_memory() {
+    let mut store = open(&SimDisk::new(7));
+    take(&mut store, WRITES, &format!("m text=\"{}\" {NOW}000000", "x".repeat(60_000)));
+    (0..700).for_each(|value| take(&mut store, WRITES, &format!("m value={value} {NOW}000000")));
+    assert!(store.take_warnings()[0].contains("write all fields of a point in one line"));
+    assert!((100..300).contains(&store.extent_with_tail(store.series().next().unwrap().0).readings));
 }
