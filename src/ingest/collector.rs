@@ -10,7 +10,7 @@ use gatewayd_series::{EstimatedBy, Origin, Reading, SeriesStore, Twins};
 pub use super::decoder::fault;
 use super::decoder::{Decoded, Decoder, Outcome};
 use super::faults::{Fault, Noted, is_remark};
-use super::forwarded::{self, Forwarded};
+use super::forwarded::Forwarded;
 use super::is_write_to;
 use super::lane::Record;
 pub use super::lane::{Example, Lane};
@@ -114,13 +114,23 @@ impl Collector {
 
     /// As [`Collector::take`], and calls `show` with each reading first.
     pub fn take_and_show(&mut self, taken: &Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
-        let (outcome, route) = self.outcome(taken, Some(store));
-        self.note(taken, route, &outcome.faults);
-        outcome.readings.iter().for_each(show);
+        let (origin, route) = self.origin_of_message(taken);
+        let own_route = route.map(|at| &self.routes[at]);
         let replaces =
-            is_write_to(&taken.collection, &taken.topic) || route.is_some_and(|at| self.routes[at].replace);
+            is_write_to(&taken.collection, &taken.topic) || own_route.is_some_and(|route| route.replace);
         let twins = if replaces { Twins::Merged } else { Twins::Kept };
-        store.push_message(outcome.readings, &outcome.fractions_ns, twins);
+        let mut decoder = Decoder::new(taken, own_route, origin);
+        let pushed =
+            decoder.points().map(|points| store.push_each(points.inspect(|(of, _)| show(of)), twins));
+        let faults = if pushed.is_some() {
+            decoder.into_faults()
+        } else {
+            let Outcome { readings, fractions_ns, faults } = decoder.decode(&mut self.births, Some(store));
+            readings.iter().for_each(show);
+            store.push_message(readings, &fractions_ns, twins);
+            faults
+        };
+        self.note(taken, route, &faults);
     }
 
     /// The readings of a message. The faults of its payload go to the error lane.
@@ -146,16 +156,18 @@ impl Collector {
 
     /// What a message is decoded to, and the position of its route.
     fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
+        let (origin, route) = self.origin_of_message(taken);
+        (Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, store), route)
+    }
+
+    fn origin_of_message(&mut self, taken: &Taken) -> Routed {
         let (mut origin, route) = self.origin(&taken.collection, &taken.topic);
         if let Some((name, value)) = &taken.tag
             && let Err(at) = origin.tags.binary_search_by(|(known, _)| (**known).cmp(name))
         {
             origin.tags.insert(at, ((*name).into(), value.clone()));
         }
-        let mut outcome =
-            Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, store);
-        forwarded::apply(taken, &mut outcome.readings, &mut outcome.fractions_ns);
-        (outcome, route)
+        (origin, route)
     }
 
     fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Routed {

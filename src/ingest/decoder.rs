@@ -16,13 +16,13 @@ use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, m
 use super::collector::Taken;
 use super::csv::{Row, Table};
 use super::faults::{Fault, Faults, Noted};
-use super::line_protocol::{Line, Lines};
+use super::line_protocol::{Line, Lines, WRITE_MESSAGE_BYTES};
 use super::route::{Decimal, PayloadFormat, Route, TimeFormat};
 use super::senml::{self, Bases, Resolved, When};
 use super::sparkplug::{self, Births, Filed};
 use super::text::{self, Text};
 use super::time::{self, Moment};
-use super::{cbor, is_write_to, json, tags};
+use super::{cbor, forwarded, is_write_to, json, tags};
 
 /// 2000-01-01. A sensor that reports an earlier time has no clock.
 const MEASURED_MS_MIN: i64 = 946_684_800_000;
@@ -35,6 +35,8 @@ const GROWTH_MAX: usize = 192;
 const READINGS_BYTES_MAX: usize = 16 << 20;
 /// What a reading is charged beyond its texts. It is the same on all targets, so that they split alike.
 const READING_BYTES: usize = 128;
+
+const WRITE_TIME_FORMAT: TimeFormat = TimeFormat::Unix { unit_ns: 1 };
 
 /// The readings that were made of one message.
 #[derive(Debug, Default)]
@@ -67,6 +69,27 @@ pub(super) struct Decoder<'d> {
     bytes_left: usize,
 }
 
+/// Line protocol that is being decoded.
+struct LineInput<'t> {
+    lines: Lines<'t>,
+    format: TimeFormat,
+    /// The fields of the last line.
+    fields: Vec<u8>,
+    /// The buffer that the payloads share.
+    payloads: BytesMut,
+}
+
+impl<'t> LineInput<'t> {
+    fn new(text: &'t str, format: TimeFormat) -> Self {
+        Self {
+            lines: Lines::new(text),
+            format,
+            fields: Vec::new(),
+            payloads: BytesMut::with_capacity(text.len()),
+        }
+    }
+}
+
 impl<'d> Decoder<'d> {
     pub fn new(taken: &'d Taken, route: Option<&'d Route>, origin: Origin) -> Self {
         let is_write = is_write_to(&taken.collection, &taken.topic);
@@ -92,10 +115,17 @@ impl<'d> Decoder<'d> {
     }
 
     /// The store has the birth messages of Sparkplug from before this start.
-    pub fn decode(mut self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
+    pub fn decode(self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
+        let taken = self.taken;
+        let mut outcome = self.decode_payload(births, store);
+        forwarded::apply(taken, &mut outcome.readings, &mut outcome.fractions_ns);
+        outcome
+    }
+
+    fn decode_payload(mut self, births: &mut Births, store: Option<&SeriesStore>) -> Outcome {
         let taken = self.taken;
         let done = match self.route.map(|route| (route.format, route)) {
-            _ if self.is_write => self.lines(TimeFormat::Unix { unit_ns: 1 }),
+            _ if self.is_write => self.lines(WRITE_TIME_FORMAT),
             Some((PayloadFormat::LineProtocol, route)) => self.lines(route.time_format),
             Some((PayloadFormat::Cbor, _)) => {
                 from_cbor(&taken.payload).and_then(|json| self.document(json.into()))
@@ -113,6 +143,27 @@ impl<'d> Decoder<'d> {
         }
         self.settle_times_that_come_twice();
         Outcome { readings: self.readings, fractions_ns: self.fractions_ns, faults: self.faults.into_list() }
+    }
+
+    /// The readings of a write with their fractions, each made when it is asked for: thousands of them at once
+    /// cost the allocator more than all the parsing. `None` for a message that has to be decoded as a whole,
+    /// because it may fail as a whole or was forwarded.
+    pub fn points(&mut self) -> Option<impl Iterator<Item = (Reading, u32)>> {
+        let Taken { payload, forwarded, .. } = self.taken;
+        if !self.is_write || payload.len() > WRITE_MESSAGE_BYTES || forwarded.is_some() {
+            return None;
+        }
+        let Text { text: Cow::Borrowed(text), not_utf8_at: None } = text::read(payload) else { return None };
+        let mut input = LineInput::new(text, WRITE_TIME_FORMAT);
+        self.bytes_left = usize::MAX;
+        Some(std::iter::from_fn(move || {
+            self.add_line(&mut input)?.ok()?;
+            Some((self.readings.pop()?, self.fractions_ns.pop().unwrap_or(0)))
+        }))
+    }
+
+    pub fn into_faults(self) -> Vec<Noted> {
+        self.faults.into_list()
     }
 
     /// A payload is a document, several lines of them, a bare value or text, or binary data.
@@ -299,27 +350,26 @@ impl<'d> Decoder<'d> {
         if let Some(at) = not_utf8_at {
             return Err(not_utf8(at));
         }
-        let mut lines = Lines::new(&text);
-        let mut fields = Vec::new();
-        let mut payloads = BytesMut::with_capacity(text.len());
-        while let Some((line, point)) = lines.next_line() {
-            let point = match point {
-                Ok(point) => point,
-                Err(why) => {
-                    let why = format!("not line protocol: {why}: {line:.80}");
-                    self.keep_as_text(line, ("not_line_protocol", why))?;
-                    continue;
-                }
-            };
-            fields.clear();
-            point.put_fields(&mut fields);
-            let origin = self.origin_of_line(point, &fields);
-            payloads.extend_from_slice(&fields);
-            let time = point.time.map(|time| time::split(time, format));
-            self.add(origin, payloads.split().freeze(), time.map(|(time_ms, _)| time_ms))?;
-            self.set_fraction(time.map_or(0, |(_, fraction_ns)| fraction_ns));
-        }
-        Ok(())
+        let mut lines = LineInput::new(&text, format);
+        std::iter::from_fn(|| self.add_line(&mut lines)).collect()
+    }
+
+    /// Adds the reading of the next line. `None` at the end.
+    fn add_line(&mut self, input: &mut LineInput<'_>) -> Option<Result<(), Fault>> {
+        let point = match input.lines.next_line()? {
+            (_, Ok(point)) => point,
+            (line, Err(why)) => {
+                let why = format!("not line protocol: {why}: {line:.80}");
+                return Some(self.keep_as_text(line, ("not_line_protocol", why)));
+            }
+        };
+        input.fields.clear();
+        point.put_fields(&mut input.fields);
+        input.payloads.extend_from_slice(&input.fields);
+        let origin = self.origin_of_line(point, &input.fields);
+        let time = point.time.map(|time| time::split(time, input.format));
+        let added = self.add(origin, input.payloads.split().freeze(), time.map(|(time_ms, _)| time_ms));
+        Some(added.map(|()| self.set_fraction(time.map_or(0, |(_, fraction_ns)| fraction_ns))))
     }
 
     /// The readings of a write get the measurement as one more level of their topic, for the ACL to go by.
