@@ -99,6 +99,8 @@ impl Settings {
         let failures = [users.as_ref().err(), acl.as_ref().err(), certificates.as_ref().err()];
         let mut errors: Vec<String> = failures.into_iter().flatten().flatten().cloned().collect();
         errors.extend(check_uplink_files(&config, &places, source));
+        let undeclared = crate::gateway::check_topology(&config).into_iter();
+        errors.extend(undeclared.map(|refused| format!("{}: {}", places.show(&refused.key), refused.why)));
         match (users, acl, certificates) {
             (Ok(users), Ok(acl), Ok(certificates)) if errors.is_empty() => {
                 let lists = reader.digest.finalize().into();

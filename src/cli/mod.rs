@@ -12,8 +12,8 @@ mod collection;
 mod control;
 mod doctor;
 mod document;
+mod import;
 mod manual;
-mod mosquitto;
 mod plot;
 mod progress;
 mod reload;
@@ -55,7 +55,7 @@ pub use collection::{IngestTest, ingest_test};
 pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
 pub(crate) use doctor::show_findings_as_json;
 pub use doctor::{doctor, findings, show_findings};
-pub use mosquitto::{MosquittoImport, import_mosquitto};
+pub use import::{MosquittoImport, RabbitMqImport, import_mosquitto, import_rabbitmq};
 pub use reload::render_reload;
 use remote::Remote;
 #[doc(hidden)]
@@ -102,6 +102,7 @@ pub enum Invocation {
     IngestTest(IngestTest),
     AclTest(AclTest),
     ImportMosquitto(MosquittoImport),
+    ImportRabbitMq(RabbitMqImport),
     /// Mosquitto's persistence file into the state folder.
     ImportMosquittoDb {
         config: Option<PathBuf>,
@@ -231,6 +232,7 @@ pub fn run_local(invocation: &Invocation, io: &mut Io<'_>) -> io::Result<Option<
         },
         Invocation::AclTest(test) => acl_test(test, io)?,
         Invocation::ImportMosquitto(command) => import_mosquitto(command, io)?,
+        Invocation::ImportRabbitMq(command) => import_rabbitmq(command, io)?,
         Invocation::Manual { folder } => manual::write(folder, io)?,
         Invocation::CheckConfig { config, show_effective } => {
             check_config(config.as_deref(), *show_effective, io)?
@@ -310,6 +312,11 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             Some(("mosquitto-db", arguments)) => {
                 Invocation::ImportMosquittoDb { config, file: word(arguments, "FILE").into() }
             }
+            Some(("rabbitmq", arguments)) => Invocation::ImportRabbitMq(RabbitMqImport {
+                source: word(arguments, "FILE").into(),
+                output: arguments.get_one::<PathBuf>("output").cloned(),
+                virtual_hosts: arguments.get_many::<String>("vhost").into_iter().flatten().cloned().collect(),
+            }),
             Some((_, arguments)) => Invocation::ImportMosquitto(MosquittoImport {
                 source: arguments
                     .get_one::<PathBuf>("source")
@@ -317,7 +324,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
                     .unwrap_or_else(|| PathBuf::from("/etc/mosquitto/mosquitto.conf")),
                 output: arguments.get_one::<PathBuf>("output").cloned(),
             }),
-            None => Invocation::Usage("the verb import needs mosquitto\n".to_owned()),
+            None => Invocation::Usage("the verb import needs mosquitto or rabbitmq\n".to_owned()),
         },
         Some(("backup", verb)) => Invocation::Backup { config, file: word(verb, "FILE") },
         Some(("restore", verb)) => Invocation::Restore(Restore {

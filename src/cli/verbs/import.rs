@@ -4,7 +4,7 @@ use super::{Argument, Kind, VERB, Verb};
 
 pub(super) const IMPORT: Verb = Verb {
     name: "import",
-    summary: "Migrate from Mosquitto",
+    summary: "Migrate from Mosquitto or RabbitMQ",
     verbs: &[
         Verb {
             name: "mosquitto",
@@ -27,6 +27,25 @@ pub(super) const IMPORT: Verb = Verb {
             name: "mosquitto-db",
             summary: "Import retained messages and sessions into a stopped gateway",
             arguments: &[Argument { name: "FILE", kind: Kind::Word, summary: "Its mosquitto.db" }],
+            ..VERB
+        },
+        Verb {
+            name: "rabbitmq",
+            summary: "Convert RabbitMQ's exchanges, queues, users, policies and shovels",
+            arguments: &[
+                Argument {
+                    name: "FILE",
+                    kind: Kind::Word,
+                    summary: "What rabbitmqctl export_definitions wrote",
+                },
+                Argument {
+                    name: "output",
+                    kind: Kind::Path,
+                    summary: "File to write, which must not be there; users go beside it [default: standard output]",
+                },
+                Argument { name: "vhost", kind: Kind::List, summary: "Virtual hosts to take [default: all]" },
+            ],
+            examples: &["gatewayd import rabbitmq definitions.json --output /etc/gateway.d/rabbitmq.toml"],
             ..VERB
         },
     ],

@@ -20,6 +20,7 @@ const FILL_WARNING: f64 = 0.8;
 const MAKE_ROOM: &str =
     "drain or purge the fullest queues (gatewayd queue ls), or give the gateway more room";
 const CHECK_DISK: &str = "check the free space and the kernel log; writing resumes by itself";
+const REDECLARE: &str = "change the table to match what exists, or delete that queue or exchange and reload";
 const FREE_ADDRESS: &str = "the gateway keeps trying; to use another address, change bind and reload";
 
 impl Gateway {
@@ -42,6 +43,8 @@ impl Gateway {
         }
         problems
             .extend(self.outages.listeners.iter().map(|why| critical("listener", why.clone(), FREE_ADDRESS)));
+        problems
+            .extend(self.undeclared().iter().map(|what| warning("topology", what.to_string(), REDECLARE)));
         problems.extend(self.loss_problems(figures.now));
         problems.extend(self.broker.shortages().map(|what| warning("flash", what.to_owned(), MAKE_ROOM)));
         problems.extend(self.uplink_status(figures.now).iter().flat_map(uplink_problems));

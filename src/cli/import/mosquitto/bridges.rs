@@ -4,18 +4,13 @@
 use std::path::Path;
 
 use super::conf::{Conf, Options, words};
-use super::draft::Draft;
+use crate::cli::import::draft::{Draft, SecretFile};
 
 /// Writes a table for each bridge. `host` is this machine's name, and the password files go into `folder`.
 pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft) {
     for options in &conf.bridges {
         let written = options.word("connection").unwrap_or("bridge");
-        let fit: String = written
-            .chars()
-            .take(40)
-            .map(|c| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' })
-            .collect();
-        let name = draft.unused_name(&fit, "bridge");
+        let name = draft.name_like(written, "bridge");
         let has_tls = options.all("bridge_cafile bridge_capath bridge_psk").next().is_some()
             || options.flag("bridge_tls_use_os_certs") == Some(true);
         let urls = urls(options, has_tls);
@@ -43,7 +38,11 @@ pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft)
                 "insecure",
                 (!has_tls).then_some("true # the password travels without TLS, as it did"),
             );
-            draft.secrets.push((file, password.to_owned()));
+            draft.secrets.push(SecretFile {
+                path: file,
+                content: password.to_owned(),
+                what: "the bridge's remote_password",
+            });
         }
         session(options, draft);
         if has_tls {

@@ -12,12 +12,20 @@ pub(super) struct Draft {
     pub text: String,
     /// Lines for standard error.
     pub remarks: Vec<String>,
-    /// The password files that the text names, each with its content. The import writes them too.
-    pub secrets: Vec<(PathBuf, String)>,
+    /// The files that the text names and that the import writes too.
+    pub secrets: Vec<SecretFile>,
     /// The header of the present table. It is written with the table's first key, so an empty table is left
     /// out.
     header: Option<String>,
     names: Vec<String>,
+}
+
+/// A file that only its owner may read.
+pub(super) struct SecretFile {
+    pub path: PathBuf,
+    pub content: String,
+    /// What it holds, for a remark.
+    pub what: &'static str,
 }
 
 impl Draft {
@@ -55,9 +63,20 @@ impl Draft {
         self.remarks.push(format!("decide: {what} is switched off: {why}"));
     }
 
-    /// Notes a difference from Mosquitto that admits nobody whom Mosquitto refused.
+    /// Notes a difference from the other server that admits nobody whom that refused.
     pub fn note(&mut self, text: impl Display) {
         self.remarks.push(format!("note: {text}"));
+    }
+
+    /// Notes something that has no counterpart here.
+    pub fn not_mapped(&mut self, what: impl Display) {
+        self.remarks.push(format!("not mapped: {what}"));
+    }
+
+    /// Takes an unused name that is as near to `written` as the name of a table can be.
+    pub fn name_like(&mut self, written: &str, suffix: &str) -> String {
+        let fit = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
+        self.unused_name(&written.chars().take(40).map(fit).collect::<String>(), suffix)
     }
 
     /// Takes a name that no table has yet: `base`, else `base-suffix`, else that with a number.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::conf::{Conf, Options, is_among, words};
-use super::draft::Draft;
+use crate::cli::import::draft::Draft;
 use crate::config::{EXPIRIES, Limits, MESSAGE_BYTES};
 use crate::units::{MIB, TIB, show_bytes, show_duration};
 

@@ -1,0 +1,103 @@
+//! The imports that make a configuration of another server's: `import mosquitto` and `import rabbitmq`. The
+//! result is checked as `check-config` would.
+//!
+//! Standard error has three kinds of lines: `decide:` needs the operator, `not mapped:` names something without
+//! a counterpart, and `note:` a difference.
+
+mod draft;
+mod mosquitto;
+mod rabbitmq;
+
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use super::{Exit, Io};
+use crate::config::{ConfigSource, DEFAULT_PATH};
+use crate::settings::Settings;
+use crate::text::replace_controls;
+use draft::Draft;
+pub use mosquitto::{MosquittoImport, import_mosquitto};
+pub use rabbitmq::{RabbitMqImport, import_rabbitmq};
+
+/// Has `convert` make a draft for the folder of `output`, writes it, and says what is left to do.
+fn import(
+    output: Option<&Path>,
+    io: &mut Io<'_>,
+    convert: impl FnOnce(&Path, &dyn ConfigSource) -> Result<Draft, String>,
+) -> io::Result<Exit> {
+    let path = output.unwrap_or_else(|| Path::new(DEFAULT_PATH));
+    let folder = std::path::absolute(path)?.with_file_name("");
+    let checked = convert(&folder, io.files).map(|draft| check(draft, path, io.files));
+    let draft = match checked.and_then(|draft| save(draft, output)) {
+        Ok(draft) => draft,
+        Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Failed),
+    };
+    match output.map(Path::display) {
+        Some(path) => writeln!(io.out, "{path} written; next: gatewayd check-config --config {path}")?,
+        None => io.out.write_all(draft.text.as_bytes())?,
+    }
+    for remark in &draft.remarks {
+        writeln!(io.err, "{}", replace_controls(remark, ' '))?;
+    }
+    Ok(Exit::Ok)
+}
+
+/// Adds the findings of `check-config` to the remarks.
+fn check(mut draft: Draft, path: &Path, source: &dyn ConfigSource) -> Draft {
+    match Settings::load(Some(path), &AsIfSaved { path, draft: &draft, source }) {
+        Ok(settings) => settings.warnings.iter().for_each(|warning| draft.note(warning)),
+        Err(errors) => draft.remarks.extend(errors.iter().map(|error| format!("decide: {error}"))),
+    }
+    draft
+}
+
+/// Writes the configuration and its secret files. It overwrites no file, and without `output` it writes none.
+fn save(mut draft: Draft, output: Option<&Path>) -> Result<Draft, String> {
+    if let Some(output) = output {
+        let secrets = draft.secrets.iter().map(|secret| (secret.path.as_path(), &secret.content, 0o600));
+        let files: Vec<_> = [(output, &draft.text, 0o644)].into_iter().chain(secrets).collect();
+        if let Some((path, ..)) = files.iter().find(|(path, ..)| path.exists()) {
+            return Err(format!("{}: is there already; move it away first", path.display()));
+        }
+        for (path, text, mode) in files {
+            let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+            file.and_then(|mut file| file.write_all(text.as_bytes()))
+                .map_err(|error| format!("{}: cannot be written: {error}", path.display()))?;
+        }
+    }
+    for secret in &draft.secrets {
+        let (path, what) = (secret.path.display(), secret.what);
+        draft.remarks.push(match output {
+            Some(_) => format!("note: {path} holds {what}; for the service run: chown gatewayd {path}"),
+            None => format!("decide: write {what} into {path}, or import with --output"),
+        });
+    }
+    Ok(draft)
+}
+
+/// The file system with the draft in its place, and without drop-ins.
+struct AsIfSaved<'a> {
+    path: &'a Path,
+    draft: &'a Draft,
+    source: &'a dyn ConfigSource,
+}
+
+impl ConfigSource for AsIfSaved<'_> {
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        match self.draft.secrets.iter().find(|secret| secret.path == path) {
+            Some(secret) => Ok(secret.content.clone().into_bytes()),
+            None if path == self.path => Ok(self.draft.text.clone().into_bytes()),
+            None => self.source.read(path),
+        }
+    }
+
+    fn list(&self, _folder: &Path) -> io::Result<Vec<PathBuf>> {
+        Ok(Vec::new())
+    }
+
+    fn mode(&self, path: &Path) -> io::Result<u32> {
+        self.source.mode(path)
+    }
+}
