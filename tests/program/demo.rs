@@ -170,6 +170,11 @@ fn the_printed_commands_work_also_after_a_kill_and_ctrl_c_cleans_up() {
     assert!(code == Some(0) && output.starts_with("site ") && output.contains(" healthy "), "{output}");
     let (code, chart) = Process::shell(query).finish();
     assert!(code == Some(0) && chart.lines().count() > 10, "{chart}");
+    wait_for("one freezer is warm and one is silent", || {
+        std::thread::sleep(Duration::from_millis(500));
+        let (_, output) = Process::shell(status).finish();
+        ["sensors/freezer2  raised", "sensors/freezer3  silent"].iter().all(|alarm| output.contains(alarm))
+    });
 
     let [site] = directory.gateways("site.toml")[..] else { panic!("not one site gateway") };
     kill_process(site, Signal::KILL).unwrap();

@@ -200,6 +200,19 @@ time = "time"
 url = "amqp://{line}"
 source = ["sensors/#"]
 backoff = {{ first = "200ms", max = "1s" }}
+
+# A freezer that is too warm, or says nothing, raises an alarm. A real store would wait for minutes.
+[rule.freezers]
+topics = ["sensors/freezer1", "sensors/freezer2", "sensors/freezer3"]
+raise = "celsius > -10"
+clear = "celsius < -15"
+for = "3s"
+silent = "12s"
+
+# The mean, the minimum and the maximum of each hour stay for ten years.
+[rule.hourly]
+every = "1h"
+keep = "3650d"
 "#
         );
     }

@@ -1,6 +1,6 @@
 //! The simulated plant, a small cold store: the table of its devices, and what each measures at a given time.
 //!
-//! A reading depends on its device and its time alone, so the history and the live readings join without a
+//! A reading depends on its device, its time and the start of the live readings alone, so the history and the live readings join without a
 //! step.
 
 use std::f64::consts::TAU;
@@ -21,7 +21,17 @@ pub(super) struct Device {
     pub topic: &'static str,
     /// The time between two live readings.
     pub interval: Duration,
+    pub fault: Option<Fault>,
     fields: &'static [Field],
+}
+
+/// What goes wrong with a device once the live readings begin, so that the site's rule raises an alarm.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// Its door is open for the first two of every ten minutes.
+    WarmsUp,
+    /// It takes no live reading.
+    FallsSilent,
 }
 
 /// A member of a device's JSON payload. Its function takes Unix time in seconds.
@@ -31,11 +41,12 @@ enum Field {
     State(&'static str, fn(f64) -> bool),
 }
 
-pub(super) static DEVICES: [Device; 7] = [
+pub(super) static DEVICES: [Device; 8] = [
     Device {
         name: "freezer1",
         topic: "sensors/freezer1",
         interval: Duration::from_secs(1),
+        fault: None,
         fields: &[
             Field::Number("celsius", |time_s| FREEZER_1.celsius(time_s), 0.05),
             Field::State("cooling", |time_s| FREEZER_1.is_cooling(time_s)),
@@ -45,21 +56,34 @@ pub(super) static DEVICES: [Device; 7] = [
         name: "freezer2",
         topic: "sensors/freezer2",
         interval: Duration::from_secs(1),
+        fault: Some(Fault::WarmsUp),
         fields: &[
             Field::Number("celsius", |time_s| FREEZER_2.celsius(time_s), 0.05),
             Field::State("cooling", |time_s| FREEZER_2.is_cooling(time_s)),
         ],
     },
     Device {
+        name: "freezer3",
+        topic: "sensors/freezer3",
+        interval: Duration::from_secs(1),
+        fault: Some(Fault::FallsSilent),
+        fields: &[
+            Field::Number("celsius", |time_s| FREEZER_3.celsius(time_s), 0.05),
+            Field::State("cooling", |time_s| FREEZER_3.is_cooling(time_s)),
+        ],
+    },
+    Device {
         name: "fridge",
         topic: "sensors/fridge",
         interval: Duration::from_secs(1),
+        fault: None,
         fields: &[Field::Number("celsius", |time_s| FRIDGE.level(time_s) + 0.4 * daily(time_s), 0.05)],
     },
     Device {
         name: "hall",
         topic: "sensors/hall",
         interval: Duration::from_secs(2),
+        fault: None,
         fields: &[
             Field::Number("celsius", |time_s| 18.5 + 3.0 * daily(time_s), 0.1),
             Field::Number("humidity_percent", |time_s| 54.0 - 9.0 * daily(time_s), 0.5),
@@ -69,12 +93,14 @@ pub(super) static DEVICES: [Device; 7] = [
         name: "meter",
         topic: "sensors/meter",
         interval: Duration::from_millis(500),
+        fault: None,
         fields: &[Field::Number("kw", power_kw, 1.5), Field::Number("kwh", energy_kwh, 0.0)],
     },
     Device {
         name: "pump",
         topic: "sensors/pump",
         interval: Duration::from_millis(500),
+        fault: None,
         fields: &[
             Field::Number("bar", |time_s| if TANK.is_falling(time_s) { 0.4 } else { 3.8 }, 0.08),
             Field::State("running", |time_s| !TANK.is_falling(time_s)),
@@ -84,6 +110,7 @@ pub(super) static DEVICES: [Device; 7] = [
         name: "tank",
         topic: "sensors/tank",
         interval: Duration::from_secs(1),
+        fault: None,
         fields: &[Field::Number("level_percent", |time_s| TANK.level(time_s), 0.2)],
     },
 ];
@@ -103,6 +130,10 @@ const FREEZER_1: Freezer = Freezer {
 const FREEZER_2: Freezer = Freezer {
     thermostat: Cycle { low: -25.0, high: -22.5, rise_s: 40.0 * MINUTE_S, fall_s: 30.0 * MINUTE_S },
     defrost_peak_s: 6.0 * HOUR_S,
+};
+const FREEZER_3: Freezer = Freezer {
+    thermostat: Cycle { low: -23.0, high: -21.0, rise_s: 45.0 * MINUTE_S, fall_s: 20.0 * MINUTE_S },
+    defrost_peak_s: 3.5 * HOUR_S,
 };
 const FRIDGE: Cycle = Cycle { low: 3.0, high: 4.5, rise_s: 35.0 * MINUTE_S, fall_s: 15.0 * MINUTE_S };
 const TANK: Cycle = Cycle { low: 35.0, high: 90.0, rise_s: 35.0 * MINUTE_S, fall_s: 130.0 * MINUTE_S };
@@ -145,6 +176,15 @@ impl Freezer {
     fn is_cooling(&self, time_s: f64) -> bool {
         self.celsius(time_s + 1.0) < self.celsius(time_s)
     }
+}
+
+/// How far an open door has warmed a freezer, so long after the live readings began.
+fn door_celsius(live_s: f64) -> f64 {
+    const WARMEST: f64 = 18.0;
+    let cycle_s = live_s % (10.0 * MINUTE_S);
+    let warmed = 2.0 * cycle_s;
+    let left_after_cooling = WARMEST - 0.3 * (cycle_s - 2.0 * MINUTE_S);
+    warmed.min(left_after_cooling).clamp(0.0, WARMEST)
 }
 
 /// The time of day as an angle, which is zero at 08:00 UTC.
@@ -193,8 +233,11 @@ impl ReadingId {
         DEVICES[self.device].topic
     }
 
-    /// What the device publishes for this reading.
-    pub fn payload(self) -> String {
+    /// What the device publishes for this reading, if the live readings began at `live_from_ms`.
+    pub fn payload(self, live_from_ms: u64) -> String {
+        let live_s = Duration::from_millis(self.time_ms.saturating_sub(live_from_ms)).as_secs_f64();
+        let warmed =
+            if DEVICES[self.device].fault == Some(Fault::WarmsUp) { door_celsius(live_s) } else { 0.0 };
         let time_s = Duration::from_millis(self.time_ms).as_secs_f64();
         let mut random = Random::new(self.time_ms.wrapping_add(self.device as u64));
         let mut payload = String::from("{");
@@ -202,7 +245,7 @@ impl ReadingId {
             payload += &match field {
                 Field::Number(name, value, error_max) => {
                     let error = error_max * (random.below(2001) as f64 / 1000.0 - 1.0);
-                    format!("\"{name}\": {:.2}, ", value(time_s) + error)
+                    format!("\"{name}\": {:.2}, ", value(time_s) + warmed + error)
                 }
                 Field::State(name, state) => format!("\"{name}\": {}, ", state(time_s)),
             };
@@ -233,7 +276,8 @@ mod tests {
     fn day_of(topic: &str, field: &str) -> Vec<f64> {
         let device = DEVICES.iter().position(|device| device.topic == topic).unwrap();
         let value = |time_ms| {
-            let payload: Value = serde_json::from_str(&ReadingId { time_ms, device }.payload()).unwrap();
+            let payload: Value =
+                serde_json::from_str(&ReadingId { time_ms, device }.payload(NOW_MS)).unwrap();
             payload[field].as_f64().unwrap()
         };
         history_times_ms(NOW_MS).into_iter().map(value).collect()
@@ -243,10 +287,16 @@ mod tests {
     fn a_payload_names_its_reading() {
         for device in 0..DEVICES.len() {
             let id = ReadingId { time_ms: NOW_MS, device };
-            let payload = serde_json::from_str(&id.payload()).unwrap();
+            let payload = serde_json::from_str(&id.payload(NOW_MS)).unwrap();
             assert_eq!(ReadingId::of(id.topic(), &payload), Some(id));
             assert_eq!(ReadingId::of("sensors/other", &payload), None);
         }
+    }
+
+    #[test]
+    fn the_open_door_warms_a_freezer_above_the_limit_for_two_minutes() {
+        let degrees = [0.0, 10.0, 120.0, 180.0, 599.0, 610.0].map(door_celsius);
+        assert_eq!(degrees, [0.0, 18.0, 18.0, 0.0, 0.0, 18.0]);
     }
 
     #[test]

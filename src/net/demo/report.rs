@@ -17,6 +17,7 @@ pub(super) fn introduction(program: &Path, folder: &Path, site: &Addresses, clou
     format!(
         "
 A cold store with {sensors} sensors is running: freezers, a pump, an energy meter and more.
+In a few seconds freezer2 warms up and freezer3 falls silent: watch the alarms in `status`.
 
   sensors --MQTT--> site gateway --uplink--> cloud gateway
                          '--AMQP--> worker

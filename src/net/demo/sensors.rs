@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::connection::{Connection, protocol_error};
-use super::plant::{DEVICES, ReadingId, history_times_ms};
+use super::plant::{DEVICES, Fault, ReadingId, history_times_ms};
 use super::tally::{Event, Stage};
 use super::threads::{Flag, POLL_INTERVAL, Threads};
 use crate::mqtt::codec::client::{self, Connect, ConnectReturnCode, Publish, ServerPacket};
@@ -34,8 +34,9 @@ pub(super) enum Readings {
 /// Starts a thread for each device of the plant.
 pub(super) fn start(gateway: SocketAddr, readings: Readings, events: &Sender<Event>) -> io::Result<Threads> {
     let began = Instant::now();
+    let live_from_ms = wall_ms();
     let (history_ms, duration) = match readings {
-        Readings::History => (history_times_ms(wall_ms()), Duration::ZERO),
+        Readings::History => (history_times_ms(live_from_ms), Duration::ZERO),
         Readings::Live(duration) => (Vec::new(), duration),
     };
     let mut threads = Threads::default();
@@ -44,7 +45,8 @@ pub(super) fn start(gateway: SocketAddr, readings: Readings, events: &Sender<Eve
             device,
             events: events.clone(),
             began,
-            duration,
+            live_from_ms,
+            duration: if description.fault == Some(Fault::FallsSilent) { Duration::ZERO } else { duration },
             next_due: Duration::ZERO,
             last_time_ms: 0,
             last_packet_identifier: 0,
@@ -69,6 +71,8 @@ struct Sensor {
     device: usize,
     events: Sender<Event>,
     began: Instant,
+    /// The same moment by the wall clock.
+    live_from_ms: u64,
     /// How long after `began` it measures.
     duration: Duration,
     /// How long after `began` its next reading is due.
@@ -123,7 +127,7 @@ impl Sensor {
         while !stop.is_set() && (self.next_due < self.duration || !self.pending.is_empty()) {
             self.take_due_readings();
             while in_flight < self.pending.len().min(IN_FLIGHT_MAX) {
-                self.pending[in_flight].encode_publish(&mut output)?;
+                self.pending[in_flight].encode_publish(&mut output, self.live_from_ms)?;
                 in_flight += 1;
             }
             connection.send(&output)?;
@@ -181,8 +185,8 @@ impl Sensor {
 }
 
 impl Pending {
-    fn encode_publish(&mut self, output: &mut Vec<u8>) -> io::Result<()> {
-        let payload = self.id.payload();
+    fn encode_publish(&mut self, output: &mut Vec<u8>, live_from_ms: u64) -> io::Result<()> {
+        let payload = self.id.payload(live_from_ms);
         let publish = Publish {
             topic: TopicName::parse(self.id.topic()).map_err(|_| protocol_error())?,
             qos: QualityOfService::AtLeastOnce,
@@ -234,6 +238,7 @@ mod tests {
             device: 0,
             events,
             began: Instant::now(),
+            live_from_ms: 0,
             duration: Duration::from_millis(1),
             next_due: Duration::ZERO,
             last_time_ms: 0,
