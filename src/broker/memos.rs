@@ -58,12 +58,14 @@ impl Broker {
         self.memos.contents.range(numbers).map(|(number, content)| (*number, &**content))
     }
 
-    /// False when services must not add to their memos.
+    /// True while the memos take less than `percent` of what they may. Services add none beyond 100.
     #[must_use]
-    pub fn has_room_for_memos(&self) -> bool {
+    pub fn memos_are_below(&self, percent: u64) -> bool {
         let count = self.memos.contents.len() as u64;
-        self.memos.content_bytes + count * ROW_BYTES < self.policy.flash_quota_bytes / SHARE
-            && self.memos.memory_bytes(count) < self.policy.memory_max / SHARE
+        let is_below =
+            |bytes: u64, whole_bytes: u64| bytes * SHARE * 100 < whole_bytes.saturating_mul(percent);
+        is_below(self.memos.content_bytes + count * ROW_BYTES, self.policy.flash_quota_bytes)
+            && is_below(self.memos.memory_bytes(count), self.policy.memory_max)
     }
 
     /// Gives the service `name` a receipt for a message that it could not read or publish.

@@ -16,7 +16,7 @@ pub(crate) fn add(broker: &mut Broker, now: Now, change: &Alarm) {
     let oldest = broker.memos(Group::HISTORY.memos()).next().map(|(memo, _)| Group::of(memo).1);
     // Without room for memos the history does not grow, but it goes on.
     let is_full =
-        |oldest: &u32| index - oldest >= CHANGES_MAX || *oldest != index && !broker.has_room_for_memos();
+        |oldest: &u32| index - oldest >= CHANGES_MAX || *oldest != index && !broker.memos_are_below(100);
     if let Some(oldest) = oldest.filter(is_full) {
         broker.put_memo(now, Group::HISTORY.memo(oldest), None);
     }

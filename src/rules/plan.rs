@@ -29,8 +29,9 @@ pub(crate) struct Plan {
     pub series_max: usize,
     /// Payloads may have tags, so that several series can share a topic.
     pub has_payload_tags: bool,
-    /// The series of the topics in `expect`.
-    pub expected: Vec<Origin>,
+    /// The series of the topics in `expect`, by topic.
+    pub expected: BTreeMap<Box<str>, Origin>,
+    pub message_bytes_max: u64,
     /// The fields in which the collection's routes find a reading's time.
     pub time_fields: Vec<String>,
     /// The gateway's name and labels.
@@ -56,7 +57,8 @@ impl Plan {
             checksum: crc32fast::hash(written.as_bytes()),
             series_max: collection.series_max as usize,
             has_payload_tags: has_payload_tags(config, &settings.collection),
-            expected: expected.collect(),
+            expected: expected.map(|origin| (origin.topic.clone(), origin)).collect(),
+            message_bytes_max: config.limits.message_bytes_max,
             time_fields: routes().flat_map(|route| &route.time).map(ToString::to_string).collect(),
             constants,
         }

@@ -21,6 +21,8 @@ use crate::memo::Group;
 
 /// The name under which lost messages of presence are listed.
 const RECEIPT_NAME: &str = "presence";
+/// Clients get no memo beyond this part of the room for memos, so that they cannot crowd out alarms.
+const MEMOS_PERCENT_MAX: u64 = 50;
 
 /// A connection whose client has logged in.
 #[derive(Clone, Copy, Debug)]
@@ -166,7 +168,9 @@ impl Presence {
         let online = self.online.entry(key).or_insert_with(|| {
             self.next_index = self.next_index.wrapping_add(1);
             notice.publish(now, broker, None);
-            broker.put_memo(now, Group::PRESENCE.memo(self.next_index), Some(&notice.memo()));
+            if broker.memos_are_below(MEMOS_PERCENT_MAX) {
+                broker.put_memo(now, Group::PRESENCE.memo(self.next_index), Some(&notice.memo()));
+            }
             Online { index: self.next_index, notice, connections: BTreeSet::new() }
         });
         online.connections.insert(visitor.connection);

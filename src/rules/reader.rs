@@ -173,7 +173,7 @@ impl Reader {
         let rule = &mut self.rules[at];
         let mut around = Surroundings {
             moment: turn.moment(self.clock.listened_ms),
-            has_room: turn.broker.has_room_for_memos(),
+            has_room: turn.broker.memos_are_below(100),
             outputs: &mut self.outputs,
         };
         let result = call(rule, &mut around);

@@ -88,7 +88,7 @@ impl Rule {
         match &mut self.machine {
             Machine::Filter => {}
             Machine::Deadband(deadband) => deadband.configure(&plan),
-            Machine::Alarms(alarms) => alarms.configure(),
+            Machine::Alarms(alarms) => alarms.configure(&plan),
             Machine::Summaries(summaries) => summaries.configure(&plan),
         }
         self.plan = plan;
@@ -159,7 +159,7 @@ impl Rule {
             Machine::Alarms(alarms) => {
                 let indexes = alarms.table.select(|origin, _| matches_text(filter, &origin.topic));
                 indexes.iter().for_each(|index| alarms.forget(&mut step, *index));
-                alarms.configure();
+                alarms.configure(step.plan);
                 indexes.len()
             }
         }

@@ -74,6 +74,12 @@ pub(crate) struct Step<'s> {
 
 impl Step<'_> {
     pub fn emit(&mut self, output: Output) {
+        if output.payload.len() as u64 > self.plan.message_bytes_max {
+            let fault =
+                format!("a message for {:.80} was larger than limits.message_bytes_max", output.topic);
+            self.counters.note_fault(fault);
+            return;
+        }
         self.counters.count_message(&output);
         self.outputs.push(output);
     }

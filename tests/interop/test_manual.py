@@ -15,7 +15,17 @@ def environment(gateway):
     return {"PATH": path, "PYTHONDONTWRITEBYTECODE": "1"}
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/tour.md", "examples/quick-start/README.md", "examples/tls/README.md"])
+PAGES = [
+    "README.md",
+    "docs/tour.md",
+    "docs/guides/alarms.md",
+    "docs/guides/keep-ten-years.md",
+    "examples/quick-start/README.md",
+    "examples/tls/README.md",
+]
+
+
+@pytest.mark.parametrize("page", PAGES)
 def test_a_page_works_as_typed(gateway, page):
     """It runs with network, mounts and processes of its own, where the default ports and folders are free."""
     script = """mount -t tmpfs tmpfs /run && mount -t tmpfs tmpfs /var/lib && ip link set lo up &&

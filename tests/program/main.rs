@@ -26,6 +26,7 @@ mod newcomer;
 mod parsers;
 mod released;
 mod reload;
+mod rules;
 mod starts;
 mod support;
 mod systemd;

@@ -55,12 +55,12 @@ pub(crate) struct Alarms {
 }
 
 /// How far the series were compared with new settings.
-#[derive(Clone, Copy, Debug)]
-enum Review {
+#[derive(Debug)]
+struct Review {
     /// The index of the next row.
-    Row(u32),
-    /// The position of the next topic in `expect`.
-    Expected(usize),
+    next_row: Option<u32>,
+    /// The topics in `expect` for which no series was found so far.
+    unseen: BTreeMap<Box<str>, Origin>,
 }
 
 impl Alarms {
@@ -85,8 +85,8 @@ impl Alarms {
     }
 
     /// Has every series compared with the rule's settings, by [`Alarms::review_next`].
-    pub const fn configure(&mut self) {
-        self.review = Some(Review::Row(0));
+    pub fn configure(&mut self, plan: &Plan) {
+        self.review = Some(Review { next_row: Some(0), unseen: plan.expected.clone() });
     }
 
     /// The numbers of raised and of silent series.
@@ -234,20 +234,17 @@ impl Alarms {
 
     /// Compares one more series with the settings. False when all were compared.
     pub fn review_next(&mut self, step: &mut Step<'_>) -> bool {
-        let Some(review) = self.review else { return false };
-        self.review = match review {
-            Review::Row(first) => {
-                let index = self.table.rows_from(first).next().map(|(index, ..)| index);
-                if let Some(index) = index {
-                    self.review_row(step, index);
-                }
-                Some(index.and_then(|index| index.checked_add(1)).map_or(Review::Expected(0), Review::Row))
-            }
-            Review::Expected(at) => step.plan.expected.get(at).map(|origin| {
-                self.expect(step, origin);
-                Review::Expected(at + 1)
-            }),
-        };
+        let Some(review) = &mut self.review else { return false };
+        let row = review.next_row.and_then(|first| self.table.rows_from(first).next());
+        review.next_row = row.and_then(|(index, ..)| index.checked_add(1));
+        if let Some((index, origin, _)) = row {
+            review.unseen.remove(&origin.topic);
+            self.review_row(step, index);
+        } else if let Some((_, origin)) = review.unseen.pop_first() {
+            self.expect(step, &origin);
+        } else {
+            self.review = None;
+        }
         true
     }
 
@@ -255,7 +252,7 @@ impl Alarms {
     fn review_row(&mut self, step: &mut Step<'_>, index: u32) {
         let plan = step.plan;
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
-        let is_expected = || plan.expected.iter().any(|expected| expected.topic == origin.topic);
+        let is_expected = || plan.expected.contains_key(&origin.topic);
         let is_wanted = plan.takes_series(origin) && (!watch.is_unheard || is_expected());
         let topic = plan.topic_for(origin).ok().filter(|_| is_wanted);
         if topic.as_ref() == Some(&watch.topic) {
@@ -278,12 +275,8 @@ impl Alarms {
         self.table.touch(index);
     }
 
-    /// Starts the silence of an expected topic, unless one of its series is known.
+    /// Starts the silence of an expected topic that has no series.
     fn expect(&mut self, step: &mut Step<'_>, origin: &Origin) {
-        let has_series = || self.table.rows_from(0).any(|(_, known, _)| known.topic == origin.topic);
-        if self.table.find(origin).is_some() || has_series() {
-            return;
-        }
         if let Some((_, watch)) = self.add(step, origin).and_then(|index| self.table.get_mut(index)) {
             watch.is_unheard = true;
         }
@@ -303,7 +296,7 @@ impl Alarms {
             self.table.reassign(index, origin.clone());
             return Some(index);
         }
-        let expected = step.plan.expected.iter().find(|expected| expected.topic == origin.topic);
+        let expected = step.plan.expected.get(&origin.topic);
         if let Some(index) = expected.and_then(|expected| self.table.find(expected))
             && self.table.get(index).is_some_and(|(_, watch)| watch.is_unheard)
         {

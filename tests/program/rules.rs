@@ -1,0 +1,167 @@
+//! Rules in the running program: their verbs, what `status` and the metrics show, and who may see an alarm.
+//! `tests/core/rules` has their behaviour in time.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use gatewayd::config::Config;
+use serde_json::{Value, json};
+
+use crate::daemon::{Daemon, wait_until};
+use crate::support::http::{Request, get};
+use crate::support::mqtt::Client;
+use crate::support::verbs::{done, printed, rows, run};
+
+const HOUR_MS: u64 = 3_600_000;
+const TIMED: &str = "[ingest.readings]\ntopics = 'sensors/+room'\ntime = 'ts'\n";
+const WARM: &str = "[rule.warm]\nraise = 'value > -15'\npublish = 'alarms/{room}'\n";
+
+fn document(daemon: &Daemon, words: &str) -> Value {
+    let arguments: Vec<&str> = words.split(' ').chain(["--json"]).collect();
+    serde_json::from_str(&printed(daemon, &arguments)).unwrap()
+}
+
+/// Stores a reading for each minute of three hours, and returns the first one's time. The freezer is warm
+/// from minute 60 to minute 89.
+fn store_three_hours(daemon: &Daemon) -> u64 {
+    let now_ms = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap();
+    let first_ms = (now_ms / HOUR_MS - 5) * HOUR_MS;
+    let mut sensor = Client::new(daemon);
+    for minute in 0..180 {
+        let value = if (60..90).contains(&minute) { -10 } else { -20 };
+        sensor.send(
+            "sensors/a",
+            json!({"ts": first_ms + minute * 60_000, "value": value}).to_string(),
+            1,
+            false,
+        );
+    }
+    sensor.wait_acknowledged();
+    first_ms
+}
+
+#[test]
+fn an_open_alarm_is_shown_everywhere_outlives_a_kill_and_can_be_forgotten() {
+    let mut daemon = Daemon::started("alarms", &format!("{TIMED}{WARM}"));
+    let mut pager = Client::new(&daemon).subscribed("alarms/#", 1);
+    Client::new(&daemon).publish("sensors/fish", r#"{"ts": 1772366400000, "value": "\u001b[2J"}"#);
+    Client::new(&daemon).publish("sensors/fish", r#"{"value": -10}"#);
+    assert!(pager.receive().contains(r#""state":"raised""#));
+    // This is acknowledged only after the alarm's batch.
+    Client::new(&daemon).publish("sensors/meat", r#"{"value": -20}"#);
+    daemon.kill_and_restart();
+
+    let status = done(&daemon, &["status", "--check", "--ignore-losses"]);
+    assert!(status.contains("1 raised, 0 silent") && status.contains("sensors/fish"), "{status}");
+    assert!(get(&daemon, "/metrics").body.contains("gatewayd_alarms{rule=\"warm\",state=\"raised\"} 1\n"));
+    let listed = done(&daemon, &["alarm", "ls"]);
+    assert!(listed.contains("raised") && listed.contains("room=fish"), "{listed}");
+    assert_eq!(document(&daemon, "alarm ls --state silent"), json!([]));
+    assert!(done(&daemon, &["rule", "ls"]).contains("warm  alarm"));
+
+    assert_eq!(done(&daemon, &["rule", "forget", "warm", "--topic", "sensors/fish"]), "1 series forgotten\n");
+    daemon.kill_and_restart();
+    assert_eq!(done(&daemon, &["alarm", "ls"]), "no alarms\n");
+    let history = document(&daemon, "alarm history");
+    assert_eq!([&history[0]["state"], &history[1]["state"]], ["forgotten", "raised"]);
+    for (words, advice) in [
+        ("rule forget cold --topic #", "configured: warm"),
+        ("rule forget warm --topic a/#/b", "topic:"),
+        ("rule replay warm --from 1d", "rule test shows them"),
+        ("rule test warm --since 1d --until 2d", "since must be before until"),
+    ] {
+        let (code, _, error) = run(&daemon, &words.split(' ').collect::<Vec<_>>());
+        assert!(code != Some(0) && error.contains(advice), "{words}: {error}");
+    }
+}
+
+#[test]
+fn a_rule_is_tested_before_it_is_loaded_and_replayed_after() {
+    let daemon = Daemon::started("rule-test", TIMED);
+    let first_ms = store_three_hours(&daemon);
+    daemon.configure(&format!(
+        "{TIMED}{WARM}for = '10m'\nsilent = '15m'\n[rule.changes]\ndeadband = {{ value = 1 }}\nrepeat = ''\n\
+         [rule.hourly]\nevery = '1h'\nkeep = '3650d'\n"
+    ));
+    let warm = document(&daemon, "rule test warm --since 7d");
+    let minute = |message: &Value| (message["time_ms"].as_u64().unwrap() - first_ms) / 60_000;
+    let minutes: Vec<u64> = warm["first"].as_array().unwrap().iter().map(minute).collect();
+    assert_eq!(minutes, [70, 90, 194], "raised, ok and silent");
+    let changes = done(&daemon, &["rule", "test", "changes", "--limit", "2"]);
+    assert!(
+        changes.contains("and 1 more\n180 readings (") && changes.contains("made 3 messages"),
+        "{changes}"
+    );
+    assert!(changes.contains("which saves"), "{changes}");
+    assert_eq!(document(&daemon, "rule ls"), json!([]), "a test loads and publishes nothing");
+
+    assert!(done(&daemon, &["reload"]).contains("rule"));
+    let mut cloud = Client::new(&daemon).subscribed("changes/#", 1);
+    assert_eq!(document(&daemon, "rule replay changes --from 1d")["messages"], 3);
+    assert!([-20, -10, -20].iter().all(|value| cloud.receive().ends_with(&format!(":{value}}}"))));
+    wait_until("the rule knows its first window", || {
+        run(&daemon, &["rule", "replay", "hourly", "--from", "1d"]).0 == Some(0)
+    });
+    done(&daemon, &["rule", "replay", "hourly", "--from", "1d"]);
+    let means: Vec<_> = rows(&daemon, &["query", "hourly"]).iter().map(|row| row["value"].clone()).collect();
+    assert_eq!(means, [-20, -15, -20], "a second replay replaces the first");
+    let grafana =
+        get(&daemon, "/query?db=hourly&q=SELECT%20max(value_max)%20FROM%20hourly%20GROUP%20BY%20room").json();
+    let series = &grafana["results"][0]["series"][0];
+    assert_eq!((&series["tags"]["room"], &series["values"][0][1]), (&json!("a"), &json!(-10)), "{grafana}");
+}
+
+#[test]
+fn summaries_and_silence_come_by_the_real_clock() {
+    let daemon =
+        Daemon::started("rule-clock", "[rule.fast]\nevery = '1s'\nwait = '0s'\n[rule.dead]\nsilent = '1s'\n");
+    let mut summaries = Client::new(&daemon).subscribed("fast/#", 1);
+    let mut alarms = Client::new(&daemon).subscribed("alarms/#", 1);
+    Client::new(&daemon).publish("sensors/a", "21.5");
+    assert!(summaries.receive().contains(r#""value":21.5,"value_min":21.5,"value_max":21.5,"count":1"#));
+    assert!(alarms.receive().contains(r#""state":"silent""#));
+}
+
+#[test]
+fn an_alarm_is_shown_only_to_those_who_may_read_its_reading() {
+    let mut daemon = Daemon::new("alarm-rights", "");
+    let acl = "user all\ntopic readwrite #\nuser fish\ntopic read sensors/fish\n";
+    let auth = daemon.write_users(&["all", "fish"], acl);
+    daemon.configure(&format!("{auth}operators = ['fish']\n{TIMED}{WARM}"));
+    daemon.start_listening();
+    for room in ["fish", "meat"] {
+        let sent =
+            Request::publish(&format!("topic=sensors/{room}"), "-10").login("all:secret").send(&daemon);
+        assert!(sent.status < 300, "{}", sent.body);
+    }
+    let ask = |login: &str, method: &str, target: &str| {
+        Request::new(method, &format!("/api/v1/{target}")).login(login).send(&daemon)
+    };
+    wait_until("both alarms are raised", || ask("all:secret", "GET", "alarms").json()[1].is_object());
+    for (method, target) in
+        [("GET", "alarms"), ("GET", "alarms/history"), ("GET", "status"), ("POST", "rules/warm/test")]
+    {
+        let body = ask("fish:secret", method, target).body;
+        assert!(body.contains("sensors/fish") && !body.contains("sensors/meat"), "{target}: {body}");
+    }
+    assert_eq!(
+        ask("all:secret", "POST", "rules/warm/forget?topic=%23").status,
+        403,
+        "a viewer changes nothing"
+    );
+}
+
+#[test]
+fn the_effective_configuration_of_the_manual_reads_back() {
+    let daemon = Daemon::new("rule-pages", "");
+    let load = |text: &str| {
+        std::fs::write(daemon.config(), text).unwrap();
+        Config::load(Some(&daemon.config()), &gatewayd::config::Files { state_path: daemon.state() }).unwrap()
+    };
+    for page in ["docs/rules.md", "docs/guides/alarms.md", "docs/guides/keep-ten-years.md"] {
+        let page = std::fs::read_to_string(page).unwrap();
+        for block in page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
+            let config = load(block);
+            assert_eq!(load(&config.show_effective()), config, "{block}");
+        }
+    }
+}
