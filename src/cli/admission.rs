@@ -16,6 +16,7 @@ pub(super) const BAN: Verb = Verb {
         Verb {
             name: "ls",
             summary: "List bans",
+            examples: &["gatewayd ban ls"],
             arguments: &[JSON],
             asks: Some(Operation::Bans),
             show: Some(Show::Columns(&["address", "name", "remaining_s"])),
@@ -24,6 +25,7 @@ pub(super) const BAN: Verb = Verb {
         Verb {
             name: "add",
             summary: "Disconnect and ban a user or address",
+            examples: &["gatewayd ban add --address 192.0.2.0/24 --for 2h", "gatewayd ban add --name meter"],
             arguments: &[
                 ADDRESS,
                 WHO,
@@ -40,6 +42,7 @@ pub(super) const BAN: Verb = Verb {
         Verb {
             name: "rm",
             summary: "Lift a ban",
+            examples: &["gatewayd ban rm --name meter"],
             arguments: &[ADDRESS, WHO],
             asks: Some(Operation::LiftBan),
             show: Some(Show::Count("lifted", "lifted # ban")),
@@ -52,6 +55,7 @@ pub(super) const BAN: Verb = Verb {
 pub(super) const UNLOCK: Verb = Verb {
     name: "unlock",
     summary: "Lift a user's lockouts",
+    examples: &["gatewayd user unlock meter"],
     arguments: &[Argument { name: "NAME", kind: Kind::Word, summary: "Name of the user" }],
     asks: Some(Operation::UnlockUser),
     show: Some(Show::Count("lifted", "lifted # lockouts")),
@@ -61,7 +65,8 @@ pub(super) const UNLOCK: Verb = Verb {
 pub(super) const RELEASE: Verb = Verb {
     name: "release",
     summary: "Disconnect a client and free its session for another user",
-    arguments: &[Argument { name: "CLIENT", kind: Kind::Word, summary: "Client identifier" }],
+    examples: &["gatewayd client release plc-7"],
+    arguments: &[Argument { name: "CLIENT_ID", kind: Kind::Word, summary: "Client identifier" }],
     asks: Some(Operation::ReleaseSession),
     show: Some(Show::Count("lifted", "released # session")),
     ..VERB

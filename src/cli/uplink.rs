@@ -8,24 +8,39 @@ use super::verbs::{Argument, JSON, Kind, VERB, Verb};
 use crate::http::routes::Operation;
 use crate::http::uplinks::UplinkOperation::{self, Flush, List, Move, Pause, Replay, Resume, Test};
 
-const NAME: Argument = Argument { name: "NAME", kind: Kind::Word, summary: "Name of the uplink or bridge" };
+const NAME: Argument = Argument { name: "UPLINK", kind: Kind::Word, summary: "Name of the uplink or bridge" };
 
 const fn verb(
     name: &'static str,
     asks: UplinkOperation,
     summary: &'static str,
     arguments: &'static [Argument],
+    examples: &'static [&'static str],
 ) -> Verb {
-    Verb { name, summary, arguments, asks: Some(Operation::Uplink(asks)), show: Some(Show::Uplinks), ..VERB }
+    Verb {
+        name,
+        summary,
+        examples,
+        arguments,
+        asks: Some(Operation::Uplink(asks)),
+        show: Some(Show::Uplinks),
+        ..VERB
+    }
 }
 
 pub(super) const UPLINK: Verb = Verb {
     name: "uplink",
     summary: "Look at uplinks and bridges, pause them, test them",
     verbs: &[
-        verb("ls", List, "List uplinks and bridges", &[JSON]),
-        verb("pause", Pause, "Disconnect and keep spooling, across restarts", &[NAME, JSON]),
-        verb("resume", Resume, "End a pause", &[NAME, JSON]),
+        verb("ls", List, "List uplinks and bridges", &[JSON], &["gatewayd uplink ls"]),
+        verb(
+            "pause",
+            Pause,
+            "Disconnect and keep spooling, across restarts",
+            &[NAME, JSON],
+            &["gatewayd uplink pause cloud"],
+        ),
+        verb("resume", Resume, "End a pause", &[NAME, JSON], &["gatewayd uplink resume cloud"]),
         verb(
             "flush",
             Flush,
@@ -35,25 +50,30 @@ pub(super) const UPLINK: Verb = Verb {
                 Argument { name: "parked", kind: Kind::Flag, summary: "Send the parked messages again too" },
                 JSON,
             ],
+            &["gatewayd uplink flush cloud", "gatewayd uplink flush cloud --parked"],
         ),
-        Verb {
-            examples: &["gatewayd uplink move cloud --to azure"],
-            ..verb(
-                "move",
-                Move,
-                "Hand the spool of a renamed or removed uplink to another",
-                &[
-                    NAME,
-                    Argument {
-                        name: "to",
-                        kind: Kind::Required,
-                        summary: "The uplink or bridge that takes the messages",
-                    },
-                    JSON,
-                ],
-            )
-        },
-        verb("test", Test, "Test DNS, TCP, TLS, login and exchange", &[NAME, JSON]),
+        verb(
+            "move",
+            Move,
+            "Hand the spool of a renamed or removed uplink to another",
+            &[
+                NAME,
+                Argument {
+                    name: "to",
+                    kind: Kind::Required,
+                    summary: "The uplink or bridge that takes the messages",
+                },
+                JSON,
+            ],
+            &["gatewayd uplink move cloud --to azure"],
+        ),
+        verb(
+            "test",
+            Test,
+            "Test DNS, TCP, TLS, login and exchange",
+            &[NAME, JSON],
+            &["gatewayd uplink test cloud"],
+        ),
     ],
     ..VERB
 };
@@ -75,6 +95,7 @@ pub(super) const REPLAY: Verb = verb(
         Argument { name: "cancel", kind: Kind::Flag, summary: "End the replay that runs" },
         JSON,
     ],
+    &["gatewayd replay readings --uplink cloud --from 2d --to 1d"],
 );
 
 /// Renders an answer that is a list of uplinks, one uplink, or the steps of a test.

@@ -120,7 +120,8 @@ pub(super) static VERBS: &[Verb] = &[
     gateway::COMPLETIONS,
 ];
 
-/// The names of values, each with the options that take such a value.
+/// The names of values, each with the options that take such a value. An option with a verb before it is an
+/// exception.
 const VALUE_NAMES: &[(&str, &[&str])] = &[
     ("ADDRESS", &["address"]),
     ("AGGREGATES", &["agg"]),
@@ -139,10 +140,12 @@ const VALUE_NAMES: &[(&str, &[&str])] = &[
     ("ORDER", &["order"]),
     ("PAYLOAD", &["payload"]),
     ("QUEUE", &["queue"]),
+    ("RULE", &["rule"]),
     ("STATE", &["state"]),
+    ("TAGS", &["tags"]),
     ("TIME", &["since", "until", "from", "to"]),
     ("TOPIC", &["topic"]),
-    ("UPLINK", &["uplink"]),
+    ("UPLINK", &["uplink", "move --to"]),
     ("USER", &["user", "admin"]),
     ("WORDS", &["search"]),
     ("ZONE", &["zone"]),
@@ -164,7 +167,7 @@ pub(super) fn command() -> Command {
         .action(ArgAction::Append)
         .value_delimiter(',')
         .help("Run the verb against the gateway at https://HOST:PORT; repeat it for several");
-    let remote = super::remote::OPTIONS.iter().map(|option| argument(option).requires("url"));
+    let remote = super::remote::OPTIONS.iter().map(|option| argument("", option).requires("url"));
     Command::new("gatewayd")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
@@ -184,18 +187,19 @@ fn subcommand(verb: &Verb) -> Command {
         .disable_help_subcommand(true)
         .subcommand_required(!verb.verbs.is_empty())
         .arg_required_else_help(!verb.verbs.is_empty())
-        .args(verb.arguments.iter().map(argument))
+        .args(verb.arguments.iter().map(|one| argument(verb.name, one)))
         .subcommands(verb.verbs.iter().map(subcommand))
 }
 
 /// What the help calls the value of an option.
-fn value_name(option: &str) -> &'static str {
-    VALUE_NAMES.iter().find(|(_, options)| options.contains(&option)).map_or("TEXT", |(name, _)| name)
+fn value_name(verb: &str, option: &str) -> &'static str {
+    let find = |key: &str| VALUE_NAMES.iter().find(|(_, options)| options.contains(&key));
+    find(&format!("{verb} --{option}")).or_else(|| find(option)).map_or("TEXT", |(name, _)| name)
 }
 
-fn argument(argument: &Argument) -> Arg {
+fn argument(verb: &str, argument: &Argument) -> Arg {
     let arg = Arg::new(argument.name).help(argument.summary);
-    let named = || arg.clone().long(argument.name).value_name(value_name(argument.name));
+    let named = || arg.clone().long(argument.name).value_name(value_name(verb, argument.name));
     match argument.kind {
         Kind::Flag => arg.long(argument.name).action(ArgAction::SetTrue),
         Kind::Path => {
@@ -221,10 +225,51 @@ fn argument(argument: &Argument) -> Arg {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::{Invocation, parse};
 
     #[test]
     fn the_table_makes_a_sound_parser() {
         command().debug_assert();
+    }
+
+    /// The verbs that do something, each with all its words.
+    fn leaves(before: &[&'static str], verbs: &'static [Verb]) -> Vec<(Vec<&'static str>, &'static Verb)> {
+        let below = |verb: &'static Verb| {
+            let words = [before, &[verb.name]].concat();
+            if verb.verbs.is_empty() { vec![(words, verb)] } else { leaves(&words, verb.verbs) }
+        };
+        verbs.iter().flat_map(below).collect()
+    }
+
+    /// The words that a shell would give to the first program of a line.
+    fn shell_words(line: &str) -> Vec<&str> {
+        let parts = line.split('\'').enumerate();
+        let words = parts
+            .flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
+        words.take_while(|word| !matches!(*word, "|" | "<" | ">")).collect()
+    }
+
+    #[test]
+    fn every_verb_has_an_example_that_works_and_names_its_values() {
+        let mut complaints = Vec::new();
+        for (words, verb) in leaves(&[], VERBS) {
+            let name = words.join(" ");
+            let asked = command().try_get_matches_from([&["gatewayd"], &words[..], &["--help"]].concat());
+            let help = asked.unwrap_err().to_string();
+            if verb.examples.is_empty() {
+                complaints.push(format!("give `{name}` an example"));
+            }
+            if help.contains("<TEXT>") {
+                complaints.push(format!("add the options of `{name}` to VALUE_NAMES"));
+            }
+            for example in verb.examples {
+                assert!(help.contains(example) && example.contains(&name), "{name}: {example}");
+                if let (Invocation::Usage(why), _) = parse(shell_words(example).into_iter().map(Into::into)) {
+                    complaints.push(format!("{example}: {why}"));
+                }
+            }
+        }
+        assert!(complaints.is_empty(), "{}", complaints.join("\n"));
     }
 
     #[test]

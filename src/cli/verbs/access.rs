@@ -25,6 +25,7 @@ pub(super) const ACL: Verb = Verb {
     verbs: &[Verb {
         name: "test",
         summary: "Show what the ACL allows a client",
+        examples: &["gatewayd acl test --user boiler --topic sensors/boiler/temp"],
         arguments: &[
             Argument { name: "user", kind: Kind::Text, summary: "Its user name [default: none]" },
             Argument { name: "client", kind: Kind::Text, summary: "Its client identifier [default: empty]" },
@@ -53,12 +54,14 @@ pub(super) const USER: Verb = Verb {
         Verb {
             name: "add",
             summary: "Add a user; needs a reload",
+            examples: &["gatewayd user add meter", "gatewayd user add meter --password-stdin < password.txt"],
             arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
             ..VERB
         },
         Verb {
             name: "passwd",
             summary: "Change a password; needs a reload",
+            examples: &["gatewayd user passwd meter"],
             arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
             ..VERB
         },
@@ -66,6 +69,7 @@ pub(super) const USER: Verb = Verb {
         Verb {
             name: "rm",
             summary: "Remove a user; needs a reload",
+            examples: &["gatewayd user rm meter"],
             arguments: &[USER_NAME, PASSWORD_FILE],
             ..VERB
         },

@@ -3,12 +3,18 @@
 use super::{Argument, JSON, Kind, SHELLS, VERB, Verb};
 use crate::http::routes::Operation;
 
-pub(super) const RUN: Verb =
-    Verb { name: "run", summary: "Run the gateway (the default)", arguments: &[], ..VERB };
+pub(super) const RUN: Verb = Verb {
+    name: "run",
+    summary: "Run the gateway (the default)",
+    examples: &["gatewayd run", "gatewayd run --config plant.toml"],
+    arguments: &[],
+    ..VERB
+};
 
 pub(super) const DEMO: Verb = Verb {
     name: "demo",
     summary: "Try it out with a simulated plant, on a temporary folder",
+    examples: &["gatewayd demo", "gatewayd demo --for 30s"],
     arguments: &[Argument {
         name: "for",
         kind: Kind::Text,
@@ -20,6 +26,7 @@ pub(super) const DEMO: Verb = Verb {
 pub(super) const CHECK_CONFIG: Verb = Verb {
     name: "check-config",
     summary: "Check the configuration and its files",
+    examples: &["gatewayd check-config", "gatewayd check-config --config plant.toml --show-effective"],
     arguments: &[Argument {
         name: "show-effective",
         kind: Kind::Flag,
@@ -31,6 +38,11 @@ pub(super) const CHECK_CONFIG: Verb = Verb {
 pub(super) const STATUS: Verb = Verb {
     name: "status",
     summary: "Show health and counters",
+    examples: &[
+        "gatewayd status",
+        "gatewayd status --check",
+        "gatewayd --url https://plant-7:8443 --ca ca.pem --user ann status",
+    ],
     arguments: &[
         JSON,
         Argument {
@@ -52,6 +64,7 @@ pub(super) const STATUS: Verb = Verb {
 pub(super) const DOCTOR: Verb = Verb {
     name: "doctor",
     summary: "Diagnose problems and suggest fixes",
+    examples: &["gatewayd doctor", "gatewayd doctor --json"],
     arguments: &[JSON],
     asks: Some(Operation::Status),
     ..VERB
@@ -72,6 +85,7 @@ pub(super) const SUPPORT: Verb = Verb {
 pub(super) const RELOAD: Verb = Verb {
     name: "reload",
     summary: "Reload the configuration, all or nothing",
+    examples: &["gatewayd reload"],
     asks: Some(Operation::Reload),
     ..VERB
 };
@@ -79,6 +93,7 @@ pub(super) const RELOAD: Verb = Verb {
 pub(super) const MANUAL: Verb = Verb {
     name: "manual",
     summary: "Write the manual pages",
+    examples: &["gatewayd manual /usr/local/share/man/man8"],
     arguments: &[Argument {
         name: "FOLDER",
         kind: Kind::Word,
@@ -87,11 +102,17 @@ pub(super) const MANUAL: Verb = Verb {
     ..VERB
 };
 
-pub(super) const OPENAPI: Verb = Verb { name: "openapi", summary: "Describe the HTTP API", ..VERB };
+pub(super) const OPENAPI: Verb = Verb {
+    name: "openapi",
+    summary: "Describe the HTTP API",
+    examples: &["gatewayd openapi > openapi.json"],
+    ..VERB
+};
 
 pub(super) const COMPLETIONS: Verb = Verb {
     name: "completions",
     summary: "Print shell completions",
+    examples: &["gatewayd completions bash > /etc/bash_completion.d/gatewayd"],
     arguments: &[Argument { name: "SHELL", kind: Kind::OneOf(&SHELLS), summary: "Which shell" }],
     ..VERB
 };

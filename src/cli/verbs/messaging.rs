@@ -57,6 +57,7 @@ pub(super) const LOSSES: Verb = Verb {
         Verb {
             name: "ls",
             summary: "List loss receipts",
+            examples: &["gatewayd losses ls"],
             arguments: &[JSON],
             asks: Some(Operation::Losses),
             show: Some(Show::Columns(LOSS_COLUMNS)),
@@ -65,6 +66,7 @@ pub(super) const LOSSES: Verb = Verb {
         Verb {
             name: "ack",
             summary: "Clear the loss alarm; receipts stay",
+            examples: &["gatewayd losses ack", "gatewayd losses ack --queue plc-7"],
             arguments: &[Argument { name: "queue", kind: Kind::Text, summary: "Only those of this queue" }],
             asks: Some(Operation::AcknowledgeLosses),
             show: Some(Show::Count("acknowledged", "acknowledged the loss of # messages")),
@@ -76,11 +78,12 @@ pub(super) const LOSSES: Verb = Verb {
 
 pub(super) const QUEUES: Verb = Verb {
     name: "queue",
-    summary: "Inspect and purge queues and sessions",
+    summary: "Inspect, purge and delete queues",
     verbs: &[
         Verb {
             name: "ls",
             summary: "List queues, streams, sessions and collections, fullest first",
+            examples: &["gatewayd queue ls", "gatewayd queue ls --search line-3 --json"],
             arguments: &[SEARCH, JSON],
             asks: Some(Operation::Queues),
             show: Some(Show::Columns(QUEUE_COLUMNS)),
@@ -89,6 +92,7 @@ pub(super) const QUEUES: Verb = Verb {
         Verb {
             name: "peek",
             summary: "Show the oldest messages without consuming them",
+            examples: &["gatewayd queue peek jobs --limit 3", "gatewayd queue peek plc-7 --kind session"],
             arguments: &[
                 QUEUE,
                 QUEUE_KIND,
@@ -106,9 +110,23 @@ pub(super) const QUEUES: Verb = Verb {
         Verb {
             name: "purge",
             summary: "Durably drop all messages not in flight",
+            examples: &["gatewayd queue purge jobs"],
             arguments: &[QUEUE, QUEUE_KIND],
             asks: Some(Operation::PurgeQueue),
             show: Some(Show::Count("purged", "purged # messages")),
+            ..VERB
+        },
+        Verb {
+            name: "rm",
+            summary: "Delete a queue and its messages",
+            examples: &["gatewayd queue rm jobs"],
+            arguments: &[Argument {
+                name: "QUEUE",
+                kind: Kind::Word,
+                summary: "Name of the queue; session rm removes a session",
+            }],
+            asks: Some(Operation::DeleteQueue),
+            show: Some(Show::Count("purged", "deleted the queue and its # messages")),
             ..VERB
         },
     ],
@@ -118,6 +136,7 @@ pub(super) const QUEUES: Verb = Verb {
 pub(super) const TRACE: Verb = Verb {
     name: "trace",
     summary: "Show where a topic's messages go",
+    examples: &["gatewayd trace sensors/hall/temp", "gatewayd trace 'sensors/#' --watch"],
     arguments: &[
         Argument {
             name: "TOPIC",
@@ -139,6 +158,7 @@ pub(super) const CLIENT: Verb = Verb {
         Verb {
             name: "ls",
             summary: "List connected clients",
+            examples: &["gatewayd client ls", "gatewayd client ls --search 192.168.1."],
             arguments: &[SEARCH, JSON],
             asks: Some(Operation::Clients),
             show: Some(Show::Columns(CLIENT_COLUMNS)),
@@ -149,8 +169,9 @@ pub(super) const CLIENT: Verb = Verb {
         Verb {
             name: "kick",
             summary: "Disconnect a client; its session stays",
+            examples: &["gatewayd client kick plc-7"],
             arguments: &[Argument {
-                name: "CLIENT",
+                name: "CLIENT_ID",
                 kind: Kind::Word,
                 summary: "Client identifier, or the number that client ls shows",
             }],

@@ -25,6 +25,11 @@ const WHERE: Argument = Argument {
 pub(super) const QUERY: Verb = Verb {
     name: "query",
     summary: "Query or aggregate readings",
+    examples: &[
+        "gatewayd query readings --since 1h --topic 'sensors/+/temp'",
+        "gatewayd query readings --since 1d --every 15m --agg avg,max --by topic",
+        "gatewayd query readings --where 'value >= 25' --newest 10",
+    ],
     arguments: &[
         COLLECTION,
         SINCE,
@@ -73,6 +78,7 @@ pub(super) const QUERY: Verb = Verb {
 pub(super) const TAIL: Verb = Verb {
     name: "tail",
     summary: "Follow readings or messages live",
+    examples: &["gatewayd tail readings", "gatewayd tail 'sensors/#'"],
     arguments: &[
         Argument {
             name: "COLLECTION|TOPIC",
@@ -90,6 +96,7 @@ pub(super) const TAIL: Verb = Verb {
 pub(super) const EXPORT: Verb = Verb {
     name: "export",
     summary: "Export readings",
+    examples: &["gatewayd export readings --since 30d --format csv > readings.csv"],
     arguments: &[
         COLLECTION,
         SINCE,
@@ -114,6 +121,10 @@ pub(super) const EXPORT: Verb = Verb {
 pub(super) const DELETE: Verb = Verb {
     name: "delete",
     summary: "Delete readings by time, topic or tags",
+    examples: &[
+        "gatewayd delete readings --topic 'sensors/test/#'",
+        "gatewayd delete readings --until 365d --yes",
+    ],
     arguments: &[
         COLLECTION,
         SINCE,
@@ -134,6 +145,7 @@ pub(super) const INGEST: Verb = Verb {
     verbs: &[Verb {
         name: "test",
         summary: "Show the readings that a message would become",
+        examples: &["gatewayd ingest test --topic sensors/hall/temp --payload 21.5"],
         arguments: &[
             Argument { name: "topic", kind: Kind::Required, summary: "Topic of the message" },
             Argument { name: "payload", kind: Kind::Required, summary: "Its payload" },

@@ -11,6 +11,7 @@ pub(super) const STORAGE: Verb = Verb {
         Verb {
             name: "usage",
             summary: "List collections and their sizes",
+            examples: &["gatewayd storage usage", "gatewayd storage usage --collection readings"],
             arguments: &[
                 Argument { name: "collection", kind: Kind::Text, summary: "Series by series of this one" },
                 JSON,
@@ -18,9 +19,24 @@ pub(super) const STORAGE: Verb = Verb {
             asks: Some(Operation::Collections),
             ..VERB
         },
-        Verb { name: "verify", summary: "Verify all checksums, changing nothing", ..VERB },
-        Verb { name: "repair", summary: "Salvage a stopped gateway's damaged files", ..VERB },
-        Verb { name: "compact", summary: "Shrink a stopped gateway's files", ..VERB },
+        Verb {
+            name: "verify",
+            summary: "Verify all checksums, changing nothing",
+            examples: &["gatewayd storage verify"],
+            ..VERB
+        },
+        Verb {
+            name: "repair",
+            summary: "Salvage a stopped gateway's damaged files",
+            examples: &["gatewayd storage repair"],
+            ..VERB
+        },
+        Verb {
+            name: "compact",
+            summary: "Shrink a stopped gateway's files",
+            examples: &["gatewayd storage compact"],
+            ..VERB
+        },
     ],
     ..VERB
 };
@@ -28,6 +44,7 @@ pub(super) const STORAGE: Verb = Verb {
 pub(super) const BACKUP: Verb = Verb {
     name: "backup",
     summary: "Back up the state into one file",
+    examples: &["gatewayd backup plant.backup", "gatewayd backup - | gzip > plant.backup.gz"],
     arguments: &[Argument {
         name: "FILE",
         kind: Kind::Word,
@@ -40,6 +57,7 @@ pub(super) const BACKUP: Verb = Verb {
 pub(super) const RESTORE: Verb = Verb {
     name: "restore",
     summary: "Restore a stopped gateway from a backup",
+    examples: &["gatewayd restore --check plant.backup", "gatewayd restore --force plant.backup"],
     arguments: &[
         Argument { name: "FILE", kind: Kind::Word, summary: "The backup; - for standard input" },
         Argument {

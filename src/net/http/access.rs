@@ -110,7 +110,7 @@ impl Authorization {
     pub fn still_holds(&self, core: &Core, client: &HttpClient) -> bool {
         let has_logged_out =
             matches!(self.credential, Credential::Token(id) if !core.guard().tokens.contains(id));
-        matches!(self.route.operation, Operation::Reload | Operation::Logout | Operation::Page)
+        matches!(self.route.operation, Operation::Reload | Operation::Logout)
             || !has_logged_out && self.check_role(core, client).is_ok()
     }
 

@@ -191,6 +191,10 @@ async fn admit(
     entry.user.clone_from(&authorization.user);
     let role = logged_in?;
     let user = authorization.user.clone();
+    if user.is_none() && core.gateway().users().is_some() {
+        // The page is served before the login, and its connection still counts as a stranger's.
+        return Ok((Caller::default(), None));
+    }
     let holder = user.as_deref().unwrap_or_else(|| address_of(&connection.client.peer)).into();
     // A stream may outlast the reload that brings the first ACL file.
     let needs_acl = core.gateway().acl().is_some() || entry.route.answer == Answer::Readings;

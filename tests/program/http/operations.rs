@@ -91,3 +91,28 @@ fn a_foreign_page_may_not_ask() {
     assert_eq!(publish(&daemon, "topic=a", "own").status, 200);
     assert_eq!(watcher.receive(), "own");
 }
+
+#[test]
+fn a_long_queue_shows_its_oldest_messages_from_the_backlog() {
+    let small = "gateway_bytes_max = '17MiB'\nreserve_free = '0B'\n[limits]\nretained_bytes_max = '1MiB'\n";
+    let mut daemon = Daemon::started("peek-backlog", small);
+    leave_session(&daemon, "away", "a");
+    let mut client = Client::new(&daemon);
+    for number in 0..120 {
+        client.publish("a", format!("{number:03}").repeat(33_333));
+    }
+    daemon.kill_and_restart();
+    let memory_bytes = get(&daemon, "/api/v1/status").json()["memory_bytes"].as_u64().unwrap();
+    assert!(memory_bytes < 11_000_000, "the oldest are on flash only: {memory_bytes}");
+    let peeked = get(&daemon, "/api/v1/queues/away/messages?limit=3").json();
+    for (number, message) in peeked.as_array().unwrap().iter().enumerate() {
+        assert!(message["payload"].as_str().unwrap().starts_with(&format!("{number:03}").repeat(2)));
+    }
+    let status = get(&daemon, "/api/v1/status").json();
+    let oldest_at_ms =
+        status["clock"]["now_ms"].as_u64().unwrap() - status["fullest"][0]["oldest_ms"].as_u64().unwrap();
+    assert_eq!(
+        (peeked.as_array().unwrap().len(), Some(oldest_at_ms)),
+        (3, peeked[0]["received_at_ms"].as_u64())
+    );
+}

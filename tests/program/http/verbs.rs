@@ -201,7 +201,7 @@ fn each_step_of_a_reading_is_counted_with_its_last_example() {
     }
     let parsed = step(&seen, "parsed");
     assert_eq!(parsed["last"]["payload"], json!("{\"v\":nan}"));
-    assert_eq!(parsed["last"]["why"], json!("not JSON at byte 5"));
+    assert_eq!(parsed["last"]["why"], json!("not JSON at byte 5: write null for a missing value"));
     let dropped = step(&seen, "dropped");
     assert_eq!((&dropped["last"]["name"], &dropped["last"]["why"]), (&json!("away"), &json!("queue_bound")));
     assert_eq!(dropped["key"], json!("queue.*"));
