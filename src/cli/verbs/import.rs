@@ -9,6 +9,7 @@ pub(super) const IMPORT: Verb = Verb {
         Verb {
             name: "mosquitto",
             summary: "Convert a mosquitto.conf",
+            examples: &["gatewayd import mosquitto --output /etc/gateway.d/10-mosquitto.toml"],
             arguments: &[
                 Argument {
                     name: "source",
@@ -26,6 +27,7 @@ pub(super) const IMPORT: Verb = Verb {
         Verb {
             name: "mosquitto-db",
             summary: "Import retained messages and sessions into a stopped gateway",
+            examples: &["gatewayd import mosquitto-db /var/lib/mosquitto/mosquitto.db"],
             arguments: &[Argument { name: "FILE", kind: Kind::Word, summary: "Its mosquitto.db" }],
             ..VERB
         },

@@ -102,7 +102,7 @@ impl Gateway {
             let session = self.broker.find_queue(queue, Some(QueueKind::Session));
             if session.and_then(|index| self.broker.status_of_queue(index)).is_some_and(|one| !one.connected)
             {
-                let advice = format!("{advice}; or, if its device is retired, gatewayd session rm");
+                let advice = format!("{advice}; if it is retired, gatewayd session rm");
                 return with_remedies(
                     critical("loss", what, &advice),
                     queue,
