@@ -147,6 +147,7 @@ const VALUE_NAMES: &[(&str, &[&str])] = &[
     ("TOPIC", &["topic"]),
     ("UPLINK", &["uplink", "move --to"]),
     ("USER", &["user", "admin"]),
+    ("VHOST", &["vhost"]),
     ("WORDS", &["search"]),
     ("ZONE", &["zone"]),
 ];

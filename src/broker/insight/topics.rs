@@ -4,6 +4,7 @@
 //! full, a new topic takes the place of one that has been silent for a while, or is left out and counted.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::ops::Bound;
 use std::rc::Rc;
 use std::time::Duration;
@@ -44,7 +45,6 @@ pub struct LastMessage {
 }
 
 /// The table of topics.
-#[derive(Debug)]
 pub(crate) struct SeenTopics {
     last: Map<Rc<str>, LastMessage>,
     /// The same topics in order, for lists. Only a new topic touches it.
@@ -136,6 +136,13 @@ impl SeenTopics {
                 self.names.remove(&name);
             }
         }
+    }
+}
+
+/// Shows the size alone, since the table holds payloads and may have tens of thousands of entries.
+impl fmt::Debug for SeenTopics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SeenTopics({} in {} bytes)", self.len(), self.bytes)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -19,7 +20,6 @@ const TRANSIENT_BYTES_MAX: usize = 256 * 1024;
 /// The memory of an entry without its texts.
 const ENTRY_BYTES: usize = 240;
 
-#[derive(Debug)]
 struct Ending {
     /// Counts the endings, so that it tells their order whatever the clock does.
     number: u64,
@@ -32,7 +32,7 @@ struct Ending {
 }
 
 /// The newest endings that fit into some bytes, one for each client.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Endings {
     by_client: BTreeMap<Rc<str>, Ending>,
     by_number: BTreeMap<u64, Rc<str>>,
@@ -100,6 +100,13 @@ impl Endings {
             self.by_number.remove(&ending.number);
             self.bytes -= ending.charge(client);
         }
+    }
+}
+
+/// Shows the size alone, since there may be thousands of entries.
+impl fmt::Debug for Endings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Endings({} in {} bytes)", self.by_client.len(), self.bytes)
     }
 }
 
