@@ -78,6 +78,9 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
             let is_taken = test.run(&config, Clock::start().now().wall, io.out)?;
             return Ok(if is_taken { Exit::Ok } else { Exit::Failed });
         }
+        Invocation::CheckConfig { config, show_effective } => {
+            return check_config(config.as_deref(), *show_effective, io);
+        }
         Invocation::Support { config, .. } => return support(invocation, config.as_deref(), io),
         Invocation::ImportMosquittoDb { config, file } => {
             return net::import_mosquitto_db(config.as_deref(), file, io);
@@ -109,6 +112,16 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
         has_colour: has_colour(),
     };
     repeated(invocation, io, |io| target.run(invocation, io))
+}
+
+/// `check-config`, which also warns of limits that will remove stored readings.
+fn check_config(named: Option<&Path>, show_effective: bool, io: &mut Io<'_>) -> io::Result<Exit> {
+    let exit = cli::check_config(named, show_effective, io)?;
+    let config = Config::load(named, io.files).ok().filter(|_| exit == Exit::Ok);
+    for warning in config.iter().flat_map(net::foreseen_removals) {
+        writeln!(io.err, "warning: {warning}")?;
+    }
+    Ok(exit)
 }
 
 /// `support` for the gateway of this machine. It is needed most when the configuration is wrong, and then looks

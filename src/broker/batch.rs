@@ -25,6 +25,7 @@ pub(crate) struct BrokerView<'a> {
     pub backlog: &'a Backlog,
     pub losses: &'a Losses,
     pub memos: &'a Memos,
+    pub series_transaction: u64,
 }
 
 impl LedgerView for BrokerView<'_> {
@@ -53,6 +54,9 @@ impl LedgerView for BrokerView<'_> {
                 Some(out)
             }
             RecordKey::Loss(number) => self.losses.record(number),
+            RecordKey::Series => {
+                (self.series_transaction > 0).then(|| self.series_transaction.to_le_bytes().to_vec())
+            }
             RecordKey::Memo(number) => self.memos.contents.get(&number).map(|content| content.to_vec()),
             RecordKey::Queue(id) => {
                 let queue = self.queues.by_id(id)?;

@@ -123,6 +123,8 @@ pub struct Broker {
     retained: Retained,
     losses: Losses,
     memos: Memos,
+    /// The last transaction of `series.redb` that is known here.
+    series_transaction: u64,
     ledger: Ledger,
     backlog: Backlog,
     peeks: Peeks,
@@ -154,6 +156,7 @@ impl Broker {
             retained: Retained::default(),
             losses: Losses::default(),
             memos: Memos::default(),
+            series_transaction: 0,
             ledger: Ledger::new(last, seed ^ 2, budget),
             events: VecDeque::new(),
             counters: Counters::default(),
@@ -268,13 +271,18 @@ impl Broker {
 
     fn write_batch(&mut self) -> Option<Batch> {
         let Self { queues, routing, wills, backlog, losses, memos, ledger, .. } = self;
-        ledger.close(&BrokerView { queues, routing, wills, backlog, losses, memos })
+        let series_transaction = self.series_transaction;
+        ledger.close(&BrokerView { queues, routing, wills, backlog, losses, memos, series_transaction })
     }
 
     /// The content of a record now.
     fn record(&self, key: RecordKey) -> Option<Vec<u8>> {
         let Self { queues, routing, wills, backlog, losses, memos, .. } = self;
-        LedgerView::record(&BrokerView { queues, routing, wills, backlog, losses, memos }, key)
+        let series_transaction = self.series_transaction;
+        LedgerView::record(
+            &BrokerView { queues, routing, wills, backlog, losses, memos, series_transaction },
+            key,
+        )
     }
 
     fn queue(&self, index: QueueIndex) -> Option<&Queue> {

@@ -10,7 +10,7 @@ use super::{Exit, Io};
 use crate::backup::restore;
 use crate::broker::Recovered;
 use crate::config::Config;
-use crate::gateway::LogState;
+use crate::gateway::{LogState, check_series_transaction};
 use crate::ids::RowKey;
 use crate::series::{SeriesStore, copy as series};
 use crate::settings::store_options;
@@ -145,6 +145,10 @@ fn find_damage(disk: &Arc<dyn Disk>, config: &Config, out: &mut dyn Write) -> io
     let watermarks = SeriesStore::peek_watermarks(&shadow).unwrap_or_default();
     let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes: 0 };
     damage.extend(log.check_series_age(&watermarks));
+    let transaction = SeriesStore::peek_last_transaction(&shadow).ok();
+    damage.extend(
+        transaction.and_then(|found| check_series_transaction(recovered.series_transaction(), found)),
+    );
     writeln!(out, "{} rows in the window, {chunks} chunks in the backlog", report.rows)?;
     for name in recovered.streams() {
         writeln!(out, "these include the stream {name:?}")?;

@@ -9,6 +9,7 @@ use gatewayd_ingest::route::{
     Decimal, Durability, Filter, Path, Pattern, PayloadFormat, Route, TimeFormat, TimePattern, Zone,
     parse_pattern, references, tag_name,
 };
+use gatewayd_series::Rules;
 
 use super::Config;
 use super::findings::{Findings, join};
@@ -17,7 +18,7 @@ use super::form::{
     Words, check_name,
 };
 use super::reader::{Reader, Written};
-use super::table::{Shape, keys, table};
+use super::table::{Shape, keys};
 
 /// The route that exists while none is written, and its filter.
 pub(super) const BUILT_IN_ROUTE: &str = "readings";
@@ -123,16 +124,44 @@ keys! {
     }
 }
 
-table! {
-    /// `[collection.NAME]`.
-    #[derive(Copy)]
-    pub struct Collection {
-        /// Maximum age. Without a route, the default is unlimited.
-        retention: Option<Duration> = Some(30 * DAY), OrEmpty(Time(MINUTE, 36_525 * DAY), "unlimited");
-        /// Compressed size. Without a route, the default is all that the file gives.
-        bytes_max: u64 = 256 * MIB, Size(64 * KIB, TIB);
-        /// Distinct series; further topics share one.
-        series_max: u32 = 2000, Count(1, 1_000_000);
+/// `[collection.NAME]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Collection {
+    pub retention: Option<Duration>,
+    pub bytes_max: u64,
+    pub series_max: u32,
+    pub unnamed: Unnamed,
+}
+
+impl Default for Collection {
+    fn default() -> Self {
+        let series_max = Rules::default().series_max;
+        Self { retention: Some(30 * DAY), bytes_max: 256 * MIB, series_max, unnamed: Unnamed::default() }
+    }
+}
+
+keys! {
+    for Collection {
+        /// Maximum age. Without a route, the default is unlimited. Unset, a longer one that it had stays.
+        retention: Option<Duration>, OrEmpty(Time(MINUTE, 36_525 * DAY), "unlimited");
+        /// Compressed size. Without a route, the default is all that the file gives. Unset, a larger one that it
+        /// had stays.
+        bytes_max: u64, Size(64 * KIB, TIB);
+        /// Distinct series, which take about 1 KiB of memory each; further topics share one.
+        series_max: u32, Count(1, 1_000_000);
+    }
+}
+
+/// The limits of a collection that no file names. Configurations with the same values are equal all the same.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+pub struct Unnamed {
+    pub retention: bool,
+    pub bytes_max: bool,
+}
+
+impl PartialEq for Unnamed {
+    fn eq(&self, _: &Self) -> bool {
+        true
     }
 }
 
@@ -163,9 +192,11 @@ impl Shape for Vec<Route> {
 
 /// Adds the collections that only a route names, and checks that tags refer to what the route captures.
 pub(super) fn check(config: &mut Config, findings: &mut Findings) {
-    keep_unrouted_unbounded(config, findings);
     for route in &config.routes {
         config.collections.entry(route.collection.clone()).or_default();
+    }
+    settle_unnamed_limits(config, findings);
+    for route in &config.routes {
         let key = |name| join(&join("ingest", &route.name), name);
         let has_own_times = matches!(
             route.format,
@@ -219,19 +250,21 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
     }
 }
 
-/// A collection that only writes feed has no limits without a table, so a table sets only those that it
-/// names.
-fn keep_unrouted_unbounded(config: &mut Config, findings: &Findings) {
+/// Notes the limits that are not named. A collection that only writes feed has none without a table, so a table
+/// sets only those that it names.
+fn settle_unnamed_limits(config: &mut Config, findings: &Findings) {
     let file_bytes = readings_bytes_max(config);
     for (name, collection) in &mut config.collections {
+        let is_unnamed = |key| !findings.is_written(&join(&join("collection", name), key));
+        collection.unnamed =
+            Unnamed { retention: is_unnamed("retention"), bytes_max: is_unnamed("bytes_max") };
         if config.routes.iter().any(|route| route.collection == *name) {
             continue;
         }
-        let is_written = |key| findings.is_written(&join(&join("collection", name), key));
-        if !is_written("retention") {
+        if collection.unnamed.retention {
             collection.retention = None;
         }
-        if !is_written("bytes_max") {
+        if collection.unnamed.bytes_max {
             collection.bytes_max = collection.bytes_max.max(file_bytes);
         }
     }

@@ -33,7 +33,7 @@ use std::path::{Path, PathBuf};
 pub use address::Bind;
 pub use error::{ConfigError, Location, Problem};
 pub use findings::{KeyLocations, key_path};
-pub use ingest::Collection;
+pub use ingest::{Collection, Unnamed};
 pub use listeners::{ClientCert, Listener, ListenerKind, TlsFiles, TlsVersion, UsernameFromCert};
 pub use model::{
     Auth, Config, DefaultRole, EXPIRIES, GatewayId, Identity, Limits, Log, LogFormat, LogLevel,

@@ -93,6 +93,12 @@ documents! {
         pub payload: String,
     }
 
+    /// What the limits of a configuration would remove.
+    pub struct Removals {
+        /// A sentence for each key that would remove stored readings.
+        pub warnings: Vec<String>,
+    }
+
     /// The answer to a deletion.
     pub struct Deleted {
         /// Readings deleted.

@@ -60,7 +60,10 @@ pub use protocols::endpoint::{End, Protocol, ProtocolFamily};
 pub use protocols::topology::{Undeclared, check_topology};
 use readings::Readings;
 pub use readings::SeriesRequest;
-pub use readings::collections::{LogState, collection_rules, reconcile_series, series_options};
+pub use readings::collections::{
+    LogState, check_series_transaction, collection_rules, default_limits, reconcile_series,
+    reconcile_series_age, series_options,
+};
 pub use refusal::Refusal;
 use rules::RuleService;
 pub use services::ServiceEvent;

@@ -121,4 +121,16 @@ pub(super) static ROUTES: &[Route] = &[
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..PLAIN
     },
+    Route {
+        operation: Operation::PreviewRemovals,
+        method: "POST",
+        path: "/api/v1/config/removals",
+        access: Access::Admin,
+        name: "previewRemovals",
+        summary: "Count the readings that other limits would remove",
+        body: Some("JSON: series_bytes_max, and collections with retention_ms and bytes_max by name"),
+        answer: Answer::Json(documents::Removals::SHAPE),
+        errors: &[BAD_PARAMETER, FLASH],
+        ..PLAIN
+    },
 ];

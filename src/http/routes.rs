@@ -67,6 +67,7 @@ pub enum Operation {
     TailCollection,
     TailTopic,
     DeleteReadings,
+    PreviewRemovals,
     Inventory(InventoryOperation),
     Login,
     Logout,

@@ -40,3 +40,4 @@ pub use daemon::{RunError, repair, run};
 pub use import::import_mosquitto_db;
 use process::random_seed;
 pub use socket::listeners::BindError;
+pub use stores::removals::foreseen_removals;

@@ -31,6 +31,7 @@ mod network;
 mod payload;
 mod plan;
 mod queues;
+mod reading_ledger;
 mod retained;
 mod series;
 mod streams;

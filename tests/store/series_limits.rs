@@ -2,7 +2,9 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use gatewayd_base::ids::RowKey;
-use gatewayd_series::{FlushTo, Limit, Reading, Rules, SeriesStore, UNCONFIGURED_MAX};
+use gatewayd_series::{
+    DefaultLimits, FlushTo, Limit, Reading, Rules, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
+};
 use gatewayd_test_support::disk::SimDisk;
 
 use crate::series_support::{DAY, HOUR, NOW, ask, everything, flush, open, options, reading};
@@ -52,6 +54,40 @@ fn a_retention_that_is_taken_back_in_time_removes_nothing() {
     store.change_rules(options(Some(100 * DAY)).collections);
     assert_eq!(store.overdue_of("readings"), 0);
     assert_eq!((kept_after(&mut store, 20), kept_after(&mut store, 40)), (10, 10));
+}
+
+#[test]
+fn a_smaller_size_warns_and_waits_for_a_day() {
+    let disk = SimDisk::new(4);
+    let mut store = open(&disk, None);
+    // Each reading is a chunk of a little over a mebibyte.
+    (0..10).for_each(|n| store.push(reading(NOW + n, "a", n.to_string().repeat(1 << 20))));
+    flush(&mut store, Some(NOW));
+    store.close().unwrap();
+    let collections = [("readings".into(), Rules { bytes_max: 8 << 20, ..Rules::default() })].into();
+    for (smaller, key) in [
+        (SeriesOptions { collections, ..options(None) }, "collection.readings.bytes_max"),
+        (SeriesOptions { bytes_max: 16 << 20, ..options(None) }, "storage.series_bytes_max"),
+    ] {
+        let mut store = SeriesStore::open(disk.copy(1).disk(), smaller).unwrap().0;
+        let mut stored_after = |hours: i64| {
+            flush(&mut store, Some(NOW + hours * HOUR));
+            store.series().map(|(_, series)| series.extent.readings).sum::<u64>()
+        };
+        assert_eq!([0, 23, 24].map(&mut stored_after), [10, 10, 7]);
+        assert!(store.take_warnings()[0].starts_with(&format!("{key} will remove 3 stored readings at ")));
+    }
+}
+
+#[test]
+fn a_default_never_replaces_a_longer_retention() {
+    let mut store = open(&history(), Some(25 * DAY));
+    store.set_default_limits(DefaultLimits {
+        retention: ["readings".into()].into(),
+        ..DefaultLimits::default()
+    });
+    assert_eq!([0, 24, 48].map(|hours| kept_after(&mut store, hours)), [10; 3]);
+    assert_eq!(store.take_warnings(), [""; 0]);
 }
 
 #[test]

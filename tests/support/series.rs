@@ -3,7 +3,9 @@
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_config::Config;
-use gatewayd_gateway::{Gateway, LogState, SeriesRequest, reconcile_series, series_options};
+use gatewayd_gateway::{
+    Gateway, LogState, SeriesRequest, reconcile_series, reconcile_series_age, series_options,
+};
 use gatewayd_ingest::Collector;
 use gatewayd_series::{FlushTo, Item, Query, SeriesStore, Sink, Start, put_json, run};
 
@@ -31,6 +33,8 @@ impl Series {
         log: LogState,
         (now, start, seed): (Now, Start, u64),
     ) -> Self {
+        let transaction = SeriesStore::peek_last_transaction(&disk.disk()).expect("the disk works");
+        assert_eq!(reconcile_series_age(now, broker, Some(transaction)), None);
         let opened = SeriesStore::open(disk.disk(), series_options(config, start, seed));
         let (mut store, found) = opened.expect("the series store always opens");
         assert_eq!(found.damage, Vec::<String>::new());
@@ -78,7 +82,7 @@ impl Series {
             match flushed {
                 Ok(()) => {
                     self.flushes += 1;
-                    gateway.series_flushed(now);
+                    gateway.series_flushed_in(now, self.store.last_transaction());
                 }
                 Err(why) => gateway.series_failing(now, why),
             }

@@ -19,6 +19,7 @@ use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::ledger::held::Stage;
+use crate::ledger::rows::RecordKey;
 use crate::queue::entry::Entry;
 use crate::queue::{DURABLE, Queue, Role};
 use crate::routing::topic_index::mqtt_levels;
@@ -26,6 +27,10 @@ use crate::terms::client::Client;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::{CollectionPlan, Flushable, QueueBounds, QueueIndex, QueueKind};
 use crate::terms::subscription::SubscribeOptions;
+
+/// The number of a flush's transaction goes with the next batch, such as that which settles its readings. It gets
+/// one of its own only after this time.
+const TRANSACTION_NOTED_WITHIN: Duration = Duration::from_secs(3600);
 
 impl Broker {
     /// Makes the collections those of the configuration. One that is no longer wanted takes no more, and goes
@@ -218,6 +223,19 @@ impl Broker {
         }
         self.end_if_unwanted(now, index);
         self.note_full_collections();
+    }
+
+    /// The last transaction of `series.redb` that was noted; 0 for none.
+    #[must_use]
+    pub const fn series_transaction(&self) -> u64 {
+        self.series_transaction
+    }
+
+    /// Notes a transaction of `series.redb` that is synced.
+    pub fn note_series_transaction(&mut self, now: Now, number: u64) {
+        if std::mem::replace(&mut self.series_transaction, number) != number {
+            self.ledger.touch(now.mono, RecordKey::Series, Urgency::Lazy(TRANSACTION_NOTED_WITHIN));
+        }
     }
 
     /// Extends a collection's receipt by stored readings that retention has removed. They were delivered long

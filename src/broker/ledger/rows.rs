@@ -62,6 +62,8 @@ pub(crate) enum RecordKey {
     Cold(QueueId),
     /// The state of a service, which the broker does not read.
     Memo(u64),
+    /// The last transaction of `series.redb` that a flush has reported.
+    Series,
 }
 
 impl RecordKey {
@@ -76,6 +78,7 @@ impl RecordKey {
             Self::Backlog => (7, 0),
             Self::Cold(id) => (8, id.0),
             Self::Memo(number) => (12, number),
+            Self::Series => (13, 0),
         }
     }
 
@@ -90,6 +93,7 @@ impl RecordKey {
             7 => Self::Backlog,
             8 => Self::Cold(QueueId(id)),
             12 => Self::Memo(id),
+            13 => Self::Series,
             _ => return None,
         })
     }

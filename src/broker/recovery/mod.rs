@@ -5,6 +5,7 @@
 
 pub(crate) mod chunks;
 pub(crate) mod rewrite;
+mod series;
 mod streams;
 pub(crate) mod windows;
 
@@ -265,7 +266,7 @@ impl Recovered {
         // Queues may name an exchange that they delay for, and bindings name both.
         let pass = |key: &RecordKey| match key {
             RecordKey::Session(_) | RecordKey::Will(_) | RecordKey::Loss(_) | RecordKey::Exchange(_) => 0,
-            RecordKey::Backlog | RecordKey::Cold(_) | RecordKey::Memo(_) => 0,
+            RecordKey::Backlog | RecordKey::Cold(_) | RecordKey::Memo(_) | RecordKey::Series => 0,
             RecordKey::Queue(_) => 1,
             RecordKey::Binding(_) => 2,
         };
@@ -288,6 +289,7 @@ impl Recovered {
                 RecordKey::Loss(number) => broker.losses.recover(*number, content),
                 RecordKey::Backlog => Adopted::read(content).map(|adopted| self.cold.adopted = adopted),
                 RecordKey::Cold(id) => self.cold.take_cold_record(*id, content),
+                RecordKey::Series => series::recover(broker, content),
                 RecordKey::Memo(number) => {
                     broker.hold_memo(*number, Some(content));
                     Some(())

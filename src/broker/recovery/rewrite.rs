@@ -62,7 +62,7 @@ impl Broker {
         records.extend(self.wills.by_number.keys().map(|number| RecordKey::Will(*number)));
         records.extend(self.losses.numbers().map(RecordKey::Loss));
         records.extend(self.memos.contents.keys().copied().map(RecordKey::Memo));
-        records.push(RecordKey::Backlog);
+        records.extend([RecordKey::Backlog, RecordKey::Series]);
         for record in records {
             self.ledger.touch(now.mono, record, Urgency::Now);
         }

@@ -22,8 +22,8 @@ pub(super) fn check(config: &Config, collections: &[Collection], found: &mut Fin
         found.extend(history(config, collection));
         if *overdue > 0 {
             let text = format!(
-                "collection {name}: {overdue} stored readings are beyond its new retention and go within a \
-                 day; to keep them, make collection.{name}.retention longer and reload"
+                "collection {name}: {overdue} stored readings are beyond its new limits and go within a day; \
+                 to keep them, raise retention or bytes_max of collection.{name} and reload"
             );
             found.push((Level::Problem, text));
         }

@@ -8,7 +8,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, CollectionPlan, Overflow, QueueBounds};
 use gatewayd_config::{Config, OnCorrupt};
 use gatewayd_ingest::route::{Durability, PayloadFormat, Route};
-use gatewayd_series::{self as series, Rules, SeriesOptions, Start};
+use gatewayd_series::{self as series, DefaultLimits, Rules, SeriesOptions, Start};
 
 /// A reading is charged at least so much of the window.
 const READING_BYTES_MIN: u64 = 128;
@@ -82,6 +82,42 @@ pub fn collection_rules(config: &Config) -> BTreeMap<Box<str>, Rules> {
         (name.as_str().into(), rules)
     });
     rules.collect()
+}
+
+/// The limits of collections that the configuration leaves to their defaults.
+#[must_use]
+pub fn default_limits(config: &Config) -> DefaultLimits {
+    let mut defaults = DefaultLimits::default();
+    for (name, collection) in &config.collections {
+        defaults.retention.extend(collection.unnamed.retention.then(|| name.as_str().into()));
+        defaults.bytes_max.extend(collection.unnamed.bytes_max.then(|| name.as_str().into()));
+    }
+    defaults
+}
+
+/// Says so if `series.redb`, whose last transaction is `found`, is an older file than the row log, which has
+/// noted the transaction `noted`. The log notes one only after it is synced, so no power cut does that.
+#[must_use]
+pub fn check_series_transaction(noted: u64, found: u64) -> Option<String> {
+    (found < noted).then(|| {
+        format!(
+            "files of different moments: the row log knows transaction {noted} of series.redb, which ends with \
+             transaction {found}; the readings that were stored in between are missing"
+        )
+    })
+}
+
+/// Gives the recovered broker a receipt if `series.redb` is older than its row log, and returns the text. `found`
+/// is the file's last transaction before this start has opened it; `None` if the file is damaged.
+pub fn reconcile_series_age(now: Now, broker: &mut Broker, found: Option<u64>) -> Option<String> {
+    let noted = broker.series_transaction();
+    let older = found.and_then(|found| check_series_transaction(noted, found));
+    if let Some(older) = &older {
+        broker.report_damage(now, older);
+    }
+    // A damaged file has a receipt of its own, and the one that replaces it counts from 0.
+    broker.note_series_transaction(now, found.unwrap_or(0).min(noted));
+    older
 }
 
 /// The state of the row log at the start.

@@ -180,6 +180,13 @@ impl Gateway {
         self.resume_congested(now);
     }
 
+    /// As [`Gateway::series_flushed`], with the number of the series store's last transaction. The row log keeps
+    /// that, so that a start notices an older `series.redb`.
+    pub fn series_flushed_in(&mut self, now: Now, transaction: u64) {
+        self.broker.note_series_transaction(now, transaction);
+        self.series_flushed(now);
+    }
+
     /// The flush that was asked for failed, and stored nothing; the text says why. Readings wait in the row
     /// log meanwhile, all of them, and what a bound drops of them is lost.
     pub fn series_failing(&mut self, now: Now, why: String) {

@@ -81,6 +81,7 @@ pub(super) async fn answer(
         Operation::Publish => messages::publish(state, call, &caller, request).await?,
         Operation::Collections => ok(&collections::all(core).await),
         Operation::Collection => collections::one(core, call, &caller).await?,
+        Operation::PreviewRemovals => collections::removals(state, &caller, request).await?,
         Operation::DeleteReadings => collections::delete(state, call).await?,
         // The answers below are streamed, or have headers of their own.
         Operation::Backup => return take_backup(state, &caller).await,

@@ -1,10 +1,14 @@
 //! Answers the routes about collections: overviews, latest readings, queries, following, and deletion.
 
+use hyper::Request;
+use hyper::body::Incoming;
+
 use super::caller::Caller;
 use super::error::ApiError;
+use super::messages::read_body;
 use super::response::{HttpResponse, ok, stream, stream_after_first_piece};
 use super::state::HttpState;
-use crate::documents::{Collection, Deleted};
+use crate::documents::{Collection, Deleted, Removals};
 use crate::http::routes::{Call, Operation};
 use crate::http::{Response, collections};
 use crate::ingest::last_values::Latest;
@@ -75,6 +79,20 @@ pub(super) async fn delete(state: &HttpState, call: &Call) -> Result<Response, A
     let may_list = true;
     let query = query_of_existing(state.core(), call, may_list).await?;
     Ok(ok(&Deleted { deleted: delete_selected(state, query).await? }))
+}
+
+/// Counts the readings that the limits in the body would remove.
+pub(super) async fn removals(
+    state: &HttpState,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Response, ApiError> {
+    let (body, _permit) = read_body(state, caller, request).await?;
+    let limits = serde_json::from_slice(&body).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    let warnings = state.core().series().preview(limits).await;
+    Ok(ok(&Removals {
+        warnings: warnings.ok_or_else(|| ApiError::unavailable("the collections are not open"))?,
+    }))
 }
 
 /// Deletes the readings of the series that a query selects, within its span. Returns how many.

@@ -41,7 +41,7 @@ pub(in crate::net) async fn take_answers(core: Rc<Core>, mut answers: mpsc::Rece
         match answer {
             SeriesAnswer::Opened => core.gateway_mut().set_series_closed(None),
             SeriesAnswer::NotOpened(why) => core.gateway_mut().set_series_closed(Some(why)),
-            SeriesAnswer::Flushed => core.gateway_mut().series_flushed(now),
+            SeriesAnswer::Flushed(transaction) => core.gateway_mut().series_flushed_in(now, transaction),
             SeriesAnswer::Failing(why) => {
                 tracing::error!(%why, "collections are not stored; readings wait in the row log");
                 core.gateway_mut().series_failing(now, why);

@@ -5,6 +5,7 @@ pub(super) mod collections;
 pub(super) mod errors;
 mod query_memory;
 mod query_thread;
+pub(super) mod removals;
 pub(super) mod rules;
 mod series_inbox;
 pub(super) mod series_opening;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::broker::Broker;
 use crate::config::Config;
-use crate::gateway::{LogState, reconcile_series, series_options};
+use crate::gateway::{LogState, default_limits, reconcile_series, reconcile_series_age, series_options};
 use crate::ingest::Collector;
 use crate::net::clock::{self, Clock};
-use crate::series::{OpenReport, SeriesOptions, SeriesStore, Start};
+use crate::series::{DefaultLimits, OpenReport, SeriesOptions, SeriesStore, Start};
 use crate::store::{Disk, Recovery, StoreError};
 
 const FILE: &str = "series.redb";
@@ -35,6 +35,7 @@ pub(in crate::net) struct ClosedSeries {
 pub(in crate::net) struct Opener {
     disk: Arc<dyn Disk>,
     pub options: SeriesOptions,
+    pub defaults: DefaultLimits,
     /// The row log as the start found it.
     log: LogState,
 }
@@ -60,7 +61,13 @@ pub(in crate::net) fn open(
         estimate_ms: (!now.wall_trusted).then(|| now.wall_ahead_ms()),
     };
     let log = LogState { created: recovery.created, last_batch: recovery.last_batch, quota_bytes };
-    let opener = Opener { disk, options: series_options(config, start, seed), log };
+    let opener =
+        Opener { disk, options: series_options(config, start, seed), defaults: default_limits(config), log };
+    let older = match SeriesStore::peek_last_transaction(&opener.disk) {
+        Ok(transaction) => reconcile_series_age(now, broker, Some(transaction)),
+        Err(StoreError::Corrupted(_)) => reconcile_series_age(now, broker, None),
+        Err(_) => None,
+    };
     let (mut store, mut found) = opener.attempt();
     // An earlier start during this boot may have stored estimated times.
     let mut pending_correction_ms = now.wall_trusted.then(|| now.wall_ahead_ms());
@@ -91,6 +98,7 @@ pub(in crate::net) fn open(
     let _are_watermarks_valid = reconcile_series(config, now, broker, &found, log);
     let mut damage = found.damage;
     damage.extend(log.check_series_age(&found.watermarks));
+    damage.extend(older);
     for damage in &damage {
         tracing::error!(%damage, "collections were damaged");
     }
@@ -118,6 +126,7 @@ impl Opener {
         }
         let store = opened.and_then(|(mut store, report)| {
             found = report;
+            store.set_default_limits(self.defaults.clone());
             if self.log.are_foreign(&found.watermarks) {
                 store.forget_watermarks()?;
             }

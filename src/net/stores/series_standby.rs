@@ -87,9 +87,10 @@ impl<'a> Standby<'a> {
         let query_refusal = || QueryError::Store(StoreError::NotOpen);
         match request {
             Request::Series(requests) => requests.into_iter().for_each(|request| self.act(request)),
-            Request::Reconfigure(routes, rules, _) => {
+            Request::Reconfigure(routes, rules, defaults, _) => {
                 self.collector.set_routes(routes);
                 self.closed.opener.options.collections = rules;
+                self.closed.opener.defaults = defaults;
             }
             Request::Admit(name, _, reply) => {
                 // Only the file knows how many collections exist without configuration.

@@ -18,20 +18,21 @@ use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
 
 use super::errors::{PieceError, RequestError};
+use super::removals::ProposedLimits;
 use super::series_inbox::{BusyWatch, Inbox};
 use super::series_opening::OpenedSeries;
 use super::series_standby::Standby;
 use crate::config::Config;
 use crate::documents::{Collection, LatestReading, Page};
-use crate::gateway::{SeriesRequest, collection_rules};
+use crate::gateway::{SeriesRequest, collection_rules, default_limits};
 use crate::http::metrics::SeriesFigures;
 use crate::ingest::last_values::Latest;
 use crate::ingest::route::Route;
 use crate::ingest::{Collector, Taken, overview};
 use crate::series::copy::CopyPage;
 use crate::series::{
-    Query, QueryError, Reading, Removal, Rules, SeriesStore, Snapshot, StreamPage, StreamStart, put_json,
-    wants,
+    DefaultLimits, Query, QueryError, Reading, Removal, Rules, SeriesStore, Snapshot, StreamPage,
+    StreamStart, put_json, wants,
 };
 use crate::store::StoreError;
 use crate::units::DAY;
@@ -59,7 +60,8 @@ pub(super) enum Request {
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
     Follow(Box<Query>, to_core::Sender<Piece>),
     /// New routes, and how long and how much of each collection is kept.
-    Reconfigure(Vec<Route>, BTreeMap<Box<str>, Rules>, oneshot::Sender<Vec<String>>),
+    Reconfigure(Vec<Route>, BTreeMap<Box<str>, Rules>, DefaultLimits, oneshot::Sender<Vec<String>>),
+    Preview(ProposedLimits, oneshot::Sender<Vec<String>>),
     Overview(String, oneshot::Sender<Option<Collection>>),
     Latest(Latest, oneshot::Sender<Option<Page<LatestReading>>>),
     Figures(oneshot::Sender<SeriesFigures>),
@@ -87,7 +89,8 @@ pub(in crate::net) enum SeriesAnswer {
     Opened,
     /// Another attempt to open it has failed.
     NotOpened(String),
-    Flushed,
+    /// A flush is synced, with the transaction of this number or an earlier one.
+    Flushed(u64),
     Failing(String),
     Damaged(Vec<String>),
     Removed(Vec<Removal>),
@@ -204,8 +207,20 @@ impl SeriesThread {
     /// will remove, or logs those if nobody waits.
     pub fn reconfigure(&self, config: &Config) -> oneshot::Receiver<Vec<String>> {
         let (reply, answer) = oneshot::channel();
-        self.send(Request::Reconfigure(config.routes.clone(), collection_rules(config), reply));
+        self.send(Request::Reconfigure(
+            config.routes.clone(),
+            collection_rules(config),
+            default_limits(config),
+            reply,
+        ));
         answer
+    }
+
+    /// Warnings about the readings that these limits would remove. `None` while the store is not open.
+    pub async fn preview(&self, limits: ProposedLimits) -> Option<Vec<String>> {
+        let (reply, answer) = oneshot::channel();
+        self.send(Request::Preview(limits, reply));
+        answer.await.ok()
     }
 
     /// Has the file closed; the answer is [`SeriesAnswer::Closed`].
@@ -290,10 +305,13 @@ impl SeriesWorker {
                     self.read_stream(*read);
                 }
                 Ok(Request::Snapshot(query, reply)) => drop(reply.send(self.store.snapshot(&query))),
-                Ok(Request::Reconfigure(routes, rules, reply)) => {
+                Ok(Request::Preview(limits, reply)) => drop(reply.send(limits.preview(&mut self.store))),
+                Ok(Request::Reconfigure(routes, rules, defaults, reply)) => {
                     self.collector.set_routes(routes);
                     log_warnings(self.store.take_warnings());
+                    self.store.set_default_limits(defaults);
                     self.store.change_rules(rules);
+                    self.retry_if_needed();
                     reply.send(self.store.take_warnings()).unwrap_or_else(log_warnings);
                 }
                 Ok(Request::Follow(query, pieces)) => {
@@ -384,7 +402,7 @@ impl SeriesWorker {
                 let flushed = self.store.flush(now_ms, &parts);
                 self.report_to_core();
                 let answer = match flushed {
-                    Ok(()) => SeriesAnswer::Flushed,
+                    Ok(()) => SeriesAnswer::Flushed(self.store.last_transaction()),
                     Err(error) => SeriesAnswer::Failing(error.to_string()),
                 };
                 drop(self.answers.blocking_send(answer));

@@ -17,6 +17,7 @@ use crate::storage::keys;
 use crate::storage::registry::{Registry, Series, SeriesId};
 use crate::storage::retention::{DAY_MS, HOUR_MS};
 use crate::storage::store::{Rules, SeriesStore};
+use crate::storage::tail::Tail;
 
 /// The name under which the usable bytes of the whole file are recorded. No collection has it.
 const FILE: &str = "";
@@ -234,18 +235,17 @@ impl SeriesStore {
         self.limits.defaults = defaults;
     }
 
-    /// The warnings that [`SeriesStore::change_rules`] would give at `now_ms`, without changing anything.
+    /// The warnings that [`SeriesStore::change_rules`] would give, without changing the rules.
     /// `file_bytes_max` is the new cap of the file.
-    #[must_use]
     pub fn preview_rules(
-        &self,
+        &mut self,
         collections: BTreeMap<Box<str>, Rules>,
         defaults: DefaultLimits,
         file_bytes_max: u64,
-        now_ms: Option<i64>,
     ) -> Vec<String> {
+        self.record_unknown_limits();
         let limits = Limits { configured: collections, defaults, ..self.limits.clone() };
-        let at_ms = now_ms.or(self.retention.reached_ms);
+        let at_ms = self.retention.reached_ms;
         let preview = |(name, wanted): (Box<str>, Bounds)| {
             let record = limits.records.get(&name).copied();
             let in_force = record.map_or(Bounds::NONE, |record| record.in_force);
@@ -363,8 +363,9 @@ impl SeriesStore {
         self.registry.collections().map(of_collection).chain([(FILE.into(), file)]).collect()
     }
 
+    /// True when a collection, or the file, has readings on flash or on their way there.
     fn holds_readings(&self, name: &str) -> bool {
-        self.stored_series(name).next().is_some()
+        self.tails.values().any(|tail| *tail.collection == *name) || self.stored_series(name).next().is_some()
     }
 
     /// The series of a collection, or of the file, that have readings on flash.
@@ -384,7 +385,8 @@ impl SeriesStore {
     ) -> Option<(String, u64)> {
         let beyond = |bounds: Bounds| {
             let cutoff = bounds.retention_ms.zip(now_ms).map(|(kept, now_ms)| now_ms.saturating_sub(kept));
-            cutoff.map_or(0, |cutoff| self.count_before(name, cutoff))
+            cutoff
+                .map_or(0, |cutoff| self.count_before(name, cutoff) + self.count_pending_before(name, cutoff))
         };
         let is_shorter = in_force.or_wider(wanted).retention_ms != wanted.retention_ms;
         let by_age = if is_shorter { beyond(wanted).saturating_sub(beyond(in_force)) } else { 0 };
@@ -418,6 +420,11 @@ impl SeriesStore {
                 + staged.filter(|record| record.time < cutoff_ms && record.estimated.is_none()).count() as u64
         };
         self.stored_series(name).map(count).sum()
+    }
+
+    fn count_pending_before(&self, name: &str, cutoff_ms: i64) -> u64 {
+        let pending = self.tails.values().filter(|tail| *tail.collection == *name).flat_map(Tail::readings);
+        pending.filter(|pending| pending.row.time < cutoff_ms && pending.estimated.is_none()).count() as u64
     }
 
     fn count_in_chunks(&self, id: SeriesId, cutoff_ms: i64) -> Result<u64, StoreError> {

@@ -30,11 +30,18 @@ impl SeriesStore {
     /// # Errors
     /// The file cannot be read, or is damaged.
     pub fn peek_watermarks(disk: &Arc<dyn Disk>) -> Result<BTreeMap<Box<str>, RowKey>, StoreError> {
-        let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX)?);
-        let file = SeriesFile::open(&shadow, Cap::NONE, 0, &Arc::default())?;
-        let watermarks = file.read(read_watermarks);
-        file.abandon();
-        watermarks
+        peek(disk, read_watermarks)
+    }
+
+    /// [`SeriesStore::last_transaction`] of `series.redb`, without writing to it. A missing file has 0.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is damaged.
+    pub fn peek_last_transaction(disk: &Arc<dyn Disk>) -> Result<u64, StoreError> {
+        Ok(match peek(disk, ReadView::marker)? {
+            Marker::Missing => 0,
+            Marker::Flush(number) | Marker::Old(number) => number,
+        })
     }
 
     /// Opens the file and loads its records. A damaged file is set aside and replaced by an empty one.
@@ -144,6 +151,17 @@ impl SeriesStore {
             }
         })
     }
+}
+
+fn peek<T>(
+    disk: &Arc<dyn Disk>,
+    read: impl FnOnce(&ReadView) -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
+    let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX)?);
+    let file = SeriesFile::open(&shadow, Cap::NONE, 0, &Arc::default())?;
+    let found = file.read(read);
+    file.abandon();
+    found
 }
 
 fn read_watermarks(view: &ReadView) -> Result<Watermarks, StoreError> {

@@ -54,7 +54,7 @@ pub struct Rules {
 
 impl Default for Rules {
     fn default() -> Self {
-        Self { retention_ms: None, bytes_max: u64::MAX, series_max: 2000 }
+        Self { retention_ms: None, bytes_max: u64::MAX, series_max: 20_000 }
     }
 }
 
@@ -489,6 +489,12 @@ impl SeriesStore {
             // A query still reads: the file closes with it.
             Some(Err(_)) | None => Ok(()),
         }
+    }
+
+    /// The number of the last transaction that is on flash. The row log notes it, to tell an older file by it.
+    #[must_use]
+    pub const fn last_transaction(&self) -> u64 {
+        self.last_transaction
     }
 
     /// Figures since the start.

@@ -6,10 +6,14 @@ use super::writes::{DAY_MS, now_ms, write};
 use crate::daemon::Daemon;
 use crate::support::verbs::{rows, run};
 
-/// Appends to the configuration and reloads. Returns all that `reload` prints.
-fn add_and_reload(daemon: &Daemon, text: &str) -> String {
+fn add(daemon: &Daemon, text: &str) {
     let file = daemon.folder().join("gateway.toml");
     std::fs::write(&file, format!("{}\n{text}\n", std::fs::read_to_string(&file).unwrap())).unwrap();
+}
+
+/// Appends to the configuration and reloads. Returns all that `reload` prints.
+fn add_and_reload(daemon: &Daemon, text: &str) -> String {
+    add(daemon, text);
     let (code, out, err) = run(daemon, &["reload"]);
     assert_eq!(code, Some(0), "{err}");
     out + &err
@@ -29,11 +33,40 @@ fn a_table_brings_no_retention_and_a_shorter_one_is_announced() {
     let printed = add_and_reload(&daemon, "[collection.home]\nseries_max = 5000");
     assert!(!printed.contains("retention"), "{printed}");
     assert_eq!(count_after_start(&mut daemon), [json!({"count": 4})]);
+    add(&daemon, "retention = \"150d\"");
+    for is_running in [true, false] {
+        let (code, _, said) = run(&daemon, &["check-config"]);
+        let expected = "warning: collection.home.retention will remove 2 stored readings";
+        assert!(code == Some(0) && said.contains(expected), "{is_running}: {said}");
+        if is_running {
+            daemon.terminate();
+        }
+    }
+    let file = daemon.folder().join("gateway.toml");
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap().replace("retention = \"150d\"", ""))
+        .unwrap();
+    daemon.start_listening();
     let printed = add_and_reload(&daemon, "retention = \"150d\"");
     assert!(printed.contains("collection.home.retention will remove 2 stored readings"), "{printed}");
     let (_, findings, _) = run(&daemon, &["doctor"]);
     assert!(findings.contains("PROBLEM  collection home: 2 stored readings are beyond"), "{findings}");
     assert_eq!(count_after_start(&mut daemon), [json!({"count": 4})]);
+}
+
+#[test]
+fn a_new_route_brings_no_retention_to_a_collection_that_exists() {
+    let mut daemon = Daemon::started("limits-route", "");
+    let now = now_ms(&daemon);
+    let line = |days: i64| format!("m,age={days} v=1 {}", now - days * DAY_MS);
+    assert_eq!(write(&daemon, "home", &line(400)).status, 204);
+    add(&daemon, "[ingest.home]\ntopics = [\"home/#\"]");
+    let printed = add_and_reload(&daemon, "") + &run(&daemon, &["check-config"]).2;
+    assert!(!printed.contains("will remove"), "{printed}");
+    daemon.terminate();
+    daemon.start_listening();
+    assert_eq!(write(&daemon, "home", &line(300)).status, 204);
+    assert!(!run(&daemon, &["doctor"]).1.contains("stored readings are beyond"));
+    assert_eq!(rows(&daemon, &["query", "home", "--agg", "count"]), [json!({"count": 2})]);
 }
 
 #[test]

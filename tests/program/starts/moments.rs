@@ -35,9 +35,12 @@ fn files_of_different_moments_get_a_receipt_once() {
     let mut daemon = Daemon::new("start-moments", SMALL);
     let old = run_once(&mut daemon);
     let new = run_once(&mut daemon);
-    for (odd, odd_files, others) in
-        [("backlog.redb", &old, &new), ("series.redb", &new, &old), ("gateway.essentials", &new, &old)]
-    {
+    for (odd, odd_files, others) in [
+        ("backlog.redb", &old, &new),
+        ("series.redb", &new, &old),
+        ("series.redb", &old, &new),
+        ("gateway.essentials", &new, &old),
+    ] {
         for (name, content) in others {
             fs::write(daemon.state().join(name), if name == odd { &odd_files[name] } else { content })
                 .unwrap();
