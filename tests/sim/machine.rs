@@ -376,9 +376,11 @@ impl Machine {
         !self.disk.power_is_off()
     }
 
-    /// Readings wait to be stored.
+    /// Readings wait to be stored, or a message that made none waits to be settled by a flush.
     pub fn has_readings(&self) -> bool {
-        self.series.as_ref().is_some_and(Series::is_pending)
+        let broker = self.gateway.broker();
+        let has_unsettled = broker.collections().any(|(index, _)| broker.unsettled_readings(index).0 > 0);
+        self.series.as_ref().is_some_and(|series| series.is_pending() || has_unsettled)
     }
 
     /// Batches wait that were reported already.
