@@ -312,3 +312,36 @@ def test_the_settings_of_raspberry_pi_imager_are_taken(board, is_recent):
 @pytest.mark.parametrize("text", ["a: [", "- hostname", "hostname: [a]", "users: 1\nuser:\n  ssh_authorized_keys: a"])
 def test_other_cloud_init_files_are_answered(board, text):
     assert "NOT applied" in board.apply(text, status=1, name="user-data")
+
+
+def names_in(board):
+    command = ["openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", board.etc / "gateway/certs/server.pem"]
+    return set(re.findall(r"(?:DNS|IP Address):([^,\s]+)", subprocess.check_output(command, text=True)))
+
+
+def test_the_console_opens_with_tls_for_an_administrator(board):
+    text = uncommented("console").replace('\npassword = ""', '\npassword = "hunter2"')
+    result = board.apply(f'hostname = "hall-2"\n{text}')
+    assert "the administrator 'ann'" in result and "gateway-ca.crt" in result
+    assert (board.boot / "gateway-ca.crt").read_text() == board.read("gateway/certs/ca.pem")
+    assert (board.mode("gateway/certs/ca.key"), board.mode("gateway/certs/server.key")) == (0o600, 0o640)
+    assert "hall-2.local" in names_in(board)
+
+    board.apply('console = { admin = "bob", password = "hunter2" }')
+    assert (board.boot / "gateway-ca.crt").read_text() == board.read("gateway/certs/ca.pem")
+    config = board.effective()
+    assert config["auth"]["admins"] == ["ann", "bob"]
+    https = config["listener"]["https"]
+    assert (https["bind"], https["tls"], https["allow_anonymous"]) == ("[::]:8443", "server", False)
+
+
+def test_the_certificate_follows_name_address_and_identity(board):
+    board.apply('console = { admin = "ann", password = "hunter2", names = "plant.example.org" }')
+    first = board.files()
+    board.apply('hostname = "barn"\nethernet.address = "192.0.2.10/24"')
+    assert {"barn.local", "192.0.2.10", "plant.example.org"} <= names_in(board)
+
+    board.apply('hostname = "yard"\nnew_identity = true')
+    assert "yard.local" in names_in(board) and not {"barn.local", "plant.example.org"} & names_in(board)
+    assert first["gateway/certs/server.key"] not in board.files().values()
+    assert first["gateway/certs/ca.pem"] == board.files()["gateway/certs/ca.pem"]

@@ -13,6 +13,7 @@ from typing import Any
 
 from setup_text import GATEWAY_SECTIONS, Changes, Table, require, run
 
+PREFIX = b"/etc/gateway/"
 CA = "gateway/certs/ca.pem"
 CA_KEY = "gateway/certs/ca.key"
 SERVER = "gateway/certs/server.pem"
@@ -39,7 +40,7 @@ class Stage:
 
     def __init__(self, folder: Path, files: dict[str, bytes]) -> None:
         self.folder = folder
-        self.prefixes = (b"/etc/gateway/", f"{folder}/gateway/".encode())
+        self.prefix = f"{folder}/gateway/".encode()
         (folder / "gateway").mkdir()
         (folder / "gateway.d").mkdir()
         for name, data in ({"gateway.toml": b""} | files).items():
@@ -48,13 +49,13 @@ class Stage:
     def write(self, name: str, data: bytes) -> None:
         path = self.folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(data.replace(*self.prefixes))
+        path.write_bytes(data.replace(PREFIX, self.prefix))
         path.chmod(0o600 if name == CA_KEY else 0o640)
         # gatewayd judges files as the user of its service would find them.
         os.chown(path, -1, self.folder.stat().st_gid)
 
     def files(self) -> dict[str, bytes]:
-        return {name: data.replace(*reversed(self.prefixes)) for name, data in contents(self.folder).items()}
+        return {name: data.replace(self.prefix, PREFIX) for name, data in contents(self.folder).items()}
 
     def gatewayd(self, *words: str, text: str = "") -> str:
         done = run(["gatewayd", "--config", f"{self.folder}/gateway.toml", *words], text)

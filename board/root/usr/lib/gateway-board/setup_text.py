@@ -21,7 +21,7 @@ KEYS = {
     "gateway_toml": str,
 }
 ADDRESSES = {"address": str, "router": str, "dns": list}
-KEYS_OF = {
+KEYS_OF: dict[str, dict[str, type]] = {
     "console": {"admin": str, "password": str, "names": list},
     "ethernet": {"port": str, **ADDRESSES},
     "wifi": {"ssid": str, "password": str, "country": str, **ADDRESSES},
