@@ -1,5 +1,7 @@
 """The Raspberry Pi's own U-Boot, device tree and boot script, on qemu's Pi 3. qemu takes the place of the firmware.
 
+Its SD card is very slow, so the slot gets only the beginnings of kernel and initramfs, and Linux does not run.
+
 usage: pi_u_boot.py FOLDER
 """
 
@@ -9,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import zlib
 from pathlib import Path
 
 from qemu_board import SLOT_AT, damage, make_noise, run, wait
@@ -30,8 +33,21 @@ def boot(work, until):
     return log.read_text(errors="replace")
 
 
+def shorten_slot(work):
+    debugfs = lambda request: run("debugfs", "-w", "-R", request, f"{work}/card?offset={SLOT_AT['A']}", cwd=work)
+    debugfs("rdump kernel initramfs .")
+    with (work / "u-boot.crc32").open("w") as sums:
+        for name in ("kernel", "initramfs"):
+            os.truncate(work / name, 64 << 10)
+            crc32 = zlib.crc32((work / name).read_bytes())
+            print(f"{name}_crc32=0x{crc32:08x} 0x{crc32.to_bytes(4, 'little').hex()}", file=sums)
+    for name in ("kernel", "initramfs", "u-boot.crc32"):
+        debugfs(f"rm {name}")
+        debugfs(f"write {name} {name}")
+
+
 def verdicts(work):
-    return re.findall("gateway: (.*[^\r\n])", boot(work, "Starting kernel|U-Boot>"))
+    return re.findall("gateway: (.*[^\r\n])", boot(work, "Starting kernel|U-Boot>|Please RESET"))
 
 
 with tempfile.TemporaryDirectory() as folder:
@@ -40,6 +56,7 @@ with tempfile.TemporaryDirectory() as folder:
     run("cp", "--sparse=always", Path(sys.argv[1], "gateway-rpi3.img"), card)
     os.truncate(card, 4 << 30)
     run("mcopy", "-i", f"{card}@@4M", "::u-boot.bin", f"::{TREE}", work)
+    shorten_slot(work)
     assert verdicts(work) == ["starting slot A"]
     print("ok noise does not stop U-Boot")
 
@@ -54,5 +71,5 @@ with tempfile.TemporaryDirectory() as folder:
     print("ok a damaged kernel gives way to the other slot")
 
     run("fdtput", "-r", work / TREE, "/config")
-    assert "U-Boot>" in boot(work, "Starting kernel|U-Boot>")
+    assert "U-Boot>" in boot(work, "Starting kernel|U-Boot>|Please RESET")
     print("ok without the device tree's /config, the same noise stops it")

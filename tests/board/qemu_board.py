@@ -41,7 +41,7 @@ def make_noise(process, may_begin=lambda: True):
     """Feeds the serial line until the emulator ends."""
     while not may_begin() and process.poll() is None:
         time.sleep(0.05)
-    with contextlib.suppress(BrokenPipeError):
+    with contextlib.suppress(BrokenPipeError, ValueError):
         while True:
             process.stdin.write(NOISE)
             time.sleep(0.2)
