@@ -230,6 +230,7 @@ impl Uplinks {
             let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
             let is_over = |at| at <= now.mono || context.broker.spool_account(context.spool).waiting == 0;
             if machine.ends_at.is_some_and(is_over) {
+                machine.announce_state(context);
                 context.broker.end_spool(now, context.spool);
                 return false;
             }
@@ -287,6 +288,7 @@ impl Uplinks {
             }
             Order::Flush { parked } => {
                 machine.connector.not_before = context.now.mono;
+                machine.connector.rests_at = None;
                 machine.sender.flush(context.now.mono);
                 if parked {
                     machine.sources.unparking = usize::MAX;

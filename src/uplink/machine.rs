@@ -93,6 +93,7 @@ impl Machine {
                 self.fail(context, failure);
             }
             self.poll_leaving(context);
+            self.poll_interval(context);
             self.poll_connector(context);
             self.wake(self.sender.objections.blocked_at().filter(|at| *at > context.now.mono));
         }
@@ -127,6 +128,10 @@ impl Machine {
     pub fn fail(&mut self, context: &mut UplinkContext<'_>, failure: Failure) {
         let Some(connection) = self.connector.connection.take() else { return };
         let was_ready = connection.is_ready();
+        if !self.sender.is_empty() {
+            // These messages go back to the spool, and must not wait there for a whole `connect_interval`.
+            self.connector.rests_at = None;
+        }
         let has_found_cause = self.sender.failed(context, &failure, &connection);
         self.connector.fail(context, connection, failure, has_found_cause);
         if !was_ready && self.connector.failure.is_some() {
@@ -225,7 +230,6 @@ impl Machine {
     /// Ends a connection that has served its time.
     fn poll_leaving(&mut self, context: &mut UplinkContext<'_>) {
         let now = context.now.mono;
-        let config = context.config;
         let Some(connection) = self.connector.ready() else { return };
         let Connection { leave_at, is_receive_only, .. } = *connection;
         let owes_nothing = self.sender.in_flight() == 0 && !self.receiver.owes();
@@ -238,16 +242,25 @@ impl Machine {
             self.connector.leave(context.shared);
             self.sender.disconnected(context);
             self.receiver.disconnected();
-        } else if let Some(interval) = config.connect_interval {
-            let waiting = context.broker.spool_account(context.spool).waiting;
-            if self.connector.rests_at.is_none() && self.sender.has_caught_up(waiting) {
-                let least = if config.receives() { COMMANDS_WAIT } else { Duration::ZERO };
-                self.connector.rests_at = Some(now + config.idle_close.max(least));
-                self.wake(self.connector.rests_at);
-            }
-            if self.is_due_or_wake(now, self.connector.rests_at) && owes_nothing && self.sender.is_empty() {
-                self.rest(context, now + interval);
-            }
+        }
+    }
+
+    /// Under `connect_interval`, disconnects once the spool has been sent. An HTTP server may have closed the
+    /// connection already.
+    fn poll_interval(&mut self, context: &mut UplinkContext<'_>) {
+        let now = context.now.mono;
+        let config = context.config;
+        let Some(interval) = config.connect_interval else { return };
+        let sends = self.connector.ready().is_some_and(|connection| !connection.is_receive_only);
+        let waiting = context.broker.spool_account(context.spool).waiting;
+        if sends && self.connector.rests_at.is_none() && self.sender.has_caught_up(waiting) {
+            let least = if config.receives() { COMMANDS_WAIT } else { Duration::ZERO };
+            self.connector.rests_at = Some(now + config.idle_close.max(least));
+            self.wake(self.connector.rests_at);
+        }
+        let has_sent_all = sends && self.sender.is_empty() || waiting == 0;
+        if self.is_due_or_wake(now, self.connector.rests_at) && has_sent_all && !self.receiver.owes() {
+            self.rest(context, now + interval);
         }
     }
 

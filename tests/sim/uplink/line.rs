@@ -195,3 +195,12 @@ fn the_links_state_is_a_local_topic_and_a_will_at_the_far_end() {
         assert_eq!(site.cloud.states, ["will state/gw 0", "state/gw 1"].repeat(2));
     }
 }
+
+#[test]
+fn the_state_of_a_removed_uplink_does_not_stay_up() {
+    let mut site = Site::online(AMQP, "");
+    site.world.send("panel", "CONNECT client=panel");
+    site.world.send("panel", "SUBSCRIBE id=1 filter=$SYS/broker/connection/+/state qos=0");
+    site.reload("");
+    assert!(site.world.lines_of("panel").last().unwrap().ends_with("payload=\"0\""));
+}

@@ -126,6 +126,19 @@ fn an_uplink_connects_once_an_hour_however_often_readings_come() {
 }
 
 #[test]
+fn a_server_that_closes_after_each_answer_is_also_left_alone_for_the_hour() {
+    let mut site = Site::offline(HTTP, "connect_interval = '1h'");
+    site.cloud.response = Some("HTTP/1.0 200 OK\r\n\r\n".to_owned());
+    site.publish(0..3);
+    site.go_online();
+    site.publish([3]);
+    site.pass(3599);
+    assert_eq!((site.status().confirmed, site.status().connections), (3, 3));
+    site.pass(1);
+    assert_eq!(site.status().confirmed, 4);
+}
+
+#[test]
 fn a_spool_that_fills_up_does_not_wait_for_the_hour() {
     let mut site = Site::online(AMQP, "connect_interval = '1h'\nmessages_max = 20");
     for number in 0..50 {
