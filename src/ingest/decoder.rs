@@ -393,7 +393,7 @@ impl<'d> Decoder<'d> {
         if !sparkplug::is_measured(&taken.topic) {
             return Ok(());
         }
-        for (json, filed) in births.decode(taken, store, self.plausible_times(), &mut self.faults)? {
+        for (json, filed) in births.decode(taken, store, plausible_times(self.taken), &mut self.faults)? {
             let origin = self.origin_of(&json, sparkplug::tags(&taken.topic));
             match filed {
                 Filed::AsSent(time) => self.add(origin, json.into(), time)?,
@@ -437,17 +437,10 @@ impl<'d> Decoder<'d> {
         self.add(self.origin.clone(), part.to_owned().into(), None)
     }
 
-    fn plausible_times(&self) -> RangeInclusive<i64> {
-        match self.taken.estimated {
-            Some(_) => MEASURED_MS_MIN..=jiff::Timestamp::MAX.as_millisecond(),
-            None => MEASURED_MS_MIN..=self.taken.received_at.saturating_add(AHEAD_MS_MAX),
-        }
-    }
-
     /// Adds a reading. One whose time cannot be right gets the arrival time.
     fn add(&mut self, origin: Origin, payload: Bytes, time: Option<i64>) -> Result<(), Fault> {
         // The point of a write keeps any time, as in InfluxDB.
-        let plausible = time.filter(|time| self.is_write || self.plausible_times().contains(time));
+        let plausible = time.filter(|time| self.is_write || plausible_times(self.taken).contains(time));
         if plausible != time {
             let why = || "the time is before 2000 or more than 31 days ahead".to_owned();
             self.faults.note("implausible_time", &payload, why);
@@ -536,4 +529,12 @@ fn joined(item: &str, shared: &[(String, &str)]) -> String {
         object.raw(name, value);
     }
     object.into_string()
+}
+
+/// The times that a reading of this message can have.
+pub(super) fn plausible_times(taken: &Taken) -> RangeInclusive<i64> {
+    match taken.estimated {
+        Some(_) => MEASURED_MS_MIN..=jiff::Timestamp::MAX.as_millisecond(),
+        None => MEASURED_MS_MIN..=taken.received_at.saturating_add(AHEAD_MS_MAX),
+    }
 }

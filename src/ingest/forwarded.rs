@@ -5,10 +5,8 @@
 use gatewayd_series::Reading;
 
 use super::Taken;
+use super::decoder::plausible_times;
 
-/// The bounds that a payload's time has too: 2000-01-01, and a day ahead.
-const MEASURED_MS_MIN: i64 = 946_684_800_000;
-const AHEAD_MS_MAX: i64 = 86_400_000;
 const NS_PER_MS: u32 = 1_000_000;
 
 /// Where a forwarded message was first received.
@@ -23,9 +21,7 @@ pub struct Forwarded {
 /// Gives the first gateway's time to the readings that have none of their own, unless it is implausible.
 pub(super) fn apply(taken: &Taken, readings: &mut [Reading], fractions_ns: &mut Vec<u32>) {
     let Some(Forwarded { received_at, id_hash }) = taken.forwarded else { return };
-    let is_ahead = taken.estimated.is_none() && received_at > taken.received_at.saturating_add(AHEAD_MS_MAX);
-    let has_no_date = received_at > jiff::Timestamp::MAX.as_millisecond();
-    if received_at < MEASURED_MS_MIN || is_ahead || has_no_date {
+    if !plausible_times(taken).contains(&received_at) {
         return;
     }
     let count = readings.len();
