@@ -113,6 +113,8 @@ documents! {
         pub reading: Option<serde_json::Value>,
         /// Size of its payload.
         pub payload_bytes: usize,
+        /// Readings that the topic has.
+        pub readings: u64,
         /// Time of the topic's oldest reading.
         pub first_at_ms: i64,
         /// Time of the topic's newest reading.

@@ -7,6 +7,7 @@ pub struct Selection {
     words: Vec<String>,
     offset: usize,
     limit: Option<usize>,
+    order: Option<String>,
 }
 
 /// Rows of a list, and how many rows match the search in all.
@@ -34,7 +35,20 @@ impl Selection {
             words: search.split_whitespace().take(WORDS_MAX).map(str::to_lowercase).collect(),
             offset,
             limit,
+            order: None,
         }
+    }
+
+    /// The same rows of the list when it is sorted in the named order.
+    #[must_use]
+    pub fn in_order(self, order: Option<&str>) -> Self {
+        Self { order: order.map(str::to_owned), ..self }
+    }
+
+    /// The name of the order that was asked for. Each list has its own names, and sorts itself.
+    #[must_use]
+    pub fn order(&self) -> Option<&str> {
+        self.order.as_deref()
     }
 
     /// True when each word of the search occurs in one of the texts, in any case.

@@ -51,7 +51,14 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         access: Access::User,
-        parameters: &[text("topic", "This topic alone"), SEARCH, OFFSET, LIMIT],
+        parameters: &[
+            text("topic", "This topic alone"),
+            text("order", "By topic, or by the time of the newest reading [default: topic]")
+                .of(Kind::OneOf(&["topic", "oldest", "newest"])),
+            SEARCH,
+            OFFSET,
+            LIMIT,
+        ],
         errors: &[BAD_PARAMETER, NOT_FOUND],
         ..json::<Vec<LatestReading>>(
             Operation::LatestReadings,

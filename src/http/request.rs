@@ -43,6 +43,7 @@ impl Call {
         let rows = |name| self.integer(name).map(|count| usize::try_from(count).unwrap_or(usize::MAX));
         let search = self.parameter("search").unwrap_or_default();
         Selection::new(search, rows("offset").unwrap_or(0), rows("limit").or(limit_default))
+            .in_order(self.parameter("order"))
     }
 
     /// A name in the path.

@@ -1,5 +1,7 @@
 //! The newest reading of each topic of a collection, a page at a time.
 
+use std::cmp::Reverse;
+
 use gatewayd_documents::{LatestReading, Page, Selection};
 use gatewayd_series::{Allowed, Item, Origin, SeriesStore, put_json};
 use serde_json::Value;
@@ -26,13 +28,20 @@ impl Latest {
         let named = series.filter_map(|(id, series)| Some((id, series.origin.as_ref()?)));
         let mut rows: Vec<_> = named.filter(|(_, origin)| self.wants(&origin.topic)).collect();
         rows.sort_by(|(_, a), (_, b)| a.topic.cmp(&b.topic));
+        match self.selection.order() {
+            Some("oldest") => rows.sort_by_cached_key(|(id, _)| store.extent_with_tail(*id).last),
+            Some("newest") => rows.sort_by_cached_key(|(id, _)| Reverse(store.extent_with_tail(*id).last)),
+            _ => {}
+        }
         let Page { rows, total } = self.selection.page(&rows, |(id, origin)| {
             let (time, payload) = store.newest(*id)?;
+            let extent = store.extent_with_tail(*id);
             Some(LatestReading {
                 topic: origin.topic.to_string(),
                 reading: reading(origin, time, &payload),
                 payload_bytes: payload.len(),
-                first_at_ms: store.extent_with_tail(*id).first,
+                readings: extent.readings,
+                first_at_ms: extent.first,
                 last_at_ms: time,
             })
         });

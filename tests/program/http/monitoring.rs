@@ -85,3 +85,22 @@ fn latest_values_and_their_count_keep_to_the_acl() {
     assert!(answer.contains("x-total-count: 1\r") && !answer.contains("secret"), "{answer}");
     assert!(answer.contains(r#""topic":"sensors/open","reading":{"payload":true}"#), "{answer}");
 }
+
+#[test]
+fn latest_values_are_sorted_by_age_before_they_are_paged() {
+    let daemon = Daemon::started("latest-order", "[ingest.readings]\ntime = \"at\"\n");
+    let now_ms = get(&daemon, "/api/v1/status").json()["clock"]["now_ms"].as_u64().unwrap();
+    for (topic, age_s) in [("a", 20), ("b", 30), ("c", 40), ("c", 10)] {
+        publish(
+            &daemon,
+            &format!("topic=sensors/{topic}"),
+            &json!({"at": now_ms - age_s * 1000}).to_string(),
+        );
+    }
+    let first = |order: &str| {
+        let rows = get(&daemon, &format!("/api/v1/collections/readings/latest?order={order}&limit=1")).json();
+        json!([rows[0]["topic"], rows[0]["readings"]])
+    };
+    let expected = json!([["sensors/a", 1], ["sensors/b", 1], ["sensors/c", 2]]);
+    assert_eq!(json!(["topic", "oldest", "newest"].map(first)), expected);
+}
