@@ -44,7 +44,8 @@ fn open(folder: &Path) -> SeriesStore {
         bytes_max: 1 << 30,
         reserve_free: 0,
         quarantine: false,
-        collections: [("readings".into(), Rules { retention_ms: Some(RETENTION_MS), ..Rules::default() })].into(),
+        collections: [("readings".into(), Rules { retention_ms: Some(RETENTION_MS), ..Rules::default() })]
+            .into(),
         start: Start::default(),
         seed: 1,
     };

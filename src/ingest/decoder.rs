@@ -295,7 +295,7 @@ impl<'d> Decoder<'d> {
             has_good_row |= matches!(row, Row::Object(_));
             match row {
                 Row::Object(json) => self.fields(json.into())?,
-                Row::Bad(line) => self.add(self.origin.clone(), line.to_owned().into(), None)?,
+                Row::Bad(payload) => self.add(self.origin.clone(), payload.into(), None)?,
             }
         }
         if !has_good_row && text::is_binary(&text) {

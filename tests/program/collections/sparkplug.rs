@@ -142,7 +142,7 @@ fn the_birth_that_arrived_last_counts_whatever_the_clock_of_the_node_says() {
             times.iter().zip([["right", "wrong", "right"], ["wrong", "wrong too", "right"]][node.min(1)])
         {
             let birth = [integer(1, *time), metric(name, INT32, &[integer(2, 1), integer(10, 0)])];
-            client.publish(&format!("spBv1.0/g/NBIRTH/{node}"), &birth.concat());
+            client.publish(&format!("spBv1.0/g/NBIRTH/{node}"), birth.concat());
         }
     }
     daemon.terminate();
@@ -151,7 +151,7 @@ fn the_birth_that_arrived_last_counts_whatever_the_clock_of_the_node_says() {
     for node in 0..clocks.len() {
         client.publish(
             &format!("spBv1.0/g/NDATA/{node}"),
-            &metric("", 0, &[integer(2, 1), integer(10, MINUS_SEVEN)]),
+            metric("", 0, &[integer(2, 1), integer(10, MINUS_SEVEN)]),
         );
     }
     let found = rows(&daemon, &["query", "plant", "--topic", "spBv1.0/g/NDATA/#"]);

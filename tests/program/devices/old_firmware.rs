@@ -9,7 +9,9 @@ const CONNACK: &[u8] = b"\x20\x02\0\0";
 const LAST: (&[u8], &[u8]) = (b"\x82\x06\0\x63\0\x01z\0", b"\x90\x03\0\x63\0");
 
 /// A name, the first byte and the flags of CONNECT, what follows it, and the answer to that.
-const CASES: &[(&str, u8, u8, &[u8], &[u8])] = &[
+type Case = (&'static str, u8, u8, &'static [u8], &'static [u8]);
+
+const CASES: &[Case] = &[
     ("CONNECT with QoS 1", 0x12, 0x02, b"", b""),
     ("CONNECT with all flags of the header", 0x1f, 0x02, b"", b""),
     ("the reserved flag of CONNECT", 0x10, 0x03, b"", b""),
