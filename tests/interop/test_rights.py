@@ -56,10 +56,10 @@ def test_each_role_opens_its_routes_and_those_below(gateway):
                 for caller in [Http(name), Http(way="https", certificate=name)]:
                     # 409: admitted while the backup before it is still being closed.
                     assert caller.status(route) in ([200, 404, 409] if has >= needed else [403]), (name, route)
-    # Routes that come later are closed to strangers, too.
+    # Routes that come later are closed to strangers, too. The page holds no data, and shows the login form.
     for path, methods in json.load(Http("viewer").ask("GET openapi.json"))["paths"].items():
         for method in methods:
-            expected = {"/healthz": 200, "/readyz": 200, "/health": 200, "/ping": 204}.get(path, 401)
+            expected = {"/": 200, "/healthz": 200, "/readyz": 200, "/health": 200, "/ping": 204}.get(path, 401)
             same(Http().status(f"{method.upper()} {path.replace('{', '').replace('}', '')}"), expected, path)
     admin = Http("admin")
     gateway.set("auth", admins=[], default_role="viewer").write()

@@ -54,6 +54,7 @@ def test_a_foreign_page_gets_past_a_websocket_only_with_a_password(gateway):
 
 
 PAGE = """<form method=post target=_blank action="http://GATEWAY/api/v1/publish?topic=form"></form>
+<form method=post target=_blank action="http://ann:ann@GATEWAY/api/v1/logout"></form>
 <script type=module>
 const tell = what => fetch("/tell/" + what).then(() => location.reload());
 const load = async open => {
@@ -62,7 +63,8 @@ const load = async open => {
   // Its address cannot be read any more once the gateway has answered.
   try { while (tab.location.href) await new Promise(go => setTimeout(go, 20)); } catch {}
 };
-await load(tab => tab.location = "http://ann:ann@GATEWAY/");
+// The second form makes the browser remember the password, and the first has none of its own.
+await load(tab => { document.forms[1].target = tab.name; document.forms[1].submit(); });
 await load(tab => { document.forms[0].target = tab.name; document.forms[0].submit(); });
 const socket = new WebSocket("ws://SOCKET/mqtt", "mqtt");
 socket.onopen = () => tell("open");
@@ -85,7 +87,8 @@ def test_a_real_browser_lends_its_login_to_listed_pages_only(gateway):
     site = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Site)
     threading.Thread(target=site.serve_forever, daemon=True).start()
     origin = f"http://foreign.test:{site.server_port}"
-    gateway.users("ann").set("listener.ws", allow_anonymous=True).start()
+    gateway.users("ann").set("listener.ws", allow_anonymous=True, origins=[origin])
+    gateway.set("listener.http", origins=[origin]).start()
     watcher = Mqtt("ann")
     assert watcher.subscribe("#")
     flags = "headless no-sandbox disable-gpu disable-dev-shm-usage disable-popup-blocking no-proxy-server"
@@ -94,11 +97,12 @@ def test_a_real_browser_lends_its_login_to_listed_pages_only(gateway):
     command = ["chromium", *(f"--{flag}" for flag in flags.split()), names, origin]
     browser = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
     try:
-        same((told.get(timeout=3 * PATIENCE), watcher.topics()), ("refused", []))
-        # The same page gets through once it is listed, so it was the gateway that stopped it.
-        gateway.set("listener.ws", origins=[origin]).set("listener.http", origins=[origin]).reload()
+        same((told.get(timeout=3 * PATIENCE), watcher.topics()), ("open", ["form"]))
+        # The same page, with the same login at hand, is stopped once it is no longer listed.
+        gateway.set("listener.ws", origins=[]).set("listener.http", origins=[]).reload()
         again.release()
-        same((told.get(timeout=2 * PATIENCE), watcher.topics()), ("open", ["form"]))
+        same((told.get(timeout=2 * PATIENCE), watcher.topics()), ("refused", []))
+        gateway.logged("403 POST /api/v1/publish?topic=form")
     finally:
         os.killpg(browser.pid, signal.SIGKILL)
         browser.wait()
