@@ -205,8 +205,10 @@ def a_clone_on_a_usb_disk_gets_a_new_identity_and_a_console(board):
         f'hostname = "hall-3"\nnew_identity = true\nconsole = {{ admin = "ann", password = "{PASSWORD}" }}\n'
         'ethernet = { address = "10.0.2.15/24", router = "10.0.2.2" }\nmodem.apn = "internet"\n'
     )
+    starts = board.starts()
     board.plug_in(BOARD_USB="yes", BOARD_SECURE_BOOT="yes")
     board.await_whole("A")
+    assert board.starts() == starts + "AA", "one start takes the setup file, and one has the new machine ID"
     assert all(old != new for old, new in zip(before, board.ssh(identity).splitlines(), strict=True))
     assert board.ssh("readlink /dev/gateway/disk") == "/dev/sda"
     assert not board.is_pc or board.holds("dmesg | grep -q 'Secure boot enabled'")
