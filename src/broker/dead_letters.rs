@@ -2,8 +2,9 @@
 //! whose time has come. Both get their new takers in the batch in which they leave their queue.
 
 use std::rc::Rc;
+use std::time::Duration;
 
-use gatewayd_base::message::Message;
+use gatewayd_base::message::{DeathReason, Message};
 use gatewayd_base::time::Now;
 
 use super::Broker;
@@ -11,15 +12,19 @@ use super::context::agenda::{Origin, PendingDeadLetter};
 use super::context::receipt::LostRun;
 use super::insight::trace::TraceStep;
 use super::ledger::held::Held;
+use super::queue::entry::Entry;
 use super::queue::exits::EXPIRED_MAX;
 use super::routing::Envelope;
 use super::routing::exchange::ExchangeIndex;
 use super::terms::counters::LossReason;
-use super::terms::queue::QueueIndex;
+use super::terms::queue::{NEVER, Overflow, QueueIndex};
 
 /// The most dead letters that may die again in one call. Dead-letter exchanges that fan out to full queues
 /// would multiply them without end.
 const DYING_AGAIN_MAX: u32 = 1000;
+
+/// The pause before dead letters that found no place are offered again.
+const FORWARD_PAUSE: Duration = Duration::from_secs(1);
 
 impl Broker {
     /// Routes the dead letters that wait on the agenda. One that dies again on the way is routed again, but
@@ -46,6 +51,78 @@ impl Broker {
             message.exchange = self.exchange_of(exchange);
             self.route_past(now, exchange, message, &from, &avoid);
         }
+    }
+
+    /// Offers the dead letters that a queue keeps to its dead-letter exchange, if that is due. One that finds no
+    /// place does not hold up those behind it.
+    pub(super) fn forward_kept_dead(&mut self, now: Now, index: QueueIndex) {
+        let Some(named) = self.queues.named_mut(index).filter(|named| !named.dead.is_empty()) else { return };
+        if named.forward_at <= now.mono {
+            let count = named.dead.len().min(EXPIRED_MAX);
+            let mut offered: Vec<_> = named.dead.drain(..count).collect();
+            offered.retain(|(tag, reason)| self.forward(now, index, *tag, *reason).is_none());
+            let Some(named) = self.queues.named_mut(index) else { return };
+            let is_stuck = offered.len() == count;
+            offered.into_iter().rev().for_each(|kept| named.dead.push_front(kept));
+            named.forward_at = match (named.dead.is_empty(), is_stuck) {
+                (true, _) => NEVER,
+                (false, true) => now.mono + FORWARD_PAUSE,
+                (false, false) => now.mono,
+            };
+        }
+        self.with_queue(now, index, |queue, context| {
+            queue.set_timer(queue.named().map_or(NEVER, |named| named.forward_at), context.agenda);
+            queue.dispatch_named(context);
+        });
+    }
+
+    /// Routes one kept dead letter and lets go of it. `None` if it stays: its exchange or its queues are missing,
+    /// or one of them is full.
+    fn forward(&mut self, now: Now, index: QueueIndex, tag: u64, reason: DeathReason) -> Option<()> {
+        let (queues, context) = self.queue_context(now);
+        let queue = queues.get(index)?;
+        let entry = &queue.in_flight.get(queue.find_unsettled(tag)?)?.entry;
+        let dead = queue.dead_letter_of(&context, entry, reason);
+        let is_routed = dead.is_some();
+        if let Some(dead) = dead {
+            self.route_whole(now, dead)?;
+        }
+        self.with_queue(now, index, |queue, context| {
+            let Some(kept) = queue.find_unsettled(tag).and_then(|at| queue.take_in_flight(at)) else {
+                return;
+            };
+            if is_routed {
+                context.counters.dead_lettered += 1;
+                context.trace(TraceStep::Dropped, &queue.name, &kept.entry.held, "dead_lettered");
+                queue.abandon(context, &kept.entry);
+            } else {
+                queue.lose(context, &kept.entry, LossReason::Unrouted);
+            }
+        });
+        Some(())
+    }
+
+    /// Routes a dead letter if it has queues and all of them have room, so that another attempt gives none of them
+    /// a second copy.
+    fn route_whole(&mut self, now: Now, dead: PendingDeadLetter) -> Option<()> {
+        let PendingDeadLetter { mut message, exchange, avoid, .. } = dead;
+        let exchange = self.routing.exchanges.find(&exchange)?;
+        message.exchange = self.exchange_of(exchange);
+        let held = Held::new(message, &self.memory);
+        let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
+        let envelope = Envelope { also: &also, ..Envelope::to(exchange) };
+        let matches = self.match_queues(&held.message, &envelope);
+        let charge = Entry::new(Rc::clone(&held), held.message.assurance).charge();
+        let mut queues = matches.iter().filter_map(|found| self.queues.get(found.queue));
+        let is_full =
+            queues.any(|queue| queue.bounds.overflow == Overflow::Reject && queue.would_overflow(charge));
+        self.routing.matches = matches;
+        if is_full {
+            return None;
+        }
+        let outcome = self.route(now, &held, &envelope, &avoid);
+        self.ledger.request_commit_soon(now.mono);
+        (outcome.queues > 0 && !outcome.refused).then_some(())
     }
 
     /// How an exchange is named in a message.

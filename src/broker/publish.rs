@@ -44,7 +44,7 @@ impl Elision {
 /// The outcome of routing one message. The fields are those of [`Routed`].
 pub(super) struct RouteOutcome {
     pub queues: usize,
-    refused: bool,
+    pub refused: bool,
     refused_by: Option<QueueIndex>,
     unkept: bool,
     elision: Elision,
@@ -149,7 +149,7 @@ impl Broker {
 
     /// The queues that a message reaches from an exchange, each once with the best of its matching options.
     /// [MQTT-3.3.5-1]
-    fn match_queues(&mut self, message: &Message, envelope: &Envelope<'_>) -> Vec<Match> {
+    pub(super) fn match_queues(&mut self, message: &Message, envelope: &Envelope<'_>) -> Vec<Match> {
         self.routing.publish_number += 1;
         let number = self.routing.publish_number;
         let Envelope { exchange, also, session: publisher, .. } = *envelope;

@@ -6,8 +6,10 @@ use gatewayd_base::limits;
 use gatewayd_base::time::{Mono, Now};
 
 use super::Broker;
+use super::context::event::Event;
 use super::mutation::{Mutation, is_injected};
 use super::queue::Queue;
+use super::terms::client::Settlement;
 use super::terms::queue::{NEVER, QueueIndex};
 
 impl Broker {
@@ -105,5 +107,18 @@ impl Broker {
             Some((_, None)) => queue.expire_heads_due_now(&mut context),
         }
         self.with_queue(now, index, Queue::await_expiry);
+        self.take_back_overdue(now, index);
+        self.forward_kept_dead(now, index);
+    }
+
+    /// Cancels the consumers that have passed the queue's consumer timeout, and requeues their deliveries.
+    fn take_back_overdue(&mut self, now: Now, index: QueueIndex) {
+        let (queues, mut context) = self.queue_context(now);
+        let Some(overdue) = queues.get_mut(index).map(|queue| queue.overdue(&mut context)) else { return };
+        for (client, consumer) in overdue.consumers {
+            self.events.push_back(Event::ConsumerEnded { client, consumer });
+            self.cancel(now, index, client, consumer);
+        }
+        self.settle_deliveries(now, overdue.tags.into_iter().map(|tag| (index, tag)), Settlement::Requeue);
     }
 }

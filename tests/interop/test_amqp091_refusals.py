@@ -73,7 +73,7 @@ def test_mistakes_are_refused_by_number(gateway):
         (406, "x-message-ttl", declare("bad", arguments={"x-message-ttl": -1})),
         (406, "x-max-length", declare("bad", arguments={"x-max-length": "many"})),
         (406, "x-queue-type", declare("bad", arguments={"x-queue-type": "ring"})),
-        (406, "x-consumer-timeout", declare("bad", arguments={"x-consumer-timeout": 1})),
+        (406, "x-message-deduplication", declare("bad", arguments={"x-message-deduplication": True})),
         (406, "routing_key_but_no_dlx_defined", declare("bad", arguments={"x-dead-letter-routing-key": "k"})),
         (406, "invalid expiration", publish("", expiration="soon")),
         (406, "user_id property set to 'other'", publish("", user_id="other")),

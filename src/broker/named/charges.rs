@@ -35,7 +35,7 @@ pub(crate) fn exchange_bytes(name: &str, options: &ExchangeOptions) -> usize {
 pub(crate) fn queue_bytes(name: &str, options: &QueueOptions) -> usize {
     let to = options.settings.dead_letter.as_ref();
     let to = to.map_or(0, |to| to.exchange.len() + to.address.as_ref().map_or(0, |address| address.len()));
-    let lists = usize::from(options.settings.priority_max) * size_of::<VecDeque<Entry>>();
+    let lists = usize::from(options.settings.highest_level()) * size_of::<VecDeque<Entry>>();
     row_bytes(name.len() + options.arguments.len() + to) + lists
 }
 

@@ -195,7 +195,7 @@ impl Queue {
 
     /// Puts an entry in flight and answers its tag, or settles it at once and answers 0.
     #[inline]
-    fn put_in_flight(
+    pub(super) fn put_in_flight(
         &mut self,
         context: &mut QueueContext<'_>,
         entry: Entry,
@@ -213,6 +213,7 @@ impl Queue {
         let tag = context.agenda.next_delivery;
         self.in_flight_bytes += entry.charge();
         self.in_flight.push_back(InFlight { tag, entry, flight: Flight::Sent(context.now.mono), consumer });
+        self.await_settlement(context, context.now.mono);
         tag
     }
 
@@ -302,12 +303,13 @@ impl Queue {
 
     /// Returns an entry to its place, unless it came back too often.
     fn put_back(&mut self, context: &mut QueueContext<'_>, entry: Entry) {
-        let returns_max = self.named().and_then(|named| named.settings().returns_max);
+        let returns_max = self.named().and_then(|named| named.settings().delivery_limit());
+        let counts_returns = self.named().is_some_and(|named| named.settings().counts_returns());
         if returns_max.is_some_and(|max| u32::from(entry.returns) > max) {
             self.die(context, &entry, DeathReason::DeliveryLimit);
             return;
         }
-        if returns_max.is_some() && entry.returns > 0 && entry.is_durable(self.durable) {
+        if counts_returns && entry.returns > 0 && entry.is_durable(self.durable) {
             context.ledger.touch_soon(context.now.mono, self.record_key());
         }
         self.charge(&entry);

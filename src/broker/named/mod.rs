@@ -4,6 +4,7 @@ mod charges;
 mod delivery;
 mod exchanges;
 pub(crate) mod queues;
+mod quorum;
 mod readers;
 pub(crate) mod records;
 mod spool;

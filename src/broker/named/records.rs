@@ -16,6 +16,13 @@ const INTERNAL: u8 = 2;
 const DELAYED: u8 = 4;
 const STREAM: u8 = 8;
 
+/// The flags among a queue's settings.
+const SINGLE_ACTIVE: u8 = 1;
+const QUORUM: u8 = 2;
+const RETURNS_UNLIMITED: u8 = 4;
+const AT_LEAST_ONCE: u8 = 8;
+const HAS_CONSUMER_TIMEOUT: u8 = 16;
+
 /// The record of a named queue. Only durable queues that belong to no connection have one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct QueueRecord {
@@ -103,7 +110,17 @@ fn put_settings(out: &mut Vec<u8>, settings: &QueueSettings) {
         put_optional(out, value);
     }
     out.push(settings.priority_max);
-    out.push(u8::from(settings.single_active));
+    let flags = [
+        (SINGLE_ACTIVE, settings.single_active),
+        (QUORUM, settings.quorum),
+        (RETURNS_UNLIMITED, settings.returns_unlimited),
+        (AT_LEAST_ONCE, settings.at_least_once),
+        (HAS_CONSUMER_TIMEOUT, settings.consumer_timeout_ms.is_some()),
+    ];
+    out.push(flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).sum());
+    if let Some(timeout_ms) = settings.consumer_timeout_ms {
+        put_integer(out, timeout_ms);
+    }
     match &settings.dead_letter {
         None => out.push(0),
         Some(DeadLetter { exchange, address }) => {
@@ -136,7 +153,14 @@ fn read_settings(reader: &mut Reader<'_>) -> Option<QueueSettings> {
         Some(max) => Some(u32::try_from(max).ok()?),
     };
     settings.priority_max = reader.byte()?;
-    settings.single_active = reader.byte()? != 0;
+    let flags = reader.byte()?;
+    settings.single_active = flags & SINGLE_ACTIVE != 0;
+    settings.quorum = flags & QUORUM != 0;
+    settings.returns_unlimited = flags & RETURNS_UNLIMITED != 0;
+    settings.at_least_once = flags & AT_LEAST_ONCE != 0;
+    if flags & HAS_CONSUMER_TIMEOUT != 0 {
+        settings.consumer_timeout_ms = Some(reader.integer()?);
+    }
     settings.dead_letter = match reader.byte()? {
         0 => None,
         form @ (1 | 2) => {
@@ -291,6 +315,10 @@ mod tests {
             returns_max: Some(3),
             priority_max: 9,
             single_active: true,
+            quorum: true,
+            returns_unlimited: false,
+            at_least_once: true,
+            consumer_timeout_ms: Some(300),
         };
         let arguments = Bytes::from_static(b"raw");
         let options =

@@ -350,12 +350,12 @@ impl Queue {
 
     /// The priority levels that the queue tells apart.
     pub fn levels(&self) -> RangeInclusive<u8> {
-        0..=self.named().map_or(0, |named| named.settings().priority_max)
+        0..=self.named().map_or(0, |named| named.settings().highest_level())
     }
 
     /// The level of a message of this priority.
     pub fn level_of(&self, priority: u8) -> u8 {
-        priority.min(*self.levels().end())
+        self.named().map_or(0, |named| named.settings().level_of(priority))
     }
 
     /// The ready entries of a level.

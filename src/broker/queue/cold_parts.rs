@@ -19,6 +19,10 @@ impl Queue {
         if self.cold.as_ref().is_none_or(|cold| cold.queued) || self.log().is_some() {
             return;
         }
+        if short && self.named().is_some_and(|named| !named.dead.is_empty() && named.consumers.is_empty()) {
+            // The rows would only die and wait in memory.
+            return;
+        }
         let takes = self.named().map_or_else(
             || self.consumer().is_some_and(|consumer| !consumer.blocked) && (!short || self.credit() > 0),
             |named| !named.consumers.is_empty(),

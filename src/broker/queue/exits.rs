@@ -88,7 +88,8 @@ impl Queue {
     /// discarded or lost.
     pub fn die(&mut self, context: &mut QueueContext<'_>, entry: &Entry, reason: DeathReason) {
         context.counters.rejected += u64::from(reason == DeathReason::Rejected);
-        let is_dead_lettered = self.dead_letter_own(context, entry, reason);
+        let is_dead_lettered =
+            self.keep_dead(context, entry, reason) || self.dead_letter_own(context, entry, reason);
         if is_dead_lettered {
             return;
         }
@@ -131,12 +132,32 @@ impl Queue {
 
     /// Puts a copy on its way to the dead-letter exchange. False when the queue has no dead-letter exchange.
     pub fn dead_letter(&self, context: &mut QueueContext<'_>, entry: &Entry, reason: DeathReason) -> bool {
-        let Some(target) = self.dead_letter_target(context.policy, &entry.held.message) else { return false };
+        let Some(dead) = self.dead_letter_of(context, entry, reason) else { return false };
+        if let Some(left) = &mut context.agenda.dying_again {
+            match left.checked_sub(1) {
+                Some(fewer) => *left = fewer,
+                None => return false,
+            }
+        }
+        context.agenda.dead_letters.push_back(dead);
+        context.counters.dead_lettered += 1;
+        context.counters.searched += 16;
+        true
+    }
+
+    /// The dead letter that an entry becomes, if it has a dead-letter exchange.
+    pub fn dead_letter_of(
+        &self,
+        context: &QueueContext<'_>,
+        entry: &Entry,
+        reason: DeathReason,
+    ) -> Option<PendingDeadLetter> {
+        let target = self.dead_letter_target(context.policy, &entry.held.message)?;
         let mut message = entry.held.shown_by(self.index).message.clone();
         let mut annotations = message.annotations.take().unwrap_or_default();
         if annotations.is_full() && reason != DeathReason::Rejected {
             // A path this long is a circle through more queues than are remembered.
-            return false;
+            return None;
         }
         let mut addresses = vec![message.address.clone()];
         addresses.extend_from_slice(&annotations.also);
@@ -159,12 +180,6 @@ impl Queue {
             .filter(|_| self.kind() == QueueKind::Named)
             .map(|death| death.queue.clone())
             .collect();
-        if let Some(left) = &mut context.agenda.dying_again {
-            match left.checked_sub(1) {
-                Some(fewer) => *left = fewer,
-                None => return false,
-            }
-        }
         message.retain = false;
         if let Some(address) = target.address {
             // The configured address replaces all that the publisher gave, as in RabbitMQ.
@@ -173,15 +188,7 @@ impl Queue {
             annotations.hidden.clear();
         }
         message.annotations = Some(annotations);
-        context.agenda.dead_letters.push_back(PendingDeadLetter {
-            message,
-            exchange: target.exchange,
-            from,
-            avoid,
-        });
-        context.counters.dead_lettered += 1;
-        context.counters.searched += 16;
-        true
+        Some(PendingDeadLetter { message, exchange: target.exchange, from, avoid })
     }
 
     /// Drops the oldest ready messages while the queue is over its bounds. One that rejects keeps what it
@@ -294,7 +301,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn set_timer(&mut self, at: Mono, agenda: &mut Agenda) {
+    pub fn set_timer(&mut self, at: Mono, agenda: &mut Agenda) {
         if at < self.timer_at {
             agenda.timers.remove(&(self.timer_at, self.index));
             self.timer_at = at;

@@ -189,10 +189,10 @@ impl Queue {
         self.bytes -= entry.charge();
     }
 
-    /// For a queue with a delivery limit: the keys of requeued messages that have a row, each with its count
+    /// For a queue that counts returns: the keys of requeued messages that have a row, each with its count
     /// of returns. At most [`RETURNED_MAX`].
     pub fn returned(&self) -> Vec<(RowKey, u16)> {
-        let Some(named) = self.named().filter(|named| named.settings().returns_max.is_some()) else {
+        let Some(named) = self.named().filter(|named| named.settings().counts_returns()) else {
             return Vec::new();
         };
         let all = self.taken().chain(self.cold_entries());

@@ -9,7 +9,7 @@ use std::rc::Weak;
 use bytes::Bytes;
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::invariant::Sure;
-use gatewayd_base::message::Message;
+use gatewayd_base::message::{DeathReason, Message};
 use gatewayd_base::time::Mono;
 
 use super::entry::{Entry, expiry};
@@ -19,6 +19,7 @@ use crate::ledger::held::Held;
 use crate::mutation::{Mutation, is_injected};
 use crate::routing::exchange::ExchangeIndex;
 use crate::terms::client::{Client, Credit, Subscriber};
+pub use crate::terms::policy::DeadLetter;
 use crate::terms::policy::QueuePolicy;
 use crate::terms::queue::NEVER;
 
@@ -57,6 +58,44 @@ pub struct QueueSettings {
     pub priority_max: u8,
     /// One consumer at a time gets all messages.
     pub single_active: bool,
+    /// It is a quorum queue: it has a delivery limit and priorities without asking for them.
+    pub quorum: bool,
+    /// A quorum queue has no delivery limit.
+    pub returns_unlimited: bool,
+    /// A dead letter stays in the queue until the queues that it is routed to have room for it.
+    pub at_least_once: bool,
+    /// A consumer is cancelled when it leaves a delivery unsettled for so many milliseconds.
+    pub consumer_timeout_ms: Option<u64>,
+}
+
+/// The delivery limit of a quorum queue that names none, as in RabbitMQ 4.
+const QUORUM_RETURNS_MAX: u32 = 20;
+/// In a quorum queue, priorities up to this one are the same as none.
+const QUORUM_PRIORITY_NORMAL: u8 = 4;
+const QUORUM_PRIORITY_MAX: u8 = 31;
+
+impl QueueSettings {
+    /// The delivery limit that is in force.
+    pub(crate) fn delivery_limit(&self) -> Option<u32> {
+        self.returns_max.or_else(|| (self.quorum && !self.returns_unlimited).then_some(QUORUM_RETURNS_MAX))
+    }
+
+    /// Whether consumers are told how often a message came back.
+    pub(crate) const fn counts_returns(&self) -> bool {
+        self.quorum || self.returns_max.is_some()
+    }
+
+    /// The level in which a message of this priority waits. Higher levels go first.
+    pub(crate) fn level_of(&self, priority: u8) -> u8 {
+        if self.quorum && self.priority_max == 0 {
+            return priority.min(QUORUM_PRIORITY_MAX).saturating_sub(QUORUM_PRIORITY_NORMAL);
+        }
+        priority.min(self.priority_max)
+    }
+
+    pub(crate) fn highest_level(&self) -> u8 {
+        self.level_of(u8::MAX)
+    }
 }
 
 /// What a full queue does.
@@ -66,14 +105,6 @@ pub enum ReadyOverflow {
     Reject,
     /// Refuses, and hands the newcomer to the dead-letter exchange.
     RejectDeadLetter,
-}
-
-/// Where dead messages go.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct DeadLetter {
-    pub exchange: Box<str>,
-    /// The address that replaces the message's own.
-    pub address: Option<Box<str>>,
 }
 
 /// A user who takes messages from a queue that others may use too.
@@ -161,11 +192,15 @@ pub(crate) struct Named {
     pub returned: BTreeMap<RowKey, u16>,
     /// A reader may have none of the messages in memory, and waits for those behind them.
     pub is_passed_over: bool,
+    /// The tags of the dead letters that it keeps in flight, oldest first, each with the reason of its death.
+    pub dead: VecDeque<(u64, DeathReason)>,
+    /// When they are offered to their dead-letter exchange again.
+    pub forward_at: Mono,
 }
 
 impl Named {
     pub fn new(options: QueueOptions, now: Mono) -> Self {
-        let levels = usize::from(options.settings.priority_max);
+        let levels = usize::from(options.settings.highest_level());
         Self {
             options,
             policy: None,
@@ -183,6 +218,8 @@ impl Named {
             used_at: now,
             returned: BTreeMap::new(),
             is_passed_over: false,
+            dead: VecDeque::new(),
+            forward_at: NEVER,
         }
     }
 
@@ -417,13 +454,13 @@ impl Named {
         expiry(self.used_at, self.settings().expires_ms.filter(|_| self.consumers.is_empty()))
     }
 
-    /// The returns of a message that its consumer is told: only a queue with a delivery limit counts them.
+    /// The returns of a message that its consumer is told: not every queue counts them.
     pub fn told_returns(&self, entry: &Entry) -> u16 {
-        if self.settings().returns_max.is_some() { entry.returns } else { 0 }
+        if self.settings().counts_returns() { entry.returns } else { 0 }
     }
 
     fn level<'a>(&'a mut self, ready: &'a mut VecDeque<Entry>, entry: &Entry) -> &'a mut VecDeque<Entry> {
-        let priority = usize::from(entry.held.message.priority).min(self.overtaking.len());
+        let priority = usize::from(self.settings().level_of(entry.held.message.priority));
         match priority.checked_sub(1).and_then(|at| self.overtaking.get_mut(at)) {
             Some(level) => level,
             None => ready,

@@ -5,7 +5,6 @@ use std::time::Duration;
 use gatewayd_base::glob;
 
 use super::queue::QueueBounds;
-use crate::queue::named::DeadLetter;
 
 /// The broker's bounds and settings from the configuration.
 #[derive(Clone, Debug)]
@@ -35,6 +34,14 @@ pub struct Policy {
     pub flash_bytes_per_day: Option<u64>,
     /// Bytes that messages may take in memory.
     pub memory_max: u64,
+}
+
+/// Where dead messages go.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DeadLetter {
+    pub exchange: Box<str>,
+    /// The address that replaces the message's own.
+    pub address: Option<Box<str>>,
 }
 
 /// The settings that the operator gives a named queue. Unlike its arguments, they are not stored with it, and a

@@ -4,20 +4,23 @@
 //! around it is in [`Message::properties`]:
 //!
 //! ```text
-//! byte PROPERTIES_AMQP10   byte flags   bytes head   bytes tail   message annotations: a map, or nothing
+//! byte PROPERTIES_AMQP10   byte flags   bytes head   bytes tail   [bytes seams]   annotations: a map, or nothing
 //! ```
 //!
 //! Head, payload and tail are the publisher's bare message and footer, byte for byte. The header's fields are
 //! the message's own.
+//!
+//! Several `data` sections are stored as one, so that their content is the payload. The seams then hold, for
+//! each section, the bytes before its content and the length of that, so that a consumer gets them back.
 
-use gatewayd_base::message::record::{self, put_bytes};
+use gatewayd_base::message::record::{self, put_bytes, put_integer};
 use gatewayd_base::message::{
     Assurance, Death, Message, PROPERTIES_AMQP10, SHARED_EXCHANGE, swap_separators,
 };
 
 use super::{
     BodyKind, Compound, Encoded, Field, Header, Properties, Reader, Sections, Value, descriptor,
-    put_descriptor,
+    put_binary_head, put_descriptor,
 };
 
 const FLAG_TEXT: u8 = 0x01;
@@ -25,6 +28,7 @@ const FLAG_ENCODED: u8 = 0x02;
 /// The publisher gave a priority. Without one a receiver assumes 4, so a priority of 0 must be told from
 /// none.
 const FLAG_PRIORITY: u8 = 0x04;
+const FLAG_SEAMS: u8 = 0x08;
 
 const EXCHANGE: &str = "x-exchange";
 const ROUTING_KEY: &str = "x-routing-key";
@@ -41,6 +45,8 @@ pub struct Container<'a> {
     pub annotations: Value<'a>,
     pub head: &'a [u8],
     pub tail: &'a [u8],
+    /// Empty unless the publisher sent several `data` sections.
+    pub seams: &'a [u8],
 }
 
 impl<'a> Container<'a> {
@@ -52,6 +58,51 @@ impl<'a> Container<'a> {
             annotations: sections.message_annotations,
             head: sections.head,
             tail: sections.tail,
+            seams: &[],
+        }
+    }
+
+    /// The body and the properties under which a published message is stored.
+    #[inline]
+    #[must_use]
+    pub fn store(sections: &Sections<'_>) -> (Box<[u8]>, Box<[u8]>) {
+        let container = Container::of(sections);
+        if sections.kind == BodyKind::Encoded && matches!(sections.body, Value::Binary(_)) {
+            return container.join(sections.payload);
+        }
+        (sections.payload.into(), container.to_stored())
+    }
+
+    #[cold]
+    fn join(&self, mut data_sections: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
+        let mut body = Vec::with_capacity(data_sections.len());
+        let mut seams = Vec::new();
+        let mut reader = Reader::new(data_sections);
+        while let Ok((_, Value::Binary(content))) = reader.described() {
+            let seam_bytes = data_sections.len() - reader.rest().len() - content.len();
+            put_bytes(&mut seams, data_sections.get(..seam_bytes).unwrap_or_default());
+            put_integer(&mut seams, content.len() as u64);
+            body.extend_from_slice(content);
+            data_sections = reader.rest();
+        }
+        let mut head = self.head.to_vec();
+        put_descriptor(&mut head, descriptor::DATA);
+        put_binary_head(&mut head, body.len());
+        let stored = Container { kind: BodyKind::Bytes, head: &head, seams: &seams, ..*self }.to_stored();
+        (body.into(), stored)
+    }
+
+    /// Replaces the beginning of one `data` section, with which `out` ends, by the publisher's sections.
+    pub fn put_split_body(&self, out: &mut Vec<u8>, mut body: &[u8]) {
+        out.truncate(out.len().saturating_sub(self.body_head().len()));
+        let mut seams = record::Reader::new(self.seams);
+        while let Some(seam) = seams.bytes()
+            && let Some(length) = seams.integer().and_then(|length| usize::try_from(length).ok())
+            && let Some((content, rest)) = body.split_at_checked(length)
+        {
+            out.extend_from_slice(seam);
+            out.extend_from_slice(content);
+            body = rest;
         }
     }
 
@@ -67,8 +118,9 @@ impl<'a> Container<'a> {
         let mut reader = record::Reader::new(rest);
         let head = reader.bytes()?;
         let tail = reader.bytes()?;
+        let seams = if flags & FLAG_SEAMS == 0 { &[] } else { reader.bytes()? };
         let annotations = Reader::new(reader.remaining()).value().unwrap_or_default();
-        Some(Self { kind, has_priority: flags & FLAG_PRIORITY != 0, annotations, head, tail })
+        Some(Self { kind, has_priority: flags & FLAG_PRIORITY != 0, annotations, head, tail, seams })
     }
 
     #[must_use]
@@ -79,9 +131,14 @@ impl<'a> Container<'a> {
             BodyKind::Encoded => FLAG_ENCODED,
         };
         let mut out = Vec::with_capacity(4 + self.head.len() + self.tail.len());
-        out.extend_from_slice(&[PROPERTIES_AMQP10, kind | if self.has_priority { FLAG_PRIORITY } else { 0 }]);
+        let priority = if self.has_priority { FLAG_PRIORITY } else { 0 };
+        let seams = if self.seams.is_empty() { 0 } else { FLAG_SEAMS };
+        out.extend_from_slice(&[PROPERTIES_AMQP10, kind | priority | seams]);
         put_bytes(&mut out, self.head);
         put_bytes(&mut out, self.tail);
+        if !self.seams.is_empty() {
+            put_bytes(&mut out, self.seams);
+        }
         if !self.annotations.is_null() {
             self.annotations.put(&mut out);
         }

@@ -113,7 +113,7 @@ impl<'a> Draft<'a> {
             has_priority: self.has_priority,
             annotations: annotations.value(),
             head: &head,
-            tail: &[],
+            ..Container::default()
         }
         .to_stored()
         .into()

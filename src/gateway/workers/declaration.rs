@@ -75,7 +75,10 @@ impl Gateway {
             return Err(WorkRefused::Conflict(format!("{name} exists as a stream")));
         }
         if existing.is_some_and(|queue| {
-            queue.owner.is_some() || !queue.options.durable || queue.options.settings != settings
+            // A request names no type, so it fits a quorum queue too.
+            let own =
+                QueueSettings { quorum: false, returns_unlimited: false, ..queue.options.settings.clone() };
+            queue.owner.is_some() || !queue.options.durable || own != settings
         }) {
             return Err(WorkRefused::Conflict(format!("queue {name} exists with other settings")));
         }

@@ -19,14 +19,11 @@ use super::fault::{Fault, INEQUIVALENT};
 pub(super) const MILLISECONDS_MAX: u64 = 315_360_000_000;
 
 /// Arguments that classic and quorum queues do not have here.
-const QUEUE_UNSUPPORTED: [&str; 6] = [
-    "x-consumer-timeout",
-    "x-max-age",
-    "x-stream-max-segment-size-bytes",
-    "x-message-deduplication",
-    "x-dead-letter-strategy-at-least-once",
-    "x-delayed-retry-type",
-];
+const QUEUE_UNSUPPORTED: [&str; 4] =
+    ["x-max-age", "x-stream-max-segment-size-bytes", "x-message-deduplication", "x-delayed-retry-type"];
+
+const STRATEGY: &str = "x-dead-letter-strategy";
+const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 
 const PRIORITY_MAX: i64 = 255;
 
@@ -93,10 +90,15 @@ impl<'a> QueueArguments<'a> {
             exchange: exchange.into(),
             address: routing_key.map(|key| swap_separators(key).into()),
         });
-        let limit = match self.arguments.find("x-delivery-limit").and_then(FieldValue::as_integer) {
-            // No limit, as in RabbitMQ 4.
-            Some(..0) => None,
-            _ => self.number("x-delivery-limit", u64::from(u32::MAX))?,
+        let quorum = self.text("x-queue-type")? == Some("quorum");
+        // A negative limit is none, as in RabbitMQ 4.
+        let is_unlimited =
+            matches!(self.arguments.find("x-delivery-limit").and_then(FieldValue::as_integer), Some(..0));
+        let limit = if is_unlimited { None } else { self.number("x-delivery-limit", u64::from(u32::MAX))? };
+        let at_least_once = match self.text(STRATEGY)? {
+            None | Some("at-most-once") => false,
+            Some("at-least-once") => true,
+            Some(other) => return Err(self.refuse(STRATEGY, &format!("'{other}' is unknown"))),
         };
         let priority_max = self.number("x-max-priority", PRIORITY_MAX.cast_unsigned())?.unwrap_or(0);
         Ok(QueueSettings {
@@ -109,6 +111,10 @@ impl<'a> QueueArguments<'a> {
             returns_max: limit.map(|limit| u32::try_from(limit).unwrap_or(u32::MAX)),
             priority_max: u8::try_from(priority_max).unwrap_or(u8::MAX),
             single_active: self.flag("x-single-active-consumer")?,
+            quorum,
+            returns_unlimited: quorum && is_unlimited,
+            at_least_once,
+            consumer_timeout_ms: self.number(CONSUMER_TIMEOUT, MILLISECONDS_MAX)?,
         })
     }
 }
@@ -116,6 +122,15 @@ impl<'a> QueueArguments<'a> {
 /// The settings that a queue's arguments ask for.
 pub(super) fn queue_settings(queue: &str, arguments: FieldTable<'_>) -> Result<QueueSettings, Fault> {
     QueueArguments { queue, arguments }.settings()
+}
+
+/// Refuses to make a queue that could not keep its dead letters. RabbitMQ makes it and loses them.
+pub(super) fn check_new_queue(queue: &str, settings: &QueueSettings) -> Result<(), Fault> {
+    if settings.at_least_once && !(settings.quorum && settings.overflow == Some(ReadyOverflow::Reject)) {
+        let why = "at-least-once needs x-queue-type quorum and x-overflow reject-publish";
+        return Err(QueueArguments { queue, arguments: FieldTable::default() }.refuse(STRATEGY, why));
+    }
+    Ok(())
 }
 
 /// Compares a declaration with the existing queue. The widths of numbers and ignored arguments do not matter.
@@ -145,6 +160,12 @@ pub(super) fn check_queue(name: &str, wanted: &QueueOptions, existing: &QueueOpt
     let priority =
         |settings: &QueueSettings| Some(settings.priority_max).filter(|max| *max > 0).and_then(shown);
     compare("x-max-priority", priority(a), priority(b))?;
+    compare(CONSUMER_TIMEOUT, number(a.consumer_timeout_ms), number(b.consumer_timeout_ms))?;
+    // Earlier versions accepted any strategy and kept none, and made a classic queue of every type.
+    if b.quorum {
+        let strategy = |settings: &QueueSettings| settings.at_least_once.then(|| "at-least-once".to_owned());
+        compare(STRATEGY, strategy(a), strategy(b))?;
+    }
     let single = |settings: &QueueSettings| if settings.single_active { shown(true) } else { None };
     compare("x-single-active-consumer", single(a), single(b))
 }
@@ -360,8 +381,13 @@ pub fn neutral(value: FieldValue<'_>) -> Value {
     }
 }
 
-/// A consumer's priority.
+/// A consumer's priority, which is the only argument that a consumer of a queue can have.
 pub(super) fn consumer_priority(arguments: FieldTable<'_>) -> Result<i32, Fault> {
+    if arguments.find(CONSUMER_TIMEOUT).is_some() {
+        return Err(Fault::precondition(format!(
+            "invalid arg '{CONSUMER_TIMEOUT}' of a consumer: declare the queue with it"
+        )));
+    }
     let Some(value) = arguments.find("x-priority") else { return Ok(0) };
     let malformed = || Fault::precondition("invalid arg 'x-priority' of a consumer: expected an integer");
     value.as_integer().and_then(|priority| i32::try_from(priority).ok()).ok_or_else(malformed)

@@ -60,6 +60,7 @@ impl Channel {
             return Err(reserved("queue", &name));
         }
         let options = self.options(&name, declare)?;
+        arguments::check_new_queue(&name, &options.settings)?;
         may_dead_letter(&transport.peer, context, name_for_rights, &options.settings)?;
         let name = if name.is_empty() {
             let mark = context.random ^ transport.take_serial().rotate_left(32);

@@ -4,9 +4,7 @@
 use gatewayd_auth::{Resource, Right};
 use gatewayd_base::limits::{SHARED_ADDRESS_BYTES_MAX, TOPIC_LEVELS_MAX};
 use gatewayd_base::message::{SHARED_EXCHANGE, swap_separators};
-use gatewayd_broker::{
-    self as broker, BindingArguments, ExchangeIndex, QueueIndex, QueueOptions, Settlement,
-};
+use gatewayd_broker::{self as broker, BindingArguments, ExchangeKind, QueueIndex, QueueOptions, Settlement};
 
 use super::address::Address;
 use super::codec::{
@@ -15,11 +13,12 @@ use super::codec::{
 use super::consumer::{Consumer, Terms, settlement};
 use super::fault::Fault;
 use super::filter::Filters;
-use super::management::{self, Responder};
+use super::management::{self, Request, Responder};
 use super::outbox::Outbox;
 use super::publication::Route;
 use super::publisher::{Destination, Publisher};
 use super::transport::Transport;
+use super::version1::Terminus;
 use crate::amqp::rights::{may_bind, may_use};
 use crate::amqp::{Context, GENERATED, REPLY_TO};
 use crate::stream::{self, Selector};
@@ -139,29 +138,64 @@ impl Attachment<'_, '_> {
         let destination = match address {
             None | Some("") => Destination::Anonymous,
             Some(management::ADDRESS) => Destination::Management,
-            Some(address) => {
-                let bad =
-                    || invalid(&format!("bad address '{address}': use /queues/NAME or /exchanges/NAME/KEY"));
-                let route = Route::new(&node(address, target.capabilities).ok_or_else(bad)?);
-                route.resolve(&self.transport.peer, self.context)?;
-                if let Some(name) = route.missing_queue(self.context) {
-                    if stream::is_collection(self.context.broker, &name) {
-                        return Err(Fault::new(condition::NOT_FOUND, stream::read_only(&name)));
-                    }
-                    return Err(Fault::not_found("queue", &name));
-                }
-                Destination::Fixed(route)
-            }
+            Some(address) => self.find_target(address, target.capabilities)?,
         };
         self.link.kind =
             LinkKind::Publisher(Publisher::new(destination, self.attach.initial_delivery_count.unwrap_or(0)));
         Ok(Encoded::of(&Target { address, capabilities: confirmed(target.capabilities).value(), ..*target }))
     }
 
+    fn find_target(&mut self, address: &str, capabilities: Value<'_>) -> Result<Destination, Fault> {
+        let bad = || invalid(&format!("bad address '{address}': use /queues/NAME or /exchanges/NAME/KEY"));
+        let route = match terminus(address, capabilities).ok_or_else(bad)? {
+            Terminus::Node(node) => Route::new(&node),
+            Terminus::Declared(name) => {
+                let route = Route::new(&Address::Queue(name.clone()));
+                // A client that may not publish leaves no queue behind.
+                route.resolve(&self.transport.peer, self.context)?;
+                self.declare_if_missing(&name)?;
+                route
+            }
+            Terminus::BySubject(name) if name.is_empty() || self.context.broker.exchange(&name).is_some() => {
+                return Ok(Destination::BySubject(name.into()));
+            }
+            Terminus::BySubject(name) => return Err(Fault::not_found("exchange", &name)),
+        };
+        route.resolve(&self.transport.peer, self.context)?;
+        match route.missing_queue(self.context) {
+            None => Ok(Destination::Fixed(route)),
+            Some(name) if stream::is_collection(self.context.broker, &name) => {
+                Err(Fault::new(condition::NOT_FOUND, stream::read_only(&name)))
+            }
+            Some(name) => Err(Fault::not_found("queue", &name)),
+        }
+    }
+
+    /// Declares a queue as the management node would, with the client's rights. It is durable whatever the terminus
+    /// says, since examples say nothing, and `accepted` promises that a message is on flash.
+    fn declare_if_missing(&mut self, name: &str) -> Result<(), Fault> {
+        let broker = &*self.context.broker;
+        if broker.named_queue(name).is_some() || stream::is_collection(broker, name) {
+            return Ok(());
+        }
+        may_use(&self.transport.peer, self.context, Resource::Queue, Right::Configure, name)?;
+        let path = Address::Queue(name.into()).to_string();
+        let body = Encoded::object([("durable", Value::Boolean(true))]);
+        let request = Request { method: "PUT", path: &path, body: body.value() };
+        let response = (self.transport.manage)(self.context, &self.transport.peer, &request);
+        if (200..300).contains(&response.status) {
+            return Ok(());
+        }
+        Err(Fault::new(condition::PRECONDITION_FAILED, response.body.value().as_str().unwrap_or_default()))
+    }
+
     fn open_source(&mut self, source: &Source<'_>) -> Result<Encoded, Fault> {
         if source.address == Some(management::ADDRESS) {
             self.link.kind = LinkKind::Responder(Responder::default());
             return Ok(Encoded::of(source));
+        }
+        if !self.attach.properties.get("rabbitmq:consumer-timeout").is_null() {
+            return Err(invalid("rabbitmq:consumer-timeout: declare the queue with x-consumer-timeout"));
         }
         let stream = self.stream_of(source)?;
         let dynamic = source.dynamic.then(|| self.create_dynamic(source.capabilities)).transpose()?;
@@ -199,7 +233,8 @@ impl Attachment<'_, '_> {
         let broker = &*self.context.broker;
         let filter = Filters::first_of_stream(source.filter);
         if !source.dynamic
-            && let Some(Address::Queue(name)) = node(source.address.unwrap_or_default(), source.capabilities)
+            && let Some(Terminus::Node(Address::Queue(name)) | Terminus::Declared(name)) =
+                terminus(source.address.unwrap_or_default(), source.capabilities)
         {
             if stream::exists(broker, &name) || filter.is_some() && stream::is_collection(broker, &name) {
                 return Ok(Some(name));
@@ -214,12 +249,22 @@ impl Attachment<'_, '_> {
     /// The queue to consume from.
     fn find_source(&mut self, source: &Source<'_>) -> Result<QueueIndex, Fault> {
         let address = source.address.unwrap_or_default();
-        match node(address, source.capabilities) {
-            Some(Address::Queue(name)) => self.find_queue(&name, source),
-            Some(Address::Exchange { name, key })
-                if name == SHARED_EXCHANGE && source.capabilities.contains("topic") =>
-            {
-                self.subscribe(&key, source)
+        // Version 2 has no source for an exchange, but JMS clients put its prefix before a topic.
+        let may_subscribe = |name: &str| {
+            !address.starts_with("/exchanges/")
+                || name == SHARED_EXCHANGE && source.capabilities.contains("topic")
+        };
+        match terminus(address, source.capabilities) {
+            Some(Terminus::Node(Address::Queue(name))) => self.find_queue(&name, source),
+            Some(Terminus::Declared(name)) => {
+                may_use(&self.transport.peer, self.context, Resource::Queue, Right::Read, &name)?;
+                if Filters::first_of_stream(source.filter).is_none() {
+                    self.declare_if_missing(&name)?;
+                }
+                self.find_queue(&name, source)
+            }
+            Some(Terminus::Node(Address::Exchange { name, key })) if may_subscribe(&name) => {
+                self.subscribe(&name, &key, source)
             }
             _ => Err(invalid(&format!("bad address '{address}': use /queues/NAME"))),
         }
@@ -262,8 +307,8 @@ impl Attachment<'_, '_> {
         Ok((queue, in_force))
     }
 
-    /// A JMS topic subscription: a queue of the link's own, bound to amq.topic.
-    fn subscribe(&mut self, key: &str, source: &Source<'_>) -> Result<QueueIndex, Fault> {
+    /// A subscription to an exchange, such as a JMS topic: a queue of the link's own, bound with `key`.
+    fn subscribe(&mut self, name: &str, key: &str, source: &Source<'_>) -> Result<QueueIndex, Fault> {
         if source.durable.is_some_and(|durable| durable > 0) || source.capabilities.contains("shared") {
             return Err(Fault::not_implemented("durable and shared topic subscriptions"));
         }
@@ -271,12 +316,17 @@ impl Attachment<'_, '_> {
             return Err(invalid(&format!("a topic has at most {TOPIC_LEVELS_MAX} words")));
         }
         let key = swap_separators(key);
-        may_bind(&self.transport.peer, self.context, ExchangeIndex::SHARED, SHARED_EXCHANGE, &key)?;
+        let exchange =
+            self.context.broker.exchange(name).ok_or_else(|| Fault::not_found("exchange", name))?;
+        let kind = self.context.broker.exchange_options(exchange).map(|options| options.kind);
+        if kind == Some(ExchangeKind::ConsistentHash) {
+            return Err(Fault::not_implemented("subscriptions to a consistent-hash exchange"));
+        }
+        may_bind(&self.transport.peer, self.context, exchange, name, &key)?;
         let (queue, _) = self.create_queue(GENERATED)?;
         let target = broker::Target::Queue(queue);
         let arguments = BindingArguments::default();
-        let bound =
-            self.context.broker.bind(self.context.now, ExchangeIndex::SHARED, target, &key, arguments);
+        let bound = self.context.broker.bind(self.context.now, exchange, target, &key, arguments);
         bound.map_err(|refused| {
             Fault::new(condition::RESOURCE_LIMIT_EXCEEDED, format!("cannot subscribe: {refused}"))
         })?;
@@ -308,15 +358,17 @@ impl Attachment<'_, '_> {
     }
 }
 
-/// The node of an address. JMS clients give a bare name, and its kind as a capability.
-fn node(address: &str, capabilities: Value<'_>) -> Option<Address> {
-    if address.starts_with('/') || address.len() > SHARED_ADDRESS_BYTES_MAX {
-        Address::parse(address)
-    } else if capabilities.contains("topic") {
+/// The meaning of an address. JMS clients give a bare name, and its kind as a capability.
+fn terminus(address: &str, capabilities: Value<'_>) -> Option<Terminus> {
+    let is_bare = !address.starts_with('/') && address.len() <= SHARED_ADDRESS_BYTES_MAX;
+    let node = if is_bare && capabilities.contains("topic") {
         Some(Address::Exchange { name: SHARED_EXCHANGE.into(), key: address.into() })
+    } else if is_bare && capabilities.contains("queue") {
+        Some(Address::Queue(address.into()))
     } else {
-        capabilities.contains("queue").then(|| Address::Queue(address.into()))
-    }
+        Address::parse(address)
+    };
+    node.map(Terminus::Node).or_else(|| Terminus::parse(address))
 }
 
 fn confirmed(desired: Value<'_>) -> Encoded {

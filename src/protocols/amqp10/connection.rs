@@ -269,18 +269,26 @@ impl Connection {
         }
     }
 
-    /// The queue of a consumer is gone.
+    /// The queue of a consumer is gone, or has cancelled it.
     pub fn consumer_ended(&mut self, context: &mut Context<'_>, id: u64) {
         if let Some(session) = session_of(&mut self.sessions, id)
-            && session.consumer(id).is_some()
+            && let Some(queue) = session.consumer(id).map(|consumer| consumer.terms.queue)
         {
-            session.detach(&mut self.transport, context, handle_of(id), &Fault::queue_deleted());
+            let fault = match context.broker.queue_facts(queue) {
+                Some(facts) if facts.options.settings.consumer_timeout_ms.is_some() => Fault::new(
+                    condition::PRECONDITION_FAILED,
+                    "a delivery was not settled within x-consumer-timeout",
+                ),
+                _ => Fault::queue_deleted(),
+            };
+            session.detach(&mut self.transport, context, handle_of(id), &fault);
         }
     }
 
     /// The driver has sent some of the output.
     pub const fn sent(&mut self, now: Now) {
         self.last_sent = now.mono;
+        self.transport.requests.note_sent();
     }
 
     /// The flash fails, or works again.

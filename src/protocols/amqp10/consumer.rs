@@ -201,7 +201,12 @@ impl Consumer {
         };
         let mut head = Vec::with_capacity(OVERHEAD_BYTES + container.head.len());
         container.put_delivery_head(&mut head, &header, message);
-        let bytes = (head.len() + message.body.len() + container.tail.len()) as u64;
+        let is_body_in_head = !container.seams.is_empty();
+        if is_body_in_head {
+            container.put_split_body(&mut head, &message.body);
+        }
+        let body_bytes = if is_body_in_head { 0 } else { message.body.len() };
+        let bytes = (head.len() + body_bytes + container.tail.len()) as u64;
         if bytes > self.terms.message_bytes_max {
             let text = format!("the next message has {bytes} bytes: attach with a larger max-message-size");
             self.fault = Some(Fault::new(condition::MESSAGE_SIZE_EXCEEDED, text).into());
@@ -216,6 +221,8 @@ impl Consumer {
             head,
             source: Some((Rc::clone(&delivery.held), (delivery.queue, delivery.tag))),
             tail: container.tail.to_vec(),
+            is_body_in_head,
+            behind_request: None,
             sent_bytes: 0,
         })
     }

@@ -19,8 +19,10 @@ pub mod management;
 mod outbox;
 mod publication;
 mod publisher;
+mod requests;
 mod session;
 mod transport;
+mod version1;
 mod window;
 
 pub use connection::Connection;

@@ -31,7 +31,11 @@ pub(super) struct Outgoing {
     pub head: Vec<u8>,
     /// `None` for a response of the management node.
     pub source: Option<(Rc<Held>, DeliveryKey)>,
+    /// `head` holds the body too, in the several sections that its publisher made of it.
+    pub is_body_in_head: bool,
     pub tail: Vec<u8>,
+    /// For a reply, the request of this connection whose outcome must leave first.
+    pub behind_request: Option<u64>,
     pub sent_bytes: usize,
 }
 
@@ -108,6 +112,9 @@ impl Outbox {
     /// Sends as many frames of a delivery as window and output allow. Returns true when its last frame is in
     /// the output.
     fn transmit(&mut self, transport: &mut Transport, window: &mut Window, outgoing: &mut Outgoing) -> bool {
+        if outgoing.behind_request.is_some_and(|request| !transport.requests.is_answered(request)) {
+            return false;
+        }
         while window.may_send() && transport.peer.output.len() <= OUTPUT_BYTES_HIGH {
             let handle = outgoing.handle;
             let key = outgoing.key();
@@ -175,7 +182,8 @@ impl Outgoing {
             settled: self.is_settled,
             ..Transfer::default()
         };
-        let shared = self.source.as_ref().map(|(held, _)| &held.message.body);
+        let shared =
+            self.source.as_ref().filter(|_| !self.is_body_in_head).map(|(held, _)| &held.message.body);
         let body = shared.map_or(&[][..], |body| body);
         let body_start = self.head.len();
         let tail_start = self.head.len() + body.len();

@@ -1,6 +1,5 @@
 //! A whole message from a client on its way into the broker, and the outcome that its publisher is owed.
 
-use bytes::Bytes;
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::message::{Annotations, Assurance, Message, swap_separators};
 use gatewayd_broker::{Envelope, ExchangeIndex, Gate, Routed};
@@ -62,6 +61,18 @@ impl Route {
         })
     }
 
+    /// The route of a message on a link whose address names an exchange and no key.
+    pub fn of_subject(exchange: &str, sections: &Sections<'_>) -> Result<Self, Fault> {
+        let subject = Properties::from_list(sections.properties).unwrap_or_default().subject;
+        let key = subject.as_str().unwrap_or_default();
+        if key.len() > SHARED_ADDRESS_BYTES_MAX {
+            let text =
+                format!("the subject is the routing key, and has at most {SHARED_ADDRESS_BYTES_MAX} bytes");
+            return Err(Fault::new(condition::PRECONDITION_FAILED, text));
+        }
+        Ok(Self { exchange: exchange.into(), address: swap_separators(key).into() })
+    }
+
     /// The exchange, if it exists and the client may publish there.
     pub fn resolve(&self, peer: &Peer, context: &Context<'_>) -> Result<ExchangeIndex, Fault> {
         let name = &*self.exchange;
@@ -98,13 +109,14 @@ impl Route {
         let also = annotations.as_ref().map(|annotations| annotations.also.clone()).unwrap_or_default();
         also.iter().try_for_each(|address| may_publish(peer, context, exchange, address))?;
         let is_durable = sections.header.durable.unwrap_or(!is_settled);
+        let (body, properties) = Container::store(sections);
         let message = Message {
             address: self.address.clone(),
-            body: Bytes::copy_from_slice(sections.payload),
+            body: body.into(),
             assurance: if is_durable { Assurance::AtLeastOnce } else { Assurance::AtMostOnce },
             received_at: context.now.wall,
             received_trusted: context.now.wall_trusted,
-            properties: Container::of(sections).to_stored().into(),
+            properties: properties.into(),
             exchange: context
                 .broker
                 .exchange_name(exchange)

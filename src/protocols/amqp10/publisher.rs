@@ -19,6 +19,9 @@ use crate::amqp::{Context, Reserved};
 /// outcome.
 const LINK_CREDIT: u32 = 512;
 
+/// The position of `reply-to` among the properties of a message.
+const REPLY_TO_FIELD: usize = 4;
+
 /// Room for outcomes that an idle link keeps.
 const OWED_KEPT: usize = 64;
 
@@ -28,6 +31,8 @@ pub(super) enum Destination {
     Fixed(Route),
     /// Each message names its destination in its `to`.
     Anonymous,
+    /// The subject of each message is its routing key at this exchange.
+    BySubject(Box<str>),
     Management,
 }
 
@@ -72,6 +77,8 @@ struct Owed {
     id: u32,
     gate: Gate,
     outcome: Outcome,
+    /// Its number among the connection's requests, if it is one.
+    request: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -179,9 +186,14 @@ impl Publisher {
         let is_settled = incoming.unsettled.is_none();
         let fixed = if let Destination::Fixed(route) = &self.destination { Some(route) } else { None };
         let mut publish = |route: &Route| route.publish(&transport.peer, context, &sections, is_settled);
-        let published = match fixed {
-            Some(route) => publish(route),
-            None => Route::of_message(&sections).and_then(|route| publish(&route)),
+        let published = match &self.destination {
+            Destination::Fixed(route) => publish(route),
+            Destination::BySubject(exchange) => {
+                Route::of_subject(exchange, &sections).and_then(|route| publish(&route))
+            }
+            Destination::Anonymous | Destination::Management => {
+                Route::of_message(&sections).and_then(|route| publish(&route))
+            }
         };
         let (gate, outcome, result) = match published {
             Ok((gate, Outcome::Released))
@@ -198,14 +210,18 @@ impl Publisher {
         };
         if let Some(id) = incoming.unsettled {
             context.await_gate(&gate, &transport.peer);
-            self.owe(transport, id, gate, outcome);
+            let is_request = !sections.properties.items().nth(REPLY_TO_FIELD).unwrap_or_default().is_null();
+            let request = is_request.then(|| transport.requests.publish());
+            transport.owed += 1;
+            self.owed.push_back(Owed { id, gate, outcome, request });
         }
         result
     }
 
-    pub fn owe(&mut self, transport: &mut Transport, id: u32, gate: Gate, outcome: Outcome) {
+    /// Accepts a request to the management node.
+    pub fn accept(&mut self, transport: &mut Transport, id: u32) {
         transport.owed += 1;
-        self.owed.push_back(Owed { id, gate, outcome });
+        self.owed.push_back(Owed { id, gate: Gate::Open, outcome: Outcome::Accepted, request: None });
     }
 
     /// Sends the outcomes and the credit that are due. True while something still waits.
@@ -246,6 +262,7 @@ impl Publisher {
         let before = self.owed.len();
         while let Some(first) = self.owed.pop_front_if(|owed| owed.gate.is_due(persisted)) {
             let mut last = first.id;
+            first.settle_request(transport);
             // A range ends where the ids wrap: not every client compares them as serial numbers.
             while let Some(next) = self.owed.pop_front_if(|next| {
                 last.checked_add(1) == Some(next.id)
@@ -253,6 +270,7 @@ impl Publisher {
                     && next.gate.is_due(persisted)
             }) {
                 last = next.id;
+                next.settle_request(transport);
             }
             let last = (last != first.id).then_some(last);
             let state = Some(first.outcome.state());
@@ -271,6 +289,15 @@ impl Publisher {
     pub fn leave(mut self, transport: &mut Transport, channel: u16, broker: &Broker) {
         self.send_outcomes(transport, channel, broker);
         transport.owed -= self.owed.len();
+        self.owed.iter().for_each(|owed| owed.settle_request(transport));
+    }
+}
+
+impl Owed {
+    fn settle_request(&self, transport: &mut Transport) {
+        if let Some(request) = self.request {
+            transport.requests.settle(request);
+        }
     }
 }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use gatewayd_base::invariant::Sure;
+use gatewayd_broker::Delivery;
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{Delivery, Gate};
 
 use super::attach::{Attachment, Link, LinkKind};
 use super::codec::{
@@ -16,7 +16,6 @@ use super::consumer::{Consumer, settlement};
 use super::container::Container;
 use super::fault::Fault;
 use super::outbox::Outbox;
-use super::publication::Outcome;
 use super::publisher::{Destination, Incoming};
 use super::transport::{Transport, handle_of};
 use super::window::Window;
@@ -140,7 +139,7 @@ impl Session {
         let taken = match publisher.assemble(transport, transfer, payload, context.message_bytes_max) {
             Ok(Some(request)) if matches!(publisher.destination, Destination::Management) => {
                 if let Some(id) = request.unsettled {
-                    publisher.owe(transport, id, Gate::Open, Outcome::Accepted);
+                    publisher.accept(transport, id);
                 }
                 let name = link.name.clone();
                 self.respond(transport, context, &name, &request.with_null_body_last())
@@ -315,10 +314,11 @@ impl Session {
         container: &Container<'_>,
     ) -> bool {
         let Some(consumer) = self.consumer(delivery.consumer) else { return false };
-        let Some(outgoing) = consumer.deliver(handle_of(delivery.consumer), delivery, container) else {
+        let Some(mut outgoing) = consumer.deliver(handle_of(delivery.consumer), delivery, container) else {
             self.is_busy = true;
             return false;
         };
+        outgoing.behind_request = transport.requests.newest_unanswered().filter(|_| is_reply(container));
         self.outbox.push(transport, &mut self.window, outgoing);
         true
     }
@@ -360,4 +360,10 @@ impl Session {
 
 fn unattached(handle: u32) -> Fault {
     Fault::new(condition::UNATTACHED_HANDLE, format!("handle {handle} is not attached"))
+}
+
+/// A message that has a `reply-to` is a request itself, even if it has a correlation identifier.
+fn is_reply(container: &Container<'_>) -> bool {
+    let properties = container.properties();
+    !properties.correlation_id.is_null() && properties.reply_to.is_null()
 }

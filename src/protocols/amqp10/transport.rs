@@ -3,6 +3,7 @@
 
 use super::codec::{FRAME_BYTES_MIN, Field, put_frame};
 use super::management::Manage;
+use super::requests::Requests;
 use crate::amqp::Reserve;
 use crate::endpoint::Peer;
 
@@ -34,6 +35,7 @@ pub(super) struct Transport {
     pub reserve: Reserve,
     /// Outcomes that wait for the flash, over all links.
     pub owed: usize,
+    pub requests: Requests,
     pub intake: Intake,
     pub manage: Manage,
     /// A password that came through the management node and is not checked yet.
@@ -49,6 +51,7 @@ impl Transport {
             has_overflowed: false,
             reserve: Reserve::default(),
             owed: 0,
+            requests: Requests::default(),
             intake: Intake::Open,
             manage,
             new_secret: None,

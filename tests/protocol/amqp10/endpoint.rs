@@ -381,3 +381,26 @@ fn a_refused_attach_has_neither_terminus() {
         assert_eq!(summary(&answers), ["attach", "detach amqp:not-found"]);
     }
 }
+
+#[test]
+fn a_reply_waits_for_the_outcome_of_its_request_and_other_deliveries_do_not() {
+    let mut bench = Bench::sending();
+    bench.say(
+        &[attach("r", 1, Role::Receiver, "answers"), credit(1, 9), attach("a", 2, Role::Sender, "answers")]
+            .concat(),
+    );
+    let mut send = |handle, id, settled, properties: &Properties<'_>| {
+        let message =
+            [Encoded::of(properties).as_bytes(), &section(descriptor::DATA, Value::Binary(b"m"))].concat();
+        bench.say(&transfer(
+            &Transfer { handle, delivery_id: Some(id), settled, ..Transfer::default() },
+            &message,
+        ))
+    };
+    let request = Properties { reply_to: Value::string("answers"), ..Properties::default() };
+    let reply = Properties { correlation_id: Value::string("1"), ..Properties::default() };
+    assert_eq!(send(0, 0, false, &request), NOTHING);
+    assert_eq!(send(2, 1, true, &Properties::default()), ["transfer"]);
+    assert_eq!(send(2, 2, true, &reply), NOTHING);
+    assert_eq!([bench.persist(), bench.hear()].concat(), ["Accepted 0..0", "transfer"]);
+}
