@@ -38,8 +38,8 @@ def same(found, expected, what=""):
     assert found == expected, f"{what}: found {found!r}, expected {expected!r}"
 
 
-def until(condition, what):
-    end = time.monotonic() + PATIENCE
+def until(condition, what, patience=PATIENCE):
+    end = time.monotonic() + patience
     while not (result := condition()):
         assert time.monotonic() < end, f"never happened: {what}"
         time.sleep(0.01)
