@@ -81,7 +81,21 @@ impl SeriesStore {
         };
         let removed = self.offsets.get(&query.collection).map_or(0, |offsets| offsets.marks.removed);
         let skipped = matches!(start, StreamStart::Offset(offset) if offset < removed);
-        Ok(StreamPage { skipped, ..self.page(query, from.unwrap_or(end), end)? })
+        let from = from.unwrap_or(end);
+        let takes_all = query.topic.is_none()
+            && query.allowed.is_none()
+            && query.origins.is_none()
+            && query.condition.is_none();
+        let readings_max =
+            usize::try_from(query.limit.unwrap_or(u64::MAX).min(PAGE_READINGS_MAX)).unwrap_or(0);
+        if takes_all && let Some(page) = self.take_recent(&query.collection, from, readings_max) {
+            return Ok(StreamPage { skipped, ..page });
+        }
+        let page = self.page(query, from, end)?;
+        if takes_all && page.caught_up {
+            self.keep_recent(&query.collection, end);
+        }
+        Ok(StreamPage { skipped, ..page })
     }
 
     /// The end of a collection's stream: all offsets so far are below it, and no future offset is.

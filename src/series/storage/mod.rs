@@ -13,6 +13,7 @@ pub(crate) mod migration;
 pub(crate) mod offsets;
 pub(crate) mod outlook;
 pub(crate) mod packing;
+pub(crate) mod recent;
 pub(crate) mod recovery;
 pub(crate) mod registry;
 pub(crate) mod repeats;

@@ -9,6 +9,8 @@
 
 use gatewayd_base::message::record::{Reader, put_integer};
 
+use crate::storage::recent::Recent;
+
 /// Bits of an offset below its millisecond.
 pub(crate) const RANK_BITS: u32 = 10;
 /// Offsets below this belong to readings that format 1 stored.
@@ -35,6 +37,8 @@ pub(crate) struct Marks {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Offsets {
     pub marks: Marks,
+    /// The readings that wait for a reader at the end of the stream, while there is one.
+    pub recent: Option<Recent>,
     next: u64,
     /// The ceiling of the previous start.
     floor: u64,
@@ -99,6 +103,6 @@ impl Offsets {
         let marks = Marks { stored, ceiling, removed, ceiling_start: last.first().copied().unwrap_or(0) };
         let lacks_jump = marks.ceiling_start + 1 < u64::from(start);
         let jumps = jumps.iter().map(|[from, to]| (*from, *to)).collect();
-        Some(Self { marks, next: stored, floor: ceiling, lacks_jump, jumps })
+        Some(Self { marks, recent: None, next: stored, floor: ceiling, lacks_jump, jumps })
     }
 }

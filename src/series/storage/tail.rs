@@ -8,7 +8,9 @@ use bytes::Bytes;
 use crate::encoding::chunk::Row;
 use crate::output::lines::MEASUREMENT_TAG;
 use crate::query::Item;
+use crate::query::stream::StreamReading;
 use crate::storage::clock::EstimatedBy;
+use crate::storage::recent::RecentReading;
 use crate::storage::registry::{Origin, SeriesId};
 use crate::storage::repeats::{Arrival, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
@@ -150,7 +152,8 @@ impl SeriesStore {
         let row = Row { time, fraction_ns, offset: 0, revises: 0, measured, payload, identity };
         // As in InfluxDB, the lines of a message that have no time all have the same.
         let is_point = || measured || reading.origin.tag(MEASUREMENT_TAG).is_some();
-        let new = if arrival.twins == Twins::Merged && is_point() {
+        let may_revise = arrival.twins == Twins::Merged && is_point();
+        let new = if may_revise {
             self.revise(id, row, arrival)
         } else if measured && self.is_repeat(id, &row, arrival) {
             self.counters.repeated += 1;
@@ -158,12 +161,28 @@ impl SeriesStore {
         } else {
             Some(row)
         };
+        let has_revised = may_revise && new.as_ref().is_none_or(|row| row.revises != 0);
+        if has_revised && let Some(offsets) = self.offsets.get_mut(&*reading.collection) {
+            offsets.recent = None;
+        }
         let Some(mut row) = new else { return };
         let offsets = match self.offsets.get_mut(&*reading.collection) {
             Some(offsets) => offsets,
             None => self.offsets.entry(Box::from(&*reading.collection)).or_default(),
         };
         row.offset = offsets.assign(reading.time, reading.replayed);
+        if let Some(recent) = &mut offsets.recent {
+            let copy = StreamReading {
+                offset: row.offset,
+                time,
+                estimated: estimated.is_some(),
+                measured,
+                origin: reading.origin,
+                payload: row.payload.clone(),
+            };
+            let has_room = recent.push(RecentReading { series: id, estimated_by: estimated, reading: copy });
+            offsets.recent.take_if(|_| !has_room);
+        }
         let tail = self.tails.entry(id).or_insert_with(|| Tail::new(reading.collection));
         tail.push(Pending { sequence: reading.sequence, estimated, row });
     }

@@ -1,0 +1,96 @@
+//! The readings that came after a stream reader had caught up, in the order of their offsets.
+//!
+//! A page from the tails looks at every series of the collection, however few readings it finds. A reader at the
+//! end of a stream gets these copies instead, so its cost follows the readings alone. They are only a shortcut:
+//! whenever the store has changed in another way, they are dropped and the page is read as any other.
+
+use std::collections::VecDeque;
+
+use crate::query::stream::{StreamPage, StreamReading};
+use crate::storage::registry::SeriesId;
+use crate::storage::store::SeriesStore;
+
+/// A reader that is further behind than this has no shortcut.
+const READINGS_MAX: usize = 8192;
+const BYTES_MAX: usize = 1 << 20;
+
+/// One reading, with what is needed to tell that it is still as it came.
+#[derive(Clone, Debug)]
+pub(crate) struct RecentReading {
+    pub series: SeriesId,
+    /// The number of the start that estimated its time.
+    pub estimated_by: Option<u32>,
+    pub reading: StreamReading,
+}
+
+/// All readings of one collection from an offset on.
+#[derive(Clone, Debug)]
+pub(crate) struct Recent {
+    from: u64,
+    /// The store's last transaction when the reader caught up. A later one may have removed readings.
+    transaction: u64,
+    readings: VecDeque<RecentReading>,
+    bytes: usize,
+}
+
+impl Recent {
+    /// Adds a reading. False when there are too many, so that all must be dropped.
+    pub fn push(&mut self, recent: RecentReading) -> bool {
+        self.bytes += bytes_of(&recent.reading);
+        self.readings.push_back(recent);
+        self.readings.len() <= READINGS_MAX && self.bytes <= BYTES_MAX
+    }
+}
+
+fn bytes_of(reading: &StreamReading) -> usize {
+    reading.payload.len() + reading.origin.bytes()
+}
+
+impl SeriesStore {
+    /// Begins to keep a collection's readings for a reader that has seen all before `from`.
+    pub(crate) fn keep_recent(&mut self, collection: &str, from: u64) {
+        let transaction = self.last_transaction;
+        if let Some(offsets) = self.offsets.get_mut(collection) {
+            offsets.recent = Some(Recent { from, transaction, readings: VecDeque::new(), bytes: 0 });
+        }
+    }
+
+    /// Hands over the kept readings as a page, if they begin at `from` and are what the tails hold.
+    pub(crate) fn take_recent(
+        &mut self,
+        collection: &str,
+        from: u64,
+        readings_max: usize,
+    ) -> Option<StreamPage> {
+        let recent = self.offsets.get(collection)?.recent.as_ref()?;
+        if recent.from != from || recent.transaction != self.last_transaction || !self.is_unchanged(recent) {
+            return None;
+        }
+        let offsets = self.offsets.get_mut(collection)?;
+        let end = offsets.end();
+        let recent = offsets.recent.as_mut()?;
+        let count = readings_max.min(recent.readings.len());
+        let readings: Vec<_> = recent.readings.drain(..count).map(|recent| recent.reading).collect();
+        recent.bytes -= readings.iter().map(bytes_of).sum::<usize>();
+        recent.from = recent.readings.front().map_or(end, |next| next.reading.offset);
+        Some(StreamPage {
+            readings,
+            next: recent.from,
+            caught_up: recent.readings.is_empty(),
+            skipped: false,
+        })
+    }
+
+    /// False when the file is closed, a bound has dropped readings, or estimated times were corrected. Bounds
+    /// drop the oldest readings first.
+    fn is_unchanged(&self, recent: &Recent) -> bool {
+        let is_held = |oldest: &RecentReading| {
+            let tail = self.tail(oldest.series);
+            tail.binary_search_by_key(&oldest.reading.offset, |pending| pending.row.offset).is_ok()
+        };
+        let mut estimates = recent.readings.iter().filter_map(|recent| recent.estimated_by);
+        self.is_open()
+            && recent.readings.front().is_none_or(is_held)
+            && estimates.all(|start| self.starts.shift(start).is_none())
+    }
+}
