@@ -60,7 +60,12 @@ impl Gateway {
     /// their saved state is left alone.
     pub fn configure_rules(&mut self, now: Now, config: &Config) {
         let id = self.policy.id.clone();
+        let was_idle = self.rules().is_idle();
         self.with_rules(now, |rules, broker, feed| rules.configure(now, broker, feed, config, &id));
+        if was_idle && !self.rules().is_idle() && self.unflushed_readings() > 0 {
+            // Readings that two power cuts find in the row log get new offsets, and rules would see them again.
+            self.want_series_flush();
+        }
         let has_changed = self.rules.presence.configure(now, &mut self.broker, config, &id);
         if has_changed {
             let joined = self.connections.iter().filter(|(_, one)| !one.ended && one.protocol.is_joined());

@@ -12,7 +12,7 @@ use gatewayd_series::StreamReading;
 const OFFSET_RANK_BITS: u32 = 10;
 /// While a timer runs, the clock is saved each minute. So a longer distance between two readings of an earlier
 /// start is downtime or a step of the wall clock, and does not count.
-const DISTANCE_MS_MAX: i64 = 120_000;
+const DISTANCE_MS_MAX: i64 = 65_000;
 
 /// The time for which the gateway has listened since this start.
 #[derive(Clone, Copy, Debug)]
@@ -88,16 +88,22 @@ impl Clock {
         let arrival_ms =
             if reading.measured { (reading.offset >> OFFSET_RANK_BITS).cast_signed() } else { reading.time };
         if self.started_ms.is_some_and(|started_ms| !(started_ms..=wall(now)).contains(&arrival_ms)) {
-            let distance_ms = arrival_ms.saturating_sub(self.wall_ms);
-            if (0..=DISTANCE_MS_MAX).contains(&distance_ms) {
-                self.listened_ms += distance_ms;
-                self.zero_ms += distance_ms;
-            }
-            self.wall_ms = arrival_ms;
+            self.reach_earlier_start(arrival_ms.min(reading.time));
             return;
         }
         let age_ms = wall(now).saturating_sub(arrival_ms).max(0);
         self.reach(uptime_ms.saturating_sub(age_ms), wall(now) - age_ms);
+    }
+
+    /// Moves on to a reading of an earlier start. After a power cut an offset may lie ahead of its arrival, and
+    /// readings may come twice, so no stretch of time may count a second time.
+    fn reach_earlier_start(&mut self, time_ms: i64) {
+        let distance_ms = time_ms.saturating_sub(self.wall_ms);
+        if (0..=DISTANCE_MS_MAX).contains(&distance_ms) {
+            self.listened_ms += distance_ms;
+            self.zero_ms += distance_ms;
+        }
+        self.wall_ms = self.wall_ms.max(time_ms);
     }
 
     /// Moves on to a moment before which all readings were judged.

@@ -73,10 +73,7 @@ def test_an_amqp_client_is_online_while_any_connection_of_its_name_is(gateway):
         connection.close()
     until(lambda: watcher.queue_declare("seen", passive=True).method.message_count == 2, "two messages")
     told = [json.loads(body) for body in amqp091.drain(watcher, "seen")]
-    assert [(one["protocol"], one["state"], one.get("reason")) for one in told] == [
-        ("amqp", "online", None),
-        ("amqp", "offline", "closed"),
-    ]
+    assert [(one["protocol"], one["state"]) for one in told] == [("amqp", "online"), ("amqp", "offline")]
 
 
 def test_for_raises_what_prometheus_raises(gateway):

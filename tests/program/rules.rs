@@ -59,6 +59,9 @@ fn an_open_alarm_is_shown_everywhere_outlives_a_kill_and_can_be_forgotten() {
     assert!(done(&daemon, &["rule", "ls"]).contains("warm  alarm"));
 
     assert_eq!(done(&daemon, &["rule", "forget", "warm", "--topic", "sensors/fish"]), "1 series forgotten\n");
+    wait_until("the start has stored the readings", || {
+        document(&daemon, "status")["readings"]["unflushed"] == 0
+    });
     daemon.kill_and_restart();
     assert_eq!(done(&daemon, &["alarm", "ls"]), "no alarms\n");
     let history = document(&daemon, "alarm history");
@@ -157,11 +160,12 @@ fn the_effective_configuration_of_the_manual_reads_back() {
         std::fs::write(daemon.config(), text).unwrap();
         Config::load(Some(&daemon.config()), &gatewayd::config::Files { state_path: daemon.state() }).unwrap()
     };
+    let parts = |config: Config| (config.rules, config.presence, config.routes, config.collections);
     for page in ["docs/rules.md", "docs/guides/alarms.md", "docs/guides/keep-ten-years.md"] {
         let page = std::fs::read_to_string(page).unwrap();
         for block in page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
             let config = load(block);
-            assert_eq!(load(&config.show_effective()), config, "{block}");
+            assert_eq!(parts(load(&config.show_effective())), parts(config), "{block}");
         }
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{HOUR, HOUR_MS, MINUTE, NOTHING, Site, WARM, YEAR_MS};
+use gatewayd_ingest::route::Durability;
+
+use super::{HOUR, HOUR_MS, MINUTE, NOTHING, SECOND, Site, WARM, YEAR_MS};
 
 const HOURLY: &str = "[rule.hourly]\nevery = '1h'\npublish = 'out/{topic}'\n";
 
@@ -17,6 +19,31 @@ fn downtime_counts_for_no_timer() {
         site.world.pass(MINUTE);
         assert_eq!(site.states(), ["alarms/a/warm raised"], "{downtime_ms}");
     }
+}
+
+#[test]
+fn readings_that_come_again_after_a_cut_move_no_timer_and_repeat_no_alarm() {
+    let mut site = Site::with("[rule.warm]\nraise = 'value > 0'\nfor = '70s'", |setup| {
+        let route = setup.config.routes.iter_mut().find(|route| route.name == "readings").unwrap();
+        route.durability = Durability::Every(SECOND);
+    });
+    for _ in 0..5 {
+        site.temperature("a", 1);
+        site.world.pass(10 * SECOND);
+    }
+    site.world.stop();
+    for _ in 0..3 {
+        site.temperature("a", 1);
+        site.world.pass(5 * SECOND);
+        site.power_off(1000);
+    }
+    assert_eq!(site.states(), NOTHING, "the gateway has listened for 65 seconds");
+    site.world.pass(MINUTE);
+    site.temperature("a", -1);
+    site.world.pass(5 * SECOND);
+    site.power_off(1000);
+    site.power_off(1000);
+    assert_eq!(site.states(), ["alarms/warm/sensors/a/temp raised", "alarms/warm/sensors/a/temp ok"]);
 }
 
 #[test]

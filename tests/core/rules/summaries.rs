@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{HOUR, HOUR_MS, MINUTE, Site};
 
 const AGGREGATES: [&str; 7] =
-    ["avg(value)", "count", "first(value)", "increase(value)", "max(value)", "p90(value)", "stddev(value)"];
+    ["avg(value)", "count", "first(value)", "increase(kwh)", "max(value)", "p90(value)", "stddev(value)"];
 
 /// The values of each window and topic.
 #[derive(Default, PartialEq, Debug)]
@@ -47,8 +47,9 @@ fn summaries_equal_the_query_with_late_and_shuffled_readings_on_days_of_23_and_2
             site.world.pass(HOUR + 30 * MINUTE);
             for _ in 0..random.below(4) {
                 let late_ms = random.below((site.now_ms() - first_ms).cast_unsigned()) >> random.below(6);
+                let time_ms = site.now_ms() - late_ms.cast_signed();
                 let reading =
-                    json!({"ts": site.now_ms() - late_ms.cast_signed(), "value": random.below(1000)});
+                    json!({"ts": time_ms, "value": random.below(1000), "kwh": (time_ms - first_ms) / 1000});
                 site.publish(&format!("timed/{}", random.below(2)), &reading.to_string());
             }
             if random.below(20) == 0 {
