@@ -4,7 +4,7 @@
 //! Each module becomes a function that runs once, after the modules that it imports, and returns its exports.
 //! Two forms are understood, both at the beginning of a line: `import { a, b } from "./file.js";`, and
 //! `export` before a `const`, a `function` or a `class`. Any other form, and a circle of imports, fails the
-//! build.
+//! build. Indentation and lines that hold only a comment are left out, so no string may span lines.
 
 use std::path::Path;
 use std::{env, fs};
@@ -43,8 +43,7 @@ impl Bundle {
         self.importers.push(file.clone());
         let mut body = String::new();
         let mut exports = Vec::new();
-        // Imports of types are for the type check alone.
-        for line in source.lines().filter(|line| !line.starts_with("/** @import ")) {
+        for line in code_lines(&source) {
             if let Some(declaration) = line.strip_prefix("export ") {
                 exports.push(declared_name(declaration));
                 body += declaration;
@@ -73,6 +72,23 @@ impl Bundle {
         self.add(file);
         format!("{names}}} = modules[\"{file}\"];")
     }
+}
+
+/// The lines of `source` that hold code, without their indentation.
+fn code_lines(source: &str) -> Vec<&str> {
+    let mut lines = Vec::new();
+    let mut is_in_comment = false;
+    for mut line in source.lines().map(str::trim) {
+        if is_in_comment || line.starts_with("/*") {
+            let after = line.split_once("*/").map(|(_, code)| code.trim());
+            is_in_comment = after.is_none();
+            line = after.unwrap_or_default();
+        }
+        if !line.is_empty() && !line.starts_with("//") {
+            lines.push(line);
+        }
+    }
+    lines
 }
 
 /// The name that an exported declaration binds. A `let` is refused, since importers would keep its first

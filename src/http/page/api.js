@@ -1,13 +1,15 @@
 // The gateway's HTTP API. The types under `Api` are made from its OpenAPI description by scripts/lint.
 
-import { button } from "./dom.js";
+import { button, save } from "./dom.js";
 import { SECOND } from "./format.js";
 
 /** @typedef {Record<string, string | number | boolean>} Query */
 
 /** Relative to the page, so that it works under a reverse proxy's path. */
-export const API = new URL("api/v1/", location.origin + location.pathname);
+const API = new URL("api/v1/", location.origin + location.pathname);
 const ROLES = ["viewer", "operator", "admin"];
+/** The most rows that the gateway sends at once. */
+const ROWS_MAX = 1000;
 
 /** @type {Api.Caller} */
 let caller = { user: null, role: null };
@@ -15,16 +17,44 @@ let caller = { user: null, role: null };
 /** @type {Record<string, {properties: Record<string, {description: string}>}>} */
 let schemas = {};
 
+/** An answer whose status is not a success. */
+export class Refusal extends Error {
+  /** @param {number} status @param {Record<string, any>} body */
+  constructor(status, body) {
+    super(body.errors?.join("\n") ?? body.error ?? `HTTP status ${status}`);
+    this.status = status;
+    this.body = body;
+  }
+}
+
+/** @param {unknown} error */
+export const needsLogin = error => error instanceof Refusal && error.status === 401;
+
+/**
+ * The token of this tab's login. It is empty while the gateway waits for a login, and null where it has asked for none.
+ * Unlike a cookie, it is never sent along with the request of another site.
+ */
+export const token = () => sessionStorage.getItem(API.href);
+
+/** @param {string} value */
+export const setToken = value => sessionStorage.setItem(API.href, value);
+
+/** @param {URL} url @param {RequestInit} options */
+async function ask(url, options) {
+  // Even an empty token is sent: it keeps the browser from asking for a password in a dialog of its own.
+  const headers = new Headers(token() === null ? {} : { Authorization: `Bearer ${token()}` });
+  const answer = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(30 * SECOND), headers, ...options });
+  if (answer.ok) return answer;
+  throw new Refusal(answer.status, await answer.json().catch(() => ({})));
+}
+
 /** @param {string[]} path @param {Query} query @param {RequestInit} options */
 export async function request(path, query = {}, options = {}) {
   // A browser resolves these as it does in file paths, and would ask for something else.
   if (path.some(name => name === "." || name === "..")) throw new Error("a URL cannot hold this name; use the command line");
   const url = new URL(path.map(name => encodeURIComponent(name)).join("/"), API);
   for (const [name, value] of Object.entries(query)) url.searchParams.set(name, String(value));
-  const answer = await fetch(url, { cache: "no-store", signal: AbortSignal.timeout(30 * SECOND), ...options });
-  if (answer.ok) return answer;
-  const refusal = await answer.json().catch(() => ({}));
-  throw new Error(refusal.errors?.join("\n") ?? refusal.error ?? `HTTP status ${answer.status}`);
+  return ask(url, options);
 }
 
 /** @param {string[]} path @param {Query} query */
@@ -33,9 +63,31 @@ export const get = async (path, query = {}) => (await request(path, query)).json
 /** @param {"POST" | "DELETE"} method @param {string[]} path @param {Query} query */
 export const send = async (method, path, query = {}) => (await request(path, query, { method })).json();
 
+/**
+ * Finds one row of a list that can only be searched. A short name may be part of thousands of others.
+ * @template Row
+ * @param {string[]} path @param {Query} query @param {(row: Row) => boolean} isWanted
+ */
+export async function findRow(path, query, isWanted) {
+  for (let offset = 0; ; offset += ROWS_MAX) {
+    /** @type {Row[]} */
+    const rows = await get(path, { ...query, offset, limit: ROWS_MAX });
+    const found = rows.find(isWanted);
+    if (found || rows.length < ROWS_MAX) return found;
+  }
+}
+
+/** Saves an answer as a file. A plain link would not carry the token. @param {string} address @param {string} name */
+export async function download(address, name) {
+  const answer = await ask(new URL(address, location.origin + location.pathname), { signal: null });
+  save(await answer.blob(), name);
+}
+
 /** Asks the gateway who the user is and what its documents mean, unless both are known. */
 export async function loadCallerAndSchemas() {
   if (schemas.Status) return;
+  // This finds out whether a login is needed, and leaves the header Authorization to a proxy that has passwords of its own.
+  if (token() === null) await send("POST", ["login"]).catch(error => needsLogin(error) && Promise.reject(error));
   caller = await get(["caller"]);
   schemas = (await get(["openapi.json"])).components.schemas;
 }

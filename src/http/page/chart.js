@@ -5,7 +5,7 @@ import { brief, counted, DAY, exactTime, HOUR, localTime, MINUTE, now, SECOND, s
 
 /** @typedef {{from: number, to: number}} Span */
 /** @typedef {{time: number, value: number | string, low?: number, high?: number}} Point */
-/** @typedef {{label: string, isState: boolean, points: Point[]}} Line */
+/** @typedef {{label: string, isState: boolean, isRight?: boolean, points: Point[]}} Line */
 
 export const SERIES_MAX = 8;
 const BAND_HEIGHT = 24;
@@ -24,16 +24,23 @@ export function timeStep({ from, to }, parts) {
   return TIME_STEPS.find(step => step >= least) ?? Math.ceil(least / DAY) * DAY;
 }
 
-/** Round values that enclose all points. @param {Point[]} points */
-function valueTicks(points) {
+/**
+ * Round values that enclose all points.
+ * @param {Point[]} points @param {number} length of the other axis' ticks, so that both axes share their grid lines; or 0
+ */
+function valueTicks(points, length) {
   if (points.length === 0) return [];
   let low = Math.min(...points.map(point => point.low ?? Number(point.value)));
   let high = Math.max(...points.map(point => point.high ?? Number(point.value)));
   if (high - low <= Math.abs(high) * 1e-12) [low, high] = [low - Math.abs(low) / 20, high + (Math.abs(high) / 20 || 1)];
-  const least = high / 5 - low / 5;
-  const step = [1, 2, 5, 10].map(times => times * 10 ** Math.floor(Math.log10(least))).find(one => one >= least) ?? least;
+  const parts = length > 2 ? length - 1 : 5;
+  const least = high / parts - low / parts;
+  const steps = [1, 2, 5, 10, 20, 50].map(times => times * 10 ** Math.floor(Math.log10(least)));
+  /** @param {number} step */
+  const needed = step => Math.ceil(high / step) - Math.floor(low / step) + 1;
+  const step = steps.find(one => (length > 2 ? needed(one) <= length : one >= least)) ?? least;
   const first = Math.floor(low / step);
-  return Array.from({ length: Math.min(9, Math.ceil(high / step) - first + 1) }, (_, at) => (first + at) * step);
+  return Array.from({ length: length > 2 ? length : Math.min(9, needed(step)) }, (_, at) => (first + at) * step);
 }
 
 /** A silence of more than this is a gap: four times the usual distance of the points. @param {Point[]} points */
@@ -65,8 +72,8 @@ export class Chart {
   #hover = element("div", { class: "hover", hidden: "", role: "status" });
   /** The area of the lines, in CSS pixels. */
   #plot = { left: 0, right: 1, top: 10, bottom: 1 };
-  /** @type {number[]} */
-  #ticks = [];
+  /** @type {{left: number[], right: number[]}} */
+  #ticks = { left: [], right: [] };
   /** @type {number | null} */
   #cursor = null;
   /** @type {number | null} */
@@ -101,11 +108,15 @@ export class Chart {
     // The time axis stands still under a drag.
     if (this.#dragStart !== null) return;
     [this.lines, this.span] = [lines, span];
-    const described = lines.map(({ label, isState, points }) => isState
+    const described = lines.map(({ label, isState, isRight, points }) => isState
       ? `${label}: ${counted(new Set(points.map(point => point.value)).size, "state")}`
-      : `${label}: ${counted(points.length, "point")}, ${counted(Math.max(0, runsOf(points).length - 1), "gap")}`);
+      : `${label}${isRight ? " (right axis)" : ""}: ${counted(points.length, "point")}, ${counted(Math.max(0, runsOf(points).length - 1), "gap")}`);
     this.#canvas.ariaLabel = `Chart. ${described.join("; ")}`;
     this.#paint();
+  }
+
+  focus() {
+    this.#canvas.focus();
   }
 
   /** Zooms around the cursor, or the middle. @param {number} factor */
@@ -155,8 +166,9 @@ export class Chart {
   }
 
   /** @param {number | string} value */
-  #y(value) {
-    const [low, high] = [this.#ticks[0], this.#ticks[this.#ticks.length - 1]];
+  #y(value, isRight = false) {
+    const ticks = isRight ? this.#ticks.right : this.#ticks.left;
+    const [low, high] = [ticks[0], ticks[ticks.length - 1]];
     return this.#plot.bottom - ((Number(value) - low) / (high - low)) * (this.#plot.bottom - this.#plot.top);
   }
 
@@ -167,27 +179,44 @@ export class Chart {
     pen.scale(devicePixelRatio, devicePixelRatio);
     [pen.font, pen.textBaseline, pen.lineJoin] = ["12px system-ui, sans-serif", "middle", "round"];
     const states = this.lines.filter(line => line.isState);
-    this.#ticks = valueTicks(this.lines.flatMap(line => (line.isState ? [] : line.points)));
-    const left = 10 + Math.max(14, ...this.#ticks.map(tick => pen.measureText(brief(tick)).width));
-    this.#plot = { left, right: width - 6, top: 10, bottom: height - AXIS_HEIGHT - states.length * BAND_HEIGHT - 6 };
+    const [leftPoints, rightPoints] = [false, true].map(isRight => this.#linesOf(isRight).flatMap(line => line.points));
+    const leftTicks = valueTicks(leftPoints, 0);
+    this.#ticks = { left: leftTicks, right: valueTicks(rightPoints, leftTicks.length) };
+    const [left, right] = Object.values(this.#ticks).map(ticks => Math.max(6, ...ticks.map(tick => 10 + pen.measureText(brief(tick)).width)));
+    this.#plot = { left: Math.max(24, left), right: width - right, top: 10, bottom: height - AXIS_HEIGHT - states.length * BAND_HEIGHT - 6 };
     this.#paintAxes(height - AXIS_HEIGHT / 2);
     this.lines.forEach((line, index) => {
       pen.strokeStyle = pen.fillStyle = colour(`series-${index}`);
       if (line.isState) this.#paintBand(line.points, this.#plot.bottom + 8 + states.indexOf(line) * BAND_HEIGHT);
-      else this.#paintLine(line.points);
+      else this.#paintLine(line);
     });
     this.#paintCursor(height - AXIS_HEIGHT);
+  }
+
+  /** The lines of one axis. @param {boolean} isRight */
+  #linesOf(isRight) {
+    return this.lines.filter(line => !line.isState && Boolean(line.isRight) === isRight);
+  }
+
+  /** Beside a second axis, an axis of one line has that line's colour. @param {boolean} isRight */
+  #paintValueAxis(isRight) {
+    const [pen, { left, right }, lines] = [this.#pen, this.#plot, this.#linesOf(isRight)];
+    const isColoured = this.#ticks.right.length > 0 && lines.length === 1;
+    pen.fillStyle = colour(isColoured ? `series-${this.lines.indexOf(lines[0])}` : "dim");
+    pen.textAlign = isRight ? "left" : "right";
+    for (const tick of isRight ? this.#ticks.right : this.#ticks.left) {
+      const y = this.#y(tick, isRight);
+      if (!isRight || this.#ticks.left.length === 0) pen.stroke(pathOf([[left, y], [right, y]]));
+      pen.fillText(brief(tick), isRight ? right + 8 : left - 8, y);
+    }
   }
 
   /** @param {number} labelsY */
   #paintAxes(labelsY) {
     const [pen, { left, right, top, bottom }, { from, to }] = [this.#pen, this.#plot, this.span];
-    [pen.strokeStyle, pen.fillStyle, pen.textAlign] = [colour("line"), colour("dim"), "right"];
-    for (const tick of this.#ticks) {
-      pen.stroke(pathOf([[left, this.#y(tick)], [right, this.#y(tick)]]));
-      pen.fillText(brief(tick), left - 8, this.#y(tick));
-    }
-    pen.textAlign = "center";
+    pen.strokeStyle = colour("line");
+    for (const isRight of [false, true]) this.#paintValueAxis(isRight);
+    [pen.fillStyle, pen.textAlign] = [colour("dim"), "center"];
     const [step, offset] = [timeStep(this.span, Math.max(2, (right - left) / 85)), zoneOffsetMs(to)];
     for (let time = Math.ceil((from + offset) / step) * step - offset; time <= to; time += step) {
       const [x, text] = [this.#x(time), exactTime(time)];
@@ -198,13 +227,13 @@ export class Chart {
     }
   }
 
-  /** @param {Point[]} points */
-  #paintLine(points) {
+  /** @param {Line} line */
+  #paintLine({ points, isRight }) {
     const pen = this.#pen;
     pen.lineWidth = 2;
     for (const run of runsOf(points)) {
       /** @param {"value" | "low" | "high"} member */
-      const edge = member => run.map(point => [this.#x(point.time), this.#y(point[member] ?? point.value)]);
+      const edge = member => run.map(point => [this.#x(point.time), this.#y(point[member] ?? point.value, isRight)]);
       pen.globalAlpha = 0.18;
       pen.fill(pathOf([...edge("high"), ...edge("low").toReversed()]));
       pen.globalAlpha = 1;
@@ -216,7 +245,7 @@ export class Chart {
     if (!last) return;
     const until = Math.min(now(), last.time + gapMs(points));
     pen.setLineDash([4, 4]);
-    pen.stroke(pathOf([last.time, Math.max(last.time, until)].map(time => [this.#x(time), this.#y(last.value)])));
+    pen.stroke(pathOf([last.time, Math.max(last.time, until)].map(time => [this.#x(time), this.#y(last.value, isRight)])));
     pen.setLineDash([]);
   }
 
@@ -256,7 +285,7 @@ export class Chart {
     const rows = this.lines.map((line, index) => {
       const point = pointAt(line, time);
       pen.fillStyle = colour(`series-${index}`);
-      if (point && !line.isState) this.#paintDot(this.#x(point.time), this.#y(point.value), 4);
+      if (point && !line.isState) this.#paintDot(this.#x(point.time), this.#y(point.value, line.isRight), 4);
       return element("div", {}, swatch(index), dim(`${line.label} `), element("strong", {}, pointText(point)));
     });
     update(this.#hover, [element("div", {}, localTime(time)), ...rows]);

@@ -1,9 +1,14 @@
 // Elements. Every text becomes a text node or an attribute value, so nothing that clients send can become markup.
 
+import { MINUTE, shortened } from "./format.js";
 import { refresh } from "./refresh.js";
 
 /** @typedef {Node | string | null} Child */
 /** @typedef {"good" | "warn" | "bad"} Tone */
+
+const STATE_ATTRIBUTES = ["class", "aria-current", "aria-expanded", "aria-pressed"];
+const TOPIC_LENGTH_MAX = 500;
+const PAYLOAD_LENGTH_MAX = 2000;
 
 /**
  * @template {HTMLElement} T
@@ -47,13 +52,22 @@ export function update(parent, children) {
   children.forEach((child, at) => {
     const old = before[at];
     if (!old) parent.append(child);
-    else if (old instanceof HTMLElement && child instanceof HTMLElement && old.cloneNode().isEqualNode(child.cloneNode())) {
+    else if (old instanceof HTMLElement && child instanceof HTMLElement && identity(old) === identity(child)) {
+      for (const name of STATE_ATTRIBUTES) {
+        const value = child.getAttribute(name);
+        if (value === null) old.removeAttribute(name);
+        else if (value !== old.getAttribute(name)) old.setAttribute(name, value);
+      }
       old.onclick = child.onclick;
       update(old, [...child.childNodes]);
     } else if (!old.isEqualNode(child)) old.replaceWith(child);
   });
   for (const old of before.slice(children.length)) old.remove();
 }
+
+/** Elements that agree in this are the same element in another state. @param {HTMLElement} node */
+const identity = node =>
+  JSON.stringify([node.tagName, ...[...node.attributes].flatMap(({ name, value }) => (STATE_ATTRIBUTES.includes(name) ? [] : [name, value]))]);
 
 /** @param {unknown} error */
 export const reason = error => (error instanceof Error ? error.message : String(error));
@@ -78,7 +92,7 @@ export async function attempt(action) {
   try {
     await action();
   } catch (error) {
-    notify(reason(error), "bad");
+    notify(reason(error).replaceAll(/`(gatewayd [^`]*)`/gu, "$1"), "bad");
   }
   refresh();
 }
@@ -88,6 +102,25 @@ export function button(attributes, action, ...children) {
   const made = element("button", { type: "button", ...attributes }, ...children);
   made.onclick = () => attempt(action);
   return made;
+}
+
+/** A button that looks like a link, and opens details. @param {string} object @param {() => unknown} action @param {Child} text */
+export const opener = (object, action, text) => button({ class: "link", "aria-label": `Open ${object}` }, action, text);
+
+/** @param {string} id of a form @param {(fields: Record<string, string>) => unknown} action */
+export function onSubmit(id, action) {
+  const form = typedById(id, HTMLFormElement);
+  form.onsubmit = event => {
+    event.preventDefault();
+    attempt(() => action(Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)]))));
+  };
+}
+
+/** Gives the user a file. @param {Blob} content @param {string} name */
+export function save(content, name) {
+  const href = URL.createObjectURL(content);
+  element("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), MINUTE);
 }
 
 /** @param {string} question @param {string} verb @returns {Promise<boolean>} */
@@ -107,6 +140,17 @@ export const pill = (tone, text) => element("span", { class: `pill ${tone}` }, t
 
 /** @param {string} text */
 export const dim = text => element("span", { class: "dim" }, text);
+
+/** A sentence of the gateway, which puts commands and keys between backticks. @param {string} text */
+export const prose = text => element("span", {}, ...text.split(/`([^`]+)`/u).map((part, at) => (at % 2 ? element("code", {}, part) : part)));
+
+/** A topic that breaks after its slashes. @param {string} topic */
+export const topicText = topic =>
+  element("span", {}, ...shortened(topic, TOPIC_LENGTH_MAX).split(/(?<=\/)/u).flatMap(level => [level, element("wbr")]));
+
+/** @param {string} payload @param {{encoding: string | null}} message @param {number} lengthMax */
+export const payloadText = (payload, { encoding }, lengthMax = PAYLOAD_LENGTH_MAX) =>
+  element("code", {}, encoding && encoding !== "utf-8" ? dim(`${encoding} `) : null, shortened(payload, lengthMax));
 
 /** @param {number} index of a series in its chart */
 export const swatch = index => element("i", { class: "swatch", style: `background: var(--series-${index})` });

@@ -1,6 +1,6 @@
 // Numbers, sizes and times as text.
 
-const NONE = "–";
+export const NONE = "–";
 export const SECOND = 1000;
 export const MINUTE = 60 * SECOND;
 export const HOUR = 60 * MINUTE;
@@ -23,6 +23,15 @@ export const counted = (value, noun) => `${count(value)} ${noun}${value === 1 ? 
 
 /** Without the noise of floating point, and with all digits of a large counter. @param {number} value */
 export const brief = value => String(Number(Math.abs(value) >= 1e4 ? value.toFixed(3) : value.toPrecision(7)));
+
+/** Messages a second. @param {number} messages @param {number} lengthMs */
+export const rate = (messages, lengthMs) => (lengthMs > 0 ? Number(((messages * SECOND) / lengthMs).toPrecision(3)) : 0);
+
+/** @param {Record<string, number> | number[]} counts */
+export const total = counts => Object.values(counts).reduce((sum, one) => sum + one, 0);
+
+/** A name of the API, such as `queue_bound`, as words. @param {string} name */
+export const words = name => name.replaceAll("_", " ");
 
 /** @param {string} text @param {number} lengthMax */
 export const shortened = (text, lengthMax) => (text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text);

@@ -1,11 +1,16 @@
-// The views of collections, uplinks and health.
+// The views of collections, users, denials and health.
 
-import { API, get, hasRole, roleButton, send } from "./api.js";
-import { byId, element, fillBar, notify, pill, update } from "./dom.js";
-import { bytes, count, counted, MINUTE, seconds } from "./format.js";
+import { download, get, hasRole, roleButton, send } from "./api.js";
+import { byId, dim, notify, pill, update } from "./dom.js";
+import { bytes, count, MINUTE, total, words } from "./format.js";
+import { acknowledgeLosses } from "./jobs.js";
 import {
-  bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, Table, textColumn, wordColumn,
+  ageColumn, bytesColumn, countColumn, durationColumn, Figures, figuresOf, flagColumn, momentColumn, PagedTable, proseColumn, Table,
+  textColumn, topicColumn, userColumn, wordColumn,
 } from "./table.js";
+import { uplinkPill } from "./uplinks.js";
+
+/** @import { Column } from "./table.js" */
 
 export const collectionTable = new Table("collection-list", "Collection", [
   textColumn("name", "name"),
@@ -19,30 +24,35 @@ export const collectionTable = new Table("collection-list", "Collection", [
   durationColumn("will hold", "holds_ms"),
 ]);
 
-export const uplinkTable = new Table("uplink-list", "UplinkStatus", [
-  textColumn("name", "name"),
-  { label: "far end", member: "url", kind: "text", format: (url, { reason: why }) => element("div", {}, url, element("div", { class: "dim" }, why)) },
-  { label: "state", member: "state", kind: "word", format: (_, uplink) => uplinkPill(uplink) },
-  countColumn("waiting", "waiting_messages"),
-  durationColumn("oldest", "oldest_age_ms"),
-  { label: "fill", member: "fill", kind: "number", format: fill => fillBar(fill * 100) },
-  { label: "full in", member: "full_in_s", kind: "number", format: seconds },
-  countColumn("confirmed", "confirmed"),
-  countColumn("parked", "parked_waiting"),
-  countColumn("dropped", "dropped"),
-  { label: "", member: "state", kind: "number", format: (state, { name }) => {
-    const verb = state === "paused" ? "Resume" : "Pause";
-    return roleButton("operator", verb, name, () => send("POST", ["uplinks", name, verb.toLowerCase()]));
-  } },
+const userTable = new PagedTable("user-list", "User", [], [
+  textColumn("user", "name"),
+  { label: "role", member: "role", kind: "word", format: role => role ?? dim("none") },
+  flagColumn("password", "has_password"),
+  countColumn("connections", "connections"),
 ]);
 
-/** @param {Api.UplinkStatus} uplink */
-const uplinkPill = ({ troubled, state }) => pill(troubled ? "bad" : ["running", "idle"].includes(state) ? "good" : "warn", state);
+export const showUsers = () => userTable.load(["users"], {}, "There are no users. gatewayd setup makes the first.", "admin");
+
+/** @type {Column<Api.Denial>[]} */
+export const DENIAL_COLUMNS = [
+  textColumn("client", "client_identifier"),
+  userColumn("user", "user_name"),
+  { label: "denied", member: "denied", kind: "word", format: words },
+  topicColumn("what", "what"),
+  countColumn("times", "count"),
+  ageColumn("age", "last_at_ms"),
+];
+const denialTable = new Table("denial-list", "Denial", DENIAL_COLUMNS);
+
+export async function showDenials() {
+  if (hasRole("operator")) denialTable.show(await get(["denials"]), "Nothing was denied since the start.");
+  else denialTable.show([], "Needs the role operator.");
+}
 
 const [gatewayFigures, trafficFigures, flashFigures] = ["gateway", "traffic", "flash"].map(id => new Figures(id));
 const lossTable = new Table("losses", "Loss", [
   textColumn("queue", "queue"),
-  { label: "reason", member: "reason", kind: "word", format: why => why.replaceAll("_", " ") },
+  { label: "reason", member: "reason", kind: "word", format: words },
   countColumn("messages", "messages"),
   { label: "unacknowledged", member: "unacknowledged", kind: "number", format: open => (open > 0 ? pill("bad", count(open)) : "0") },
   bytesColumn("size", "bytes"),
@@ -52,7 +62,7 @@ const lossTable = new Table("losses", "Loss", [
 const LEVELS = ["problem", "note", "ok"];
 const doctorTable = new Table("doctor", "Finding", [
   { label: "level", member: "level", kind: "word", format: level => pill(level === "problem" ? "bad" : level === "note" ? "warn" : "good", level) },
-  textColumn("finding", "text"),
+  proseColumn("finding", "text"),
 ]);
 const listenerTable = new Table("listeners", "Listener", [
   textColumn("name", "name"),
@@ -82,7 +92,7 @@ function showFigures(state) {
     connections("AMQP clients", "amqp", count),
     connections("under backpressure", "held_back", count),
     sessions("sessions", "total", count),
-    figuresOf("Status", state)("denied", "denied", denied => count(Object.values(denied).reduce((a, b) => a + b, 0))),
+    figuresOf("Status", state)("denied", "denied", denied => count(total(denied))),
     recovery("last stop", "last_stop", String),
     recovery("start took", "took_ms", ms => `${count(ms)} ms`),
     ...state.uplinks.map(uplink => figuresOf("UplinkStatus", uplink)(`uplink ${uplink.name}`, "state", () => uplinkPill(uplink))),
@@ -109,10 +119,8 @@ function showFigures(state) {
   ]);
 }
 
-async function acknowledgeLosses() {
-  /** @type {Api.Acknowledged} */
-  const { acknowledged } = await send("POST", ["losses", "ack"]);
-  notify(`Acknowledged the loss of ${counted(acknowledged, "message")}.`);
+async function acknowledgeAll() {
+  await acknowledgeLosses();
   examinedAt = -Infinity;
 }
 
@@ -136,8 +144,11 @@ export async function showHealth(state) {
   showFigures(state);
   listenerTable.show(state.listeners, "No listener is open.");
   certificateTable.show(state.certificates, "No listener uses TLS.");
-  update(byId("loss-actions"), state.lost.unacknowledged > 0 ? [roleButton("operator", "Acknowledge", "losses", acknowledgeLosses)] : []);
-  const backup = () => element("a", { href: `${API}backup`, download: `${state.id}.backup` }).click();
+  update(byId("loss-actions"), state.lost.unacknowledged > 0 ? [roleButton("operator", "Acknowledge", "losses", acknowledgeAll)] : []);
+  const backup = () => {
+    notify("The backup is being made. The browser saves it when it is complete.");
+    return download("api/v1/backup", `${state.id}.backup`);
+  };
   update(byId("admin-actions"), [roleButton("admin", "Reload", "configuration", reloadConfiguration), roleButton("admin", "Back up", "state", backup)]);
   /** @type {Api.Loss[]} */
   const losses = await get(["losses"]);

@@ -1,42 +1,88 @@
-// The frame: header, problems, navigation, and the one loop that refreshes the open view.
+// The frame: header, navigation, and the one loop that refreshes the open view.
 
-import { callerLabel, forgetSchemas, get, loadCallerAndSchemas } from "./api.js";
-import { byId, dim, element, reason, update } from "./dom.js";
-import { SECOND, seconds, setGatewayTime } from "./format.js";
-import { collectionTable, showHealth, uplinkTable } from "./health.js";
-import { leaveMessageViews, showClients, showFollowed, showQueues } from "./messages.js";
-import { hasChart, rememberChart, restoreChart, showReadings } from "./readings.js";
+import { ruleTable, showAlarmHistory, showAlarms } from "./alarms.js";
+import { callerLabel, forgetSchemas, get, loadCallerAndSchemas, needsLogin, Refusal } from "./api.js";
+import { closeDetails, showDetails } from "./details.js";
+import { byId, element, reason, update } from "./dom.js";
+import { counted, SECOND, seconds, setGatewayTime } from "./format.js";
+import { collectionTable, showDenials, showHealth, showUsers } from "./health.js";
+import { showBindings, showClients, showDisconnects, showExchanges, showQueues, showSessions, showSubscriptions } from "./lists.js";
+import { askForLogin, awaitsLogin } from "./login.js";
+import { enterMessages, showFollowed, stopFollowing } from "./messages.js";
+import { showOverview } from "./overview.js";
+import { showOutage, showProblems } from "./problems.js";
+import { hasChart, readingsChart, rememberChart, restoreChart, showReadings } from "./readings.js";
 import { refresh, refreshWanted } from "./refresh.js";
+import { showRetained, showTree } from "./topics.js";
+import { enterTrace, showTrace } from "./trace.js";
+import { uplinkTable } from "./uplinks.js";
 
-/** @import { Child, Tone } from "./dom.js" */
+/** @import { Tone } from "./dom.js" */
+
+/**
+ * `id` is that of its element, and its name in the address. `enter` reads the rest of the address.
+ * @typedef {{id: string, label?: string, show: (state: Api.Status) => unknown, enter?: (address: URLSearchParams) => void}} View
+ */
 
 const REFRESH_MS = 2 * SECOND;
-/** Problems above views other than health. */
-const PROBLEMS_MAX = 2;
 
-/** By the id of each view's element. @type {Map<string, (state: Api.Status) => unknown>} */
-const VIEWS = new Map();
-VIEWS.set("readings", state => showReadings(state.collections))
-  .set("queues", showQueues)
-  .set("clients", showClients)
-  .set("topics", showFollowed)
-  .set("collections", state => collectionTable.show(state.collections, "There is no collection."))
-  .set("uplinks", state => uplinkTable.show(state.uplinks, "No uplink is configured. An [uplink.NAME] table adds one."))
-  .set("health", showHealth);
+/** The views under each heading of the navigation. @type {Record<string, View[]>} */
+const HEADINGS = {
+  Overview: [{ id: "overview", show: showOverview }],
+  Readings: [{ id: "readings", show: state => showReadings(state.collections), enter: enterReadings }],
+  Alarms: [
+    { id: "alarms", label: "Open", show: showAlarms },
+    { id: "history", label: "History", show: showAlarmHistory },
+    { id: "rules", label: "Rules", show: state => ruleTable.show(state.rules, "There is no rule. A [rule.NAME] table adds one.") },
+  ],
+  Topics: [
+    { id: "topics", label: "Tree", show: showTree },
+    { id: "retained", label: "Retained", show: showRetained },
+    { id: "trace", label: "Trace", show: showTrace, enter: enterTrace },
+    { id: "messages", label: "Publish and follow", show: showFollowed, enter: enterMessages },
+  ],
+  Clients: [
+    { id: "clients", label: "Connected", show: showClients },
+    { id: "sessions", label: "Sessions", show: showSessions },
+    { id: "subscriptions", label: "Subscriptions", show: showSubscriptions },
+    { id: "disconnects", label: "Disconnects", show: showDisconnects },
+  ],
+  Queues: [
+    { id: "queues", label: "Queues", show: showQueues },
+    { id: "exchanges", label: "Exchanges", show: showExchanges },
+    { id: "bindings", label: "Bindings", show: showBindings },
+  ],
+  Collections: [{ id: "collections", show: state => collectionTable.show(state.collections, "There is no collection.") }],
+  Uplinks: [{ id: "uplinks", show: state => uplinkTable.show(state.uplinks, "No uplink is configured. An [uplink.NAME] table adds one.") }],
+  Access: [{ id: "denials", label: "Denials", show: showDenials }, { id: "users", label: "Users", show: showUsers }],
+  Health: [{ id: "health", show: showHealth }],
+};
+const VIEWS = Object.values(HEADINGS).flat();
 
-let view = "readings";
+let [view] = VIEWS;
+
+/** @param {URLSearchParams} address */
+function enterReadings(address) {
+  restoreChart(address);
+  if (hasChart()) rememberChart();
+}
+
+/** @param {string} id @param {string} label @param {boolean} isCurrent */
+const link = (id, label, isCurrent) => element("a", { href: `#view=${id}`, ...(isCurrent ? { "aria-current": "page" } : null) }, label);
 
 function navigate() {
   const address = new URLSearchParams(location.hash.slice(1));
-  const wanted = address.get("view") ?? "";
-  view = VIEWS.has(wanted) ? wanted : "readings";
-  leaveMessageViews();
-  restoreChart(address);
-  if (view === "readings" && hasChart()) rememberChart();
-  [...VIEWS.keys()].forEach((id, at) => {
-    byId(id).hidden = id !== view;
-    byId("views").children[at].ariaCurrent = id === view ? "page" : null;
-  });
+  // The address of a chart need not name its view.
+  const wanted = address.get("view") ?? (address.has("topic") ? "readings" : "");
+  view = VIEWS.find(({ id }) => id === wanted) ?? VIEWS[0];
+  stopFollowing();
+  closeDetails();
+  for (const { id } of VIEWS) byId(id).hidden = id !== view.id;
+  const siblings = Object.values(HEADINGS).find(views => views.includes(view)) ?? [];
+  update(byId("views"), Object.entries(HEADINGS).map(([heading, views]) => link(views[0].id, heading, views === siblings)));
+  update(byId("parts"), siblings.flatMap(({ id, label }) => (label ? link(id, label, id === view.id) : [])));
+  byId("skip").textContent = view.id === "readings" ? "Skip to the chart" : "Skip to the content";
+  view.enter?.(address);
   refresh();
 }
 
@@ -46,32 +92,27 @@ function showState(tone, text) {
   byId("state").textContent = text;
 }
 
-/** @param {Tone} tone @param {Child[]} content */
-const problem = (tone, ...content) => element("p", { class: `problem ${tone}` }, ...content);
-
 /** @param {Api.Status} state */
-function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems }) {
+function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, alarms }) {
   document.title = byId("id").textContent = id;
   byId("summary").textContent = `gatewayd ${version} · up ${seconds(uptime)}`;
-  byId("caller").textContent = callerLabel();
+  byId("alarm-count").hidden = alarms.raised + alarms.silent === 0;
+  byId("alarm-count").textContent = counted(alarms.raised + alarms.silent, "alarm");
   if (!healthy) showState("bad", "not healthy");
   else if (lost.unacknowledged > 0) showState("bad", lost.dropping > 0 ? "dropping messages" : "messages lost");
   else if (problems.length > 0) showState("warn", "needs attention");
   else showState("good", "healthy");
-  const shown = view === "health" ? problems : problems.slice(0, PROBLEMS_MAX);
-  const lines = shown.map(({ critical, what, advice }) => problem(critical ? "bad" : "warn", what, dim(advice)));
-  const more = problems.length - shown.length;
-  if (more > 0) lines.push(problem("warn", element("a", { href: "#view=health" }, `and ${more} more`)));
-  update(byId("problems"), lines);
+  showProblems(problems, view.id === "health");
 }
 
 async function refreshOnce() {
   await loadCallerAndSchemas();
+  byId("caller").textContent = callerLabel();
   /** @type {Api.Status} */
   const state = await get(["status"]);
   setGatewayTime(state.clock.now_ms);
   showFrame(state);
-  await VIEWS.get(view)?.(state);
+  if (!(await showDetails(state))) await view.show(state);
   byId("connection").textContent = "live";
 }
 
@@ -79,23 +120,25 @@ async function refreshOnce() {
 function showFailure(error) {
   // The gateway may come back as another version, or with another role for this user.
   forgetSchemas();
-  showState("bad", "no answer");
-  byId("connection").textContent = "no answer";
-  update(byId("problems"), [problem("bad", reason(error), dim("The figures below are out of date. The page keeps trying."))]);
+  const state = needsLogin(error) ? "not logged in" : error instanceof Refusal && error.status === 403 ? "not allowed" : "no answer";
+  byId("connection").textContent = state;
+  if (needsLogin(error)) return askForLogin();
+  showState("bad", state);
+  showOutage(reason(error), "The figures below are out of date. The page keeps trying.");
 }
 
-/** Refreshes never overlap, so an old answer cannot replace a newer one. A hidden page asks nothing. */
+/** Refreshes never overlap, so an old answer cannot replace a newer one. A hidden page asks nothing, nor does the login form. */
 async function keepRefreshing() {
   for (;;) {
     const wanted = refreshWanted();
-    if (!document.hidden) await refreshOnce().catch(showFailure);
+    if (!document.hidden && !awaitsLogin()) await refreshOnce().catch(showFailure);
     const timer = setTimeout(refresh, REFRESH_MS);
     await wanted;
     clearTimeout(timer);
   }
 }
 
-byId("views").append(...[...VIEWS.keys()].map(id => element("a", { href: `#view=${id}` }, id[0].toUpperCase() + id.slice(1))));
+byId("skip").onclick = () => (view.id === "readings" ? readingsChart : byId("main")).focus();
 addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", () => refresh());
 navigate();

@@ -2,27 +2,31 @@
 
 import { get } from "./api.js";
 import { Chart, SERIES_MAX, timeStep } from "./chart.js";
-import { attempt, button, byId, dim, element, reason, swatch, typedById, update } from "./dom.js";
+import { attempt, button, byId, dim, element, pill, reason, save, swatch, topicText, typedById, update } from "./dom.js";
 import {
-  age, bytes, csvCell, DAY, duration, HOUR, isoTime, localTime, MINUTE, now, parseDuration, SECOND, shortened,
+  age, brief, bytes, csvCell, DAY, duration, HOUR, isoTime, localTime, MINUTE, now, parseDuration, SECOND, shortened,
 } from "./format.js";
 import { choice, PagedTable } from "./table.js";
 
 /** @import { Query } from "./api.js" */
-/** @import { Line, Point, Span } from "./chart.js" */
+/** @import { Point, Span } from "./chart.js" */
 
-/** @typedef {{collection: string, topic: string, where: string, field: string, isState: boolean}} Series */
+/** @typedef {{collection: string, topic: string, where: string, field: string, isState: boolean, axis?: string}} Series */
 /** @typedef {{everyMs: number, span: Span, points: Point[], loadedAt: number}} Loaded */
 
 const POINTS_MAX = 400;
 const FIELDS_MAX = 40;
 /** Members that the gateway adds to a reading. */
 const ADDED = new Set(["_topic", "_received_at", "_measured_at", "_tags", "_time", "_error", "_encoding"]);
+/** A series is stale when it has missed this many readings, and has been silent for a minute. */
+const MISSED_MAX = 4;
 
 /** Null until the user or the first reading has picked one. @type {Series[] | null} */
 let charted = null;
 /** Null while the chart is live. @type {Span | null} */
 let fixedSpan = null;
+/** A value was just picked. On a narrow screen its chart stands below the values, out of sight. */
+let revealsChart = false;
 /** @type {WeakMap<Series, Loaded>} */
 const loaded = new WeakMap();
 /** The times of each series' first and last reading. @type {WeakMap<Series, Span>} */
@@ -30,12 +34,19 @@ const extents = new WeakMap();
 
 const [spanInput, fromInput, toInput] = ["span", "from", "to"].map(id => typedById(id, HTMLInputElement));
 const collectionChoice = choice("Collection", {});
-const readingsChart = new Chart("chart", span => attempt(() => fixSpan(span)));
-const latestTable = new PagedTable("latest", "LatestReading", [collectionChoice], [
-  { label: "topic", member: "topic", kind: "text", format: (topic, row) => element("div", {}, topic, element("div", { class: "dim" }, tagsOf(row).join(", "))) },
+const latestOrder = choice("Order", { topic: "by topic", oldest: "oldest first", newest: "newest first" });
+export const readingsChart = new Chart("chart", span => attempt(() => fixSpan(span)));
+const latestTable = new PagedTable("latest", "LatestReading", [collectionChoice, latestOrder], [
+  { label: "topic", member: "topic", kind: "text", format: (topic, row) => element("div", {}, topicText(topic), element("div", { class: "dim" }, tagsOf(row).join(", "))) },
   { label: "value", member: "reading", kind: "text", format: (_, row) => valueChips(row) },
-  { label: "age", member: "last_at_ms", kind: "number", format: age },
+  { label: "age", member: "last_at_ms", kind: "number", format: (time, row) => (isStale(row) ? pill("warn", `${age(time)}, stale`) : age(time)) },
 ]);
+
+/** A lone reading gives no interval to go by, and is stale after a day. @param {Api.LatestReading} row */
+function isStale({ first_at_ms: first, last_at_ms: last, readings }) {
+  const patienceMs = readings > 1 ? (MISSED_MAX * (last - first)) / (readings - 1) : DAY;
+  return now() - last > Math.max(MINUTE, patienceMs);
+}
 
 /**
  * The scalar fields of a reading, by the paths that queries take.
@@ -50,6 +61,21 @@ function fieldsOf(value, path = "") {
     return fieldsOf(inner, path ? `${path}.${step}` : step);
   });
 }
+
+/**
+ * Whether a field says when the reading was taken: it equals the reading's time in some unit, or is a moment under a usual name.
+ * @param {Api.LatestReading} row @param {[string, unknown]} field
+ */
+function isTimeField({ last_at_ms: time }, [field, value]) {
+  const text = String(value);
+  const hasUsualName = /(?:^|\.)(?:t|ts|time|timestamp|date|datetime)$/iu.test(field);
+  // A date may lack its zone.
+  if (/^\d+[-.:/]\d+[-.:/]\d/u.test(text)) return hasUsualName || Math.abs(Date.parse(text) - time) < DAY;
+  return (hasUsualName && Number(text) > 1e9) || [SECOND, 1, 1e-3, 1e-6].some(unitMs => Math.abs(Number(text) * unitMs - time) < SECOND);
+}
+
+/** The fields that are worth a chart. @param {Api.LatestReading} row */
+const valuesOf = row => fieldsOf(row.reading).filter(field => !isTimeField(row, field));
 
 /**
  * The series of an InfluxDB measurement share a topic and differ in tags. Answers these as conditions of a query.
@@ -79,14 +105,15 @@ const placeInChart = ({ collection, topic, where, field }) =>
 
 /** @param {Api.LatestReading} row */
 function valueChips(row) {
-  const fields = fieldsOf(row.reading).toSorted(([a], [b]) => Number(isPlain(b)) - Number(isPlain(a)));
+  const fields = valuesOf(row).toSorted(([a], [b]) => Number(isPlain(b)) - Number(isPlain(a)));
   if (fields.length === 0) return dim(`payload of ${bytes(row.payload_bytes)}`);
   const chips = fields.slice(0, FIELDS_MAX).map(([field, value]) => {
     const series = seriesOf(row, [field, value]);
     const place = placeInChart(series);
     const attributes = { class: "chip", "aria-label": `Chart ${labelOf(series)}`, "aria-pressed": String(place >= 0) };
     const name = isPlain(field) ? null : dim(`${shortened(field, 40)} `);
-    return button(attributes, () => toggleSeries(series), place >= 0 ? swatch(place) : null, name, shortened(String(value), 80));
+    const text = typeof value === "number" ? brief(value) : shortened(String(value), 80);
+    return button(attributes, () => toggleSeries(series), place >= 0 ? swatch(place) : null, name, text);
   });
   return element("span", {}, ...chips, fields.length > FIELDS_MAX ? dim(`and ${fields.length - FIELDS_MAX} more`) : null);
 }
@@ -97,7 +124,32 @@ function toggleSeries(series) {
   if (place < 0 && before.length >= SERIES_MAX) throw new Error(`A chart holds ${SERIES_MAX} series; remove one first.`);
   charted = place < 0 ? [...before, series] : before.toSpliced(place, 1);
   rememberChart();
+  revealsChart = place < 0;
 }
+
+/** @param {Series} series */
+function switchAxis(series) {
+  series.axis = series.axis === "right" ? "left" : "right";
+  rememberChart();
+}
+
+/**
+ * Gives each new line an axis, once. A line that would flatten the first one, or be flattened by it, gets the right axis,
+ * unless both show the same named field.
+ * @param {Series[]} all @param {Point[][]} points of each
+ */
+function chooseAxes(all, points) {
+  const lines = all.flatMap((series, at) => (series.isState || points[at].length === 0 ? [] : { series, size: sizeOf(points[at]) }));
+  for (const { series, size } of lines) {
+    const isSameField = series.field === lines[0].series.field && !isPlain(series.field);
+    const isFarApart = Math.max(size, lines[0].size) > 3 * Math.min(size, lines[0].size);
+    const isOpposite = isFarApart && !isSameField;
+    series.axis ||= isOpposite === (lines[0].series.axis === "right") ? "left" : "right";
+  }
+}
+
+/** @param {Point[]} points */
+const sizeOf = points => Math.max(...points.map(point => Math.abs(Number(point.value))));
 
 /** @param {Span | null} span */
 function fixSpan(span) {
@@ -111,9 +163,9 @@ export const hasChart = () => charted !== null;
 
 /** The chart stands in the address, so that it can be bookmarked and sent. */
 export function rememberChart() {
-  const address = new URLSearchParams();
-  for (const { collection, topic, where, field, isState } of charted ?? []) {
-    for (const [name, value] of Object.entries({ collection, topic, where, field, as: isState ? "band" : "line" })) address.append(name, value);
+  const address = new URLSearchParams({ view: "readings" });
+  for (const { collection, topic, where, field, isState, axis = "" } of charted ?? []) {
+    for (const [name, value] of Object.entries({ collection, topic, where, field, as: isState ? "band" : "line", axis })) address.append(name, value);
   }
   if (spanInput.value) address.set("span", spanInput.value);
   for (const [name, time] of Object.entries(fixedSpan ?? {})) address.set(name, String(time));
@@ -122,10 +174,11 @@ export function rememberChart() {
 
 /** @param {URLSearchParams} address */
 export function restoreChart(address) {
-  const [collections, topics, wheres, fields, forms] = ["collection", "topic", "where", "field", "as"].map(name => address.getAll(name));
+  const [collections, topics, wheres, fields, forms, axes] = ["collection", "topic", "where", "field", "as", "axis"].map(name => address.getAll(name));
   if (topics.length === 0) return;
-  charted = topics.slice(0, SERIES_MAX).map((topic, at) =>
-    ({ collection: collections[at] ?? "readings", topic, where: wheres[at] ?? "", field: fields[at] ?? "value", isState: forms[at] === "band" }));
+  charted = topics.slice(0, SERIES_MAX).map((topic, at) => ({
+    collection: collections[at] ?? "readings", topic, where: wheres[at] ?? "", field: fields[at] ?? "value", isState: forms[at] === "band", axis: axes[at],
+  }));
   spanInput.value = address.get("span") ?? (address.has("range") ? `${address.get("range")}s` : "");
   const span = { from: Number(address.get("from")), to: Number(address.get("to")) };
   fixSpan(span.from < span.to ? span : null);
@@ -187,15 +240,32 @@ async function pointsOf(series, span, everyMs) {
   return points;
 }
 
+/** @param {Series[]} all */
+function showLegend(all) {
+  const hasTwoLines = all.filter(series => !series.isState).length > 1;
+  update(byId("legend"), all.map((series, index) => {
+    const [label, axis] = [labelOf(series), series.axis === "right" ? "right" : "left"];
+    const remove = button({ class: "chip", "aria-label": `Remove ${label}` }, () => toggleSeries(series), swatch(index), topicText(label), dim(" ×"));
+    const side = button({ class: "link", "aria-label": `Switch the axis of ${label}` }, () => switchAxis(series), `${axis} axis`);
+    return element("span", {}, remove, !series.isState && (hasTwoLines || axis === "right") ? side : null);
+  }));
+}
+
 async function showChart() {
   const all = charted ?? [];
-  update(byId("legend"), all.map((series, index) =>
-    button({ class: "chip", "aria-label": `Remove ${labelOf(series)}` }, () => toggleSeries(series), swatch(index), labelOf(series), dim(" ×"))));
+  showLegend(all);
   const span = await chartSpan(all);
-  const [everyMs, lines] = [timeStep(span, POINTS_MAX), /** @type {Line[]} */ ([])];
+  const [everyMs, points] = [timeStep(span, POINTS_MAX), /** @type {Point[][]} */ ([])];
   // One query at a time: the gateway has few places for queries, and other viewers.
-  for (const series of all) lines.push({ label: labelOf(series), isState: series.isState, points: await pointsOf(series, span, everyMs) });
+  for (const series of all) points.push(await pointsOf(series, span, everyMs));
+  chooseAxes(all, points);
+  showLegend(all);
+  const lines = all.map((series, at) => ({ label: labelOf(series), isState: series.isState, isRight: series.axis === "right", points: points[at] }));
   readingsChart.show(lines, span);
+  if (revealsChart && all === charted) {
+    revealsChart = false;
+    byId("chart").scrollIntoView({ block: "nearest" });
+  }
   byId("live").ariaPressed = String(span !== fixedSpan);
   if (![fromInput, toInput].some(input => input === document.activeElement)) {
     [fromInput.value, toInput.value] = [localTime(span.from), localTime(span.to)];
@@ -208,17 +278,20 @@ async function showChart() {
 
 /** @param {Api.Collection[]} collections */
 export async function showReadings(collections) {
+  const isFirstTime = collectionChoice.length === 0;
   update(collectionChoice, collections.map(({ name }) => element("option", { value: name }, name)));
-  const filled = collections.find(collection => collection.readings > 0);
-  if (charted === null && filled) collectionChoice.value = filled.name;
+  // The list begins with the collection of the chart, or else with the largest.
+  const [largest] = collections.toSorted((a, b) => b.readings - a.readings);
+  const first = collections.find(({ name }) => name === charted?.[0]?.collection) ?? largest;
+  if (first && (isFirstTime || (charted === null && first.readings > 0))) collectionChoice.value = first.name;
   collectionChoice.hidden = collections.length < 2;
   if (collections.length === 0) return latestTable.show([], "There is no collection. An [ingest.NAME] table makes one.");
   const whenEmpty = "No readings yet. Publish to a topic of an ingest route, such as sensors/room.";
-  const rows = await latestTable.load(["collections", collectionChoice.value, "latest"], {}, whenEmpty);
+  const rows = await latestTable.load(["collections", collectionChoice.value, "latest"], { order: latestOrder.value }, whenEmpty);
   if (charted === null) {
-    const offered = rows.flatMap(row => fieldsOf(row.reading).map(field => seriesOf(row, field)));
-    const first = offered.find(series => !series.isState) ?? offered[0];
-    if (first) charted = [first];
+    const offered = rows.flatMap(row => valuesOf(row).map(field => seriesOf(row, field)));
+    const chosen = offered.find(series => !series.isState) ?? offered[0];
+    if (chosen) charted = [chosen];
     latestTable.show(rows, whenEmpty);
   }
   byId("said").textContent = await showChart().catch(reason);
@@ -233,9 +306,7 @@ function downloadChart() {
   const times = [...new Set(columns.flatMap(column => Array.from(column.values.keys())))].toSorted((a, b) => a - b);
   const rows = times.map(time => [isoTime(time), ...columns.map(column => column.values.get(time))]);
   const lines = [["time", ...columns.map(column => column.name)], ...rows].map(row => `${row.map(csvCell).join(",")}\r\n`);
-  const href = URL.createObjectURL(new Blob(lines, { type: "text/csv" }));
-  element("a", { href, download: `${document.title}-readings.csv` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), MINUTE);
+  save(new Blob(lines, { type: "text/csv" }), `${document.title}-readings.csv`);
 }
 
 spanInput.onchange = () => attempt(() => {

@@ -1,13 +1,14 @@
 // Documents as tables and as lists of figures. Each figure names its member, whose description becomes its hover text.
 
-import { meaning, request } from "./api.js";
-import { attempt, button, byId, element, update } from "./dom.js";
-import { bytes, count, duration, localTime } from "./format.js";
+import { hasRole, meaning, request } from "./api.js";
+import { attempt, button, byId, dim, element, payloadText, prose, topicText, update } from "./dom.js";
+import { age, bytes, count, duration, localTime, NONE } from "./format.js";
 
 /** @import { Query } from "./api.js" */
 /** @import { Child } from "./dom.js" */
 
-const PAGE_ROWS = 50;
+export const PAGE_ROWS = 50;
+const SHORT_ROWS = 10;
 
 /**
  * A cell of kind `text` wraps, a `word` does not, and a `number` stands at the right.
@@ -28,13 +29,18 @@ const PAGE_ROWS = 50;
  */
 const columnsOf = (kind, format) => (label, member) => ({ label, member, kind, format });
 
-export const textColumn = columnsOf("text", String);
+export const textColumn = columnsOf("text", text => String(text ?? NONE));
+export const topicColumn = columnsOf("text", topicText);
+export const proseColumn = columnsOf("text", prose);
+export const userColumn = columnsOf("text", (/** @type {string | null} */ name) => name ?? dim("anonymous"));
 export const wordColumn = columnsOf("word", String);
 export const flagColumn = columnsOf("word", flag => (flag ? "yes" : "no"));
 export const countColumn = columnsOf("number", count);
 export const bytesColumn = columnsOf("number", bytes);
 export const momentColumn = columnsOf("number", localTime);
 export const durationColumn = columnsOf("number", duration);
+export const ageColumn = columnsOf("number", age);
+export const payloadColumn = /** @type {const} */ ({ label: "payload", member: "payload", kind: "text", format: payloadText });
 
 /** @typedef {{label: string, meaning: string, value: Child}} Figure */
 
@@ -75,6 +81,9 @@ export class Figures {
  */
 export const figuresOf = (schema, part) => (label, member, format) => ({ label, meaning: meaning(schema, member), value: format(part[member]) });
 
+/** @param {Element} parent */
+const enabledButtons = parent => [...parent.querySelectorAll("button")].filter(one => !one.disabled);
+
 /** @template {keyof Api.Documents} Schema */
 export class Table {
   #head = element("tr");
@@ -88,6 +97,23 @@ export class Table {
     this.schema = schema;
     this.columns = columns;
     byId(id).append(this.node, this.#empty, this.#glossary.node);
+    this.#body.onkeydown = event => this.#key(event);
+  }
+
+  /** Arrow keys move between the buttons of a table, and Tab leaves it, however long it is. @param {KeyboardEvent} event */
+  #key(event) {
+    const [buttons, focused] = [enabledButtons(this.#body), document.activeElement];
+    if (!(focused instanceof HTMLButtonElement) || event.ctrlKey || event.metaKey || event.altKey) return;
+    // The browser then moves on from the first or the last button.
+    if (event.key === "Tab") return buttons.at(event.shiftKey ? 0 : -1)?.focus({ preventScroll: true });
+    const rows = [...this.#body.rows].map(enabledButtons).filter(row => row.length > 0);
+    const [at, rowAt] = [buttons.indexOf(focused), rows.findIndex(row => row.includes(focused))];
+    const next = new Map(Object.entries({
+      ArrowLeft: buttons[at - 1], ArrowRight: buttons[at + 1], ArrowUp: rows[rowAt - 1]?.[0], ArrowDown: rows[rowAt + 1]?.[0],
+      Home: buttons[0], End: buttons.at(-1),
+    })).get(event.key);
+    next?.focus();
+    if (next) event.preventDefault();
   }
 
   /** @param {Api.Documents[Schema][]} rows @param {string} whenEmpty */
@@ -120,6 +146,7 @@ export class Table {
  */
 export class PagedTable extends Table {
   #offset = 0;
+  #controls = element("div", { class: "controls" });
   #search = element("input", { type: "search", placeholder: "Search", "aria-label": "Search" });
   #position = element("span", { class: "dim position" });
   #previous = button({ "aria-label": "Previous page" }, () => this.#turnTo(this.#offset - PAGE_ROWS), "‹");
@@ -129,9 +156,21 @@ export class PagedTable extends Table {
   constructor(id, schema, choices, columns) {
     super(id, schema, columns);
     const pager = element("span", { class: "pager" }, this.#position, this.#previous, this.#next);
-    const controls = element("div", { class: "controls" }, this.#search, ...choices, pager);
-    controls.oninput = () => attempt(() => this.#turnTo(0));
-    this.node.before(controls);
+    this.#controls.append(this.#search, ...choices, pager);
+    this.#controls.oninput = () => attempt(() => this.#turnTo(0));
+    this.node.before(this.#controls);
+  }
+
+  get search() {
+    return this.#search.value;
+  }
+
+  /** Forgets the rows, the search and the page, before the table lists something else. */
+  reset() {
+    this.#search.value = "";
+    this.#controls.hidden = true;
+    this.#turnTo(0);
+    this.show([], "");
   }
 
   /** @param {number} offset */
@@ -140,22 +179,38 @@ export class PagedTable extends Table {
     this.node.scrollTop = 0;
   }
 
-  /** @param {string[]} path @param {Query} query @param {string} whenEmpty @returns {Promise<Api.Documents[Schema][]>} */
-  async load(path, query, whenEmpty) {
-    const [search, offset] = [this.#search.value, this.#offset];
-    const answer = await request(path, { ...query, search, offset, limit: PAGE_ROWS });
-    const [rows, total] = [await answer.json(), Number(answer.headers.get("X-Total-Count"))];
+  /** Asks for the rows of the present page. @param {string[]} path @param {Query} query @returns {Promise<Api.Documents[Schema][]>} */
+  async page(path, query) {
+    const offset = this.#offset;
+    const { rows, total } = await pageOf(path, { ...query, search: this.search }, offset);
     if (rows.length === 0 && offset > 0) {
       this.#turnTo(0);
-      return this.load(path, query, whenEmpty);
+      return this.page(path, query);
     }
-    this.show(rows, search ? "Nothing matches the search." : whenEmpty);
-    this.#position.textContent = total > 0 ? `${count(offset + 1)}–${count(offset + rows.length)} of ${count(total)}` : "";
+    this.#position.textContent = position(offset, rows.length, total);
     this.#previous.disabled = offset === 0;
     this.#next.disabled = offset + rows.length >= total;
+    // A short list in a dialog needs neither search nor pages.
+    this.#controls.hidden = this.node.closest("dialog") !== null && !this.search && total <= SHORT_ROWS;
+    return rows;
+  }
+
+  /** @param {string[]} path @param {Query} query @param {string} whenEmpty @param {"viewer" | "operator" | "admin"} role that the list needs */
+  async load(path, query, whenEmpty, role = "viewer") {
+    const rows = hasRole(role) ? await this.page(path, query) : [];
+    this.show(rows, !hasRole(role) ? `Needs the role ${role}.` : this.search ? "Nothing matches the search." : whenEmpty);
     return rows;
   }
 }
+
+/** @param {string[]} path @param {Query} query @param {number} offset @returns {Promise<{rows: any[], total: number}>} */
+export async function pageOf(path, query, offset) {
+  const answer = await request(path, { ...query, offset, limit: PAGE_ROWS });
+  return { rows: await answer.json(), total: Number(answer.headers.get("X-Total-Count")) };
+}
+
+/** @param {number} offset @param {number} length @param {number} total */
+export const position = (offset, length, total) => (total > 0 ? `${count(offset + 1)}–${count(offset + length)} of ${count(total)}` : "");
 
 /** @param {string} label @param {Record<string, string>} options text by value */
 export const choice = (label, options) =>

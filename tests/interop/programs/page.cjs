@@ -4,48 +4,14 @@ const { once } = require("node:events");
 const fs = require("node:fs");
 const { setTimeout: sleep } = require("node:timers/promises");
 const amqp = require("../../../.node/node_modules/amqplib");
+const jobs = require("./page_jobs.cjs");
 const plant = require("./plant.cjs");
+const { amqpAddress, charted, device, faults, go, inspect, MARKUP, open, press, range, SCREENS, search, see, statusOf } = require("./page_tools.cjs");
 
-const [origin, mqttAddress, amqpAddress] = process.argv.slice(2);
-const MARKUP = "<img src=x onerror=alert(1)>";
-const SCREENS = {
-  desktop: { viewport: { width: 1280, height: 860 } },
-  phone: { viewport: { width: 390, height: 844 }, hasTouch: true, colorScheme: "dark" },
-};
-const faults = [];
-const device = name => plant.device(mqttAddress, name, "ada", "secret");
-const range = length => Array.from({ length }, (_, n) => n);
-
-const see = (page, selector, hasText) => page.locator(`${selector}:visible`, { hasText }).first().waitFor();
-const press = (page, name) => page.locator(`button[aria-label="${name}"]:visible, button:not([aria-label]):text-is("${name}"):visible`).click();
-const go = (page, name) => page.locator("nav a", { hasText: name }).click();
-const search = (page, list, words) => page.fill(`${list} [type=search]`, words);
-const charted = (page, pattern) => page.getByRole("img", { name: pattern }).waitFor();
 const addressed = page => new URLSearchParams(new URL(page.url()).hash.slice(1));
 
-async function open(browser, screen, username) {
-  const context = await browser.newContext({ ...SCREENS[screen], ignoreHTTPSErrors: true, timezoneId: "UTC", httpCredentials: { username, password: "secret" } });
-  const page = Object.assign(await context.newPage(), { screen });
-  page.setDefaultTimeout(60_000);
-  page.on("pageerror", error => faults.push(error.stack));
-  page.on("console", message => message.text().includes("Content Security Policy") && faults.push(message.text()));
-  page.on("request", request => new URL(request.url()).origin === origin || faults.push(`a request to ${request.url()}`));
-  await page.goto(origin);
-  return page;
-}
-
-/** What holds in every view. */
-async function inspect(page, name) {
-  if (process.env.PAGE_SCREENSHOTS) await page.screenshot({ path: `${process.env.PAGE_SCREENSHOTS}/${page.screen}-${name}.png`, fullPage: name === "health" || name === "readings" });
-  const found = await page.evaluate(() => ({
-    markup: document.querySelectorAll("img").length,
-    overflows: document.documentElement.scrollWidth > innerWidth,
-    unexplained: [...document.querySelectorAll("th, section > dl dt")].filter(term => !term.title).map(term => term.textContent).join(""),
-  }));
-  assert.deepEqual({ ...found, faults }, { markup: 0, overflows: false, unexplained: "", faults: [] }, name);
-}
-
 async function firstReading(page, sensor) {
+  await go(page, "Readings");
   await see(page, "#latest", "No readings yet");
   sensor.publish("sensors/0-first", 21.5);
   await charted(page, /0-first: 1 point/);
@@ -63,7 +29,7 @@ async function firstReading(page, sensor) {
   await page.close();
 }
 
-/** 400 topics, 4 000 clients, 10 000 queues. The boiler falls silent once. */
+/** 400 series, 20 000 further topics, 4 000 clients, 10 000 queues. The boiler falls silent once. */
 async function populate(sensor) {
   const from = Date.now();
   for (const n of range(60)) {
@@ -74,6 +40,7 @@ async function populate(sensor) {
   const to = Date.now() + 1000;
   sensor.publish(`sensors/${MARKUP}`, JSON.stringify({ [MARKUP]: MARKUP }));
   for (const n of range(397)) sensor.publish(`sensors/room-${100 + n}`, 18 + (n % 50) / 10);
+  for (const n of range(20_000)) sensor.publish(`plant/line-${100 + (n % 200)}/cell-${100 + Math.floor(n / 200)}`, n);
   for (const batch of range(80)) await Promise.all(range(50).map(n => device(`plc-${1000 + batch * 50 + n}`)));
   const channel = await (await amqp.connect(`amqp://ada:secret@${amqpAddress}?heartbeat=0`, { noDelay: true })).createConfirmChannel();
   await Promise.all(range(9999).map(n => channel.assertQueue(`line.${n}`, { durable: false })));
@@ -82,13 +49,18 @@ async function populate(sensor) {
     sensor.publish("beat", 1);
     channel.sendToQueue("line.77", Buffer.from("beat"));
   }, 200);
+  await channel.assertExchange(`orders ${MARKUP}`, "topic");
+  await channel.bindQueue(`jobs ${MARKUP}`, `orders ${MARKUP}`, `urgent.${MARKUP}`);
   return { sensor, channel, from, to };
 }
 
 async function readings(page, { sensor, from, to }) {
+  await go(page, "Readings");
   await see(page, "#latest .position", "1–50 of 400");
   await press(page, `Chart sensors/${MARKUP} \\"${MARKUP}\\"`);
   await charted(page, /onerror.*: 1 state/);
+  const { y, height } = await page.locator("#chart canvas").boundingBox();
+  assert.ok(y >= 0 && y + height <= page.viewportSize().height + 1, "a picked value shows its chart");
   await inspect(page, "markup");
   await press(page, `Remove sensors/${MARKUP} \\"${MARKUP}\\"`);
   sensor.publish("sensors/0-first", 22.5);
@@ -101,7 +73,7 @@ async function readings(page, { sensor, from, to }) {
   await search(page, "#latest", "");
   await see(page, "#latest tr", /boiler.*burner true.*mode heating/);
   for (const field of ["flow", "back", "burner", "mode"]) await press(page, `Chart sensors/boiler ${field}`);
-  await page.fill("#span", "90 min");
+  await page.fill("#span", "1h30m");
   await page.keyboard.press("Enter");
   await see(page, "#said", "mean of 15 s");
   for (const [id, time] of Object.entries({ from, to })) await page.fill(`#${id}`, new Date(time).toISOString().slice(0, 19).replace(/:00$/, ""));
@@ -148,6 +120,15 @@ async function drag(page, from, to, y) {
 async function queues(page, { channel }) {
   for (const n of range(5)) channel.sendToQueue(`jobs ${MARKUP}`, Buffer.from(`job ${n} ${MARKUP}`));
   await go(page, "Queues");
+  // An empty clean session and the spool of an uplink are hidden until they are asked for.
+  for (const name of ["plc-1234", "cloud"]) {
+    await page.selectOption("#queue-list [aria-label=Kind]", "regular");
+    await search(page, "#queue-list", name);
+    await see(page, "#queue-list", "Nothing matches");
+    await page.selectOption("#queue-list [aria-label=Kind]", "messages");
+    await see(page, "#queue-list tbody", name);
+  }
+  await search(page, "#queue-list", "");
   await page.selectOption("#queue-list [aria-label=Kind]", "queue");
   await see(page, "#queue-list .position", /1–50 of 10,00\d/);
   await page.selectOption("#queue-list [aria-label=Order]", "rate");
@@ -160,6 +141,7 @@ async function queues(page, { channel }) {
   await page.focus("#queue-list td button");
   await page.keyboard.press("Enter");
   await charted(page, /queued: \d+ point/);
+  await see(page, "#its-bindings tbody", `orders ${MARKUP}urgent.${MARKUP}`);
   await press(page, `Peek jobs ${MARKUP}`);
   await see(page, "#peeked code", `job 2 ${MARKUP}`);
   await inspect(page, "queue");
@@ -186,7 +168,7 @@ async function clients(page) {
 }
 
 async function topics(page) {
-  await go(page, "Topics");
+  await go(page, "Topics", "Publish and follow");
   await page.fill("#filter", "test/#");
   await press(page, "Follow");
   await see(page, "#follow-state", "0 messages");
@@ -202,7 +184,7 @@ async function topics(page) {
 
 async function health(page) {
   await go(page, "Collections");
-  await see(page, "#collection-list tbody", /^readings400/);
+  await see(page, "#collection-list tbody", /readings400/);
   await inspect(page, "collections");
   await go(page, "Uplinks");
   await press(page, "Pause cloud");
@@ -211,6 +193,7 @@ async function health(page) {
   await see(page, ".problem", "uplink cloud is down");
   await inspect(page, "uplinks");
   await go(page, "Health");
+  await page.locator(".problem [aria-expanded]", { hasText: /jobs <img.* 2 lost/ }).click();
   await see(page, ".problem:first-child", /jobs <img.* 2 lost.*losses ack/);
   await see(page, "#doctor", "certificate own");
   await see(page, "#certificates tbody", /^own20/);
@@ -221,10 +204,15 @@ async function health(page) {
   await see(page, "#state", "needs attention");
   await press(page, "Reload configuration");
   await see(page, "#notice", "nothing was different");
+  const [metrics] = await Promise.all([page.waitForEvent("download"), page.click("footer a[href=metrics]")]);
+  assert.match(fs.readFileSync(await metrics.path(), "utf8"), /^gatewayd_/m);
+  if (page.screen !== "desktop") return;
+  const [backup] = await Promise.all([page.waitForEvent("download"), press(page, "Back up state")]);
+  assert.deepEqual([backup.suggestedFilename(), fs.statSync(await backup.path()).size > 1000], ["plant-7.backup", true]);
 }
 
 async function taggedSeries(page) {
-  await page.evaluate(() => fetch("write?db=telegraf", { method: "POST", body: "cpu,host=a idle=10\ncpu,host=b idle=90\n" }));
+  await statusOf(page, "POST", "write?db=telegraf", "cpu,host=a idle=10\ncpu,host=b idle=90\n");
   await go(page, "Readings");
   await page.selectOption("[aria-label=Collection]", "telegraf");
   await press(page, "Chart influx/telegraf/cpu host='b' idle");
@@ -233,24 +221,37 @@ async function taggedSeries(page) {
 }
 
 async function asViewer(page) {
-  await see(page, "#caller", "vera · viewer");
+  assert.equal(await page.textContent("#caller"), "vera · viewer");
   await go(page, "Health");
   await see(page, "#configuration", "Needs the role admin");
   await see(page, "button:disabled", "Reload");
-  assert.equal(await page.evaluate(async () => (await fetch("api/v1/clients/sensor", { method: "DELETE" })).status), 403);
+  assert.equal(await statusOf(page, "DELETE", "api/v1/clients/sensor"), 403);
+  await go(page, "Access", "Users");
+  await see(page, "#user-list", "Needs the role admin");
+  await go(page, "Clients");
+  await press(page, "Open client plc-1000");
+  await see(page, "#its-subscriptions", "Needs the role operator");
+  await see(page, "#queue button:disabled", "Remove session");
+  await press(page, "Close");
+  await jobs.logout(page);
 }
+
+const TASKS = [
+  readings, jobs.keyboard, jobs.meters, jobs.alarms, jobs.tree, jobs.retained, jobs.trace, topics, clients, jobs.sessions, queues, jobs.exchanges,
+  jobs.access, jobs.uplinks, jobs.overview, health,
+];
 
 async function main(browser) {
   const sensor = await device("sensor");
   await firstReading(await open(browser, "desktop", "ada"), sensor);
-  const world = await populate(sensor);
+  const world = { ...(await populate(sensor)), webhook: await jobs.webhook() };
   for (const screen of Object.keys(SCREENS)) {
     const page = await open(browser, screen, "ada");
-    for (const task of [readings, topics, clients, queues, health]) await task(page, world);
+    for (const task of TASKS) await task(page, world);
     if (screen === "phone") await taggedSeries(page);
     await page.close();
   }
-  await asViewer(await open(browser, "phone", "vera"));
+  await asViewer(await open(browser, "phone", "vera", "sécret"));
 }
 
 plant.browser().then(async browser => {

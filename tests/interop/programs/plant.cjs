@@ -12,14 +12,27 @@ function packet(type, ...parts) {
 }
 
 /** Connects with MQTT 3.1.1; `login` is user and password, or nothing. */
-exports.device = async (address, name, ...login) => {
+async function connect(address, name, login, isClean) {
   const [host, port] = address.split(":");
   const socket = net.connect({ host, port, noDelay: true });
-  socket.write(packet(0x10, text("MQTT"), Buffer.of(4, login.length > 0 ? 0xc2 : 2, 0, 0), ...[name, ...login].map(text)));
+  socket.write(packet(0x10, text("MQTT"), Buffer.of(4, (login.length > 0 ? 0xc0 : 0) | (isClean ? 2 : 0), 0, 0), ...[name, ...login].map(text)));
   const [connack] = await once(socket, "data");
   if (connack[3] !== 0) throw new Error(`${name} was refused with ${connack[3]}`);
-  return { socket, publish: (topic, payload) => socket.write(packet(0x30, text(topic), Buffer.from(String(payload)))) };
-};
+  return {
+    socket,
+    publish: (topic, payload) => socket.write(packet(0x30, text(topic), Buffer.from(String(payload)))),
+    retain: (topic, payload) => socket.write(packet(0x31, text(topic), Buffer.from(String(payload)))),
+    subscribe: filter => {
+      socket.write(packet(0x82, Buffer.of(0, 1), text(filter), Buffer.of(1)));
+      return once(socket, "data");
+    },
+  };
+}
+
+exports.device = (address, name, ...login) => connect(address, name, login, true);
+
+/** A device whose session outlives its connection. */
+exports.persistentDevice = (address, name, ...login) => connect(address, name, login, false);
 
 /** A browser that can reach loopback addresses alone. */
 exports.browser = () =>

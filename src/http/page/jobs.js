@@ -1,0 +1,37 @@
+// The jobs that several views offer. Those that destroy something ask first.
+
+import { send } from "./api.js";
+import { closeDetails } from "./details.js";
+import { confirmed, notify } from "./dom.js";
+import { counted } from "./format.js";
+
+/** @param {string} [queue] all queues if absent */
+export async function acknowledgeLosses(queue) {
+  /** @type {Api.Acknowledged} */
+  const { acknowledged } = await send("POST", ["losses", "ack"], queue === undefined ? {} : { queue });
+  notify(`Acknowledged the loss of ${counted(acknowledged, "message")}.`);
+}
+
+/** @param {string} kind @param {string} name */
+export async function purge(kind, name) {
+  if (!(await confirmed(`Delete all ready messages of ${kind} ${name}? This cannot be undone.`, "Purge"))) return;
+  /** @type {Api.Purged} */
+  const { purged } = await send("DELETE", ["queues", name, "messages"], { kind });
+  notify(`Purged ${counted(purged, "message")}.`);
+}
+
+/** @param {string} name */
+export async function removeSession(name) {
+  if (!(await confirmed(`Remove the session ${name} with its subscriptions and messages? This cannot be undone.`, "Remove"))) return;
+  /** @type {Api.SessionRemoved} */
+  const { discarded } = await send("DELETE", ["sessions", name]);
+  closeDetails();
+  notify(`Removed the session ${name} with ${counted(discarded, "message")}.`);
+}
+
+/** @param {Api.Client} client */
+export async function kick({ client_identifier: name, peer, connection }) {
+  if (!(await confirmed(`Disconnect ${name} at ${peer}? A persistent session stays, and the client may reconnect.`, "Kick"))) return;
+  await send("DELETE", ["clients", String(connection)]);
+  notify(`Disconnected ${name || peer}.`);
+}

@@ -1,0 +1,56 @@
+// The problems above every view. Each takes one line until it is opened, and has the buttons that mend it.
+
+import { roleButton } from "./api.js";
+import { button, byId, element, prose, update } from "./dom.js";
+import { acknowledgeLosses, purge, removeSession } from "./jobs.js";
+import { testUplink } from "./uplinks.js";
+
+/** Problems that are shown until the user asks for all. */
+const PROBLEMS_MAX = 2;
+
+/** The label and the job of each remedy that the gateway may name. @type {Record<string, [string, (name: string) => unknown] | undefined>} */
+const REMEDIES = {
+  acknowledge_losses: ["Acknowledge", acknowledgeLosses],
+  remove_session: ["Remove session", removeSession],
+  purge_queue: ["Purge queue", name => purge("queue", name)],
+  purge_session: ["Purge session", name => purge("session", name)],
+  test_uplink: ["Test uplink", testUplink],
+};
+
+/** @type {Set<string>} */
+const openKeys = new Set();
+
+/** A problem stays the same while the figures in its sentence change. @param {Api.Problem} problem */
+const keyOf = ({ what, remedies }) => `${what.replaceAll(/\d+/gu, "")} ${remedies[0]?.name}`;
+
+/** @param {Api.Problem} problem */
+function problemLine(problem) {
+  const { subject, critical, what, advice, remedies } = problem;
+  const key = keyOf(problem);
+  const isOpen = openKeys.has(key);
+  const toggle = () => openKeys.delete(key) || openKeys.add(key);
+  // These sentences hold names that clients chose, in which a backtick is only a backtick.
+  const sentence = subject === "loss" || subject === "queue" ? what : prose(what);
+  const buttons = remedies.slice(0, isOpen ? undefined : 1).flatMap(({ action, name }) => {
+    const remedy = REMEDIES[action];
+    return remedy ? roleButton("operator", remedy[0], name, () => remedy[1](name)) : [];
+  });
+  const heading = button({ class: "link", "aria-expanded": String(isOpen), "data-key": key }, toggle, sentence);
+  const cure = isOpen ? element("span", { class: "dim" }, prose(advice)) : null;
+  return element("div", { class: `problem ${critical ? "bad" : "warn"}${isOpen ? " open" : ""}` }, heading, cure, ...buttons);
+}
+
+/** @param {Api.Problem[]} problems @param {boolean} showsAll */
+export function showProblems(problems, showsAll) {
+  // A line that says "and 1 more" might as well show it.
+  const shown = showsAll || problems.length <= PROBLEMS_MAX + 1 ? problems : problems.slice(0, PROBLEMS_MAX);
+  const lines = shown.map(problemLine);
+  const more = problems.length - shown.length;
+  if (more > 0) lines.push(element("div", { class: "problem warn" }, element("a", { href: "#view=health" }, `and ${more} more`)));
+  update(byId("problems"), lines);
+}
+
+/** Says why the page is not up to date. @param {string} what @param {string} advice */
+export function showOutage(what, advice) {
+  update(byId("problems"), [element("div", { class: "problem bad open" }, prose(what), element("span", { class: "dim" }, advice))]);
+}

@@ -1,0 +1,106 @@
+// The view of uplinks, and the details of one with its test.
+
+import { Refusal, request, roleButton, send } from "./api.js";
+import { Details } from "./details.js";
+import { byId, element, fillBar, notify, opener, pill, prose, reason, update } from "./dom.js";
+import { brief, bytes, count, counted, duration, MINUTE, NONE, seconds } from "./format.js";
+import { openQueue } from "./queue.js";
+import { refresh } from "./refresh.js";
+import { countColumn, durationColumn, Figures, figuresOf, proseColumn, Table, textColumn } from "./table.js";
+
+/** A test waits for each step of each URL. */
+const TEST_TIMEOUT_MS = 5 * MINUTE;
+
+/** @param {Api.UplinkStatus} uplink */
+export const uplinkPill = ({ troubled, state }) => pill(troubled ? "bad" : ["running", "idle"].includes(state) ? "good" : "warn", state);
+
+export const uplinkTable = new Table("uplink-list", "UplinkStatus", [
+  { label: "name", member: "name", kind: "text", format: name => opener(`uplink ${name}`, () => openUplink(name), name) },
+  { label: "far end", member: "url", kind: "text", format: (url, { reason: why }) => element("div", {}, url, element("div", { class: "dim" }, prose(why ?? ""))) },
+  { label: "state", member: "state", kind: "word", format: (_, uplink) => uplinkPill(uplink) },
+  countColumn("waiting", "waiting_messages"),
+  durationColumn("oldest", "oldest_age_ms"),
+  { label: "fill", member: "fill", kind: "number", format: fill => fillBar(fill * 100) },
+  { label: "full in", member: "full_in_s", kind: "number", format: seconds },
+  countColumn("confirmed", "confirmed"),
+  countColumn("parked", "parked_waiting"),
+  countColumn("dropped", "dropped"),
+  { label: "", member: "state", kind: "number", format: (_, uplink) => pauseButton(uplink) },
+]);
+
+const uplinkDetails = new Details("uplink", state => showUplink(state.uplinks.find(uplink => uplink.name === openedName)));
+const [linkFigures, messageFigures] = ["uplink-link", "uplink-messages"].map(id => new Figures(id));
+const stepTable = new Table("uplink-test", "UplinkTestStep", [
+  { label: "step", member: "step", kind: "word", format: (step, { ok }) => pill(ok ? "good" : "bad", `${step} ${ok ? "passed" : "failed"}`) },
+  proseColumn("result", "detail"),
+  textColumn("far end", "url"),
+  { label: "took", member: "took_ms", kind: "number", format: ms => `${count(ms)} ms` },
+]);
+
+let openedName = "";
+
+/** @param {Api.UplinkStatus} uplink */
+function pauseButton({ name, state }) {
+  const verb = state === "paused" ? "Resume" : "Pause";
+  return roleButton("operator", verb, name, () => send("POST", ["uplinks", name, verb.toLowerCase()]));
+}
+
+/** @param {string} name */
+function openUplink(name) {
+  openedName = name;
+  byId("uplink-test").hidden = true;
+  uplinkDetails.open(`uplink ${name}`);
+}
+
+/** @param {string} name */
+export async function testUplink(name) {
+  if (!uplinkDetails.isOpen) openUplink(name);
+  byId("uplink-test").hidden = false;
+  stepTable.show([], "Testing…");
+  refresh();
+  /** @type {Api.UplinkTest} */
+  const { steps, error } = await request(["uplinks", name, "test"], {}, { method: "POST", signal: AbortSignal.timeout(TEST_TIMEOUT_MS) })
+    .then(answer => answer.json())
+    // The refusal of a failed test lists the steps too.
+    .catch(refusal => (refusal instanceof Refusal && refusal.body.steps ? refusal.body : { steps: [], error: reason(refusal) }));
+  if (name === openedName) stepTable.show(steps, error ?? "");
+}
+
+/** @param {Api.UplinkStatus} uplink @param {boolean} parked */
+async function flush({ name, parked_waiting: waiting }, parked) {
+  await send("POST", ["uplinks", name, "flush"], { parked });
+  notify(parked ? `Sending ${counted(waiting, "parked message")} again.` : `The uplink ${name} sends now.`);
+}
+
+/** @param {Api.UplinkStatus | undefined} uplink @returns {void} */
+function showUplink(uplink) {
+  if (!uplink) return uplinkDetails.close();
+  const { name } = uplink;
+  uplinkDetails.offer(
+    roleButton("operator", "Test", name, () => testUplink(name)),
+    roleButton("operator", "Send now", name, () => flush(uplink, false)),
+    pauseButton(uplink),
+    uplink.parked_waiting > 0 && roleButton("operator", "Resend parked", name, () => flush(uplink, true)),
+  );
+  update(byId("uplink-trouble"), [uplink.reason, uplink.advice].flatMap(text => (text ? element("p", {}, prose(text)) : [])));
+  const figure = figuresOf("UplinkStatus", uplink);
+  linkFigures.show([
+    figure("state", "state", () => uplinkPill(uplink)),
+    figure("for", "state_age_ms", duration),
+    figure("far end", "url", String),
+    figure("protocol", "protocol", String),
+    figure("next try in", "next_try_in_ms", duration),
+    figure("round trip", "round_trip_ms", ms => (ms === null ? NONE : `${brief(Number(ms.toPrecision(3)))} ms`)),
+    figure("sent", "bytes_sent", bytes),
+  ]);
+  const openParked = () => openQueue("queue", `${name}.unroutable`);
+  messageFigures.show([
+    figure("waiting", "waiting_messages", count),
+    figure("oldest", "oldest_age_ms", duration),
+    figure("full in", "full_in_s", seconds),
+    figure("confirmed", "confirmed", count),
+    figure("repeated", "repeated", count),
+    figure("dropped", "dropped", count),
+    figure("parked", "parked_waiting", parked => (parked > 0 ? opener("parked messages", openParked, count(parked)) : "0")),
+  ]);
+}

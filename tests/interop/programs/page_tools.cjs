@@ -1,0 +1,72 @@
+// What the tasks of page.cjs and page_jobs.cjs share: the addresses, a page that is logged in, and a user's moves on it.
+const assert = require("node:assert/strict");
+const plant = require("./plant.cjs");
+
+const [origin, mqttAddress, amqpAddress, webhookAddress] = process.argv.slice(2);
+const MARKUP = "<img src=x onerror=alert(1)>";
+const SCREENS = {
+  desktop: { viewport: { width: 1280, height: 860 } },
+  phone: { viewport: { width: 390, height: 844 }, hasTouch: true, colorScheme: "dark" },
+};
+const faults = [];
+const device = name => plant.device(mqttAddress, name, "ada", "secret");
+const range = length => Array.from({ length }, (_, n) => n);
+
+const see = (page, selector, hasText) => page.locator(`${selector}:visible`, { hasText }).first().waitFor();
+const search = (page, list, words) => page.fill(`${list} [type=search]`, words);
+const charted = (page, pattern) => page.getByRole("img", { name: pattern }).waitFor();
+
+/** Presses a button. Dialogs stand last in the page, so one of theirs wins over its namesake behind it. */
+const press = (page, name, within = "body") =>
+  page.locator(within).locator(`button[aria-label="${name}"]:visible, button:not([aria-label]):text-is("${name}"):visible`).last().click();
+
+async function go(page, heading, part) {
+  await page.locator("#views a", { hasText: heading }).click();
+  if (part) await page.locator("#parts a", { hasText: part }).click();
+}
+
+async function logIn(page, user, password) {
+  await page.getByLabel("User", { exact: true }).fill(user);
+  await page.getByLabel("Password").fill(password);
+  await page.keyboard.press("Enter");
+}
+
+async function open(browser, screen, user, password = "secret") {
+  const context = await browser.newContext({ ...SCREENS[screen], ignoreHTTPSErrors: true, timezoneId: "UTC" });
+  const page = Object.assign(await context.newPage(), { screen });
+  page.setDefaultTimeout(60_000);
+  page.on("pageerror", error => faults.push(error.stack));
+  page.on("console", message => message.text().includes("Content Security Policy") && faults.push(message.text()));
+  page.on("request", request => new URL(request.url()).origin === origin || faults.push(`a request to ${request.url()}`));
+  page.on("response", response => /^basic/i.test(response.headers()["www-authenticate"] ?? "") && faults.push(`the browser's own login at ${response.url()}`));
+  await page.goto(origin);
+  await logIn(page, user, password);
+  await page.locator("#caller", { hasText: user }).waitFor({ state: "attached" });
+  return page;
+}
+
+const tokenOf = page => page.evaluate(() => Object.values(sessionStorage)[0]);
+
+/** The status of a request that the page would not make, with the page's token unless another is given. */
+async function statusOf(page, method, path, body, token) {
+  const options = { method, body, headers: { Authorization: `Bearer ${token ?? (await tokenOf(page))}` } };
+  return page.evaluate(async given => (await fetch(...given)).status, [path, options]);
+}
+
+/** What holds in every view. */
+async function inspect(page, name) {
+  const fullPage = ["health", "readings", "overview", "trace"].includes(name);
+  if (process.env.PAGE_SCREENSHOTS) await page.screenshot({ path: `${process.env.PAGE_SCREENSHOTS}/${page.screen}-${name}.png`, fullPage });
+  const found = await page.evaluate(() => ({
+    markup: document.querySelectorAll("img").length,
+    overflows: [document.documentElement, ...document.querySelectorAll("dialog[open]")].some(box => box.scrollWidth > box.clientWidth),
+    unexplained: [...document.querySelectorAll("th, :not(details) > dl dt")].filter(term => !term.title).map(term => term.textContent).join(""),
+    backticks: document.body.innerText.match(/`gatewayd.*/)?.[0],
+  }));
+  assert.deepEqual({ ...found, faults }, { markup: 0, overflows: false, unexplained: "", backticks: undefined, faults: [] }, name);
+}
+
+module.exports = {
+  amqpAddress, charted, device, faults, go, inspect, logIn, MARKUP, mqttAddress, open, press, range, SCREENS, search, see, statusOf, tokenOf,
+  webhookAddress,
+};
