@@ -8,7 +8,10 @@
     clippy::disallowed_methods,
     reason = "this test drives processes in real time and reads its environment"
 )]
-#![expect(clippy::print_stderr, reason = "verdicts of long runs are copied into docs/durability.md")]
+#![expect(
+    clippy::print_stderr,
+    reason = "verdicts of long runs are copied into docs/reference/durability.md"
+)]
 
 #[expect(dead_code, reason = "tests/program uses the rest")]
 #[path = "program/support/daemon.rs"]

@@ -608,7 +608,8 @@ fn paths_in(line: &str) -> impl Iterator<Item = &str> {
 fn documents() -> Vec<PathBuf> {
     let mut all = vec!["ARCHITECTURE.md".into(), "CHANGELOG.md".into(), "README.md".into()];
     // Decisions say what was true on their day; the code may move on.
-    for entry in fs::read_dir("docs").unwrap() {
+    let folders = ["docs", "docs/guides", "docs/reference"];
+    for entry in folders.into_iter().flat_map(|folder| fs::read_dir(folder).unwrap()) {
         let path = entry.unwrap().path();
         if path.extension().is_some_and(|extension| extension == "md") {
             all.push(path);

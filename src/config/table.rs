@@ -12,7 +12,7 @@
 //! ```
 //!
 //! The row becomes the field and its default, the parser with its messages, the line of `--show-effective`,
-//! and the entries of `config/gateway.toml`, `docs/configuration.md` and gateway.toml(5).
+//! and the entries of `config/gateway.toml`, `docs/reference/configuration.md` and gateway.toml(5).
 
 use std::collections::BTreeMap;
 

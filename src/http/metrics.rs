@@ -1,5 +1,5 @@
 //! Metrics in Prometheus' text format, version 0.0.4. [`FAMILIES`] is the table of names that
-//! `docs/metrics.md` shows; nothing else is written.
+//! `docs/reference/metrics.md` shows; nothing else is written.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,5 @@
-//! InfluxQL from text to statements, by recursive descent of bounded depth. docs/influxdb.md has the grammar.
+//! InfluxQL from text to statements, by recursive descent of bounded depth. docs/reference/influxdb.md has
+//! the grammar.
 
 use gatewayd_series::Charge;
 use gatewayd_series::condition::{Arithmetic, Operator};

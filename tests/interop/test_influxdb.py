@@ -329,7 +329,7 @@ def blocks(page, language):
 
 def test_the_configurations_of_the_pages_are_valid(gateway):
     passwords = gateway.users("grafana").tables["auth"]["password_file"]
-    pages = ["influxdb.md", "guides/grafana.md", "guides/move-from-influxdb.md"]
+    pages = ["reference/influxdb.md", "guides/grafana.md", "guides/move-from-influxdb.md"]
     # Those with a table in double brackets are Telegraf's.
     ours = [block for page in pages for block in blocks(page, "toml") if "[[" not in block]
     assert len(ours) == 3

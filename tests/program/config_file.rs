@@ -59,7 +59,7 @@ fn its_lines_fit_a_terminal_and_each_key_is_one() {
 #[test]
 fn the_generated_files_are_current() {
     for (path, text) in
-        [("config/gateway.toml", shipped()), ("docs/configuration.md", config_pages::markdown())]
+        [("config/gateway.toml", shipped()), ("docs/reference/configuration.md", config_pages::markdown())]
     {
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &text).unwrap();

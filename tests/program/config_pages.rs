@@ -1,4 +1,4 @@
-//! Makes `config/gateway.toml` and `docs/configuration.md` from the table of keys.
+//! Makes `config/gateway.toml` and `docs/reference/configuration.md` from the table of keys.
 
 use gatewayd::config::reference::INTRODUCTION;
 use gatewayd::config::table::{Entry, Section};
@@ -47,7 +47,7 @@ fn template(section: &Section) -> String {
     out
 }
 
-/// `docs/configuration.md`.
+/// `docs/reference/configuration.md`.
 pub fn markdown() -> String {
     let mut out = format!(
         "# Configuration\n\n<!-- Generated from src/config. -->\n\n{}\n",

@@ -12,7 +12,7 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 #[test]
 fn every_verb_and_route_has_its_line() {
-    let pages = fs::read_dir(format!("{ROOT}/docs")).unwrap();
+    let pages = fs::read_dir(format!("{ROOT}/docs/reference")).unwrap();
     let manual: String = pages.filter_map(|page| fs::read_to_string(page.unwrap().path()).ok()).collect();
     let help = Tool::start(&Daemon::new("verbs", ""), program(), &["--help"]).succeed();
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
@@ -24,7 +24,7 @@ fn every_verb_and_route_has_its_line() {
     let mut missing: Vec<_> = verbs.into_iter().filter(|verb| !is_named(*verb)).collect();
     let paths = routes().map(|route| route.path.trim_start_matches("/api/v1"));
     missing.extend(paths.filter(|path| !manual.contains(path)));
-    assert!(missing.is_empty(), "no page under docs/ names {missing:?}");
+    assert!(missing.is_empty(), "no page under docs/reference/ names {missing:?}");
 }
 
 #[test]

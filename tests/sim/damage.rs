@@ -28,7 +28,8 @@ pub fn ends_run(world: &mut World, persisted: BatchNumber) -> Result<bool, Strin
         return Err(format!("the start found damage where none was done: {findings:?}"));
     }
     if findings.damage.is_empty() {
-        // No start can tell this from a write that the power cut off. docs/durability.md states the limit.
+        // No start can tell this from a write that the power cut off. docs/reference/durability.md states the
+        // limit.
         world.outcome.last_record_damaged = 1;
     } else {
         world.outcome.damage_reported = 1;

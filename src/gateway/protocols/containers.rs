@@ -1,5 +1,5 @@
-//! Converts messages between AMQP 1.0 on one side and AMQP 0-9-1 and MQTT 5 on the other. docs/amqp.md has
-//! the table.
+//! Converts messages between AMQP 1.0 on one side and AMQP 0-9-1 and MQTT 5 on the other.
+//! docs/reference/amqp.md has the table.
 //!
 //! The payload is never touched. What the other protocol cannot carry is left out.
 

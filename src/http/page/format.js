@@ -68,7 +68,7 @@ const TIME_UNITS = new Map(Object.entries({
 }).flatMap(([names, ms]) => names.split(" ").map(name => [name, ms])));
 
 /**
- * Reads a duration as docs/values.md lists them, such as `1h30m` or `2 days`. Answers milliseconds, or null for zero and
+ * Reads a duration as docs/reference/values.md lists them, such as `1h30m` or `2 days`. Answers milliseconds, or null for zero and
  * for any other text.
  * @param {string} text
  */

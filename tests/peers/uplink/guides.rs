@@ -7,7 +7,7 @@ use crate::authority::Authority;
 use crate::daemon::Daemon;
 
 const PAGES: [&str; 6] = [
-    "uplink.md",
+    "reference/uplink.md",
     "guides/forward-to-rabbitmq.md",
     "guides/forward-to-aws-iot.md",
     "guides/forward-to-azure.md",

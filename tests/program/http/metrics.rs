@@ -58,7 +58,7 @@ fn figures_move_with_what_happens() {
 
 #[test]
 fn names_are_those_of_the_documented_table() {
-    let document = fs::read_to_string("docs/metrics.md").unwrap();
+    let document = fs::read_to_string("docs/reference/metrics.md").unwrap();
     let expected: Vec<String> = FAMILIES
         .iter()
         .map(|family| {
@@ -71,8 +71,11 @@ fn names_are_those_of_the_documented_table() {
     let (introduction, _) = document.split_once(TABLE_HEAD).unwrap();
     let made = format!("{introduction}{TABLE_HEAD}{}\n", expected.join("\n"));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write("docs/metrics.md", made).unwrap();
+        fs::write("docs/reference/metrics.md", made).unwrap();
     } else {
-        assert!(document == made, "docs/metrics.md is out of date: run this test with UPDATE_GOLDEN=1");
+        assert!(
+            document == made,
+            "docs/reference/metrics.md is out of date: run this test with UPDATE_GOLDEN=1"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What is made from the tables of verbs and routes: `docs/api.md`, and the manual pages.
+//! What is made from the tables of verbs and routes: `docs/reference/api.md`, and the manual pages.
 
 use std::fs;
 use std::process::Command;
@@ -51,11 +51,11 @@ fn the_reference_lists_every_verb_and_route() {
         routes.into_iter().map(cells).collect::<String>()
     );
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write("docs/api.md", &made).unwrap();
+        fs::write("docs/reference/api.md", &made).unwrap();
     }
     assert!(
-        fs::read_to_string("docs/api.md").unwrap() == made,
-        "docs/api.md is out of date: use UPDATE_GOLDEN=1"
+        fs::read_to_string("docs/reference/api.md").unwrap() == made,
+        "docs/reference/api.md is out of date: use UPDATE_GOLDEN=1"
     );
 }
 
