@@ -9,6 +9,7 @@ import tomllib
 
 import pytest
 from helpers.gateway import PROGRAM, ROOT
+from test_manual import blocks
 
 SCRIPTS = ROOT / "board/root/usr/lib/gateway-board"
 EXAMPLE = (ROOT / "board/boot/gateway-setup.example.toml").read_text()
@@ -160,6 +161,12 @@ def test_every_encoding_is_applied_and_no_password_stays(board, encoding):
     for told in ("host name hall-2", "Europe/Berlin", "port end0", "Wi-Fi 'IEEE' in DE", "users who can log in: 'ann'"):
         assert told in result
     assert "sécret" not in result
+
+
+def test_the_file_of_the_guide_is_applied(board):
+    (text,) = blocks("docs/guides/flash-a-board.md", "toml")
+    board.apply(text.replace("ssh-ed25519 AAAA... ann@laptop", SSH_KEY))
+    assert board.effective()["auth"]["admins"] == ["ann"]
 
 
 @pytest.mark.parametrize("text", MISTAKES, ids=range(len(MISTAKES)))

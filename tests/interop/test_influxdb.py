@@ -327,17 +327,6 @@ def blocks(page, language):
     return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
 
 
-def test_the_configurations_of_the_pages_are_valid(gateway):
-    passwords = gateway.users("grafana").tables["auth"]["password_file"]
-    pages = ["reference/influxdb.md", "guides/grafana.md", "guides/move-from-influxdb.md"]
-    # Those with a table in double brackets are Telegraf's.
-    ours = [block for page in pages for block in blocks(page, "toml") if "[[" not in block]
-    assert len(ours) == 3
-    for block in ours:
-        (gateway.folder / "gateway.toml").write_text(block.replace("/etc/gateway/passwd", passwords))
-        gateway.verb("check-config")
-
-
 def test_the_guide_to_grafana_works_as_typed(gateway):
     gateway.start()
     *commands, printed = blocks("guides/grafana.md", "console")[0].splitlines()

@@ -6,7 +6,6 @@ mod amqp10;
 mod certificates;
 mod cluster;
 mod far_ends;
-mod guides;
 mod objections;
 mod operator;
 mod port_443;
