@@ -3,11 +3,11 @@
 
 use gatewayd_base::ids::{ChunkNumber, QueueId};
 
+use super::calls::memos::Memos;
 use super::context::chunks::{Backlog, put_adopted};
 use super::context::receipt::Losses;
 use super::ledger::rows::RecordKey;
 use super::ledger::view::{DurableQueue, LedgerView};
-use super::memos::Memos;
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord, RecordedTarget};
 use super::queue::cold::put_cold_record;
 use super::queue::table::Queues;

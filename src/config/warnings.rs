@@ -8,6 +8,7 @@ use gatewayd_base::topic::{TopicFilter, covers, doubt};
 use gatewayd_base::units::{MINUTE, show_bytes, show_duration};
 
 use super::findings::{KeyLocations, join};
+use super::form::quoted;
 use super::ingest::{BUILT_IN_FILTER, BUILT_IN_ROUTE, Collection, readings_bytes_max};
 use super::spelling::nearest;
 use super::{ClientCert, Config, ConfigSource, DEFAULT_PATH, ListenerKind, drop_in_folder, is_drop_in};
@@ -20,7 +21,7 @@ pub fn warnings(
     path: Option<&Path>,
     source: &dyn ConfigSource,
 ) -> Vec<String> {
-    let mut lines = unread_files(path.unwrap_or_else(|| Path::new(DEFAULT_PATH)), source);
+    let mut lines = unread_files(config, path.unwrap_or_else(|| Path::new(DEFAULT_PATH)), source);
     let mut warn = |key: &str, text: String| lines.push(format!("{}: {text}", locations.show(key)));
     routes(config, &mut warn);
     collections(config, &mut warn);
@@ -42,8 +43,9 @@ pub fn warnings(
     lines
 }
 
-/// Files in `gateway.d` that are passed over, but for those that editors and people set aside on purpose.
-fn unread_files(main: &Path, source: &dyn ConfigSource) -> Vec<String> {
+/// Files in `gateway.d` that are passed over and that no key names, but for those that editors and people set
+/// aside on purpose.
+fn unread_files(config: &Config, main: &Path, source: &dyn ConfigSource) -> Vec<String> {
     const SET_ASIDE: [&str; 8] = ["~", ".bak", ".old", ".orig", ".off", ".disabled", ".example", ".dpkg-old"];
     let mut files = source.list(&drop_in_folder(main)).unwrap_or_default();
     files.retain(|file| {
@@ -53,6 +55,11 @@ fn unread_files(main: &Path, source: &dyn ConfigSource) -> Vec<String> {
             || SET_ASIDE.iter().any(|end| name.ends_with(end));
         !is_drop_in(file) && !is_set_aside
     });
+    if !files.is_empty() {
+        // An import puts its password files beside its drop-in.
+        let values = config.show_effective();
+        files.retain(|file| !values.contains(&quoted(&file.to_string_lossy())));
+    }
     files.sort();
     files
         .iter()

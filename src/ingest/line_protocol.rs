@@ -63,7 +63,7 @@ pub struct Lines<'t> {
 /// Each line that is neither empty nor a comment, with its point or its mistake.
 pub fn points(text: &str) -> impl Iterator<Item = (&str, Result<Point<'_>, Mistake>)> {
     let mut lines = Lines::new(text);
-    std::iter::from_fn(move || lines.next_line().map(|(text, line)| (text, line.map(Line::to_point))))
+    std::iter::from_fn(move || lines.next_line().map(|(text, line)| (text, line.map(Line::take_point))))
 }
 
 impl<'t> Lines<'t> {
@@ -110,7 +110,7 @@ impl<'t> Line<'t> {
         object.end();
     }
 
-    fn to_point(&mut self) -> Point<'t> {
+    fn take_point(&mut self) -> Point<'t> {
         let mut fields = Vec::new();
         self.put_fields(&mut fields);
         Point {

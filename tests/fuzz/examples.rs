@@ -140,6 +140,7 @@ pub fn payloads() -> Vec<Vec<u8>> {
         (3, b"m,t=a\\ b v=1i,s=\"x\\\"\",b=t,f=1e3 1700000000000000000\n# remark\nn u=2u"),
         (4, b"\xbf\x62ts\xc1\x1a\x65\x53\xf1\x00\x61v\xf9\x3c\x00\x61l\x82\x41a\x20\xff"),
         (5, b"\x08\x01\x12\x09\x0a\x01t\x10\x07\x20\x03\x50\x05\x18\x00"),
+        (6, br#"[{"bn":"d:","bt":1.7e9,"bu":"A","n":"i","v":1.2},{"n":"s","t":-5,"vs":"x"}]"#),
     ])
 }
 

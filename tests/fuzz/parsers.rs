@@ -18,13 +18,14 @@ const NOW: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wal
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// The keys of a route for each first byte of a payload's input.
-const ROUTES: [&str; 6] = [
+const ROUTES: [&str; 7] = [
     "time = 'ts'",
     "time = 'ts'\neach = 'list'\ntime_zone = 'UTC'",
     "format = 'csv'\ntime = 'ts'",
     "format = 'line-protocol'",
     "format = 'cbor'\ntime = 'ts'",
     "format = 'sparkplug-b'",
+    "format = 'senml'",
 ];
 
 /// A file system with one file.

@@ -84,7 +84,7 @@ def test_clients_go_on_with_their_passwords_queues_and_policies(gateway):
     remarks = convert(plant(), "--vhost", "plant")
     for remark in ["user guest", "user idle", "expires of policy short", "user odd: an ACL file cannot say configure"]:
         assert remark in remarks
-    gateway.start()
+    assert "is not read" not in gateway.start().verb("check-config")
     sensor = connect("sensor").channel()
     sensor.confirm_delivery()
     sensor.basic_publish("amq.topic", "sensors.sensor.temp", "21")
@@ -160,7 +160,7 @@ def two_hosts(own, other, queues=("a.work", "b.work")):
         "users": [user("a"), user("b"), user("admin")],
         "permissions": [permission("a", "one", *[own] * 3), permission("b", "two", *[other] * 3)]
         + [permission("admin", vhost, ".*", ".*", ".*") for vhost in ["one", "two"]],
-        "queues": [queue(name, vhost) for name, vhost in zip(queues, ["one", "two"])],
+        "queues": [queue(name, vhost) for name, vhost in zip(queues, ["one", "two"], strict=True)],
     }
 
 

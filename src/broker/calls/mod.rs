@@ -7,6 +7,7 @@ mod collections;
 mod consumers;
 mod insight;
 mod inventory;
+pub(crate) mod memos;
 mod sessions;
 mod spools;
 mod streams;

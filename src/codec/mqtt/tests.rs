@@ -106,8 +106,9 @@ fn m2_2_2_2_reserved_flags_are_refused() {
         let right = packet_type.first_byte() & 0x0f;
         for flags in (0..16).filter(|flags| *flags != right) {
             let version = if packet_type == PacketType::Connect { None } else { Some(V311) };
-            // The first byte suffices.
-            let error = refused(&[packet_type.first_byte() & 0xf0 | flags], version);
+            // The first byte suffices, but for a CONNECT, which is let off while it may be one of MQTT 3.1.
+            let name: &[u8] = if version.is_none() { b"\x0c\0\x04" } else { b"" };
+            let error = refused(&[&[packet_type.first_byte() & 0xf0 | flags], name].concat(), version);
             assert_eq!((error.rule, error.fault), ("MQTT-2.2.2-2", Fault::MalformedPacket));
         }
     }
@@ -472,7 +473,8 @@ fn pingreq_and_disconnect_are_empty() {
 #[test]
 fn m3_8_3_3_subscribe_has_a_filter() {
     check("MQTT-3.8.3-3", V311, &[0x82, 2, 0, 1]);
-    check("MQTT-3.8.3-3", V31, &[0x82, 2, 0, 1]);
+    // Mosquitto takes this from firmware of MQTT 3.1.
+    accepted(&[0x82, 2, 0, 1], Some(V31));
 }
 
 #[test]

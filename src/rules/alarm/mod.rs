@@ -98,8 +98,12 @@ impl Alarms {
         let settings = &step.plan.settings;
         let moment = step.moment;
         let raises = settings.raise.as_ref().map_or(Some(false), |raise| raise.value.judge(item));
-        let clears =
-            || settings.clear.as_ref().map_or(raises.map(|raises| !raises), |clear| clear.value.judge(item));
+        let clears = || {
+            settings
+                .clear
+                .as_ref()
+                .map_or_else(|| raises.map(|raises| !raises), |clear| clear.value.judge(item))
+        };
         let Some(index) = self.table.find(item.origin).or_else(|| self.add(step, item.origin)) else {
             return;
         };

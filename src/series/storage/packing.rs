@@ -223,7 +223,7 @@ impl<'s> Change<'s> {
                 None
             };
             let before = |key: &[u8]| rest.as_slice().partition_point(|row| row.time < start_of(key)).max(1);
-            let count = next.map_or(rest.len(), |(key, _)| before(&key));
+            let count = next.map_or_else(|| rest.len(), |(key, _)| before(&key));
             let mut all = self.take_chunks_before(rows, id, first, count, estimated)?;
             all.extend(rest.by_ref().take(count));
             all.sort_by_key(|row| (row.time, row.offset));

@@ -23,7 +23,8 @@ fn every_coming_is_followed_by_one_going_with_its_reason() {
     site.world.pass(MINUTE);
     let states = ["online", "offline taken_over", "online", "offline keep_alive_timeout"];
     assert_eq!(told(&mut site), states.map(|state| format!("out/pump%2F1 {state}")));
-    let ends: [(&dyn Fn(&mut Site), &str); 4] = [
+    type End<'a> = &'a dyn Fn(&mut Site);
+    let ends: [(End<'_>, &str); 4] = [
         (&|site| site.world.send("pump", "DISCONNECT"), "disconnect"),
         (&|site| site.world.reset("pump"), "peer_closed"),
         (&|site| site.world.stop(), "shutdown"),

@@ -17,7 +17,7 @@ from urllib.parse import quote
 import pika
 import proton
 
-from helpers import amqp10, amqp091
+from helpers import amqp091, amqp10
 from helpers.clients import CLOSED, Http, Mqtt, string
 from helpers.gateway import HOST, same
 

@@ -63,7 +63,7 @@ fn a_mistyped_password_is_no_problem_and_a_problem_is_not_healthy() {
         let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
         std::fs::set_permissions(daemon.folder().join(file), private).unwrap();
     }
-    daemon.configure(&(users.clone() + "failed_delay = '0s'"));
+    daemon.configure(&(users + "failed_delay = '0s'"));
     daemon.start_listening();
     assert_eq!(Request::get("/api/v1/status").login("ann:typo").send(&daemon).status, 401);
     let (code, out, _) = run(&daemon, &["doctor", "--json"]);

@@ -109,7 +109,7 @@ impl<'a> Shovel<'a> {
 
 /// One URI, or a list of them to try in turn.
 fn uris(value: &Value) -> Vec<Uri<'_>> {
-    let all = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    let all = value.as_array().map_or_else(|| std::slice::from_ref(value), Vec::as_slice);
     all.iter().filter_map(|uri| Uri::parse(uri.as_str()?)).collect()
 }
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::time::Now;
 
-use super::Broker;
-use super::context::receipt::LostRun;
-use super::ledger::Urgency;
-use super::ledger::rows::RecordKey;
-use super::terms::counters::LossReason;
+use crate::Broker;
+use crate::context::receipt::LostRun;
+use crate::ledger::Urgency;
+use crate::ledger::rows::RecordKey;
+use crate::terms::counters::LossReason;
 
 /// The part of the flash quota, and of `memory_max`, that all memos may take.
 const SHARE: u64 = 8;
@@ -79,7 +79,7 @@ impl Broker {
     }
 
     /// Changes a memo in memory only.
-    pub(super) fn hold_memo(&mut self, number: u64, content: Option<&[u8]>) {
+    pub(crate) fn hold_memo(&mut self, number: u64, content: Option<&[u8]>) {
         let memos = &mut self.memos;
         let before = memos.memory_bytes(memos.contents.len() as u64);
         let old = match content {
