@@ -3,9 +3,11 @@
 import pika
 import pytest
 from helpers import amqp10
+from helpers import gateway as process
 from helpers.amqp091 import PERSISTENT, channel, drain, ready, refused, until, wait_ready
 from helpers.clients import get
 from helpers.gateway import same
+from pika.adapters.blocking_connection import BlockingChannel
 from proton import LinkException
 
 TO_GRAVE = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "grave"}
@@ -61,7 +63,8 @@ def test_dead_letters_wait_for_a_missing_queue_and_for_room_in_it_over_a_kill(ga
     for count in [2, 2, 1]:
         wait_ready(client, "grave", count)
         buried += [client.basic_get("grave", auto_ack=True)[2].decode() for _ in range(count)]
-    same([buried, get("losses"), get("status")["memory_bytes"]], [["0", "1", "2", "3", "4"], [], 0])
+    same([buried, get("losses")], [["0", "1", "2", "3", "4"], []])
+    process.until(lambda: get("status")["memory_bytes"] == 0, "the release of all messages")
 
 
 def test_kept_dead_letters_count_against_the_bounds_of_their_queue(gateway):
@@ -81,9 +84,9 @@ def test_kept_dead_letters_count_against_the_bounds_of_their_queue(gateway):
 def test_a_strategy_that_could_not_work_is_refused(gateway):
     gateway.start()
     for arguments in [KEEPS_DEAD, KEEPS_DEAD | {"x-queue-type": "quorum", "x-overflow": "drop-head"}, {"x-dead-letter-strategy": "twice"}]:
-        refused(406, "x-dead-letter-strategy", channel().queue_declare, "q", durable=True, arguments=arguments)
+        refused(406, "x-dead-letter-strategy", BlockingChannel.queue_declare, "q", durable=True, arguments=arguments)
     quorum({})
-    refused(406, "x-consumer-timeout", channel().basic_consume, "q", print, arguments={"x-consumer-timeout": 1})
+    refused(406, "x-consumer-timeout", BlockingChannel.basic_consume, "q", print, arguments={"x-consumer-timeout": 1})
 
 
 def test_a_consumer_that_does_not_settle_in_time_is_cancelled_and_another_gets_its_messages(gateway):

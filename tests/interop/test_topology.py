@@ -5,6 +5,7 @@ import pytest
 from helpers.amqp091 import channel, drain, refused, wait_ready
 from helpers.clients import Mqtt, get
 from helpers.gateway import same
+from pika.adapters.blocking_connection import BlockingChannel
 
 TOPOLOGY = """
 [exchange.plant]
@@ -79,7 +80,7 @@ def test_a_queue_that_exists_with_other_arguments_stays_and_is_a_problem(gateway
 )
 def test_check_config_refuses_what_cannot_be_declared(gateway, text, message):
     drop_in(gateway, text).write()
-    assert message in gateway.verb("check-config", status=1)
+    assert message in gateway.verb("check-config", status=78)
 
 
 def test_a_policy_expires_and_dead_letters_without_the_client_knowing_of_it(gateway):
@@ -98,7 +99,7 @@ def test_a_policy_expires_and_dead_letters_without_the_client_knowing_of_it(gate
     wait_ready(client, "own", 1)
     same([sorted(drain(client, "dead.jobs")), drain(client, "own")], [["jobs.new", "jobs.old"], ["jobs.own"]])
     client.queue_declare("jobs.old", durable=True)
-    refused(406, "inequivalent", client.queue_declare, "jobs.old", durable=True, arguments={"x-message-ttl": 50})
+    refused(406, "inequivalent", BlockingChannel.queue_declare, "jobs.old", durable=True, arguments={"x-message-ttl": 50})
 
 
 def test_a_virtual_host_is_a_further_name_of_the_only_one(gateway):
