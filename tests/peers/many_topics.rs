@@ -16,7 +16,7 @@ fn peak_bytes(pid: u32) -> u64 {
 #[test]
 fn a_hundred_thousand_topics_are_kept_in_little_memory() {
     const TOPICS: usize = 100_000;
-    let daemon = Daemon::started("collections-flood", "");
+    let daemon = Daemon::started("collections-flood", "[collection.readings]\nseries_max = 2000");
     let mut publisher = Client::new(&daemon);
     publisher.publish("sensors/first", b"1");
     printed(&daemon, &["query", "readings"]);
