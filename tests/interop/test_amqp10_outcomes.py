@@ -17,6 +17,7 @@ from helpers.gateway import (
     run,
 )
 from proton import Delivery, Message
+from rabbitmq_amqp_python_client.qpid.proton import ConnectionException
 from rabbitmq_amqp_python_client.qpid.proton.utils import SendException
 
 BODIES = ["accept", "release", "modify", "reject"]
@@ -133,6 +134,13 @@ def rabbit_receive():
 
 def test_rabbitmqs_library_uses_each_outcome(gateway):
     check_outcomes(gateway.set("listener.amqp", announce="rabbitmq").start(), rabbit_send, rabbit_receive)
+
+
+def test_rabbitmqs_library_gives_up_at_an_unknown_virtual_host(gateway):
+    gateway.set("listener.amqp", announce="rabbitmq").start()
+    connection = rabbit.Environment(f"amqp://guest:guest@{HOST}:{PORTS['amqp']}/other").connection()
+    with pytest.raises(ConnectionException):
+        connection.dial()
 
 
 def test_rabbitmqs_library_manages_exchanges_queues_and_bindings(gateway):

@@ -155,10 +155,13 @@ impl Connection {
             .and_then(|host| host.strip_prefix("vhost:"))
             .filter(|name| !context.has_virtual_host(name))
         {
-            return Err(Fault::new(
-                condition::NOT_FOUND,
-                format!("vhost '{name}' not found: the only one is '/'"),
-            ));
+            let text = format!("vhost '{name}' not found: the only one is '/'");
+            if self.product == Product::RabbitMq {
+                // RabbitMQ hangs up. Its Python library takes a `close` for a lost connection, and dials for ever.
+                self.state = State::Ended;
+                return Ok(Next::End(End::Fault(text)));
+            }
+            return Err(Fault::new(condition::NOT_FOUND, text));
         }
         let name = open.properties.get("connection_name").as_str().or(open.container_id).unwrap_or_default();
         self.transport.peer.client_identifier =
