@@ -8,7 +8,7 @@ from helpers.amqp091 import PERSISTENT, channel, drain, ready, refused, until, w
 from helpers.clients import get
 from helpers.gateway import same
 from pika.adapters.blocking_connection import BlockingChannel
-from proton import LinkException
+from proton import LinkException, Message
 
 TO_GRAVE = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "grave"}
 KEEPS_DEAD = TO_GRAVE | {"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}
@@ -105,3 +105,18 @@ def test_a_consumer_that_does_not_settle_in_time_is_cancelled_and_another_gets_i
     with pytest.raises(LinkException, match="x-consumer-timeout"):
         connection.wait(lambda: False)
     same(drain(client, "q"), ["a", "b"])
+
+
+def test_amqp10_is_told_the_returns_in_an_annotation(gateway):
+    gateway.start()
+    quorum({})
+    connection = amqp10.connect()
+    connection.create_sender("/queues/q").send(Message("m"))
+    receiver = connection.create_receiver("/queues/q", credit=1)
+    counts = []
+    for _ in range(3):
+        counts.append(receiver.receive().annotations.get("x-delivery-count"))
+        delivery = receiver.fetcher.unsettled[0]
+        delivery.local.failed = True
+        receiver.release()
+    same(counts, [None, 1, 2])

@@ -33,6 +33,7 @@ const FLAG_SEAMS: u8 = 0x08;
 const EXCHANGE: &str = "x-exchange";
 const ROUTING_KEY: &str = "x-routing-key";
 const RECEIVED_TIME: &str = "x-opt-rabbitmq-received-time";
+const RETURNS: &str = "x-delivery-count";
 const DEATHS: &str = "x-opt-deaths";
 const FIRST_DEATH: [&str; 3] = ["x-first-death-queue", "x-first-death-exchange", "x-first-death-reason"];
 const LAST_DEATH: [&str; 3] = ["x-last-death-queue", "x-last-death-exchange", "x-last-death-reason"];
@@ -195,6 +196,11 @@ impl<'a> Container<'a> {
 
     /// Appends everything that a consumer gets before the payload.
     pub fn put_delivery_head(&self, out: &mut Vec<u8>, header: &Header, message: &Message) {
+        self.put_counted_head(out, header, message, 0);
+    }
+
+    /// As [`Container::put_delivery_head`], and tells how often the message came back to its queue, if it did.
+    pub fn put_counted_head(&self, out: &mut Vec<u8>, header: &Header, message: &Message, returns: u16) {
         header.write(out);
         put_descriptor(out, descriptor::MESSAGE_ANNOTATIONS);
         let mut map = Compound::map(out);
@@ -204,6 +210,9 @@ impl<'a> Container<'a> {
         );
         map.entry(Value::symbol(ROUTING_KEY), Value::string(&swap_separators(&message.address)));
         map.entry(Value::symbol(RECEIVED_TIME), Value::Timestamp(message.received_at.0.cast_signed()));
+        if returns > 0 {
+            map.entry(Value::symbol(RETURNS), Value::Long(returns.into()));
+        }
         let deaths = message.annotations.as_ref().map_or(&[][..], |annotations| &annotations.deaths);
         if !deaths.is_empty() {
             put_deaths(&mut map, deaths);
@@ -211,8 +220,10 @@ impl<'a> Container<'a> {
         for (key, value) in self.annotations.entries() {
             let name = key.as_str().unwrap_or_default();
             let tells_death = name == DEATHS || FIRST_DEATH.contains(&name) || LAST_DEATH.contains(&name);
-            if ![EXCHANGE, ROUTING_KEY, RECEIVED_TIME].contains(&name) && (deaths.is_empty() || !tells_death)
-            {
+            let is_replaced = [EXCHANGE, ROUTING_KEY, RECEIVED_TIME].contains(&name)
+                || tells_death && !deaths.is_empty()
+                || name == RETURNS && returns > 0;
+            if !is_replaced {
                 map.entry(Value::symbol(name), value);
             }
         }

@@ -200,7 +200,7 @@ impl Consumer {
             ..container.header(message)
         };
         let mut head = Vec::with_capacity(OVERHEAD_BYTES + container.head.len());
-        container.put_delivery_head(&mut head, &header, message);
+        container.put_counted_head(&mut head, &header, message, delivery.returns);
         let is_body_in_head = !container.seams.is_empty();
         if is_body_in_head {
             container.put_split_body(&mut head, &message.body);
