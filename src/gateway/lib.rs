@@ -140,6 +140,8 @@ pub struct Gateway {
     awaiting_rows: Vec<ConnectionId>,
     /// AMQP 1.0 connections whose credit or drain waits for an answer of a store.
     awaiting_store: BTreeSet<ConnectionId>,
+    /// When AMQP 1.0 connections may send replies that wait. The heap of deadlines is too coarse for them.
+    reply_deadlines: BTreeSet<(Mono, ConnectionId)>,
     /// Connections whose reply has left and whose kept input may be handled.
     replied: Vec<ConnectionId>,
     logins: Logins,
@@ -197,6 +199,7 @@ impl Gateway {
             congested: Vec::new(),
             awaiting_rows: Vec::new(),
             awaiting_store: BTreeSet::new(),
+            reply_deadlines: BTreeSet::new(),
             streams: Streams::new(protocols::streams::FORMS),
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
@@ -360,6 +363,7 @@ impl Gateway {
                 self.mark_dirty(now, id);
             }
         }
+        self.send_due_replies(now);
         self.refuse_logins(now);
         self.with_uplinks(now, Uplinks::poll);
         self.publish_system_topics(now);
@@ -425,6 +429,7 @@ impl Gateway {
         [
             self.broker.poll_timeout(),
             self.deadlines.next(),
+            self.reply_deadlines.first().map(|(at, _)| *at),
             self.turns.deadline(),
             self.system_topics_deadline(),
             self.readings_deadline(),

@@ -202,13 +202,33 @@ impl Gateway {
             Some(Amqp::V091(connection)) => connection.sent(now, &mut self.broker),
             Some(Amqp::V10(connection)) => {
                 connection.sent(now);
-                let unsent_bytes = connection.peer().output.len();
-                self.advance_links(now, id);
-                if self.output(id).is_some_and(|output| output.len() > unsent_bytes) {
-                    self.mark_dirty(now, id);
-                }
+                connection.outcomes_sent(now);
+                self.send_waiting(now, id);
             }
             None => {}
+        }
+    }
+
+    /// Sends the replies whose pause is over.
+    pub(crate) fn send_due_replies(&mut self, now: Now) {
+        while let Some(&(at, id)) = self.reply_deadlines.first()
+            && at <= now.mono
+        {
+            self.reply_deadlines.pop_first();
+            self.send_waiting(now, id);
+        }
+    }
+
+    /// Sends what waits in an AMQP 1.0 connection, and notes when its next reply is due.
+    fn send_waiting(&mut self, now: Now, id: ConnectionId) {
+        let Some(unsent_bytes) = self.output(id).map(|output| output.len()) else { return };
+        self.advance_links(now, id);
+        let Some(Amqp::V10(connection)) = self.connections.amqp_mut(id) else { return };
+        if let Some(at) = connection.reply_deadline().filter(|at| *at > now.mono) {
+            self.reply_deadlines.insert((at, id));
+        }
+        if connection.peer().output.len() > unsent_bytes {
+            self.mark_dirty(now, id);
         }
     }
 

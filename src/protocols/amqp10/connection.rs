@@ -34,6 +34,10 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The gateway looks at deadlines up to this much late.
 const DEADLINE_PRECISION: Duration = Duration::from_secs(1);
 
+/// The time between a request's outcome and its reply, for RabbitMQ's libraries. Its Go client handles the two in
+/// different threads, and drops the reply if that thread is the faster one.
+const REPLY_PAUSE: Duration = Duration::from_millis(5);
+
 /// The standard allows 512 bytes before `open`, but tokens are longer.
 const FRAME_BYTES_BEFORE_OPEN: usize = 8 * 1024;
 
@@ -232,6 +236,7 @@ impl Connection {
     /// Sends what is due. To be called after a run of frames, when a gate may have opened and when output has
     /// left.
     pub fn advance(&mut self, context: &mut Context<'_>) {
+        self.transport.requests.end_pauses(context.now.mono);
         if self.state != State::Open {
             return;
         }
@@ -288,7 +293,18 @@ impl Connection {
     /// The driver has sent some of the output.
     pub const fn sent(&mut self, now: Now) {
         self.last_sent = now.mono;
-        self.transport.requests.note_sent();
+    }
+
+    /// When [`Connection::advance`] is to be called for replies that wait behind their requests' outcomes.
+    #[must_use]
+    pub fn reply_deadline(&self) -> Option<Mono> {
+        self.transport.requests.next_pause_end()
+    }
+
+    /// The outcomes in the output have left, so that the replies behind them may follow.
+    pub fn outcomes_sent(&mut self, now: Now) {
+        let pause = if self.product == Product::RabbitMq { REPLY_PAUSE } else { Duration::ZERO };
+        self.transport.requests.note_sent(now.mono + pause);
     }
 
     /// The flash fails, or works again.

@@ -3,7 +3,9 @@
 //! A request reaches its responder at once, but its `accepted` waits for the flash. A client that expects a
 //! reply only once the request is accepted, as RabbitMQ's Go client does, would drop a reply that came first.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+
+use gatewayd_base::time::Mono;
 
 /// The requests of one connection, which are its unsettled messages with a `reply-to`. They are numbered from 1.
 #[derive(Debug, Default)]
@@ -13,7 +15,9 @@ pub(super) struct Requests {
     owed: BTreeSet<u64>,
     /// The outcomes of all requests up to this one are in the output.
     settled: u64,
-    /// The outcomes of all requests up to this one have been written to the socket.
+    /// For each recent write of outcomes: when the pause after it ends, and `settled` at the time of the write.
+    pauses: VecDeque<(Mono, u64)>,
+    /// The outcomes of all requests up to this one have been written to the socket, and their pause is over.
     answered: u64,
 }
 
@@ -31,9 +35,22 @@ impl Requests {
         self.settled = self.owed.first().map_or(self.published, |first| first - 1);
     }
 
-    /// Output has left. A reply follows in a write of its own, which gives the client time for the outcome.
-    pub const fn note_sent(&mut self) {
-        self.answered = self.settled;
+    /// Output has left. Replies to the requests that it settles may follow from `pause_end` on.
+    pub fn note_sent(&mut self, pause_end: Mono) {
+        let written = self.pauses.back().map_or(self.answered, |(_, request)| *request);
+        if written < self.settled {
+            self.pauses.push_back((pause_end, self.settled));
+        }
+    }
+
+    pub fn end_pauses(&mut self, now: Mono) {
+        while let Some((_, request)) = self.pauses.pop_front_if(|(end, _)| *end <= now) {
+            self.answered = request;
+        }
+    }
+
+    pub fn next_pause_end(&self) -> Option<Mono> {
+        self.pauses.front().map(|(end, _)| *end)
     }
 
     /// The request that a reply must wait for if it comes now.

@@ -362,8 +362,11 @@ fn unattached(handle: u32) -> Fault {
     Fault::new(condition::UNATTACHED_HANDLE, format!("handle {handle} is not attached"))
 }
 
-/// A message that has a `reply-to` is a request itself, even if it has a correlation identifier.
+/// A message that has a `reply-to` is a request itself, even if it has a correlation identifier. The exception is
+/// one that is sent to that very address: its responder has made the reply out of the request.
 fn is_reply(container: &Container<'_>) -> bool {
     let properties = container.properties();
-    !properties.correlation_id.is_null() && properties.reply_to.is_null()
+    let is_request =
+        properties.reply_to.as_str().is_some_and(|address| properties.to.as_str() != Some(address));
+    !properties.correlation_id.is_null() && !is_request
 }

@@ -47,6 +47,10 @@ fn declaration() -> Vec<u8> {
 
 impl Bench {
     fn accepted(allow_anonymous: bool, user: Option<&str>) -> Self {
+        Self::accepted_as(Protocol::Amqp, allow_anonymous, user)
+    }
+
+    fn accepted_as(protocol: Protocol, allow_anonymous: bool, user: Option<&str>) -> Self {
         let config = Config::default();
         let broker = Broker::new(broker_policy(&config, 1 << 28, 0), 1, START, BatchNumber(0), 1);
         let mut gateway = Gateway::new(
@@ -59,12 +63,16 @@ impl Bench {
             START,
         );
         let accept = Accept { allow_anonymous, user: user.map(Into::into), ..Accept::default() };
-        Self { id: gateway.accept(START, Protocol::Amqp, accept).unwrap(), gateway, now: START, next_id: 0 }
+        Self { id: gateway.accept(START, protocol, accept).unwrap(), gateway, now: START, next_id: 0 }
     }
 
     /// Handle 0 sends to the queue q.
     fn sending() -> Self {
-        let mut bench = Self::accepted(true, None);
+        Self::sending_as(Protocol::Amqp)
+    }
+
+    fn sending_as(protocol: Protocol) -> Self {
+        let mut bench = Self::accepted_as(protocol, true, None);
         let answers = bench.say(
             &[opening(&Open::default()), declaration(), attach("s", 0, Role::Sender, "/queues/q")].concat(),
         );
@@ -384,7 +392,32 @@ fn a_refused_attach_has_neither_terminus() {
 
 #[test]
 fn a_reply_waits_for_the_outcome_of_its_request_and_other_deliveries_do_not() {
-    let mut bench = Bench::sending();
+    let reply = Properties { correlation_id: Value::string("1"), ..Properties::default() };
+    let address = Value::string("answers");
+    let echo = Properties { to: address, reply_to: address, ..reply };
+    for reply in [reply, echo] {
+        let mut bench = with_waiting_reply(Protocol::Amqp, &reply);
+        assert_eq!([bench.persist(), bench.hear()].concat(), ["Accepted 0..0", "transfer"]);
+    }
+}
+
+#[test]
+fn rabbitmqs_libraries_get_a_pause_between_an_outcome_and_its_reply() {
+    let reply = Properties { correlation_id: Value::string("1"), ..Properties::default() };
+    let mut bench = with_waiting_reply(Protocol::AmqpAsRabbitMq, &reply);
+    assert_eq!(bench.persist(), ["Accepted 0..0"]);
+    assert_eq!(bench.at(0), NOTHING);
+    let pause_end = Mono(START.mono.0 + 5000);
+    assert_eq!(bench.gateway.poll_timeout(), Some(pause_end));
+    bench.now.mono = pause_end;
+    bench.gateway.handle_timeout(bench.now);
+    assert_eq!(bench.hear(), ["transfer"]);
+    assert_ne!(bench.gateway.poll_timeout(), Some(pause_end));
+}
+
+/// The client's request is not on flash yet, and `reply` has come for it.
+fn with_waiting_reply(protocol: Protocol, reply: &Properties<'_>) -> Bench {
+    let mut bench = Bench::sending_as(protocol);
     bench.say(
         &[attach("r", 1, Role::Receiver, "answers"), credit(1, 9), attach("a", 2, Role::Sender, "answers")]
             .concat(),
@@ -398,9 +431,10 @@ fn a_reply_waits_for_the_outcome_of_its_request_and_other_deliveries_do_not() {
         ))
     };
     let request = Properties { reply_to: Value::string("answers"), ..Properties::default() };
-    let reply = Properties { correlation_id: Value::string("1"), ..Properties::default() };
+    let other_request = Properties { correlation_id: Value::string("2"), ..request };
     assert_eq!(send(0, 0, false, &request), NOTHING);
     assert_eq!(send(2, 1, true, &Properties::default()), ["transfer"]);
-    assert_eq!(send(2, 2, true, &reply), NOTHING);
-    assert_eq!([bench.persist(), bench.hear()].concat(), ["Accepted 0..0", "transfer"]);
+    assert_eq!(send(2, 2, true, &other_request), ["transfer"]);
+    assert_eq!(send(2, 3, true, reply), NOTHING);
+    bench
 }
