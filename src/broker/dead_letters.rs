@@ -53,8 +53,8 @@ impl Broker {
         }
     }
 
-    /// Offers the dead letters that a queue keeps to its dead-letter exchange, if that is due. One that finds no
-    /// place does not hold up those behind it.
+    /// Offers the dead letters that a queue keeps to its dead-letter exchange, if that is due. Among the oldest
+    /// [`EXPIRED_MAX`], one that finds no place does not hold up those behind it.
     pub(super) fn forward_kept_dead(&mut self, now: Now, index: QueueIndex) {
         let Some(named) = self.queues.named_mut(index).filter(|named| !named.dead.is_empty()) else { return };
         if named.forward_at <= now.mono {
