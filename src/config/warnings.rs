@@ -8,7 +8,6 @@ use gatewayd_base::topic::{TopicFilter, covers, doubt};
 use gatewayd_base::units::{MINUTE, show_bytes, show_duration};
 
 use super::findings::{KeyLocations, join};
-use super::form::quoted;
 use super::ingest::{BUILT_IN_FILTER, BUILT_IN_ROUTE, Collection, readings_bytes_max};
 use super::spelling::nearest;
 use super::{ClientCert, Config, ConfigSource, DEFAULT_PATH, ListenerKind, drop_in_folder, is_drop_in};
@@ -56,9 +55,10 @@ fn unread_files(config: &Config, main: &Path, source: &dyn ConfigSource) -> Vec<
         !is_drop_in(file) && !is_set_aside
     });
     if !files.is_empty() {
-        // An import puts its password files beside its drop-in.
+        // An import puts its password files beside its drop-in. Either path may be relative.
         let values = config.show_effective();
-        files.retain(|file| !values.contains(&quoted(&file.to_string_lossy())));
+        let ending = |file: &Path| format!("gateway.d/{}\"", file.file_name().unwrap_or_default().display());
+        files.retain(|file| !values.contains(&ending(file)));
     }
     files.sort();
     files

@@ -18,11 +18,11 @@ import pika
 import proton
 
 from helpers import amqp091, amqp10
-from helpers.clients import CLOSED, Http, Mqtt, string
+from helpers.clients import Http, Mqtt, string
 from helpers.gateway import HOST, same
 
-# How clients learn that the gateway was killed, or is not back yet.
-GONE = (*CLOSED, http.client.HTTPException, pika.exceptions.AMQPError, proton.ProtonException)
+# How clients learn that the gateway was killed, or is not back yet. A timeout is a failure.
+GONE = (EOFError, OSError, http.client.HTTPException, pika.exceptions.AMQPError, proton.ProtonException)
 # The pause of a sensor between two readings.
 PAUSE_S = 0.02
 
@@ -45,11 +45,10 @@ class Site:
             while self.is_running:
                 try:
                     part(self, *arguments)
-                except GONE:
-                    pass
                 except BaseException as failure:
-                    self.failures.append(f"{part.__name__}{arguments}: {failure!r}")
-                    return
+                    if isinstance(failure, TimeoutError) or not isinstance(failure, GONE):
+                        self.failures.append(f"{part.__name__}: {failure!r}")
+                        return
                 time.sleep(0.1)
 
         self.threads.append(threading.Thread(target=run, daemon=True))
@@ -173,7 +172,7 @@ def bystander(site, waits_s):
     while site.is_running:
         began = time.monotonic()
         client.send(0x30, string("bystander") + b"\0")
-        client.topics(1)
+        client.expect(0x30)
         waits_s.append(time.monotonic() - began)
         time.sleep(PAUSE_S)
 
