@@ -129,6 +129,7 @@ fn points_are_written_revised_and_deleted_through_cuts_and_failures() {
                 1 => {
                     disk.fail_at(disk.operations() + random.below(12), Fault::Io);
                     drop(try_flush(&mut store, writes.len()));
+                    disk.forget_faults();
                 }
                 2 => {
                     try_flush(&mut store, writes.len()).unwrap();

@@ -183,6 +183,11 @@ impl SimDisk {
         self.state().faults.insert(operation, fault);
     }
 
+    /// Takes back the faults of operations that have not come yet.
+    pub fn forget_faults(&self) {
+        self.state().faults.clear();
+    }
+
     /// Makes the read with this number fail.
     pub fn fail_read_at(&self, read: u64, fault: Fault) {
         self.state().read_faults.insert(read, fault);
