@@ -186,6 +186,29 @@ fn a_query_sees_each_point_once_while_its_revision_is_packed() {
 }
 
 #[test]
+fn a_topic_that_leaves_the_shared_series_still_finds_what_it_wrote_there() {
+    for twins in [Twins::Merged, Twins::Kept] {
+        let collections = [("readings".into(), Rules { series_max: 1, ..Rules::default() })].into();
+        let disk = SimDisk::new(1);
+        let mut store =
+            SeriesStore::open(disk.disk(), SeriesOptions { collections, ..options(None) }).unwrap().0;
+        let push = |store: &mut SeriesStore, series, payload: &str| {
+            let reading = Reading { measured_at: Some(NOW), ..reading(NOW, series, payload.to_owned()) };
+            store.push_message(vec![reading], &[0], twins);
+            flush(store, None);
+        };
+        push(&mut store, 0, r#"{"a":0}"#);
+        push(&mut store, 1, r#"{"a":1}"#);
+        store.close().unwrap();
+        let mut store = open(&disk, None);
+        push(&mut store, 1, r#"{"a":1}"#);
+        assert_eq!(sorted(ask(&mut store, &everything()).0), [r#"{"a":0}"#, r#"{"a":1}"#], "{twins:?}");
+        push(&mut store, 1, r#"{"a":2}"#);
+        assert_eq!(ask(&mut store, &everything()).0.len(), if twins == Twins::Merged { 2 } else { 3 });
+    }
+}
+
+#[test]
 fn flash_is_written_by_the_reading_and_the_log_stays_within_its_share() {
     let disk = SimDisk::new(2);
     let small = SeriesOptions { bytes_max: 16 << 20, ..options(None) };

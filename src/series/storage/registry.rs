@@ -205,6 +205,7 @@ struct Totals {
     series: u32,
     /// Bytes of chunks.
     bytes: u64,
+    shared: Option<SeriesId>,
 }
 
 /// All series, by number and by origin.
@@ -240,7 +241,11 @@ impl Registry {
         self.set_name(&collection, origin.as_ref());
         self.by_name.entry(self.name[..].into()).or_insert(id);
         self.origins_bytes += origin.as_ref().map_or(0, Origin::bytes);
-        self.totals.entry(collection.clone()).or_default().series += 1;
+        let totals = self.totals.entry(collection.clone()).or_default();
+        totals.series += 1;
+        if origin.is_none() {
+            totals.shared.get_or_insert(id);
+        }
         self.series.insert(id, Arc::new(Series::new(collection, origin)));
     }
 
@@ -264,6 +269,12 @@ impl Registry {
         let id = SeriesId(self.next);
         self.add(id, collection.into(), (!full).then(|| origin.clone()));
         (id, true)
+    }
+
+    /// The collection's shared series if that is older than the series `id`. It may then hold readings of the
+    /// same origin, from before there was room for it.
+    pub fn shared_before(&self, collection: &str, id: SeriesId) -> Option<SeriesId> {
+        self.totals.get(collection)?.shared.filter(|shared| *shared < id)
     }
 
     fn find(&mut self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
@@ -305,6 +316,7 @@ impl Registry {
             if let Some(totals) = self.totals.get_mut(&series.collection) {
                 totals.series = totals.series.saturating_sub(1);
                 totals.bytes = totals.bytes.saturating_sub(series.extent.bytes);
+                totals.shared.take_if(|shared| *shared == id);
             }
             let origin = series.origin.as_ref();
             self.origins_bytes = self.origins_bytes.saturating_sub(origin.map_or(0, Origin::bytes));

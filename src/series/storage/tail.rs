@@ -145,17 +145,26 @@ impl SeriesStore {
             self.count_expired(&reading, time);
             return;
         }
-        let (id, identity) = self.series_of(&reading, rules.series_max);
+        let (mut id, identity) = self.series_of(&reading, rules.series_max);
         let (time, estimated) = self.time_of(&reading);
         let measured = reading.measured_at.is_some();
         let payload = reading.payload;
-        let row = Row { time, fraction_ns, offset: 0, revises: 0, measured, payload, identity };
+        let mut row = Row { time, fraction_ns, offset: 0, revises: 0, measured, payload, identity };
         // As in InfluxDB, the lines of a message that have no time all have the same.
         let is_point = || measured || reading.origin.tag(MEASUREMENT_TAG).is_some();
         let may_revise = arrival.twins == Twins::Merged && is_point();
+        let mut is_shared_repeat = false;
+        if let Some(shared) = self.registry.shared_before(&reading.collection, id) {
+            let shared_row = Row { identity: Some(identity_of(&reading.origin)), ..row.clone() };
+            if !may_revise {
+                is_shared_repeat = measured && self.is_repeat(shared, &shared_row, arrival);
+            } else if self.last_version(shared, &shared_row, arrival).is_some() {
+                (id, row) = (shared, shared_row);
+            }
+        }
         let new = if may_revise {
             self.revise(id, row, arrival)
-        } else if measured && self.is_repeat(id, &row, arrival) {
+        } else if is_shared_repeat || (measured && self.is_repeat(id, &row, arrival)) {
             self.counters.repeated += 1;
             None
         } else {
@@ -222,9 +231,7 @@ impl SeriesStore {
         if *shared == 1 {
             self.warnings.push(sharing_warning(reading, series_max));
         }
-        let mut identity = Vec::new();
-        reading.origin.put(&mut identity);
-        (id, Some(identity.into()))
+        (id, Some(identity_of(&reading.origin)))
     }
 
     /// The reading's time, and the number of the start that estimated it, if it is an estimate.
@@ -236,6 +243,13 @@ impl SeriesStore {
             (None, None) => (reading.time, estimated),
         }
     }
+}
+
+/// What tells the readings of one origin from the others in a shared series.
+fn identity_of(origin: &Origin) -> Bytes {
+    let mut identity = Vec::new();
+    origin.put(&mut identity);
+    identity.into()
 }
 
 /// Says why a collection has begun to use its shared series with this reading.
