@@ -202,9 +202,9 @@ fn a_topic_that_leaves_the_shared_series_still_finds_what_it_wrote_there() {
         store.close().unwrap();
         let mut store = open(&disk, None);
         push(&mut store, 1, r#"{"a":1}"#);
-        assert_eq!(sorted(ask(&mut store, &everything()).0), [r#"{"a":0}"#, r#"{"a":1}"#], "{twins:?}");
+        assert_eq!(sorted(ask(&store, &everything()).0), [r#"{"a":0}"#, r#"{"a":1}"#], "{twins:?}");
         push(&mut store, 1, r#"{"a":2}"#);
-        assert_eq!(ask(&mut store, &everything()).0.len(), if twins == Twins::Merged { 2 } else { 3 });
+        assert_eq!(ask(&store, &everything()).0.len(), if twins == Twins::Merged { 2 } else { 3 });
     }
 }
 
