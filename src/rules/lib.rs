@@ -191,9 +191,7 @@ impl Rules {
         self.uptime.set_held(now.mono, broker.is_congested());
         self.is_waiting = must_wait(broker);
         if self.is_waiting {
-            if broker.pending_records() >= PENDING_RECORDS_MAX {
-                broker.demand_batch();
-            }
+            demand_room(broker);
             return None;
         }
         let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
@@ -211,6 +209,7 @@ impl Rules {
             let due_ms = self.readers.iter().filter_map(|reader| reader.due_ms(turn)).min();
             self.due = due_ms.map(|due_ms| self.uptime.mono(due_ms));
         }
+        demand_room(turn.broker);
         self.start_job()
     }
 
@@ -300,6 +299,14 @@ impl Rules {
 /// so that a turn's memos always fit the batch of its messages.
 fn must_wait(broker: &Broker) -> bool {
     broker.is_congested() || broker.pending_records() >= PENDING_RECORDS_MAX
+}
+
+/// Has the unwritten records written if the rules wait for that. On a quiet gateway nothing else would, and no
+/// further round would come in which to ask.
+fn demand_room(broker: &mut Broker) {
+    if broker.pending_records() >= PENDING_RECORDS_MAX {
+        broker.demand_batch();
+    }
 }
 
 /// Appends the tags of a series as a JSON object.

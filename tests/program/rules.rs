@@ -169,3 +169,16 @@ fn the_effective_configuration_of_the_manual_reads_back() {
         }
     }
 }
+
+#[test]
+fn rules_that_change_more_series_than_a_batch_takes_go_on_without_further_traffic() {
+    let daemon =
+        Daemon::started("rule-burst", &format!("{TIMED}{WARM}[rule.changes]\ndeadband = {{ value = 1 }}\n"));
+    let mut pager = Client::new(&daemon).subscribed("alarms/#", 0);
+    let mut sensors = Client::new(&daemon);
+    for room in 0..3000 {
+        let value = if room == 2999 { -10 } else { -20 };
+        sensors.send(&format!("sensors/{room}"), json!({"value": value}).to_string(), 0, false);
+    }
+    assert!(pager.receive().contains("alarms/2999"));
+}
