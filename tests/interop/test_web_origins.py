@@ -58,7 +58,7 @@ PAGE = """<form method=post target=_blank action="http://GATEWAY/api/v1/publish?
 <script type=module>
 const tell = what => fetch("/tell/" + what).then(() => location.reload());
 const load = async open => {
-  const tab = window.open("", "tab" + performance.now());
+  const tab = window.open("", "tab" + Math.random());
   open(tab);
   // Its address cannot be read any more once the gateway has answered.
   try { while (tab.location.href) await new Promise(go => setTimeout(go, 20)); } catch {}
@@ -93,6 +93,8 @@ def test_a_real_browser_lends_its_login_to_listed_pages_only(gateway):
     assert watcher.subscribe("#")
     flags = "headless no-sandbox disable-gpu disable-dev-shm-usage disable-popup-blocking no-proxy-server"
     flags += " disable-background-networking disable-component-update user-data-dir=profile"
+    # The page goes on working behind the tabs that it opens.
+    flags += " disable-background-timer-throttling disable-renderer-backgrounding"
     names = f"--host-resolver-rules=MAP foreign.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE {HOST}"
     command = ["chromium", *(f"--{flag}" for flag in flags.split()), names, origin]
     browser = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
