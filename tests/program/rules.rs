@@ -180,5 +180,6 @@ fn rules_that_change_more_series_than_a_batch_takes_go_on_without_further_traffi
         let value = if room == 2999 { -10 } else { -20 };
         sensors.send(&format!("sensors/{room}"), json!({"value": value}).to_string(), 0, false);
     }
-    assert!(pager.receive().contains("alarms/2999"));
+    let alarm = pager.receive();
+    assert!(alarm.contains("sensors/2999") && alarm.contains(r#""state":"raised""#), "{alarm}");
 }
