@@ -32,14 +32,21 @@ impl Series<'_> {
         self.origin.tag(MEASUREMENT_TAG).is_some() && self.origin.topic.starts_with(DATABASE_TOPICS)
     }
 
-    /// The topic is a tag, unless it only repeats database and measurement of a write.
+    /// Its tags by name. The topic is one, unless it only repeats database and measurement of a write.
     pub fn tags(&self) -> BTreeMap<&str, &str> {
+        self.each_tag().collect()
+    }
+
+    /// The value of a tag; empty where there is none.
+    pub fn tag(&self, name: &str) -> &str {
+        self.each_tag().rfind(|(tag, _)| *tag == name).map_or("", |(_, value)| value)
+    }
+
+    /// A later tag takes the place of an earlier one with its name.
+    fn each_tag(&self) -> impl DoubleEndedIterator<Item = (&str, &str)> {
         let topic = (!self.is_written()).then_some(("topic", &*self.origin.topic));
         let tags = self.origin.tags.iter().map(|(name, value)| (&**name, &**value));
-        topic
-            .into_iter()
-            .chain(tags.filter(|(name, value)| *name != MEASUREMENT_TAG && !value.is_empty()))
-            .collect()
+        topic.into_iter().chain(tags.filter(|(name, value)| *name != MEASUREMENT_TAG && !value.is_empty()))
     }
 }
 
@@ -75,7 +82,7 @@ pub(super) fn series<'s>(
     query: &Query,
     measurements: &[Names],
 ) -> Result<Vec<Series<'s>>, Error> {
-    let mut all = Vec::new();
+    let mut all = Vec::with_capacity(snapshot.members().len());
     for member in snapshot.members() {
         match member.origin() {
             Some(origin) => all.push(Series { member, origin: Cow::Borrowed(origin) }),
@@ -122,7 +129,13 @@ fn origins(scan: &mut Scan<'_>, member: &Member, query: &Query) -> Result<BTreeS
 }
 
 pub(super) fn tag_keys<'a, 's: 'a>(series: impl IntoIterator<Item = &'a Series<'s>>) -> BTreeSet<String> {
-    series.into_iter().flat_map(|series| series.tags().into_keys()).map(str::to_owned).collect()
+    let mut keys = BTreeSet::new();
+    for (key, _) in series.into_iter().flat_map(Series::each_tag) {
+        if !keys.contains(key) {
+            keys.insert(key.to_owned());
+        }
+    }
+    keys
 }
 
 /// The members and the query that read exactly `series`, which must be in the order of the snapshot.
@@ -143,22 +156,36 @@ pub(super) fn fields(
     enough: &dyn Fn(&BTreeMap<String, FieldType>) -> bool,
 ) -> Result<BTreeMap<String, FieldType>, Error> {
     let (members, query) = narrowed(series, query);
-    let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
+    let mut fields = BTreeMap::new();
     for member in members {
-        scan.samples(member, &query, &mut |payload| {
-            field_types(payload, &mut |name, found| {
-                if let Some(known) = fields.get_mut(name) {
-                    *known = found.min(*known);
-                } else if fields.len() < FIELDS_MAX {
-                    fields.insert(name.to_owned(), found);
-                }
-            });
-        })?;
+        scan.samples(member, &query, &mut |payload| add_fields(&mut fields, payload))?;
         if enough(&fields) {
             break;
         }
     }
     Ok(fields)
+}
+
+/// The fields that most of the series' recent readings have, at a cost that thousands of series can bear.
+pub(super) fn recent_fields(
+    scan: &mut Scan<'_>,
+    series: &[&Series<'_>],
+    query: &Query,
+) -> Result<BTreeMap<String, FieldType>, Error> {
+    let (members, query) = narrowed(series, query);
+    let mut fields = BTreeMap::new();
+    scan.samples_of_many(&members, &query, &mut |payload| add_fields(&mut fields, payload))?;
+    Ok(fields)
+}
+
+fn add_fields(fields: &mut BTreeMap<String, FieldType>, payload: &[u8]) {
+    field_types(payload, &mut |name, found| {
+        if let Some(known) = fields.get_mut(name) {
+            *known = found.min(*known);
+        } else if fields.len() < FIELDS_MAX {
+            fields.insert(name.to_owned(), found);
+        }
+    });
 }
 
 /// A field's name is a path, else the name of one member.

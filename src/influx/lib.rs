@@ -10,6 +10,7 @@ mod budget;
 mod catalogue;
 mod change;
 mod filter;
+mod groups;
 mod integral;
 mod keys;
 mod parser;

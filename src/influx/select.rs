@@ -7,15 +7,13 @@ use gatewayd_series::{Alignment, Charge, FieldType, Member, Query, Scan, Snapsho
 use super::answer::Output;
 use super::catalogue::{self, Series};
 use super::filter::Filter;
+use super::groups::Groups;
 use super::keys::Keys;
 use super::plan::{self, Plan, Schema};
 use super::shared::SharedReader;
 use super::subquery::{self, Derived};
 use super::syntax::{Names, Select};
 use super::{Error, Request, refuse, windows};
-
-/// Names and values of the tags of `GROUP BY`.
-type TagSet<'t> = Vec<(&'t str, &'t str)>;
 
 /// Answers a statement within the span of `outer`, and hands back its snapshot without the series.
 pub(super) fn run(
@@ -83,25 +81,15 @@ fn write_series(
     };
     let plan = Plan::new(select, &schema)?;
     let columns: Vec<&str> = plan.names.iter().map(String::as_str).collect();
-    let mut measurements: BTreeMap<&str, BTreeMap<TagSet<'_>, Vec<&Series<'_>>>> = BTreeMap::new();
-    for series in series {
-        let tags = series.tags();
-        let set = schema
-            .grouped
-            .iter()
-            .map(|key| (key.as_str(), tags.get(key.as_str()).copied().unwrap_or_default()));
-        measurements.entry(series.measurement()).or_default().entry(set.collect()).or_default().push(series);
-    }
-    let sets =
-        measurements.into_iter().flat_map(|(name, sets)| select.series.of(sets).map(move |set| (name, set)));
-    let mut sets: Vec<_> = sets.collect();
+    let groups = Groups::of(&series, &schema.grouped);
+    let mut groups = groups.paged(select.series);
     if select.descending {
-        sets.reverse();
+        groups.reverse();
     }
-    let groups: Vec<&[&Series<'_>]> = sets.iter().map(|(_, (_, series))| series.as_slice()).collect();
     let mut shared = SharedReader::new(&groups, &plan, &query, scan.charge());
-    for (number, (name, (tags, series))) in sets.iter().enumerate() {
-        if !output.series(name, tags, &columns) {
+    for (number, series) in groups.iter().enumerate() {
+        let tags: Vec<_> = schema.grouped.iter().map(|key| (key.as_str(), series[0].tag(key))).collect();
+        if !output.series(series[0].measurement(), &tags, &columns) {
             break;
         }
         let readings = shared.readings(&mut scan, number, series)?;
@@ -133,7 +121,7 @@ fn fields(
     if columns().any(plan::has_wildcard) {
         let written: Vec<_> = measured.iter().copied().filter(|series| series.is_written()).collect();
         let of_all_times = Query { until: None, ..all.clone() };
-        for (name, found) in catalogue::fields(scan, &written, &of_all_times, &|_| false)? {
+        for (name, found) in catalogue::recent_fields(scan, &written, &of_all_times)? {
             if fields.len() < catalogue::FIELDS_MAX {
                 fields.entry(name).or_insert(found);
             }

@@ -53,7 +53,18 @@ impl<'a> Reader<'a> {
     }
 
     /// An unsigned LEB128 integer of at most 64 bits.
+    #[inline]
     pub fn integer(&mut self) -> Option<u64> {
+        let (value, rest) = match *self.rest {
+            [only @ ..0x80, ref rest @ ..] => (u64::from(only), rest),
+            [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+            _ => return self.long_integer(),
+        };
+        self.rest = rest;
+        Some(value)
+    }
+
+    fn long_integer(&mut self) -> Option<u64> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;

@@ -109,6 +109,22 @@ pub(crate) fn read(reader: &mut Reader<'_>, values: &mut [i64]) -> Option<()> {
     Some(())
 }
 
+/// Steps over the blocks of `count` values.
+pub(crate) fn skip(reader: &mut Reader<'_>, count: usize) -> Option<()> {
+    for first in (0..count).step_by(BLOCK) {
+        let len = BLOCK.min(count - first);
+        let head = reader.byte().filter(|head| matches!(head, 0..=64 | RICE..192))?;
+        read_signed(reader)?;
+        reader.take((len * usize::from(head % RICE)).div_ceil(8))?;
+        // Each unary part ends with a one.
+        let mut ones_left = if head >= RICE { len } else { 0 };
+        while ones_left > 0 {
+            ones_left = ones_left.saturating_sub(reader.byte()?.count_ones() as usize);
+        }
+    }
+    Some(())
+}
+
 fn add_unary(reader: &mut Reader<'_>, bits: usize, block: &mut [i64]) -> Option<()> {
     let rest = reader.remaining();
     let mut words = rest.chunks(8);

@@ -19,8 +19,9 @@ use std::ops::Range;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::column::{Column, TEXT_BYTES_MAX, Texts};
-use crate::encoding::document::{NUMBER, Payload, STRING, WHOLE, WORD, join, split, unescape};
+use crate::encoding::document::{NUMBER, Payload, SLOTS_MAX, STRING, WHOLE, WORD, join, split, unescape};
 use crate::encoding::integers;
+use crate::encoding::slots::{Needed, Slots};
 use crate::encoding::stamps::{self, Stamps};
 use crate::query::path::{JsonSpan, Kind, Path};
 
@@ -175,6 +176,11 @@ impl Field<'_> {
 impl Chunk {
     /// Takes rows apart.
     pub fn of(rows: &[Row], estimated: Option<u32>) -> Self {
+        Self::of_slots(rows, estimated, &Slots::all)
+    }
+
+    /// As [`Chunk::of`], for a query that needs only some values.
+    pub fn of_slots(rows: &[Row], estimated: Option<u32>, needed: Needed<'_>) -> Self {
         let mut shapes: Vec<Draft<'_>> = Vec::new();
         let mut positions = Vec::with_capacity(rows.len());
         let (mut skeleton, mut slots) = (Vec::new(), Vec::new());
@@ -213,9 +219,9 @@ impl Chunk {
         if shapes.len() == 1 {
             positions = Vec::new();
         }
-        let shapes = shapes
-            .into_iter()
-            .map(|Draft { skeleton, columns, readings }| Shape::of(skeleton, &columns, readings as usize));
+        let shapes = shapes.into_iter().map(|Draft { skeleton, columns, readings }| {
+            Shape::of(skeleton, &columns, readings as usize, needed)
+        });
         let mut chunk = Self {
             times: rows.iter().map(|row| row.time).collect(),
             stamps,
@@ -302,6 +308,11 @@ impl Chunk {
 
     /// Reads a chunk. `None` when the bytes are no chunk, or damaged.
     pub fn read(start: i64, bytes: &[u8]) -> Option<Self> {
+        Self::read_slots(start, bytes, &Slots::all)
+    }
+
+    /// As [`Chunk::read`], for a query that needs only some values.
+    pub fn read_slots(start: i64, bytes: &[u8], needed: Needed<'_>) -> Option<Self> {
         let Head { summary, stamps, flags, mut reader } = head(verified(bytes)?)?;
         let count = summary.readings;
         let offsets = integers::read(&mut reader, count)?;
@@ -331,8 +342,11 @@ impl Chunk {
         for shape in &mut shapes {
             let slots =
                 shape.skeleton.iter().filter(|byte| matches!(**byte, NUMBER | STRING | WORD | WHOLE)).count();
-            for _ in 0..slots {
-                shape.columns.push(Column::read(&mut reader, shape.readings, &mut text_bytes_left)?);
+            let needed = needed(&shape.skeleton);
+            shape.columns.reserve_exact(slots.min(SLOTS_MAX));
+            for slot in 0..slots {
+                let read = if needed.contains(slot) { Column::read } else { Column::skip };
+                shape.columns.push(read(&mut reader, shape.readings, &mut text_bytes_left)?);
             }
         }
         let identities = if flags & IDENTITIES != 0 {
@@ -418,7 +432,7 @@ impl Chunk {
         };
         match shape.columns.get(found.slot)? {
             Column::Numbers(numbers) => numbers.all(),
-            Column::Texts(_) => None,
+            Column::Texts(_) | Column::Skipped => None,
         }
     }
 
@@ -437,9 +451,11 @@ impl Chunk {
     /// About the memory that it takes.
     pub fn bytes(&self) -> usize {
         let column = |column: &Column| size_of::<Column>() + column.texts().map_or(0, Texts::bytes);
+        let values_bytes =
+            |column: &Column, count: usize| if matches!(column, Column::Skipped) { 0 } else { 8 * count };
         let shape = |shape: &Shape| {
             shape.skeleton.len()
-                + shape.columns.iter().map(|of| column(of) + 8 * shape.readings).sum::<usize>()
+                + shape.columns.iter().map(|of| column(of) + values_bytes(of, shape.readings)).sum::<usize>()
         };
         32 * self.len() + self.shapes.iter().map(shape).sum::<usize>()
     }
@@ -478,16 +494,15 @@ impl Chunk {
 }
 
 impl Shape {
-    fn of(skeleton: Vec<u8>, columns: &[Vec<&[u8]>], readings: usize) -> Self {
+    fn of(skeleton: Vec<u8>, columns: &[Vec<&[u8]>], readings: usize, needed: Needed<'_>) -> Self {
+        let needed = needed(&skeleton);
         let kinds = skeleton.iter().filter(|byte| matches!(**byte, NUMBER | STRING | WORD | WHOLE));
-        let columns = kinds
-            .zip(columns)
-            .map(
-                |(kind, texts)| {
-                    if *kind == NUMBER { Column::of_numbers(texts) } else { Column::of_texts(texts) }
-                },
-            )
-            .collect();
+        let column = |(slot, (texts, kind)): (usize, (&Vec<&[u8]>, &u8))| match *kind {
+            NUMBER if needed.contains(slot) => Column::of_numbers(texts),
+            NUMBER => Column::Skipped,
+            _ => Column::of_texts(texts),
+        };
+        let columns = columns.iter().zip(kinds).enumerate().map(column).collect();
         Self { skeleton, columns, readings }
     }
 }

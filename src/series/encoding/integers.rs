@@ -129,6 +129,24 @@ pub(crate) fn read(reader: &mut Reader<'_>, count: usize) -> Option<Vec<i64>> {
     Some(values)
 }
 
+/// Steps over a column of `count` values.
+pub(crate) fn skip(reader: &mut Reader<'_>, count: usize) -> Option<()> {
+    let form = reader.byte().filter(|form| *form < 2 * SPARSE)?;
+    let (seeds, order) = match form % SPARSE {
+        LINE => (1, 0),
+        order => (order, usize::from(order)),
+    };
+    (0..seeds).try_for_each(|_| read_signed(reader).map(drop))?;
+    let residues = count.checked_sub(order)?;
+    if form < SPARSE {
+        return blocks::skip(reader, residues);
+    }
+    read_signed(reader)?;
+    let others = usize::try_from(read_signed(reader)?).ok().filter(|others| *others <= residues)?;
+    blocks::skip(reader, others)?;
+    blocks::skip(reader, others)
+}
+
 fn read_sparse(reader: &mut Reader<'_>, residues: &mut [i64]) -> Option<()> {
     residues.fill(read_signed(reader)?);
     let count = usize::try_from(read_signed(reader)?).ok().filter(|count| *count <= residues.len())?;
@@ -161,6 +179,8 @@ mod tests {
         let mut reader = Reader::new(&out);
         assert_eq!(read(&mut reader, values.len()).as_deref(), Some(values));
         assert!(reader.is_empty());
+        let mut reader = Reader::new(&out);
+        assert!(skip(&mut reader, values.len()).is_some() && reader.is_empty());
         out.len()
     }
 

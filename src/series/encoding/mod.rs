@@ -5,5 +5,6 @@ pub(crate) mod chunk;
 pub(crate) mod column;
 pub mod document;
 pub(crate) mod integers;
+pub(crate) mod slots;
 pub(crate) mod staged;
 pub(crate) mod stamps;

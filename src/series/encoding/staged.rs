@@ -19,6 +19,7 @@ use crate::encoding::blocks::{put_signed, read_signed, unzigzag, zigzag};
 use crate::encoding::chunk::{Chunk, Row};
 use crate::encoding::column::{Column, decimal, write_decimal};
 use crate::encoding::document::{NUMBER, Slot, join, split};
+use crate::encoding::slots::Needed;
 use crate::encoding::stamps::Stamps;
 
 const MEASURED: u8 = 1;
@@ -85,6 +86,14 @@ pub(crate) struct Record<'s> {
 enum Value<'s> {
     Decimal(i64, u8),
     Text(&'s [u8]),
+}
+
+/// A column whose values are still being read.
+enum Draft<'s> {
+    /// Mantissas, and the number of decimals of each.
+    Decimals(Vec<i64>, Vec<u8>),
+    Mixed(Vec<Value<'s>>),
+    Skipped,
 }
 
 /// A payload that was taken apart. Its buffers serve one payload after the other.
@@ -157,6 +166,12 @@ impl Staged {
         std::iter::from_fn(move || position.read(&self.bytes))
     }
 
+    /// The template of the last record.
+    pub fn template(&self) -> Option<&[u8]> {
+        let (start, end) = self.end.template;
+        (!self.is_empty()).then(|| &self.bytes[start..end])
+    }
+
     /// The reading with the latest time.
     pub fn newest(&self) -> Option<Row> {
         let mut position = self.newest;
@@ -164,26 +179,30 @@ impl Staged {
     }
 
     /// The readings as chunks for a query, in the order of their offsets.
-    pub fn chunks(&self) -> Vec<Chunk> {
-        if let Some(chunk) = self.uniform_chunk() {
+    pub fn chunks(&self, needed: Needed<'_>) -> Vec<Chunk> {
+        if let Some(chunk) = self.uniform_chunk(needed) {
             return vec![chunk];
         }
         let all = rows(self.records());
         let alike = all.chunk_by(|one, other| one.1 == other.1);
         let chunk = |dated: &[Dated]| {
             let rows: Vec<Row> = dated.iter().map(|(row, _)| row.clone()).collect();
-            Chunk::of(&rows, dated[0].1)
+            Chunk::of_slots(&rows, dated[0].1, needed)
         };
         alike.map(chunk).collect()
     }
 
     /// The usual run has one skeleton. Its values become columns without ever being text.
-    fn uniform_chunk(&self) -> Option<Chunk> {
+    fn uniform_chunk(&self, needed: Needed<'_>) -> Option<Chunk> {
         let first = self.records().next()?;
         let mut template = Parts::default();
         template.split(first.template);
         let count = self.readings as usize;
-        let mut columns: Vec<_> = template.slots.iter().map(|_| Vec::with_capacity(count)).collect();
+        let needed = needed(&template.skeleton);
+        let draft = |(at, slot): (usize, &Slot<'_>)| Draft::new(slot.kind, needed.contains(at), count);
+        let mut drafts: Vec<Draft<'_>> = template.slots.iter().enumerate().map(draft).collect();
+        let used =
+            drafts.iter().rposition(|draft| !matches!(draft, Draft::Skipped)).map_or(0, |last| last + 1);
         let mut times = Vec::with_capacity(count);
         let mut stamps = Stamps::with_capacity(count);
         for record in self.records() {
@@ -191,13 +210,18 @@ impl Staged {
                 return None;
             }
             times.push(record.time);
-            stamps.push(&record.row());
+            stamps.push_parts(
+                record.offset,
+                record.flags & MEASURED != 0,
+                record.fraction_ns,
+                record.revises,
+            );
             let mut values = record.values();
-            for (column, slot) in columns.iter_mut().zip(&template.slots) {
-                column.push(Value::read(&mut values, slot));
+            for (draft, slot) in drafts[..used].iter_mut().zip(&template.slots) {
+                draft.push(Value::read(&mut values, slot));
             }
         }
-        let columns = template.slots.iter().zip(&columns).map(|(slot, values)| column(slot.kind, values));
+        let columns = template.slots.iter().zip(drafts).map(|(slot, draft)| draft.into_column(slot.kind));
         let columns = columns.collect();
         Some(Chunk::of_columns(times, stamps, first.estimated, template.skeleton, columns))
     }
@@ -229,16 +253,44 @@ pub(crate) fn rows<'s>(records: impl Iterator<Item = Record<'s>>) -> Vec<Dated> 
     all
 }
 
-fn column(kind: u8, values: &[Value<'_>]) -> Column {
-    let as_decimal = |value: &Value<'_>| match *value {
-        Value::Decimal(mantissa, places) => Some((mantissa, places)),
-        Value::Text(text) => decimal(text),
-    };
-    if kind == NUMBER
-        && let Some(column) = Column::of_decimals(values.iter().map(as_decimal))
-    {
-        return column;
+impl<'s> Draft<'s> {
+    fn new(kind: u8, is_needed: bool, count: usize) -> Self {
+        match kind {
+            NUMBER if is_needed => Self::Decimals(Vec::with_capacity(count), Vec::with_capacity(count)),
+            NUMBER => Self::Skipped,
+            _ => Self::Mixed(Vec::with_capacity(count)),
+        }
     }
+
+    fn push(&mut self, value: Value<'s>) {
+        match self {
+            Self::Skipped => {}
+            Self::Mixed(values) => values.push(value),
+            Self::Decimals(mantissas, decimals) => {
+                if let Some((mantissa, places)) = value.as_decimal() {
+                    mantissas.push(mantissa);
+                    decimals.push(places);
+                    return;
+                }
+                let before = mantissas
+                    .iter()
+                    .zip(decimals)
+                    .map(|(mantissa, places)| Value::Decimal(*mantissa, *places));
+                *self = Self::Mixed(before.chain([value]).collect());
+            }
+        }
+    }
+
+    fn into_column(self, kind: u8) -> Column {
+        match self {
+            Self::Decimals(mantissas, decimals) => Column::of_decimals(mantissas, decimals),
+            Self::Mixed(values) => column_of_texts(kind, &values),
+            Self::Skipped => Column::Skipped,
+        }
+    }
+}
+
+fn column_of_texts(kind: u8, values: &[Value<'_>]) -> Column {
     let mut bytes = Vec::new();
     let mut bounds = vec![0];
     for value in values {
@@ -251,6 +303,7 @@ fn column(kind: u8, values: &[Value<'_>]) -> Column {
 
 impl Position {
     /// Reads the record at this position of a run, and moves behind it.
+    #[inline]
     fn read<'s>(&mut self, run: &'s [u8]) -> Option<Record<'s>> {
         let mut reader = Reader::new(run.get(self.at..)?);
         let flags = reader.byte()?;
@@ -299,6 +352,13 @@ impl<'s> Value<'s> {
                 Self::Text(usize::try_from(rest).ok().and_then(|len| reader.take(len)).unwrap_or(slot.text))
             }
             places => Self::Decimal(unzigzag(rest), places),
+        }
+    }
+
+    fn as_decimal(self) -> Option<(i64, u8)> {
+        match self {
+            Self::Decimal(mantissa, places) => Some((mantissa, places)),
+            Self::Text(text) => decimal(text),
         }
     }
 
@@ -383,6 +443,7 @@ mod tests {
     use gatewayd_base::random::Random;
 
     use super::*;
+    use crate::encoding::slots::Slots;
 
     fn staged(all: &[Dated], step: usize) -> Staged {
         let mut staged = Staged::default();
@@ -424,7 +485,7 @@ mod tests {
             let dated = |chunk: &Chunk| -> Vec<Dated> {
                 chunk.rows().into_iter().map(|row| (row, chunk.estimated)).collect()
             };
-            assert_eq!(staged.chunks().iter().flat_map(dated).collect::<Vec<_>>(), all);
+            assert_eq!(staged.chunks(&Slots::all).iter().flat_map(dated).collect::<Vec<_>>(), all);
             assert_eq!(staged.newest().as_ref(), all.iter().map(|(row, _)| row).max_by_key(|row| row.time));
         }
     }
@@ -438,7 +499,10 @@ mod tests {
             bytes[at] = random.next().to_le_bytes()[0];
             let mut staged = Staged::default();
             let readings = staged.append(&bytes) as usize;
-            assert_eq!(staged.chunks().iter().map(|chunk| chunk.rows().len()).sum::<usize>(), readings);
+            assert_eq!(
+                staged.chunks(&Slots::all).iter().map(|chunk| chunk.rows().len()).sum::<usize>(),
+                readings
+            );
         }
     }
 }

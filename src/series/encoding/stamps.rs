@@ -49,11 +49,17 @@ impl Stamps {
     }
 
     pub fn push(&mut self, row: &Row) {
+        self.push_parts(row.offset, row.measured, row.fraction_ns, row.revises);
+    }
+
+    /// Adds the stamp of a reading, given as the fields of [`Row`] with these names.
+    #[inline]
+    pub fn push_parts(&mut self, offset: u64, measured: bool, fraction_ns: u32, revises: u64) {
         let before = self.offsets.len();
-        self.offsets.push(row.offset);
-        self.measured.push(row.measured);
-        push_unless_all_zero(&mut self.fractions_ns, before, row.fraction_ns);
-        push_unless_all_zero(&mut self.revises, before, row.revises);
+        self.offsets.push(offset);
+        self.measured.push(measured);
+        push_unless_all_zero(&mut self.fractions_ns, before, fraction_ns);
+        push_unless_all_zero(&mut self.revises, before, revises);
     }
 
     pub fn fraction_ns(&self, at: usize) -> u32 {

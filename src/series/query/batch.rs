@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::encoding::chunk::{Chunk, Field};
+use crate::encoding::slots::Slots;
 use crate::query::bound::Bound;
 use crate::query::condition::{Condition, FieldRef};
 use crate::query::value::Value;
@@ -21,6 +22,18 @@ pub(crate) struct Projection<'q> {
     pub query: &'q Query,
     pub fields: &'q [FieldRef],
     pub payloads: bool,
+}
+
+impl Projection<'_> {
+    /// The slots of a skeleton that its fields, groups and condition look at.
+    pub fn slots(&self, skeleton: &[u8]) -> Slots {
+        if self.payloads {
+            return Slots::all(skeleton);
+        }
+        let compared = self.query.condition.iter().flat_map(Condition::field_refs);
+        let field_refs = self.fields.iter().chain(&self.query.by).chain(compared);
+        Slots::of_paths(skeleton, field_refs.flat_map(FieldRef::paths))
+    }
 }
 
 /// One field of a batch's readings.

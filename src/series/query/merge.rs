@@ -174,7 +174,9 @@ impl Cursor<'_> {
         projection: Projection<'_>,
         share_bytes: usize,
     ) -> Result<(), QueryError> {
-        let Some((chunk, rows)) = self.walk.peek(context)? else { return Ok(()) };
+        let Some((chunk, rows)) = self.walk.peek(context, &|skeleton| projection.slots(skeleton))? else {
+            return Ok(());
+        };
         let (batch, seen) =
             Batch::of(projection, self.member.origin(), chunk, rows, self.batch_bytes.min(share_bytes));
         self.walk.advance(seen);

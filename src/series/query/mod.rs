@@ -15,6 +15,7 @@ pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod path;
 pub(crate) mod permission;
+mod samples;
 pub(crate) mod snapshot;
 pub(crate) mod split;
 pub(crate) mod steps;
@@ -41,12 +42,8 @@ use merge::Merge;
 use permission::Allowed;
 use snapshot::{Member, Snapshot};
 use value::Value;
-use walk::{Context, Order, Walk};
+use walk::{Context, Order};
 use window::Alignment;
-
-/// Runs and readings of a series that its fields are learnt from.
-const SAMPLED_RUNS_MAX: usize = 16;
-const SAMPLED_READINGS: usize = 1024;
 
 /// A query: the readings to select, and how to order or aggregate them.
 #[derive(Clone, Debug, Default)]
@@ -297,43 +294,6 @@ impl<'s> Scan<'s> {
             .each_reading(&mut self.0, |batch, row| {
                 each(&batch.item(row), batch.fields.iter().map(|values| values.at(row)).collect())
             })
-    }
-
-    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end.
-    ///
-    /// # Errors
-    /// See [`QueryError`].
-    pub fn samples(
-        &mut self,
-        member: &Member,
-        query: &Query,
-        each: &mut dyn FnMut(&[u8]),
-    ) -> Result<(), QueryError> {
-        let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(i64::MIN..query.span().end));
-        let mut payload = Vec::new();
-        let mut runs = 0;
-        let mut readings = 0;
-        while runs < SAMPLED_RUNS_MAX
-            && readings < SAMPLED_READINGS
-            && let Some((chunk, rows)) = walk.peek(&mut self.0)?
-        {
-            let is_asked = |row: &usize| {
-                chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
-            };
-            let mut shapes = BTreeSet::new();
-            for row in rows.iter().copied().filter(is_asked) {
-                readings += 1;
-                if shapes.insert(chunk.shape(row)) {
-                    payload.clear();
-                    chunk.payload(row, &mut payload);
-                    each(&payload);
-                }
-            }
-            runs += usize::from(!shapes.is_empty());
-            let count = rows.len();
-            walk.advance(count);
-        }
-        Ok(())
     }
 
     /// Calls `each` with aggregates, ordered by time and group.

@@ -1,4 +1,4 @@
-//! A collection at one moment: the series that a query asks for, with copies of their tails.
+//! A collection at one moment: the series that a query asks for, with their tails.
 //!
 //! A snapshot pins nothing in the file. Readings that are flushed later have offsets beyond their series'
 //! extent and are skipped in chunks, so a query sees each reading once, however many flushes pass.
@@ -15,7 +15,7 @@ use crate::storage::registry::{Origin, Series, SeriesId};
 use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
 
-/// The series of a query at one moment, with copies of their tails, so that it can run beside the store's
+/// The series of a query at one moment, with their tails, so that it can run beside the store's
 /// owner.
 #[derive(Debug)]
 pub struct Snapshot {
@@ -30,7 +30,8 @@ pub struct Snapshot {
 pub struct Member {
     pub(crate) id: SeriesId,
     pub(crate) series: Arc<Series>,
-    pub(crate) tail: Vec<Pending>,
+    /// The store shares it until a reading joins or leaves.
+    pub(crate) tail: Option<Arc<Vec<Pending>>>,
 }
 
 impl Snapshot {
@@ -50,10 +51,10 @@ impl Snapshot {
     pub fn bytes(&self) -> usize {
         let tail_row_bytes = size_of::<Pending>() + 4 * size_of::<i64>();
         let bytes = |member: &Member| {
-            // The series is shared with the store until a flush changes it.
+            // Series and tail are shared with the store only until they change.
             size_of::<Member>()
                 + member.origin().map_or(0, Origin::bytes)
-                + member.tail.len() * tail_row_bytes
+                + member.tail().len() * tail_row_bytes
         };
         self.members.iter().map(bytes).sum()
     }
@@ -75,13 +76,13 @@ impl Member {
     #[must_use]
     pub fn derived(origin: Origin) -> Self {
         let series = Arc::new(Series::new(Box::default(), Some(origin)));
-        Self { id: SeriesId(0), series, tail: Vec::new() }
+        Self { id: SeriesId(0), series, tail: None }
     }
 
     /// Adds a reading whose offset no other has. Returns the memory that it takes.
     pub fn push(&mut self, time: i64, offset: u64, payload: &[u8]) -> usize {
         let row = Row { time, offset, payload: bytes::Bytes::copy_from_slice(payload), ..Row::default() };
-        self.tail.push(Pending { sequence: 0, estimated: None, row });
+        Arc::make_mut(self.tail.get_or_insert_default()).push(Pending { sequence: 0, estimated: None, row });
         size_of::<Pending>() + payload.len()
     }
 
@@ -96,11 +97,29 @@ impl Member {
         &self.series.collection
     }
 
+    pub(crate) fn tail(&self) -> &[Pending] {
+        self.tail.as_deref().map_or(&[], Vec::as_slice)
+    }
+
+    /// How many readings it has. A revised one may count twice.
+    pub(crate) fn readings(&self) -> u64 {
+        self.series.stored_extent().readings + self.tail().len() as u64
+    }
+
+    /// A payload with the skeleton of the reading that came last, if memory has one. The shared series has
+    /// none, because its readings have nothing in common.
+    pub(crate) fn recent_payload(&self) -> Option<&[u8]> {
+        let Series { origin, newest, staged, .. } = &*self.series;
+        origin.as_ref()?;
+        let in_tail = self.tail().last().map(|pending| &*pending.row.payload);
+        in_tail.or_else(|| staged.template()).or_else(|| Some(&newest.as_ref()?.payload))
+    }
+
     /// The newest reading, if it is known without a chunk.
     pub(crate) fn newest(&self) -> Option<Row> {
         let Series { extent, newest, staged, .. } = &*self.series;
         let staged = staged.newest();
-        let known = self.tail.iter().map(|pending| &pending.row).chain(newest).chain(&staged);
+        let known = self.tail().iter().map(|pending| &pending.row).chain(newest.as_deref()).chain(&staged);
         known
             .max_by_key(|row| (row.time, row.offset))
             .cloned()
@@ -128,19 +147,20 @@ impl SeriesStore {
             if !query.all_collections && series.collection != query.collection {
                 return None;
             }
-            let tail = self.tail(id);
-            let tail = &tail[tail.partition_point(|pending| pending.row.offset < offset)..];
-            let wanted = (!tail.is_empty()
+            let tail = self.tails.get(&id).and_then(|tail| tail.shared_from(offset));
+            let wanted = (tail.is_some()
                 || series.extent.offset_bound() > offset
                 || series.staged.offsets.1 >= offset)
                 && series.origin.as_ref().is_none_or(|origin| query.takes(origin));
-            wanted.then(|| Member { id, series: Arc::clone(series), tail: tail.to_vec() })
+            wanted.then(|| Member { id, series: Arc::clone(series), tail })
         });
         let with_retention = |name: Box<str>| {
             let retention_ms = self.rules(&name).retention_ms;
             (name, retention_ms)
         };
         let collections = collections.into_iter().map(with_retention).collect();
-        Ok(Some(Snapshot { file, members: members.collect(), collections }))
+        let mut members: Vec<Member> = members.collect();
+        members.shrink_to_fit();
+        Ok(Some(Snapshot { file, members, collections }))
     }
 }

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 
+use crate::encoding::slots::Slots;
 use crate::query::batch::Projection;
 use crate::query::merge::Merge;
 use crate::query::snapshot::{Member, Snapshot};
@@ -115,7 +116,9 @@ impl SeriesStore {
         let mut offsets = Vec::new();
         for member in &snapshot.members {
             let mut walk = Walk::new(member, Order::Oldest, Order::Oldest.keys(time..i64::MAX));
-            offsets.extend(walk.peek(&mut context)?.map(|(chunk, rows)| chunk.stamps.offsets[rows[0]]));
+            offsets.extend(
+                walk.peek(&mut context, &Slots::all)?.map(|(chunk, rows)| chunk.stamps.offsets[rows[0]]),
+            );
         }
         Ok(offsets.into_iter().min())
     }
@@ -163,7 +166,7 @@ fn last_offset(member: &Member) -> Option<u64> {
     let Series { staged, extent, .. } = &*member.series;
     let staged = (!staged.is_empty()).then_some(staged.offsets.1);
     member
-        .tail
+        .tail()
         .last()
         .map(|pending| pending.row.offset)
         .or(staged)

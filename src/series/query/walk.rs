@@ -10,6 +10,7 @@ use std::ops::Range;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, Row};
+use crate::encoding::slots::Needed;
 use crate::query::snapshot::Member;
 use crate::query::{QueryError, Report, Source};
 use crate::storage::database::{ReadView, SeriesFile};
@@ -146,7 +147,7 @@ impl<'m> Walk<'m> {
         let entry =
             |row: &'m Row, estimated| TailRow { key: order.key(row.time, row.offset), row, estimated };
         let current =
-            member.tail.iter().filter(|of| is_current(&revised, of.row.first_offset(), of.row.offset));
+            member.tail().iter().filter(|of| is_current(&revised, of.row.first_offset(), of.row.offset));
         let mut tail: Vec<_> = current.map(|pending| entry(&pending.row, pending.estimated)).collect();
         if extent.chunks == 0 {
             stored.0 = END;
@@ -186,7 +187,8 @@ impl<'m> Walk<'m> {
         self.fetched = Vec::new();
         self.open = Vec::new();
         self.fetched_bytes = 0;
-        self.fetch_bytes = 0;
+        // A query for the newest readings mostly wants few. Any other takes the small chunks of a series together.
+        self.fetch_bytes = if self.order == Order::Newest { 0 } else { 2 * chunk::BYTES_MAX };
         self.tail_done = self.tail.partition_point(|entry| entry.key < from);
         let staged = &self.member.series.staged;
         let (lowest, highest) = self.order.bounds(staged.times, staged.offsets);
@@ -204,8 +206,13 @@ impl<'m> Walk<'m> {
         if next < self.end { next } else { END }
     }
 
-    /// The next readings, as rows of a chunk. They stay the next until [`Walk::advance`].
-    pub fn peek(&mut self, context: &mut Context<'_>) -> Result<Option<(&Chunk, &[usize])>, QueryError> {
+    /// The next readings, as rows of a chunk. They stay the next until [`Walk::advance`]. All calls of one walk
+    /// must need the same slots.
+    pub fn peek(
+        &mut self,
+        context: &mut Context<'_>,
+        needed: Needed<'_>,
+    ) -> Result<Option<(&Chunk, &[usize])>, QueryError> {
         let order = self.order;
         loop {
             let position = self.position();
@@ -216,11 +223,11 @@ impl<'m> Walk<'m> {
             }
             context.source.check()?;
             if position == self.next_in_tail() {
-                self.open_tail();
+                self.open_tail(needed);
             } else if position == self.next_staged {
-                self.open_staged();
+                self.open_staged(needed);
             } else if let Some(fetched) = self.fetched.pop() {
-                self.open_chunk(fetched, context);
+                self.open_chunk(fetched, context, needed);
             } else {
                 context.file.read(|view| self.fetch(view))?;
             }
@@ -249,7 +256,7 @@ impl<'m> Walk<'m> {
         stored.min(self.next_staged).min(self.next_in_tail()).min(self.end)
     }
 
-    fn open_tail(&mut self) {
+    fn open_tail(&mut self, needed: Needed<'_>) {
         let rest = &self.tail[self.tail_done..];
         let estimated = rest[0].estimated;
         let rows_max = if self.order == Order::Newest && self.tail_done == 0 { 1 } else { TAIL_ROWS_MAX };
@@ -264,15 +271,20 @@ impl<'m> Walk<'m> {
             }
         }
         self.tail_done += rows.len();
-        self.open.push(Open { chunk: Chunk::of(&rows, estimated), rows: (0..rows.len()).collect(), done: 0 });
+        self.open.push(Open {
+            chunk: Chunk::of_slots(&rows, estimated, needed),
+            rows: (0..rows.len()).collect(),
+            done: 0,
+        });
     }
 
-    fn open_staged(&mut self) {
+    fn open_staged(&mut self, needed: Needed<'_>) {
         let keys = std::mem::replace(&mut self.next_staged, END)..self.end;
-        for chunk in self.member.series.staged.chunks() {
+        for chunk in self.member.series.staged.chunks(needed) {
             let stamps = &chunk.stamps;
             let key = |row: &usize| self.order.key(chunk.times[*row], stamps.offsets[*row]);
-            let mut rows: Vec<usize> = (0..chunk.len()).filter(|row| keys.contains(&key(row))).collect();
+            let mut rows: Vec<usize> = (0..chunk.len()).collect();
+            rows.retain(|row| keys.contains(&key(row)));
             if !self.revised.is_empty() {
                 rows.retain(|row| is_current(&self.revised, stamps.first_offset(*row), stamps.offsets[*row]));
             }
@@ -283,10 +295,10 @@ impl<'m> Walk<'m> {
         }
     }
 
-    fn open_chunk(&mut self, fetched: Fetched, context: &mut Context<'_>) {
+    fn open_chunk(&mut self, fetched: Fetched, context: &mut Context<'_>, needed: Needed<'_>) {
         context.report.chunks += 1;
         self.fetched_bytes -= fetched.bytes.len();
-        let Some(chunk) = Chunk::read(fetched.start, &fetched.bytes) else {
+        let Some(chunk) = Chunk::read_slots(fetched.start, &fetched.bytes, needed) else {
             context.report.damaged += u64::from(context.damaged.insert(fetched.key));
             return;
         };
@@ -401,8 +413,8 @@ impl<'m> Walk<'m> {
 
 fn revisions_in_memory(member: &Member) -> BTreeMap<u64, u64> {
     let staged = &member.series.staged;
-    let records = staged.records().take_while(|_| staged.revisions > 0);
-    let tail = member.tail.iter().map(|pending| (pending.row.revises, pending.row.offset));
+    let records = (staged.revisions > 0).then(|| staged.records()).into_iter().flatten();
+    let tail = member.tail().iter().map(|pending| (pending.row.revises, pending.row.offset));
     let all = records.map(|record| (record.revises, record.offset)).chain(tail);
     let mut revised = BTreeMap::new();
     revised.extend(all.filter(|(first, _)| *first != 0));

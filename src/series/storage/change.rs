@@ -203,7 +203,7 @@ impl Change<'_> {
                 put(rows, &name_key, &record)?;
             }
             record.clear();
-            extent.put(&mut record, newest.as_ref());
+            extent.put(&mut record, newest.as_deref());
             put(rows, &extent_key, &record)?;
         }
         Ok(())

@@ -162,7 +162,7 @@ impl<'s> Change<'s> {
         let extent = self.extent_mut(id);
         extent.offset_end = extent.offset_end.max(offset_end);
         if newest.0.time == extent.last {
-            self.state_mut(id).newest = copy_to_keep(newest);
+            self.state_mut(id).newest = copy_to_keep(newest).map(Box::new);
         }
         Ok(())
     }

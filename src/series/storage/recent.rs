@@ -2,13 +2,14 @@
 //!
 //! A page from the tails looks at every series of the collection, however few readings it finds. A reader at the
 //! end of a stream gets these copies instead, so its cost follows the readings alone. They are only a shortcut:
-//! whenever the store has changed in another way, they are dropped and the page is read as any other.
+//! whenever the store has changed in another way than by a flush, they are dropped and the page is read as any other.
 
 use std::collections::VecDeque;
 
 use crate::query::stream::{StreamPage, StreamReading};
+use crate::storage::offsets::Offsets;
 use crate::storage::registry::SeriesId;
-use crate::storage::store::SeriesStore;
+use crate::storage::store::{FlushTo, SeriesStore};
 
 /// A reader that is further behind than this has no shortcut.
 const READINGS_MAX: usize = 8192;
@@ -27,8 +28,11 @@ pub(crate) struct RecentReading {
 #[derive(Clone, Debug)]
 pub(crate) struct Recent {
     from: u64,
-    /// The store's last transaction when the reader caught up. A later one may have removed readings.
+    /// The store's last transaction that is known to have left the readings alone. A later one may have removed
+    /// some.
     transaction: u64,
+    /// The readings below this offset have left their tails for the file.
+    stored_end: u64,
     readings: VecDeque<RecentReading>,
     bytes: usize,
 }
@@ -51,8 +55,29 @@ impl SeriesStore {
     pub(crate) fn keep_recent(&mut self, collection: &str, from: u64) {
         let transaction = self.last_transaction;
         if let Some(offsets) = self.offsets.get_mut(collection) {
-            offsets.recent = Some(Recent { from, transaction, readings: VecDeque::new(), bytes: 0 });
+            offsets.recent =
+                Some(Recent { from, transaction, stored_end: from, readings: VecDeque::new(), bytes: 0 });
         }
+    }
+
+    /// Lets the kept readings outlast the flush that has just stored `parts` and is about to empty their tails,
+    /// unless it has removed some of them.
+    pub(crate) fn keep_recent_over_flush(&mut self, parts: &[FlushTo]) {
+        let mut all = std::mem::take(&mut self.offsets);
+        for (collection, Offsets { recent, marks, .. }) in &mut all {
+            let is_untouched = |recent: &&mut Recent| {
+                recent.transaction + 1 == self.last_transaction
+                    && marks.removed <= recent.from
+                    && self.is_unchanged(recent)
+            };
+            if let Some(recent) = recent.as_mut().filter(is_untouched) {
+                recent.transaction = self.last_transaction;
+                if parts.iter().any(|part| *part.collection == **collection) {
+                    recent.stored_end = marks.stored;
+                }
+            }
+        }
+        self.offsets = all;
     }
 
     /// Hands over the kept readings as a page, if they begin at `from` and are what the tails hold.
@@ -88,9 +113,10 @@ impl SeriesStore {
             let tail = self.tail(oldest.series);
             tail.binary_search_by_key(&oldest.reading.offset, |pending| pending.row.offset).is_ok()
         };
+        let first_unstored = recent.readings.partition_point(|of| of.reading.offset < recent.stored_end);
         let mut estimates = recent.readings.iter().filter_map(|recent| recent.estimated_by);
         self.is_open()
-            && recent.readings.front().is_none_or(is_held)
+            && recent.readings.get(first_unstored).is_none_or(is_held)
             && estimates.all(|start| self.starts.shift(start).is_none())
     }
 }

@@ -127,7 +127,7 @@ impl Extent {
 #[derive(Debug, Default)]
 pub(crate) struct SeriesState {
     pub extent: Extent,
-    pub newest: Option<Row>,
+    pub newest: Option<Box<Row>>,
 }
 
 impl SeriesState {
@@ -152,7 +152,7 @@ impl SeriesState {
             payload: bytes::Bytes::copy_from_slice(reader.remaining()),
             ..Row::default()
         });
-        Some(Self { extent, newest })
+        Some(Self { extent, newest: newest.map(Box::new) })
     }
 }
 
@@ -163,8 +163,9 @@ pub struct Series {
     /// `None` for the shared series of a collection.
     pub origin: Option<Origin>,
     pub extent: Extent,
-    /// A copy of the newest stored reading, unless that is large or its time an estimate.
-    pub(crate) newest: Option<Row>,
+    /// A copy of the newest stored reading, unless that is large, its time is an estimate, or a staged reading is
+    /// newer.
+    pub(crate) newest: Option<Box<Row>>,
     /// The readings that are on flash and in no chunk yet.
     pub(crate) staged: Staged,
     /// The block of the staging log that has the first of them.

@@ -206,6 +206,7 @@ impl StagingLog {
                 continue;
             }
             readings += u64::from(series.staged.append(records));
+            series.newest.take_if(|newest| newest.time < series.staged.times.1);
             if position == 0 {
                 series.staged_since = number;
                 self.waiting.insert((number, id));

@@ -282,6 +282,7 @@ impl SeriesStore {
             return if reopened.is_ok() && number <= self.last_transaction { Ok(()) } else { Err(error) };
         }
         self.unsure = None;
+        self.keep_recent_over_flush(parts);
         self.forget_stored(parts);
         Ok(())
     }
@@ -531,7 +532,8 @@ impl SeriesStore {
     /// Time and payload of a series' newest reading; `None` when it has none that can be read.
     #[must_use]
     pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
-        let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time).into_iter().cloned().collect();
+        let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time);
+        let tail = tail.map(|newest| Arc::new(vec![newest.clone()]));
         let member = Member { id, series: self.registry.shared(id)?, tail };
         let snapshot = Snapshot { file: self.file()?, members: Vec::new(), collections: BTreeSet::new() };
         let query = Query { newest_first: true, ..Query::default() };

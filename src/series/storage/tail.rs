@@ -62,7 +62,8 @@ pub(crate) struct Pending {
 #[derive(Debug)]
 pub(crate) struct Tail {
     pub collection: Arc<str>,
-    readings: Vec<Pending>,
+    /// A snapshot shares them until they change.
+    readings: Arc<Vec<Pending>>,
     /// No reading has a later time.
     time_max: i64,
     /// An index for each kind of [`Twins`], once a late reading has needed one.
@@ -72,11 +73,20 @@ pub(crate) struct Tail {
 impl Tail {
     fn new(collection: Arc<str>) -> Self {
         // With thousands of series, most have one reading at a flush.
-        Self { collection, readings: Vec::with_capacity(1), time_max: i64::MIN, indexes: None }
+        Self { collection, readings: Arc::new(Vec::with_capacity(1)), time_max: i64::MIN, indexes: None }
     }
 
     pub fn readings(&self) -> &[Pending] {
         &self.readings
+    }
+
+    /// The readings from an offset on, for a snapshot; `None` when there are none.
+    pub fn shared_from(&self, offset: u64) -> Option<Arc<Vec<Pending>>> {
+        match self.readings.partition_point(|pending| pending.row.offset < offset) {
+            first if first == self.readings.len() => None,
+            0 => Some(Arc::clone(&self.readings)),
+            first => Some(Arc::new(self.readings[first..].to_vec())),
+        }
     }
 
     /// The readings of the messages up to this sequence.
@@ -93,19 +103,19 @@ impl Tail {
     }
 
     pub fn set_payload(&mut self, at: usize, payload: Bytes) {
-        self.readings[at].row.payload = payload;
+        Arc::make_mut(&mut self.readings)[at].row.payload = payload;
     }
 
     /// Keeps the readings for which `keeps`, which may change their times, returns true.
     pub fn retain(&mut self, keeps: impl FnMut(&mut Pending) -> bool) {
-        self.readings.retain_mut(keeps);
+        Arc::make_mut(&mut self.readings).retain_mut(keeps);
         self.time_max = self.readings.iter().map(|pending| pending.row.time).max().unwrap_or(i64::MIN);
         self.indexes = None;
     }
 
     fn push(&mut self, pending: Pending) {
         self.time_max = self.time_max.max(pending.row.time);
-        self.readings.push(pending);
+        Arc::make_mut(&mut self.readings).push(pending);
     }
 }
 

@@ -46,6 +46,22 @@ fn a_point_keeps_its_time_or_is_refused() {
 }
 
 #[test]
+fn a_wildcard_has_the_fields_of_other_series_wherever_their_readings_are() {
+    let mut daemon = Daemon::started("writes-wildcard", "");
+    let line = |n: i64| format!("m,host=h{} v={n},f{}=1 {n}", n % 40, n % 40 / 10);
+    let small = "m,host=a early=1 1\nm,host=a v=1 2".to_owned();
+    let lines: Vec<_> = [small].into_iter().chain((0..8000).map(line)).collect();
+    assert_eq!(write(&daemon, "db", &lines.join("\n")).status, 204);
+    for _ in ["in the tail", "flushed"] {
+        let series = &select(&daemon, "db", "SELECT * FROM m WHERE host = 'h0' LIMIT 1")[0];
+        assert_eq!(series["columns"], json!(["time", "early", "f0", "f1", "f2", "f3", "host", "v"]));
+        assert_eq!(series["values"], json!([[0, null, 1, null, null, null, "h0", 0]]));
+        daemon.terminate();
+        daemon.start_listening();
+    }
+}
+
+#[test]
 fn series_beyond_series_max_give_the_same_answers_and_the_operator_is_told() {
     let mut daemon = Daemon::started("writes-shared", "[collection.few]\nretention = \"\"\nseries_max = 3\n");
     let line = |n: i64| {

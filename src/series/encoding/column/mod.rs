@@ -25,6 +25,8 @@ const KIND_FRONT_CODED: u8 = 3;
 pub(crate) enum Column {
     Numbers(Numbers),
     Texts(Texts),
+    /// Numbers that a query does not need. Each is written as `0`.
+    Skipped,
 }
 
 impl Column {
@@ -33,16 +35,9 @@ impl Column {
         Self::Numbers(Numbers::of(texts))
     }
 
-    /// The column of these mantissas, each with its number of decimals. `None` if one is missing.
-    pub fn of_decimals(values: impl ExactSizeIterator<Item = Option<(i64, u8)>>) -> Option<Self> {
-        let mut mantissas = Vec::with_capacity(values.len());
-        let mut decimals = Vec::with_capacity(values.len());
-        for value in values {
-            let (mantissa, places) = value?;
-            mantissas.push(mantissa);
-            decimals.push(places);
-        }
-        Some(Self::Numbers(Numbers::of_mantissas(mantissas, decimals)))
+    /// The column of these mantissas, each with its number of decimals.
+    pub fn of_decimals(mantissas: Vec<i64>, decimals: Vec<u8>) -> Self {
+        Self::Numbers(Numbers::of_mantissas(mantissas, decimals))
     }
 
     /// The column of these texts.
@@ -55,6 +50,7 @@ impl Column {
         match self {
             Self::Numbers(numbers) => numbers.put(out),
             Self::Texts(texts) => texts.put(out),
+            Self::Skipped => unreachable!("only queries skip columns, and they store nothing"),
         }
     }
 
@@ -71,11 +67,21 @@ impl Column {
         }
     }
 
+    /// As [`Column::read`], but steps over a column of numbers.
+    pub fn skip(reader: &mut Reader<'_>, count: usize, text_bytes_left: &mut usize) -> Option<Self> {
+        let start = *reader;
+        let kind @ (KIND_DECIMALS | KIND_FLOATS) = reader.byte()? else {
+            *reader = start;
+            return Self::read(reader, count, text_bytes_left);
+        };
+        Numbers::skip(reader, kind, count, text_bytes_left).map(|()| Self::Skipped)
+    }
+
     /// The value as a number, if it is one that fits.
     pub fn number(&self, at: usize) -> Option<f64> {
         match self {
             Self::Numbers(numbers) => numbers.number(at),
-            Self::Texts(_) => None,
+            Self::Texts(_) | Self::Skipped => None,
         }
     }
 
@@ -84,13 +90,14 @@ impl Column {
         match self {
             Self::Numbers(numbers) => numbers.write(at, out),
             Self::Texts(texts) => out.extend_from_slice(texts.at(at)),
+            Self::Skipped => out.push(b'0'),
         }
     }
 
     /// The texts, where the column holds some.
     pub const fn texts(&self) -> Option<&Texts> {
         match self {
-            Self::Numbers(_) => None,
+            Self::Numbers(_) | Self::Skipped => None,
             Self::Texts(texts) => Some(texts),
         }
     }
@@ -108,6 +115,8 @@ mod tests {
         let mut text_bytes_left = TEXT_BYTES_MAX;
         let read = Column::read(&mut reader, texts.len(), &mut text_bytes_left).expect("it was just written");
         assert!(reader.is_empty());
+        let mut reader = Reader::new(&out);
+        assert!(Column::skip(&mut reader, texts.len(), &mut text_bytes_left).is_some() && reader.is_empty());
         for column in [column, &read] {
             for (at, text) in texts.iter().enumerate() {
                 let mut back = Vec::new();
@@ -212,6 +221,7 @@ mod tests {
             }
             let mut reader = Reader::new(&bytes);
             let mut text_bytes_left = 1 << 16;
+            Column::skip(&mut Reader::new(&bytes), 4, &mut text_bytes_left);
             while let Some(column) = Column::read(&mut reader, 4, &mut text_bytes_left) {
                 for at in 0..4 {
                     column.write(at, &mut Vec::new());

@@ -327,18 +327,37 @@ impl Numbers {
             };
             Values::Scaled(decimals, integers::read(reader, count)?)
         };
-        let exceptions = usize::try_from(reader.integer()?).ok().filter(|exceptions| *exceptions <= count)?;
-        if exceptions == 0 {
-            return Some(Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]) });
-        }
-        let positions = integers::read(reader, exceptions)?;
-        let kind = reader.byte()?;
-        Some(Self {
-            values,
-            exceptions: positions,
-            exception_texts: Texts::read(reader, kind, exceptions, text_bytes_left)?,
-        })
+        let (exceptions, exception_texts) = read_exceptions(reader, count, text_bytes_left)?;
+        Some(Self { values, exceptions, exception_texts })
     }
+
+    /// Steps over what [`Numbers::read`] would read.
+    pub fn skip(reader: &mut Reader<'_>, kind: u8, count: usize, text_bytes_left: &mut usize) -> Option<()> {
+        let style = reader.byte()?;
+        if kind == KIND_DECIMALS {
+            reader.byte()?;
+            if matches!(style, STYLE_EACH_SCALED | STYLE_EACH) {
+                integers::skip(reader, count)?;
+            }
+        }
+        integers::skip(reader, count)?;
+        read_exceptions(reader, count, text_bytes_left).map(drop)
+    }
+}
+
+/// The positions and the texts of the exceptions among `count` numbers.
+fn read_exceptions(
+    reader: &mut Reader<'_>,
+    count: usize,
+    text_bytes_left: &mut usize,
+) -> Option<(Vec<i64>, Texts)> {
+    let exceptions = usize::try_from(reader.integer()?).ok().filter(|exceptions| *exceptions <= count)?;
+    if exceptions == 0 {
+        return Some((Vec::new(), Texts::of(&[])));
+    }
+    let positions = integers::read(reader, exceptions)?;
+    let kind = reader.byte()?;
+    Some((positions, Texts::read(reader, kind, exceptions, text_bytes_left)?))
 }
 
 fn read_decimals(reader: &mut Reader<'_>, count: usize) -> Option<Vec<i64>> {

@@ -1,0 +1,40 @@
+//! The slots of a skeleton that a reader needs. Decoding passes over the columns of numbers in the others.
+
+use crate::encoding::document::{SLOTS_MAX, WHOLE};
+use crate::query::path::{Kind, Path};
+
+/// Tells which slots of a skeleton are needed.
+pub(crate) type Needed<'n> = &'n dyn Fn(&[u8]) -> Slots;
+
+/// A set of slots.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Slots([u64; SLOTS_MAX / 64]);
+
+impl Slots {
+    /// All slots, whatever the skeleton is.
+    pub const fn all(_skeleton: &[u8]) -> Self {
+        Self([u64::MAX; _])
+    }
+
+    /// The slots that hold the values of these paths.
+    pub fn of_paths<'p>(skeleton: &[u8], paths: impl Iterator<Item = &'p Path>) -> Self {
+        let mut slots = Self([0; _]);
+        for path in paths {
+            if path.selects() || skeleton.first() == Some(&WHOLE) {
+                return Self::all(skeleton);
+            }
+            let Some(found) = path.find_in(skeleton) else { continue };
+            if matches!(found.kind, Kind::Object | Kind::Array) {
+                return Self::all(skeleton);
+            }
+            if let Some(word) = slots.0.get_mut(found.slot / 64) {
+                *word |= 1 << (found.slot % 64);
+            }
+        }
+        slots
+    }
+
+    pub fn contains(&self, slot: usize) -> bool {
+        self.0.get(slot / 64).is_none_or(|word| word >> (slot % 64) & 1 != 0)
+    }
+}

@@ -1,0 +1,87 @@
+//! Samples: a few payloads that show which fields the readings of a series have.
+
+use std::collections::BTreeSet;
+
+use crate::encoding::document::{WHOLE, split};
+use crate::encoding::slots::Slots;
+use crate::query::snapshot::Member;
+use crate::query::walk::{Order, Walk};
+use crate::query::{Query, QueryError, Scan};
+use crate::storage::registry::Origin;
+
+/// Runs and readings of a series that its fields are learnt from.
+const SAMPLED_RUNS_MAX: usize = 16;
+const SAMPLED_READINGS: usize = 1024;
+/// Skeletons that are remembered, so that their payloads are shown once.
+const SKELETONS_MAX: usize = 16;
+
+impl Scan<'_> {
+    /// Calls `each` with one payload of each skeleton among a series' newest readings before the query's end.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn samples(
+        &mut self,
+        member: &Member,
+        query: &Query,
+        each: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), QueryError> {
+        let mut walk = Walk::new(member, Order::Newest, Order::Newest.keys(i64::MIN..query.span().end));
+        let mut payload = Vec::new();
+        let mut runs = 0;
+        let mut readings = 0;
+        while runs < SAMPLED_RUNS_MAX
+            && readings < SAMPLED_READINGS
+            && let Some((chunk, rows)) = walk.peek(&mut self.0, &Slots::all)?
+        {
+            let is_asked = |row: &usize| {
+                chunk.identity(*row).is_none_or(|own| Origin::read(own).is_some_and(|own| query.takes(&own)))
+            };
+            let mut shapes = BTreeSet::new();
+            for row in rows.iter().copied().filter(is_asked) {
+                readings += 1;
+                if shapes.insert(chunk.shape(row)) {
+                    payload.clear();
+                    chunk.payload(row, &mut payload);
+                    each(&payload);
+                }
+            }
+            runs += usize::from(!shapes.is_empty());
+            let count = rows.len();
+            walk.advance(count);
+        }
+        Ok(())
+    }
+
+    /// As [`Scan::samples`], for thousands of series. Small ones are sampled until they have had as many
+    /// readings as one large series would. Each of the others shows only a recent payload that is in memory,
+    /// and only if its skeleton is new.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn samples_of_many(
+        &mut self,
+        members: &[&Member],
+        query: &Query,
+        each: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), QueryError> {
+        let mut readings_left = SAMPLED_READINGS as u64;
+        let mut skeletons = BTreeSet::new();
+        let mut skeleton = Vec::new();
+        let mut slots = Vec::new();
+        for member in members {
+            let is_small = member.readings() <= readings_left;
+            let Some(payload) = member.recent_payload().filter(|_| !is_small) else {
+                readings_left -= if is_small { member.readings() } else { 0 };
+                self.samples(member, query, each)?;
+                continue;
+            };
+            split(payload, &mut skeleton, &mut slots);
+            if skeleton == [WHOLE] || !skeletons.contains(&skeleton) {
+                each(payload);
+                skeletons.extend((skeletons.len() < SKELETONS_MAX).then(|| skeleton.clone()));
+            }
+        }
+        Ok(())
+    }
+}
