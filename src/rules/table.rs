@@ -1,7 +1,7 @@
 //! The state that one rule keeps for each series, and which of it has changed since it was last saved.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::message::record::Reader;
@@ -31,8 +31,11 @@ pub(crate) trait Row: Sized {
 /// Rows by the index of their memo, and by their series.
 #[derive(Debug)]
 pub(crate) struct Table<R> {
-    rows: BTreeMap<u32, (Rc<Origin>, R)>,
-    indexes: Map<Rc<Origin>, u32>,
+    rows: BTreeMap<u32, (Origin, R)>,
+    /// The keys are origins in their stored form, so that a look-up compares one piece of memory and not every tag.
+    indexes: Map<Box<[u8]>, u32>,
+    /// The buffer for the key of a look-up.
+    key: RefCell<Vec<u8>>,
     /// The rows that were added, changed or removed since the last save.
     unsaved: BTreeSet<u32>,
     next_index: u32,
@@ -40,7 +43,13 @@ pub(crate) struct Table<R> {
 
 impl<R: Row> Table<R> {
     pub fn new(seed: u64) -> Self {
-        Self { rows: BTreeMap::new(), indexes: hash_map::map(seed), unsaved: BTreeSet::new(), next_index: 0 }
+        Self {
+            rows: BTreeMap::new(),
+            indexes: hash_map::map(seed),
+            key: RefCell::default(),
+            unsaved: BTreeSet::new(),
+            next_index: 0,
+        }
     }
 
     /// The table that was saved in a group. A memo that cannot be read is deleted with the next save.
@@ -79,16 +88,19 @@ impl<R: Row> Table<R> {
     }
 
     pub fn find(&self, origin: &Origin) -> Option<u32> {
-        self.indexes.get(origin).copied()
+        let mut key = self.key.borrow_mut();
+        key.clear();
+        put_origin(&mut key, origin);
+        self.indexes.get(key.as_slice()).copied()
     }
 
     pub fn get(&self, index: u32) -> Option<(&Origin, &R)> {
-        self.rows.get(&index).map(|(origin, row)| (&**origin, row))
+        self.rows.get(&index).map(|(origin, row)| (origin, row))
     }
 
     /// A change is saved only after [`Table::touch`].
     pub fn get_mut(&mut self, index: u32) -> Option<(&Origin, &mut R)> {
-        self.rows.get_mut(&index).map(|(origin, row)| (&**origin, row))
+        self.rows.get_mut(&index).map(|(origin, row)| (&*origin, row))
     }
 
     pub fn touch(&mut self, index: u32) {
@@ -97,7 +109,7 @@ impl<R: Row> Table<R> {
 
     /// The rows from an index on.
     pub fn rows_from(&self, first: u32) -> impl Iterator<Item = (u32, &Origin, &R)> {
-        self.rows.range(first..).map(|(index, (origin, row))| (*index, &**origin, row))
+        self.rows.range(first..).map(|(index, (origin, row))| (*index, origin, row))
     }
 
     /// The indexes of the rows that `is_wanted` accepts.
@@ -117,9 +129,9 @@ impl<R: Row> Table<R> {
         index
     }
 
-    pub fn remove(&mut self, index: u32) -> Option<(Rc<Origin>, R)> {
+    pub fn remove(&mut self, index: u32) -> Option<(Origin, R)> {
         let (origin, row) = self.rows.remove(&index)?;
-        self.indexes.remove(&origin);
+        self.indexes.remove(&key_of(&origin));
         self.touch(index);
         Some((origin, row))
     }
@@ -132,8 +144,13 @@ impl<R: Row> Table<R> {
     }
 
     fn place(&mut self, index: u32, origin: Origin, row: R) {
-        let origin = Rc::new(origin);
-        self.indexes.insert(Rc::clone(&origin), index);
+        self.indexes.insert(key_of(&origin), index);
         self.rows.insert(index, (origin, row));
     }
+}
+
+fn key_of(origin: &Origin) -> Box<[u8]> {
+    let mut key = Vec::new();
+    put_origin(&mut key, origin);
+    key.into()
 }

@@ -1,8 +1,10 @@
 //! A feed: the readers of one stream, and the newest records, which they share.
 
 use std::collections::{BTreeSet, VecDeque, vec_deque};
+use std::ops::Range;
 
 use gatewayd_broker::QueueIndex;
+use gatewayd_series::StreamReading;
 
 use super::ReaderId;
 use super::page::{Page, Record};
@@ -68,6 +70,22 @@ impl Feed {
             _ => self.tail = None,
         }
         std::mem::take(&mut self.waiting)
+    }
+
+    /// The tail's readings at these offsets. The only reader of a feed takes them out, and others get copies.
+    pub fn readings(&mut self, offsets: Range<u64>) -> Vec<StreamReading> {
+        let Some(tail) = &mut self.tail else { return Vec::new() };
+        let position = |offset: u64| tail.records.partition_point(|record| record.offset < offset);
+        let (first, end) = (position(offsets.start), position(offsets.end));
+        let mut readings = Vec::with_capacity(end - first);
+        if self.readers > 1 {
+            readings.extend(tail.records.range(first..end).filter_map(|record| record.reading().cloned()));
+            return readings;
+        }
+        tail.from = offsets.end;
+        tail.bytes -= tail.records.range(..end).map(Record::memory_bytes).sum::<u64>();
+        readings.extend(tail.records.drain(..end).skip(first).filter_map(Record::into_reading));
+        readings
     }
 
     /// Forgets the records that no reader needs, and the oldest beyond `bytes_max`.

@@ -43,12 +43,12 @@ impl Streams {
             self.wait_for_records(id);
             return None;
         }
-        let mut records = records.peekable();
-        let page = records.by_ref().take(usize::try_from(PAGE_READINGS_MAX).unwrap_or(usize::MAX));
-        let readings = page.filter_map(|record| record.reading().cloned()).collect();
-        let next = records.peek().map_or(tail.next, |record| record.offset);
+        let readings_max = usize::try_from(PAGE_READINGS_MAX).unwrap_or(usize::MAX);
+        let next = records.clone().nth(readings_max).map_or(tail.next, |record| record.offset);
+        let caught_up = next == tail.next && !tail.has_more;
         reader.start = StreamStart::Offset(next);
-        Some(StreamPage { readings, next, caught_up: next == tail.next && !tail.has_more, skipped: false })
+        let readings = self.feeds.get_mut(&reader.feed)?.readings(offset..next);
+        Some(StreamPage { readings, next, caught_up, skipped: false })
     }
 
     pub fn close_follower(&mut self, id: ReaderId) {

@@ -77,6 +77,10 @@ impl Record {
         if let Content::Reading(reading) = &self.content { Some(reading) } else { None }
     }
 
+    pub fn into_reading(self) -> Option<StreamReading> {
+        if let Content::Reading(reading) = self.content { Some(reading) } else { None }
+    }
+
     /// Milliseconds since 1970.
     pub const fn time_ms(&self) -> i64 {
         match &self.content {
