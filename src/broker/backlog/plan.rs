@@ -17,7 +17,7 @@ use crate::ledger::summary::Chunk;
 use crate::queue::Queue;
 use crate::queue::cold_returns::wall_expiry_us;
 use crate::queue::entry::Entry;
-use crate::terms::queue::{NEVER, QueueIndex};
+use crate::terms::queue::NEVER;
 
 /// Copies that one change takes out of queues: a row of a wide fan-out is little on flash and much work.
 const CHANGE_COPIES_MAX: usize = 16_384;
@@ -34,17 +34,23 @@ const LARGE_BYTES: u64 = 16 * 1024;
 /// The bytes by which `rows::message_bytes` usually overestimates a row.
 const SLACK_BYTES: usize = 16;
 
-/// A row that may move.
-struct Candidate {
-    held: Rc<Held>,
-    takers: Vec<(Taker, QueueIndex)>,
-    arrival_offset_us: Option<i128>,
-    /// Its offset, if it belongs to a stream.
-    offset: Option<u64>,
+/// A queue's entry whose row may move, as far as that queue is concerned.
+#[derive(Clone, Copy)]
+struct Claim<'q> {
+    key: RowKey,
+    queue: &'q Queue,
+    entry: &'q Entry,
+}
+
+/// A row that may move, with the claims of all its takers in the order of their queues' numbers.
+#[derive(Clone, Copy)]
+struct Candidate<'c> {
+    claims: &'c [Claim<'c>],
+    bytes: u64,
 }
 
 /// The rows of one chunk agree in these: their takers, their priority and their class of time to live.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 struct Group {
     takers: Vec<Taker>,
     priority: u8,
@@ -55,108 +61,137 @@ impl BacklogContext<'_> {
     /// Rows of batches up to `until` that may move, oldest first, in chunks.
     pub fn plan(&mut self, until: BatchNumber, budget: u64) -> Vec<MovingChunk> {
         let now = self.context.now;
-        let mut found: BTreeMap<RowKey, Candidate> = BTreeMap::new();
+        let until = until.min(self.context.ledger.persisted());
+        let mut claims = Vec::new();
         for queue in self.queues.iter().filter(|queue| queue.has_movable_rows()) {
-            let until = until.min(self.context.ledger.persisted());
-            gather(queue, queue.index, until, now.mono + SOON, budget, &mut found);
+            gather(queue, until, now.mono + SOON, budget, &mut claims);
         }
-        let mut groups: BTreeMap<Group, Vec<(Candidate, u64)>> = BTreeMap::new();
-        let mut taken = 0;
-        for mut candidate in found.into_values() {
-            if candidate.held.owed.get() as usize != candidate.takers.len() {
-                // The message is in flight for some taker, or is retained.
-                continue;
-            }
-            let bytes = row_bytes(&candidate.held);
-            if taken > 0 && taken + bytes > budget {
-                break;
-            }
-            taken += bytes;
-            candidate.takers.sort_unstable();
-            let takers = candidate.takers.iter().map(|(taker, _)| *taker).collect();
-            let message = &candidate.held.message;
-            let lasting = lasting(message.time_to_live_ms.filter(|_| self.has_session_taker(&candidate)));
-            let priority = if candidate.offset.is_some() { 0 } else { message.priority };
-            let group = Group { takers, priority, lasting };
-            groups.entry(group).or_default().push((candidate, bytes));
-        }
-        let many = self.context.backlog.chunks.len() > CHUNKS_MANY;
+        claims.sort_unstable_by(|one, other| {
+            one.key.cmp(&other.key).then_with(|| one.queue.id.cmp(&other.queue.id))
+        });
+        let backlog = &mut *self.context.backlog;
+        let many = backlog.chunks.len() > CHUNKS_MANY;
         let mut moving = Vec::new();
-        for (Group { takers, priority, .. }, candidates) in groups {
-            let mut rest = candidates.into_iter().peekable();
-            while rest.peek().is_some() && moving.len() < CHUNKS_PER_CHANGE_MAX {
-                let mut rows = Vec::new();
-                let mut filled = 0;
-                while let Some((candidate, bytes)) = rest.next_if(|(next, bytes)| {
-                    rows.last().is_none_or(|last| follows(next, last) && filled + bytes <= CHUNK_BYTES as u64)
-                }) {
-                    filled += bytes;
-                    rows.push(candidate);
-                }
-                if !many || filled >= LARGE_BYTES {
-                    self.context.backlog.last = ChunkNumber(self.context.backlog.last.0 + 1);
-                    moving.extend(moving_of(now, self.context.backlog.last, &takers, priority, rows));
+        for (group, candidates) in groups(&claims, budget) {
+            let mut rest = candidates.as_slice();
+            while !rest.is_empty() && moving.len() < CHUNKS_PER_CHANGE_MAX {
+                let (rows, behind) = rest.split_at(chunk_len(rest));
+                rest = behind;
+                if !many || rows.iter().map(|row| row.bytes).sum::<u64>() >= LARGE_BYTES {
+                    backlog.last = ChunkNumber(backlog.last.0 + 1);
+                    moving.extend(moving_of(now, backlog.last, &group, rows));
                 }
             }
         }
         moving
     }
+}
 
-    /// True when a session is among the takers. A session drops an expired message at once, wherever it
-    /// stands.
-    fn has_session_taker(&self, candidate: &Candidate) -> bool {
-        candidate
-            .takers
-            .iter()
-            .any(|(_, index)| self.queues.get(*index).is_some_and(|queue| queue.named().is_none()))
+impl Candidate<'_> {
+    fn held(&self) -> &Rc<Held> {
+        &self.claims[0].entry.held
+    }
+
+    /// Its offset, if it belongs to a stream.
+    fn offset(&self) -> Option<u64> {
+        let Claim { queue, entry, .. } = self.claims[0];
+        queue.log().map(|_| entry.offset())
+    }
+
+    /// Makes `group` the row's own.
+    fn write_group(&self, group: &mut Group) {
+        let message = &self.held().message;
+        // A session drops an expired message at once, wherever it stands.
+        let has_session_taker = || self.claims.iter().any(|claim| claim.queue.named().is_none());
+        let taker = |claim: &Claim<'_>| Taker { queue: claim.queue.id, flags: claim.entry.taker_flags() };
+        group.takers.clear();
+        group.takers.extend(self.claims.iter().map(taker));
+        group.priority = if self.claims[0].queue.log().is_some() { 0 } else { message.priority };
+        group.lasting = lasting(message.time_to_live_ms.filter(|_| has_session_taker()));
     }
 }
 
-/// Whether a row may stand behind another in a chunk. A stream's chunk has consecutive offsets, and times of
-/// one kind, so that its summary tells its age.
-fn follows(next: &Candidate, last: &Candidate) -> bool {
-    let is_trusted = |row: &Candidate| row.held.message.received_trusted;
-    last.offset
-        .is_none_or(|offset| next.offset == offset.checked_add(1) && is_trusted(next) == is_trusted(last))
+impl Claim<'_> {
+    /// How far the entry's expiry lies from the one that the wall clock gives, if it expires.
+    fn arrival_offset_us(&self) -> Option<i128> {
+        let Entry { expires_at, held, .. } = self.entry;
+        (*expires_at != NEVER).then(|| i128::from(expires_at.0) - wall_expiry_us(self.queue, held))
+    }
 }
 
-fn moving_of(
-    now: Now,
-    number: ChunkNumber,
-    takers: &[Taker],
-    priority: u8,
-    rows: Vec<Candidate>,
-) -> Option<MovingChunk> {
+/// The oldest rows that all their takers have claimed, up to `budget` bytes. The claims are in the order of their keys.
+fn groups<'c>(claims: &'c [Claim<'c>], budget: u64) -> BTreeMap<Group, Vec<Candidate<'c>>> {
+    let mut groups: BTreeMap<Group, Vec<Candidate<'c>>> = BTreeMap::new();
+    let mut group = Group::default();
+    let mut taken = 0;
+    for claims in claims.chunk_by(|one, other| one.key == other.key) {
+        let held = &claims[0].entry.held;
+        if held.owed.get() as usize != claims.len() {
+            // The message is in flight for some taker, or is retained.
+            continue;
+        }
+        let candidate = Candidate { claims, bytes: row_bytes(held) };
+        if taken > 0 && taken + candidate.bytes > budget {
+            break;
+        }
+        taken += candidate.bytes;
+        candidate.write_group(&mut group);
+        match groups.get_mut(&group) {
+            Some(candidates) => candidates.push(candidate),
+            None => drop(groups.insert(group.clone(), vec![candidate])),
+        }
+    }
+    groups
+}
+
+/// How many of the first rows make one chunk; at least one. A stream's chunk has consecutive offsets, and times
+/// of one kind, so that its summary tells its age.
+fn chunk_len(rows: &[Candidate<'_>]) -> usize {
+    let mut filled = 0;
+    let fits = |row: &&Candidate<'_>| {
+        filled += row.bytes;
+        filled <= CHUNK_BYTES as u64
+    };
+    let rows = &rows[..rows.iter().take_while(fits).count().max(1)];
+    let Some(first_offset) = rows[0].offset() else { return rows.len() };
+    let is_trusted = |row: &Candidate<'_>| row.held().message.received_trusted;
+    let alike = rows.iter().take_while(|row| is_trusted(row) == is_trusted(&rows[0])).count();
+    let is_consecutive = |at: &usize| rows[*at].offset() == first_offset.checked_add(*at as u64);
+    // Offsets rise with keys, so the last row mostly spares a look at all others.
+    if is_consecutive(&(alike - 1)) { alike } else { (0..alike).take_while(is_consecutive).count() }
+}
+
+fn moving_of(now: Now, number: ChunkNumber, group: &Group, rows: &[Candidate<'_>]) -> Option<MovingChunk> {
     let (first, last) = (rows.first()?, rows.last()?);
-    let queues = first.takers.iter().map(|(_, index)| *index).collect();
+    let messages = || rows.iter().map(|row| &row.held().message);
     let chunk = Chunk {
         number,
         charge: 0,
-        first: first.held.key(),
-        last: last.held.key(),
+        first: first.held().key(),
+        last: last.held().key(),
         messages: u32::try_from(rows.len()).unwrap_or(u32::MAX),
-        bytes: rows.iter().map(|row| row.held.message.charge() as u64).sum(),
-        priority,
-        first_received_at: first.held.message.received_at,
-        last_received_at: last.held.message.received_at,
-        trusted: first.held.message.received_trusted,
-        time_to_live_ms: rows.iter().filter_map(|row| row.held.message.time_to_live_ms).min(),
-        first_offset: first.offset,
+        bytes: messages().map(|message| message.charge() as u64).sum(),
+        priority: group.priority,
+        first_received_at: first.held().message.received_at,
+        last_received_at: last.held().message.received_at,
+        trusted: first.held().message.received_trusted,
+        time_to_live_ms: messages().filter_map(|message| message.time_to_live_ms).min(),
+        first_offset: first.offset(),
         known_since: now,
-        arrival_offset_us: rows.iter().filter_map(|row| row.arrival_offset_us).max(),
-        takers: RefCell::new(takers.to_vec()),
+        arrival_offset_us: rows.iter().flat_map(|row| row.claims).filter_map(Claim::arrival_offset_us).max(),
+        takers: RefCell::new(group.takers.clone()),
     };
-    Some(MovingChunk { chunk, rows: rows.into_iter().map(|row| row.held).collect(), queues })
+    let queues = first.claims.iter().map(|claim| claim.queue.index).collect();
+    Some(MovingChunk { chunk, rows: rows.iter().map(|row| Rc::clone(row.held())).collect(), queues })
 }
 
-/// Adds a queue's movable rows to `found`, with the queue as one of their takers.
-fn gather(
-    queue: &Queue,
-    index: QueueIndex,
+/// Adds a claim for each of a queue's movable rows.
+fn gather<'q>(
+    queue: &'q Queue,
     until: BatchNumber,
     expiring_by: Mono,
     budget: u64,
-    found: &mut BTreeMap<RowKey, Candidate>,
+    claims: &mut Vec<Claim<'q>>,
 ) {
     let beyond = queue.handed_out_order();
     for level in queue.levels() {
@@ -177,18 +212,7 @@ fn gather(
             last = key;
             bytes += row_bytes(&entry.held);
             copies += (entry.held.owed.get() as usize).min(CHANGE_COPIES_MAX / CHANGE_ROWS_MIN);
-            let taker = Taker { queue: queue.id, flags: entry.taker_flags() };
-            let candidate = found.entry(key).or_insert_with(|| Candidate {
-                held: Rc::clone(&entry.held),
-                takers: Vec::new(),
-                arrival_offset_us: None,
-                offset: queue.log().map(|_| entry.offset()),
-            });
-            candidate.takers.push((taker, index));
-            if entry.expires_at != NEVER {
-                let offset_us = i128::from(entry.expires_at.0) - wall_expiry_us(queue, &entry.held);
-                candidate.arrival_offset_us = candidate.arrival_offset_us.max(Some(offset_us));
-            }
+            claims.push(Claim { key, queue, entry });
         }
     }
 }

@@ -196,11 +196,13 @@ impl Channel {
             body,
             received_at: context.now.wall,
             received_trusted: context.now.wall_trusted,
-            properties: header.properties,
             exchange: exchange_name,
             ..Message::default()
         };
-        let also = self.read_properties(transport, context, &mut message)?;
+        let also = self.read_properties(transport, context, &header.properties, &mut message)?;
+        if message.properties.is_empty() {
+            message.properties = header.properties;
+        }
         for address in &also {
             let name = message.exchange.as_deref().unwrap_or_default();
             let exchange = current_exchange(context, exchange, &message)
@@ -287,15 +289,15 @@ impl Channel {
         routed
     }
 
-    /// Applies the properties that the gateway acts on to `message`. Returns the additional addresses from
-    /// `CC` and `BCC`.
+    /// Applies the properties that the gateway acts on to `message`, which gets properties of its own only if
+    /// they must differ from `encoded`. Returns the additional addresses from `CC` and `BCC`.
     fn read_properties(
         &self,
         transport: &Transport,
         context: &Context<'_>,
+        encoded: &Bytes,
         message: &mut Message,
     ) -> Result<Vec<Box<str>>, Fault> {
-        let encoded = message.properties.clone();
         let properties = BasicProperties::decode(encoded.get(1..).unwrap_or_default())?;
         if properties.delivery_mode == Some(DELIVERY_MODE_PERSISTENT) {
             message.assurance = Assurance::AtLeastOnce;
@@ -321,7 +323,7 @@ impl Channel {
         }
         let Some(headers) = properties.headers else {
             if reply_to.is_some() {
-                message.properties = encoded_again(&changed, &encoded);
+                message.properties = encoded_again(&changed, encoded);
             }
             return Ok(Vec::new());
         };
@@ -342,9 +344,9 @@ impl Channel {
         if headers.find("BCC").is_some() {
             copy_headers(&mut shown, Some(headers), &["BCC"]);
             changed.headers = Some(shown.table());
-            message.properties = encoded_again(&changed, &encoded);
+            message.properties = encoded_again(&changed, encoded);
         } else if reply_to.is_some() {
-            message.properties = encoded_again(&changed, &encoded);
+            message.properties = encoded_again(&changed, encoded);
         }
         also.extend(hidden);
         Ok(also)
