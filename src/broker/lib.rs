@@ -230,6 +230,12 @@ impl Broker {
             || self.gauges().is_window_filling()
     }
 
+    /// Says how many bytes the window's rows take beyond their charge, until the first batch reports that.
+    /// Without it a start could accept a message that the store has no room for, and retry its batch for ever.
+    pub const fn set_overhead(&mut self, bytes: u64) {
+        self.ledger.set_overhead(bytes);
+    }
+
     /// Sets whether more readings wait for a flush than memory should hold.
     pub const fn set_readings_congested(&mut self, congested: bool) {
         self.readings_congested = congested;

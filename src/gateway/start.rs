@@ -41,6 +41,7 @@ pub fn recover_broker(
     let usage = store.usage();
     let policy = policy(usage.quota_bytes, usage.backlog_quota_bytes);
     let (mut broker, summary) = recovered.finish(policy, seed, now, found.last_batch, found.boot);
+    broker.set_overhead(store.overhead_bytes());
     for what in &damage {
         broker.report_damage(now, what);
     }

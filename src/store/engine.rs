@@ -210,7 +210,7 @@ impl Store {
             bytes_written: self.counters.bytes() - bytes + std::mem::take(&mut self.unreported_bytes),
             syncs: u32::try_from(self.counters.syncs() - syncs).unwrap_or(u32::MAX),
             live_bytes: self.open.as_ref().map_or(0, Files::live_bytes),
-            overhead_bytes: self.open.as_ref().map_or(0, |files| files.log.overhead_bytes()),
+            overhead_bytes: self.overhead_bytes(),
         })
     }
 
@@ -297,6 +297,12 @@ impl Store {
             journal_bytes: files.journal.file_bytes(),
             ..counted
         }
+    }
+
+    /// See [`Persisted::overhead_bytes`].
+    #[must_use]
+    pub fn overhead_bytes(&self) -> u64 {
+        self.open.as_ref().map_or(0, |files| files.log.overhead_bytes())
     }
 
     /// The last batch known to be persisted.

@@ -360,6 +360,10 @@ impl Ledger {
         self.dirty.len()
     }
 
+    pub const fn set_overhead(&mut self, bytes: u64) {
+        self.overhead_bytes = bytes;
+    }
+
     /// Bytes of the rows that are still needed.
     pub const fn live_bytes(&self) -> u64 {
         self.live_bytes
