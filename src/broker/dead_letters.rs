@@ -26,6 +26,9 @@ const DYING_AGAIN_MAX: u32 = 1000;
 /// The pause before dead letters that found no place are offered again.
 const FORWARD_PAUSE: Duration = Duration::from_secs(1);
 
+/// The most kept dead letters that are offered in one go.
+const OFFERED_MAX: usize = 1000;
+
 impl Broker {
     /// Routes the dead letters that wait on the agenda. One that dies again on the way is routed again, but
     /// never to a queue in which it has died since a consumer last rejected it. [`DYING_AGAIN_MAX`] bounds
@@ -53,17 +56,13 @@ impl Broker {
         }
     }
 
-    /// Offers the dead letters that a queue keeps to its dead-letter exchange, if that is due. Among the oldest
-    /// [`EXPIRED_MAX`], one that finds no place does not hold up those behind it.
+    /// Offers the dead letters that a queue keeps to its dead-letter exchange, if that is due. The oldest go
+    /// first. If none of them finds a place, the later ones have their turn, some at each attempt.
     pub(super) fn forward_kept_dead(&mut self, now: Now, index: QueueIndex) {
         let Some(named) = self.queues.named_mut(index).filter(|named| !named.dead.is_empty()) else { return };
         if named.forward_at <= now.mono {
-            let count = named.dead.len().min(EXPIRED_MAX);
-            let mut offered: Vec<_> = named.dead.drain(..count).collect();
-            offered.retain(|(tag, reason)| self.forward(now, index, *tag, *reason).is_none());
+            let is_stuck = self.offer_dead(now, index, 0) == 0 && self.offer_later_dead(now, index) == 0;
             let Some(named) = self.queues.named_mut(index) else { return };
-            let is_stuck = offered.len() == count;
-            offered.into_iter().rev().for_each(|kept| named.dead.push_front(kept));
             named.forward_at = match (named.dead.is_empty(), is_stuck) {
                 (true, _) => NEVER,
                 (false, true) => now.mono + FORWARD_PAUSE,
@@ -74,6 +73,35 @@ impl Broker {
             queue.set_timer(queue.named().map_or(NEVER, |named| named.forward_at), context.agenda);
             queue.dispatch_named(context);
         });
+    }
+
+    /// Offers the next kept dead letters behind the oldest, and returns how many have left.
+    fn offer_later_dead(&mut self, now: Now, index: QueueIndex) -> usize {
+        let Some(named) = self.queues.named_mut(index) else { return 0 };
+        let from = if (OFFERED_MAX..named.dead.len()).contains(&named.later_dead_at) {
+            named.later_dead_at
+        } else {
+            OFFERED_MAX
+        };
+        let forwarded = self.offer_dead(now, index, from);
+        if let Some(named) = self.queues.named_mut(index) {
+            named.later_dead_at = from + OFFERED_MAX - forwarded;
+        }
+        forwarded
+    }
+
+    /// Offers [`OFFERED_MAX`] kept dead letters from a position on, and returns how many have left.
+    fn offer_dead(&mut self, now: Now, index: QueueIndex, from: usize) -> usize {
+        let Some(named) = self.queues.named_mut(index) else { return 0 };
+        let offered: Vec<_> = named.dead.iter().skip(from).take(OFFERED_MAX).copied().collect();
+        let stays = |(tag, reason): &(u64, DeathReason)| self.forward(now, index, *tag, *reason).is_none();
+        let kept: Vec<_> = offered.iter().copied().filter(stays).collect();
+        let forwarded = offered.len() - kept.len();
+        if let Some(named) = self.queues.named_mut(index).filter(|_| forwarded > 0) {
+            named.dead.drain(from + kept.len()..from + offered.len());
+            named.dead.range_mut(from..).zip(kept).for_each(|(place, dead)| *place = dead);
+        }
+        forwarded
     }
 
     /// Routes one kept dead letter and lets go of it. `None` if it stays: its exchange or its queues are missing,

@@ -37,12 +37,13 @@ table! {
     }
 }
 
-const KINDS: [(&str, &str); 6] = [
+const KINDS: [(&str, &str); 7] = [
     ("direct", "direct"),
     ("fanout", "fanout"),
     ("topic", "topic"),
     ("headers", "headers"),
     ("x-consistent-hash", "x-consistent-hash"),
+    ("x-local-random", "x-local-random"),
     ("x-delayed-message", "x-delayed-message"),
 ];
 

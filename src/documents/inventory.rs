@@ -101,7 +101,7 @@ documents! {
     pub struct Exchange {
         /// Its name; empty for the default exchange.
         pub name: String,
-        /// `direct`, `fanout`, `topic`, `headers` or `x-consistent-hash`.
+        /// `direct`, `fanout`, `topic`, `headers`, `x-consistent-hash` or `x-local-random`.
         pub kind: String,
         /// It survives a restart.
         pub durable: bool,

@@ -119,3 +119,18 @@ def test_direct_reply_to_and_copies(gateway):
         assert properties.headers == {"CC": ["cc"]}
     ch.basic_publish("", "to", "x", P(user_id="guest"))
     assert drain(ch, "to") == ["x"]
+
+
+def test_a_random_exchange_gives_each_message_to_one_queue(gateway):
+    gateway.start()
+    ch = channel()
+    ch.exchange_declare("dice", exchange_type="x-local-random")
+    for queue in "ab":
+        ch.queue_declare(queue)
+        ch.queue_bind(queue, "dice", routing_key="")
+    for number in range(40):
+        ch.basic_publish("dice", "key", str(number))
+    shares = [drain(ch, queue) for queue in "ab"]
+    assert all(shares) and sorted(map(int, shares[0] + shares[1])) == list(range(40))
+    refused(406, "takes no key", type(ch).queue_bind, "a", "dice", routing_key="key")
+    refused(406, "current is 'x-local-random'", type(ch).exchange_declare, "dice", exchange_type="fanout")

@@ -8,7 +8,7 @@ from helpers.amqp091 import PERSISTENT, channel, drain, ready, refused, until, w
 from helpers.clients import get
 from helpers.gateway import same
 from pika.adapters.blocking_connection import BlockingChannel
-from proton import LinkException, Message
+from proton import Delivery, LinkException, Message
 
 TO_GRAVE = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "grave"}
 KEEPS_DEAD = TO_GRAVE | {"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}
@@ -107,16 +107,21 @@ def test_a_consumer_that_does_not_settle_in_time_is_cancelled_and_another_gets_i
     same(drain(client, "q"), ["a", "b"])
 
 
-def test_amqp10_is_told_the_returns_in_an_annotation(gateway):
+def test_amqp10_is_told_all_returns_in_an_annotation_and_the_failures_in_the_header(gateway):
+    """The counts are those of RabbitMQ 4.0."""
     gateway.start()
-    quorum({})
-    connection = amqp10.connect()
-    connection.create_sender("/queues/q").send(Message("m"))
-    receiver = connection.create_receiver("/queues/q", credit=1)
+    quorum(TO_GRAVE | {"x-delivery-limit": 5}).queue_declare("grave", durable=True)
+    amqp10.connect().create_sender("/queues/q").send(Message("m"))
     counts = []
-    for _ in range(3):
-        counts.append(receiver.receive().annotations.get("x-delivery-count"))
-        delivery = receiver.fetcher.unsettled[0]
-        delivery.local.failed = True
-        receiver.release()
-    same(counts, [None, 1, 2])
+    for _ in range(2):
+        connection = amqp10.connect()
+        receiver = connection.create_receiver("/queues/q", credit=0)
+        for outcome, has_failed in [(Delivery.RELEASED, False), (Delivery.MODIFIED, False), (Delivery.MODIFIED, True)]:
+            message = receiver.receive()
+            counts.append((message.annotations.get("x-delivery-count"), message.delivery_count))
+            receiver.fetcher.unsettled[0].local.failed = has_failed
+            receiver.settle(outcome)
+        connection.close()
+        gateway.stop().start()
+    same(counts, [(None, 0), (1, 0), (2, 0), (3, 1), (4, 1), (5, 1)])
+    same([ready(channel(), name) for name in ("q", "grave")], [0, 1])

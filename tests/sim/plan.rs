@@ -47,6 +47,8 @@ pub struct AmqpProfile {
     pub sees_cold: bool,
     /// See [`Plan::buries`].
     pub buries: bool,
+    /// The first queue is a quorum queue that keeps its dead letters until they have a place.
+    pub keeps_dead: bool,
 }
 
 impl AmqpProfile {
@@ -123,6 +125,18 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Makes the first queue a quorum queue, if it has dead letters. Such a queue refuses messages when it is full,
+    /// which the model does not know, so there must be room for all.
+    pub fn keep_dead_letters(&mut self) {
+        let Policy { queue_bounds, memory_max, flash_quota_bytes, .. } = &self.policy;
+        let has_room = queue_bounds.messages_max >= 4_096
+            && queue_bounds.bytes_max >= 16 << 20
+            && *memory_max >= 128 << 20
+            && *flash_quota_bytes == u64::MAX
+            && self.large_one_in == 0;
+        self.amqp.iter_mut().for_each(|profile| profile.keeps_dead = profile.buries && has_room);
+    }
+
     /// The plan of a seed. `buries`, from a sequence of its own, counts where there are queues.
     pub fn of(random: &mut Random, buries: bool) -> Self {
         let overflowing = random.below(3) == 0;
@@ -261,6 +275,7 @@ fn amqp_profiles(random: &mut Random, queues: usize) -> Vec<AmqpProfile> {
             absence: 1 + random.below(3) * random.below(60),
             sees_cold: false,
             buries: false,
+            keeps_dead: false,
         })
         .collect()
 }

@@ -118,6 +118,9 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
     let mut plan = Plan::of(&mut random, Random::new(!seed).below(3) == 0);
     plan.mistake = mistake;
     let hardships = Hardships::of(seed, &mut plan);
+    if seed % 2 == 1 {
+        plan.keep_dead_letters();
+    }
     if mistake == Some(Mistake::IgnoreWriteErrors) {
         plan.fault_one_in = 40;
     }

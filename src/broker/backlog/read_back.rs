@@ -115,7 +115,7 @@ impl BacklogContext<'_> {
                     entry.share = self.shares.bringing(&shares, &entry.held.message.address);
                 }
                 if let Some(named) = queue.role.named_mut() {
-                    entry.returns = named.returned.remove(&span.key).unwrap_or(0);
+                    entry.set_returns(named.returned.remove(&span.key).unwrap_or_default());
                 }
                 entries.push((span.key, entry));
             }

@@ -180,7 +180,7 @@ impl Queue {
         }
         delivery.consumer = consumer.subscriber.handle;
         delivery.returns = returns;
-        delivery.failures = entry.returns;
+        delivery.failures = entry.all_returns().failures();
         delivery.tag = self.put_in_flight(context, entry, serial, settled);
         if is_injected(Mutation::DeliverTwice)
             && let Some(other) = self.named()?.consumers.iter().find(|other| other.serial != serial)
@@ -285,7 +285,10 @@ impl Queue {
             Settlement::Requeue | Settlement::Return => {
                 context.trace(TraceStep::Returned, &self.name, &entry.held, "given back");
                 entry.redelivered = !is_injected(Mutation::ForgetReturned);
-                entry.returns = entry.returns.saturating_add(u16::from(settlement == Settlement::Requeue));
+                let is_release = settlement == Settlement::Return;
+                if !is_release || self.named().is_some_and(|named| named.settings().quorum) {
+                    entry.count_return(is_release);
+                }
                 self.put_back(context, entry);
             }
             Settlement::Release => self.put_back(context, entry),

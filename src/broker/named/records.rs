@@ -5,6 +5,7 @@ use gatewayd_base::ids::RowKey;
 use gatewayd_base::message::Value;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer, put_optional, read_optional};
 
+use crate::queue::entry::Returns;
 use crate::queue::named::{DeadLetter, Named, QueueOptions, QueueSettings, ReadyOverflow};
 use crate::routing::exchange::{
     BindingArguments, Exchange, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch,
@@ -31,7 +32,7 @@ pub(crate) struct QueueRecord {
     /// Number of the exchange whose delayed messages it holds back.
     pub delays: Option<u64>,
     /// Messages that came back, and how often: a delivery limit counts on over a restart.
-    pub returned: Vec<(RowKey, u16)>,
+    pub returned: Vec<(RowKey, Returns)>,
     /// For a declared stream: its limits, and the lowest offset that its next message may get.
     pub stream: Option<(StreamLimits, u64)>,
 }
@@ -40,13 +41,13 @@ impl QueueRecord {
     /// Appends the record: name, flags (bit 0 auto-delete, bit 3 stream), number of the exchange that it
     /// delays for plus 1 or 0, arguments, settings. For a stream follow its most bytes and its greatest age in
     /// milliseconds (optional), and its lowest next offset. Behind that, if messages came back: their count,
-    /// then key and number of returns of each.
+    /// then key and returns of each, as the counted ones plus 65 536 times the released ones.
     pub fn put(
         out: &mut Vec<u8>,
         name: &str,
         named: &Named,
         delays: Option<u64>,
-        returned: &[(RowKey, u16)],
+        returned: &[(RowKey, Returns)],
     ) {
         put_bytes(out, name.as_bytes());
         let auto_delete = if named.options.auto_delete { AUTO_DELETE } else { 0 };
@@ -63,7 +64,7 @@ impl QueueRecord {
             put_integer(out, returned.len() as u64);
             for (key, returns) in returned {
                 put_integer(out, key.0);
-                put_integer(out, u64::from(*returns));
+                put_integer(out, u64::from(returns.released) << u16::BITS | u64::from(returns.counted));
             }
         }
     }
@@ -87,7 +88,12 @@ impl QueueRecord {
         if !reader.is_empty() {
             for _ in 0..reader.integer()? {
                 let key = RowKey(reader.integer()?);
-                returned.push((key, u16::try_from(reader.integer()?).ok()?));
+                let [low, high, released_low, released_high] = reader.integer32()?.to_le_bytes();
+                let counted = u16::from_le_bytes([low, high]);
+                returned.push((
+                    key,
+                    Returns { counted, released: u16::from_le_bytes([released_low, released_high]) },
+                ));
             }
         }
         reader.is_empty().then_some(Self { name, options, delays, returned, stream })
@@ -332,7 +338,10 @@ mod tests {
         for cut in 0..out.len() {
             assert_eq!(QueueRecord::read(&out[..cut]), None);
         }
-        let returned = vec![(RowKey(1 << 40), 3), (RowKey(7), u16::MAX)];
+        let returned = vec![
+            (RowKey(1 << 40), Returns { counted: 3, released: 0 }),
+            (RowKey(7), Returns { counted: u16::MAX, released: 2 }),
+        ];
         let mut out = Vec::new();
         QueueRecord::put(&mut out, "q", &named, Some(4), &returned);
         assert_eq!(QueueRecord::read(&out), Some(QueueRecord { returned, ..record }));

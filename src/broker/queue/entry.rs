@@ -34,9 +34,10 @@ pub(crate) struct Entry {
     pub twin: bool,
     /// It is handed over with its publisher's retain mark.
     pub as_published: bool,
-    /// Times that it was handed out and came back.
+    /// See [`Returns::counted`].
     pub returns: u16,
     /// The subscription that brought it: its identifier, 0 for none, or [`SEVERAL_IDENTIFIERS`] and above.
+    /// A named queue has no subscriptions, and keeps [`Returns::released`] here so that an entry stays small.
     pub identifier: u32,
     /// The shared subscription that brought it, which has other members; 0 for none.
     pub share: u32,
@@ -45,6 +46,21 @@ pub(crate) struct Entry {
     pub order: u64,
     /// When it expires, or when it is due in a delay queue; [`NEVER`] for neither.
     pub expires_at: Mono,
+}
+
+/// How often a message of a named queue has come back.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Returns {
+    /// The returns that count towards the delivery limit.
+    pub counted: u16,
+    /// Those of them that were no failed deliveries. Only a quorum queue counts such returns.
+    pub released: u16,
+}
+
+impl Returns {
+    pub const fn failures(self) -> u16 {
+        self.counted.saturating_sub(self.released)
+    }
 }
 
 impl Entry {
@@ -87,6 +103,24 @@ impl Entry {
             flags |= TAKER_SHARED;
         }
         flags
+    }
+
+    /// The returns of a named queue's entry.
+    pub fn all_returns(&self) -> Returns {
+        Returns { counted: self.returns, released: u16::try_from(self.identifier).unwrap_or(0) }
+    }
+
+    pub fn set_returns(&mut self, returns: Returns) {
+        self.returns = returns.counted;
+        self.identifier = returns.released.into();
+    }
+
+    /// Counts one more return. `is_release`: its consumer has not called the delivery a failure.
+    pub fn count_return(&mut self, is_release: bool) {
+        let Returns { counted, released } = self.all_returns();
+        if let Some(counted) = counted.checked_add(1) {
+            self.set_returns(Returns { counted, released: released.saturating_add(is_release.into()) });
+        }
     }
 
     pub fn charge(&self) -> u64 {

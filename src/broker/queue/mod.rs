@@ -191,13 +191,13 @@ impl Queue {
 
     /// For a queue that counts returns: the keys of requeued messages that have a row, each with its count
     /// of returns. At most [`RETURNED_MAX`].
-    pub fn returned(&self) -> Vec<(RowKey, u16)> {
+    pub fn returned(&self) -> Vec<(RowKey, entry::Returns)> {
         let Some(named) = self.named().filter(|named| named.settings().counts_returns()) else {
             return Vec::new();
         };
         let all = self.taken().chain(self.cold_entries());
         let returned = all.filter(|entry| entry.returns > 0 && entry.is_durable(self.durable));
-        let keyed = returned.map(|entry| (entry.held.key(), entry.returns));
+        let keyed = returned.map(|entry| (entry.held.key(), entry.all_returns()));
         // Rows that were not read back since the start.
         let unread = named.returned.iter().filter(|_| self.cold.is_some()).map(|(key, count)| (*key, *count));
         keyed.chain(unread).filter(|(key, _)| key.0 != 0).take(RETURNED_MAX).collect()

@@ -12,7 +12,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{DeathReason, Message};
 use gatewayd_base::time::Mono;
 
-use super::entry::{Entry, expiry};
+use super::entry::{Entry, Returns, expiry};
 use super::spool::Spool;
 use super::stream::{Log, Refill};
 use crate::ledger::held::Held;
@@ -189,13 +189,15 @@ pub(crate) struct Named {
     next_order: u64,
     pub used_at: Mono,
     /// Returns of messages that are being recovered.
-    pub returned: BTreeMap<RowKey, u16>,
+    pub returned: BTreeMap<RowKey, Returns>,
     /// A reader may have none of the messages in memory, and waits for those behind them.
     pub is_passed_over: bool,
     /// The tags of the dead letters that it keeps in flight, oldest first, each with the reason of its death.
     pub dead: VecDeque<(u64, DeathReason)>,
     /// When they are offered to their dead-letter exchange again.
     pub forward_at: Mono,
+    /// The position of those that are offered next while the oldest find no place.
+    pub later_dead_at: usize,
 }
 
 impl Named {
@@ -220,6 +222,7 @@ impl Named {
             is_passed_over: false,
             dead: VecDeque::new(),
             forward_at: NEVER,
+            later_dead_at: 0,
         }
     }
 

@@ -658,7 +658,7 @@ impl Broker {
         for mut entry in entries {
             let Some(named) = queue.role.sure_named() else { return };
             entry.redelivered = true;
-            entry.returns = named.returned.remove(&entry.held.key()).unwrap_or(0);
+            entry.set_returns(named.returned.remove(&entry.held.key()).unwrap_or_default());
             entry.expires_at =
                 remaining(now, expiry(now.mono, named.lasts_ms(&entry.held.message)), &entry.held);
             queue.messages += 1;

@@ -95,7 +95,36 @@ pub struct ExchangeOptions {
     pub arguments: Bytes,
 }
 
+/// The property that a random exchange is said to hash on. No declaration can name it.
+const CHANCE: &str = "x-local-random";
+
 impl ExchangeOptions {
+    /// A durable exchange that gives each message to one of its bindings, by chance. It is a fanout exchange
+    /// with a mark, because released programs match on all variants of [`ExchangeKind`] and [`HashOn`].
+    #[must_use]
+    pub fn random() -> Self {
+        Self { hash_on: HashOn::Property(CHANCE.into()), ..Self::new(ExchangeKind::Fanout) }
+    }
+
+    /// RabbitMQ's name for the way in which it routes.
+    #[must_use]
+    pub fn type_name(&self) -> &'static str {
+        match self.kind {
+            ExchangeKind::Direct => "direct",
+            ExchangeKind::Fanout if self.is_random() => "x-local-random",
+            ExchangeKind::Fanout => "fanout",
+            ExchangeKind::Topic => "topic",
+            ExchangeKind::Headers => "headers",
+            ExchangeKind::ConsistentHash => "x-consistent-hash",
+        }
+    }
+
+    /// True for an exchange like [`ExchangeOptions::random`].
+    #[must_use]
+    pub fn is_random(&self) -> bool {
+        matches!(&self.hash_on, HashOn::Property(name) if &**name == CHANCE)
+    }
+
     /// A durable exchange with default options.
     #[must_use]
     pub const fn new(kind: ExchangeKind) -> Self {
@@ -151,7 +180,7 @@ pub(crate) const fn exchange_of(code: u32) -> Option<ExchangeIndex> {
 }
 
 /// A binding or subscription that matches a message.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Hit {
     /// The queue, exchange or shared subscription, as it stands in the topic index.
     pub code: u32,
@@ -257,6 +286,8 @@ pub(crate) struct Exchanges {
     pub reader: MessageReader,
     /// The message being routed is one of the gateway's own figures: see [`shared_targets`].
     pub is_own: bool,
+    /// The buffer for the targets of one exchange.
+    targets: Vec<Hit>,
     visit: u64,
     seed: u64,
 }
@@ -269,6 +300,7 @@ impl Exchanges {
             names: hash_map::map(seed),
             reader: MessageReader::default(),
             is_own: false,
+            targets: Vec::new(),
             visit: 0,
             seed,
         };
@@ -469,7 +501,7 @@ impl Exchanges {
         let number = self.visit;
         let reader = self.reader;
         let is_own = self.is_own;
-        let mut targets = Vec::new();
+        let mut targets = std::mem::take(&mut self.targets);
         while let Some(index) = work.pop() {
             let delay_queue = self.delays(index, message);
             let slot = self.slots.get_mut(index.0 as usize);
@@ -503,6 +535,7 @@ impl Exchanges {
                 work.push(*next);
             }
         }
+        self.targets = targets;
     }
 }
 
@@ -516,7 +549,8 @@ impl Exchange {
     /// alive.
     fn tolerates_leftovers(&self) -> bool {
         let options = &self.options;
-        options.alternate.is_none() && !options.auto_delete && options.kind != ExchangeKind::ConsistentHash
+        let chooses = options.kind == ExchangeKind::ConsistentHash || options.is_random();
+        options.alternate.is_none() && !options.auto_delete && !chooses
     }
 
     pub fn remove_route(&mut self, shared: &mut TopicIndex<SubscribeOptions>, target: Target, key: &str) {
@@ -576,6 +610,14 @@ impl Exchange {
                 if let Some(target) = self.hashed(message, reader) {
                     targets.push(Hit::new(target.code(), ALL_ASSURANCES));
                 }
+            }
+            ExchangeKind::Fanout if self.options.is_random() => {
+                // The number of the publish stands in for a die, so that a seed replays the choice.
+                let drawn = self
+                    .bindings
+                    .keys()
+                    .max_by_key(|(target, _)| mix(mix(self.visit) ^ u64::from(target.code())));
+                targets.extend(drawn.map(|(target, _)| Hit::new(target.code(), ALL_ASSURANCES)));
             }
             ExchangeKind::Direct | ExchangeKind::Fanout | ExchangeKind::Topic => {
                 targets

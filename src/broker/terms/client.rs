@@ -120,7 +120,7 @@ pub enum Settlement {
     Accept,
     /// The message goes back to its place and will be marked as redelivered.
     Requeue,
-    /// As `Requeue`, but it does not count towards the delivery limit.
+    /// As `Requeue`, but it is no failed delivery. Only a quorum queue counts it towards its delivery limit.
     Return,
     /// The message never reached the consumer, and goes back unmarked.
     Release,

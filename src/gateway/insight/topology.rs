@@ -3,7 +3,7 @@
 use std::ops::{Bound, ControlFlow};
 
 use gatewayd_base::message::{Value, swap_separators};
-use gatewayd_broker::{BindingView, ExchangeKind, ExchangeView, HeaderMatch, Target};
+use gatewayd_broker::{BindingView, ExchangeView, HeaderMatch, Target};
 use gatewayd_documents::{Binding, Exchange, Page, Selection};
 
 use super::listing::{Listing, STEP_ROWS};
@@ -70,16 +70,9 @@ impl Listing<Page<Binding>> {
 
 fn exchange_document(view: &ExchangeView<'_>) -> Exchange {
     let options = view.options;
-    let kind = match options.kind {
-        ExchangeKind::Direct => "direct",
-        ExchangeKind::Fanout => "fanout",
-        ExchangeKind::Topic => "topic",
-        ExchangeKind::Headers => "headers",
-        ExchangeKind::ConsistentHash => "x-consistent-hash",
-    };
     Exchange {
         name: view.name.to_owned(),
-        kind: kind.to_owned(),
+        kind: options.type_name().to_owned(),
         durable: options.durable,
         auto_delete: options.auto_delete,
         internal: options.internal,

@@ -232,9 +232,11 @@ pub(super) fn exchange_options(
     } else {
         kind
     };
-    let kind = kind_of(kind).ok_or_else(|| Fault::precondition(format!("unknown exchange type '{kind}'")))?;
+    let plain =
+        plain_exchange(kind).ok_or_else(|| Fault::precondition(format!("unknown exchange type '{kind}'")))?;
     let hash_on = match (string("hash-header")?, string("hash-property")?) {
-        (None, None) => HashOn::Address,
+        (None, None) => plain.hash_on.clone(),
+        _ if plain.is_random() => return Err(refuse("hash-header", "a random exchange hashes on nothing")),
         (Some(header), None) => HashOn::Header(header.into()),
         (None, Some(property @ ("correlation_id" | "message_id" | "timestamp"))) => {
             HashOn::Property(property.into())
@@ -249,33 +251,18 @@ pub(super) fn exchange_options(
         alternate: string("alternate-exchange")?.map(Into::into),
         hash_on,
         arguments: Bytes::copy_from_slice(arguments.as_bytes()),
-        ..ExchangeOptions::new(kind)
+        ..plain
     })
 }
 
-const fn kind_of(kind: &str) -> Option<ExchangeKind> {
-    Some(match kind.as_bytes() {
-        b"direct" => ExchangeKind::Direct,
-        b"fanout" => ExchangeKind::Fanout,
-        b"topic" => ExchangeKind::Topic,
-        b"headers" => ExchangeKind::Headers,
-        b"x-consistent-hash" => ExchangeKind::ConsistentHash,
-        _ => return None,
-    })
+/// The options of an exchange of this type that has no arguments.
+fn plain_exchange(kind: &str) -> Option<ExchangeOptions> {
+    let of_each_kind = ExchangeKind::ALL.into_iter().map(ExchangeOptions::new);
+    of_each_kind.chain([ExchangeOptions::random()]).find(|options| options.type_name() == kind)
 }
 
-const fn kind_name(options: &ExchangeOptions) -> &'static str {
-    if options.delayed { "x-delayed-message" } else { base_kind_name(options.kind) }
-}
-
-const fn base_kind_name(kind: ExchangeKind) -> &'static str {
-    match kind {
-        ExchangeKind::Direct => "direct",
-        ExchangeKind::Fanout => "fanout",
-        ExchangeKind::Topic => "topic",
-        ExchangeKind::Headers => "headers",
-        ExchangeKind::ConsistentHash => "x-consistent-hash",
-    }
+fn kind_name(options: &ExchangeOptions) -> &'static str {
+    if options.delayed { "x-delayed-message" } else { options.type_name() }
 }
 
 /// Compares a declaration with the existing exchange.
@@ -303,7 +290,7 @@ pub(super) fn check_exchange(
         HashOn::Address | HashOn::Header(_) => None,
     };
     compare("hash-property", property(wanted), property(existing))?;
-    compare("x-delayed-type", shown(base_kind_name(wanted.kind)), shown(base_kind_name(existing.kind)))
+    compare("x-delayed-type", shown(wanted.type_name()), shown(existing.type_name()))
 }
 
 /// Reads the arguments of a binding. `of_headers` is true when its source is a headers exchange.

@@ -318,9 +318,10 @@ impl Attachment<'_, '_> {
         let key = swap_separators(key);
         let exchange =
             self.context.broker.exchange(name).ok_or_else(|| Fault::not_found("exchange", name))?;
-        let kind = self.context.broker.exchange_options(exchange).map(|options| options.kind);
-        if kind == Some(ExchangeKind::ConsistentHash) {
-            return Err(Fault::not_implemented("subscriptions to a consistent-hash exchange"));
+        let options = self.context.broker.exchange_options(exchange);
+        if options.is_some_and(|options| options.kind == ExchangeKind::ConsistentHash || options.is_random())
+        {
+            return Err(Fault::not_implemented("subscriptions to a consistent-hash or random exchange"));
         }
         may_bind(&self.transport.peer, self.context, exchange, name, &key)?;
         let (queue, _) = self.create_queue(GENERATED)?;

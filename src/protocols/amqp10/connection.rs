@@ -37,6 +37,9 @@ const DEADLINE_PRECISION: Duration = Duration::from_secs(1);
 /// The time between a request's outcome and its reply, for RabbitMQ's libraries. Its Go client handles the two in
 /// different threads, and drops the reply if that thread is the faster one.
 const REPLY_PAUSE: Duration = Duration::from_millis(5);
+/// The time between the answer to an attach and the link's first delivery, for RabbitMQ's libraries. Its Python
+/// client calls the handler of a message that it reads with that answer before the application has its consumer.
+const ATTACH_PAUSE: Duration = Duration::from_millis(20);
 
 /// The standard allows 512 bytes before `open`, but tokens are longer.
 const FRAME_BYTES_BEFORE_OPEN: usize = 8 * 1024;
@@ -67,7 +70,6 @@ pub(super) enum State {
 pub struct Connection {
     pub(super) state: State,
     pub(super) transport: Transport,
-    pub(super) product: Product,
     /// The user that the client's certificate names, until the login.
     pub(super) certified_user: Option<Box<str>>,
     /// 0 when the client wants no heartbeats.
@@ -88,8 +90,7 @@ impl Connection {
             state: State::AwaitHeader,
             certified_user: peer.take_certified_user(),
             last_sent: peer.last_received,
-            transport: Transport::new(peer, manage),
-            product,
+            transport: Transport::new(peer, product, manage),
             peer_idle_time_out_ms: 0,
             sessions: Vec::new(),
             is_flash_failing: false,
@@ -303,7 +304,11 @@ impl Connection {
 
     /// The outcomes in the output have left, so that the replies behind them may follow.
     pub fn outcomes_sent(&mut self, now: Now) {
-        let pause = if self.product == Product::RabbitMq { REPLY_PAUSE } else { Duration::ZERO };
+        let pause = match self.transport.product {
+            Product::Gatewayd => Duration::ZERO,
+            Product::RabbitMq if self.transport.requests.has_unsent_attach() => ATTACH_PAUSE,
+            Product::RabbitMq => REPLY_PAUSE,
+        };
         self.transport.requests.note_sent(now.mono + pause);
     }
 

@@ -82,6 +82,8 @@ pub(super) struct Consumer {
     pub id: u64,
     connection: ConnectionId,
     pub terms: Terms,
+    /// The number of its attach among the connection's requests, if deliveries must wait behind that.
+    pub attach_request: Option<u64>,
     credit: Credit,
     pool: Rc<CreditPool>,
     activity: Activity,
@@ -127,6 +129,7 @@ impl Consumer {
             id,
             connection: peer.id,
             terms,
+            attach_request: None,
             credit: Credit::default(),
             pool,
             fault: None,
@@ -222,7 +225,7 @@ impl Consumer {
             source: Some((Rc::clone(&delivery.held), (delivery.queue, delivery.tag))),
             tail: container.tail.to_vec(),
             is_body_in_head,
-            behind_request: None,
+            behind_request: self.attach_request,
             sent_bytes: 0,
         })
     }

@@ -156,7 +156,7 @@ impl Connection {
             .filter(|name| !context.has_virtual_host(name))
         {
             let text = format!("vhost '{name}' not found: the only one is '/'");
-            if self.product == Product::RabbitMq {
+            if self.transport.product == Product::RabbitMq {
                 // RabbitMQ hangs up. Its Python library takes a `close` for a lost connection, and dials for ever.
                 self.state = State::Ended;
                 return Ok(Next::End(End::Fault(text)));
@@ -176,7 +176,7 @@ impl Connection {
     /// Sends `open`. A connection that fails gets one too, since `close` may only follow an `open`.
     pub(super) fn send_open(&mut self, result: OpenResult) {
         let has_failed = result == OpenResult::Failed;
-        let (product, version) = match self.product {
+        let (product, version) = match self.transport.product {
             Product::Gatewayd => ("gatewayd", env!("CARGO_PKG_VERSION")),
             Product::RabbitMq => ("RabbitMQ", "4.2.0"),
         };

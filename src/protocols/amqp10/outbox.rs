@@ -34,7 +34,7 @@ pub(super) struct Outgoing {
     /// `head` holds the body too, in the several sections that its publisher made of it.
     pub is_body_in_head: bool,
     pub tail: Vec<u8>,
-    /// For a reply, the request of this connection whose outcome must leave first.
+    /// The request of this connection whose answer must leave first.
     pub behind_request: Option<u64>,
     pub sent_bytes: usize,
 }

@@ -2,6 +2,7 @@
 //!
 //! A request reaches its responder at once, but its `accepted` waits for the flash. A client that expects a
 //! reply only once the request is accepted, as RabbitMQ's Go client does, would drop a reply that came first.
+//! For RabbitMQ's libraries the attach of a consumer is a request too, and its deliveries are the replies.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -11,6 +12,8 @@ use gatewayd_base::time::Mono;
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     published: u64,
+    /// The newest of them that is an attach.
+    last_attach: u64,
     /// Those whose outcome is not in the output yet.
     owed: BTreeSet<u64>,
     /// The outcomes of all requests up to this one are in the output.
@@ -29,6 +32,23 @@ impl Requests {
         self.published
     }
 
+    /// Numbers an attach, whose answer is in the output already.
+    pub fn attach(&mut self) -> u64 {
+        self.last_attach = self.publish();
+        self.settle(self.last_attach);
+        self.last_attach
+    }
+
+    /// True when the pause after an attach is still to begin.
+    pub fn has_unsent_attach(&self) -> bool {
+        self.written() < self.last_attach
+    }
+
+    /// The outcomes of all requests up to this one have been written to the socket.
+    fn written(&self) -> u64 {
+        self.pauses.back().map_or(self.answered, |(_, request)| *request)
+    }
+
     /// The request's outcome is in the output, or will never be sent.
     pub fn settle(&mut self, request: u64) {
         self.owed.remove(&request);
@@ -37,8 +57,7 @@ impl Requests {
 
     /// Output has left. Replies to the requests that it settles may follow from `pause_end` on.
     pub fn note_sent(&mut self, pause_end: Mono) {
-        let written = self.pauses.back().map_or(self.answered, |(_, request)| *request);
-        if written < self.settled {
+        if self.written() < self.settled {
             self.pauses.push_back((pause_end, self.settled));
         }
     }

@@ -15,6 +15,7 @@ use super::codec::{
 use super::consumer::{Consumer, settlement};
 use super::container::Container;
 use super::fault::Fault;
+use super::handshake::Product;
 use super::outbox::Outbox;
 use super::publisher::{Destination, Incoming};
 use super::transport::{Transport, handle_of};
@@ -95,6 +96,9 @@ impl Session {
         };
         if let Err(fault) = attachment.answer() {
             self.detach(transport, context, handle, &fault);
+        }
+        if let Some(consumer) = self.consumer_at(handle).filter(|_| transport.product == Product::RabbitMq) {
+            consumer.attach_request = Some(transport.requests.attach());
         }
         // A client may send right behind its attach, so the first credit does not wait for the end of the
         // input.
@@ -318,7 +322,8 @@ impl Session {
             self.is_busy = true;
             return false;
         };
-        outgoing.behind_request = transport.requests.newest_unanswered().filter(|_| is_reply(container));
+        let request = transport.requests.newest_unanswered().filter(|_| is_reply(container));
+        outgoing.behind_request = outgoing.behind_request.max(request);
         self.outbox.push(transport, &mut self.window, outgoing);
         true
     }

@@ -2,6 +2,7 @@
 //! budgets.
 
 use super::codec::{FRAME_BYTES_MIN, Field, put_frame};
+use super::handshake::Product;
 use super::management::Manage;
 use super::requests::Requests;
 use crate::amqp::Reserve;
@@ -36,6 +37,7 @@ pub(super) struct Transport {
     /// Outcomes that wait for the flash, over all links.
     pub owed: usize,
     pub requests: Requests,
+    pub product: Product,
     pub intake: Intake,
     pub manage: Manage,
     /// A password that came through the management node and is not checked yet.
@@ -44,7 +46,7 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    pub fn new(peer: Peer, manage: Manage) -> Self {
+    pub fn new(peer: Peer, product: Product, manage: Manage) -> Self {
         Self {
             peer,
             frame_bytes_max: FRAME_BYTES_MIN,
@@ -52,6 +54,7 @@ impl Transport {
             reserve: Reserve::default(),
             owed: 0,
             requests: Requests::default(),
+            product,
             intake: Intake::Open,
             manage,
             new_secret: None,

@@ -44,10 +44,6 @@ const PAGE_READINGS_MAX: u64 = 1024;
 const PAGE_READINGS_MIN: u64 = 128;
 const READ_AHEAD_READINGS: u64 = 8192;
 
-/// The reader of a declared stream begins after this time. Blocking clients, such as RabbitMQ's for Python, rely
-/// on reading the answer to their attach before the first delivery.
-const FIRST_DELIVERY_AFTER: Duration = Duration::from_millis(20);
-
 /// Names a reader, or the tail that some readers share; never used twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReaderId(u64);
@@ -218,7 +214,8 @@ impl Streams {
         let offset = StreamStart::Offset(offset_of(broker, stream, start));
         let since_ms = if let StreamStart::Time(time_ms) = start { Some(time_ms) } else { None };
         self.readers.insert(id, Reader { since_ms, ..Reader::new(feed, Some(queue), wanted, offset) });
-        self.pause(id, now.mono + FIRST_DELIVERY_AFTER);
+        self.set_state(id, State::Turn);
+        self.tasks.push_back(Task::Serve(id));
         Ok(queue)
     }
 
@@ -315,8 +312,10 @@ impl Streams {
         let Some(Reader { wanted: Wanted::Readings(query), start, queue, .. }) = self.readers.get(&id) else {
             return;
         };
-        let behind = if queue.is_some() { 1 + self.page_line.len() as u64 } else { 1 };
-        let limit = Some((READ_AHEAD_READINGS / behind).clamp(PAGE_READINGS_MIN, PAGE_READINGS_MAX));
+        let behind = 1 + self.page_line.len() as u64;
+        let share = (READ_AHEAD_READINGS / behind).clamp(PAGE_READINGS_MIN, PAGE_READINGS_MAX);
+        // Each page looks at all series, so a follower, which has no queue to fill, takes the store's largest.
+        let limit = queue.map(|_| share);
         let query = Query { limit, ..Query::clone(query) };
         self.requests.push((id, Some(PageRequest { query, start: *start, waits: false, delay: None })));
         self.asking.insert(id);

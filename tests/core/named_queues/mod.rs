@@ -6,6 +6,8 @@
 mod bounds;
 mod consistent_hash;
 mod delays;
+mod quorum;
+mod random_exchange;
 mod refusals;
 mod room;
 mod services;

@@ -66,6 +66,11 @@ impl Bench {
         Self { id: gateway.accept(START, protocol, accept).unwrap(), gateway, now: START, next_id: 0 }
     }
 
+    fn pass_ms(&mut self, ms: u64) {
+        self.now.mono = Mono(self.now.mono.0 + ms * 1000);
+        self.gateway.handle_timeout(self.now);
+    }
+
     /// Handle 0 sends to the queue q.
     fn sending() -> Self {
         Self::sending_as(Protocol::Amqp)
@@ -406,13 +411,25 @@ fn rabbitmqs_libraries_get_a_pause_between_an_outcome_and_its_reply() {
     let reply = Properties { correlation_id: Value::string("1"), ..Properties::default() };
     let mut bench = with_waiting_reply(Protocol::AmqpAsRabbitMq, &reply);
     assert_eq!(bench.persist(), ["Accepted 0..0"]);
-    assert_eq!(bench.at(0), NOTHING);
-    let pause_end = Mono(START.mono.0 + 5000);
-    assert_eq!(bench.gateway.poll_timeout(), Some(pause_end));
-    bench.now.mono = pause_end;
     bench.gateway.handle_timeout(bench.now);
+    assert_eq!(bench.hear(), NOTHING);
+    let pause_end = Mono(bench.now.mono.0 + 5000);
+    assert_eq!(bench.gateway.poll_timeout(), Some(pause_end));
+    bench.pass_ms(5);
     assert_eq!(bench.hear(), ["transfer"]);
     assert_ne!(bench.gateway.poll_timeout(), Some(pause_end));
+}
+
+#[test]
+fn rabbitmqs_libraries_get_a_pause_between_an_attach_and_the_first_delivery() {
+    let mut bench = Bench::sending_as(Protocol::AmqpAsRabbitMq);
+    bench.publish(0, 2, b"m");
+    assert_eq!(bench.say(&[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 1)].concat()), ["attach"]);
+    bench.pass_ms(19);
+    assert_eq!(bench.hear(), NOTHING);
+    bench.pass_ms(1);
+    assert_eq!(bench.hear(), ["transfer"]);
+    assert_eq!(bench.say(&credit(1, 2)), ["transfer"]);
 }
 
 /// The client's request is not on flash yet, and `reply` has come for it.
@@ -422,6 +439,7 @@ fn with_waiting_reply(protocol: Protocol, reply: &Properties<'_>) -> Bench {
         &[attach("r", 1, Role::Receiver, "answers"), credit(1, 9), attach("a", 2, Role::Sender, "answers")]
             .concat(),
     );
+    bench.pass_ms(20);
     let mut send = |handle, id, settled, properties: &Properties<'_>| {
         let message =
             [Encoded::of(properties).as_bytes(), &section(descriptor::DATA, Value::Binary(b"m"))].concat();

@@ -203,6 +203,17 @@ impl AmqpClient {
                 arguments.push(name, FieldValue::LongString(value.as_bytes())).expect("two names fit");
             }
         }
+        if queue == 0 && self.profile.keeps_dead {
+            let text = |text: &'static str| FieldValue::LongString(text.as_bytes());
+            for (name, value) in [
+                ("x-queue-type", text("quorum")),
+                ("x-dead-letter-strategy", text("at-least-once")),
+                ("x-overflow", text("reject-publish")),
+                ("x-delivery-limit", FieldValue::LongInt(1000)),
+            ] {
+                arguments.push(name, value).expect("a few names fit");
+            }
+        }
         let declare = queue::Declare {
             queue: state.name,
             passive: false,

@@ -141,14 +141,15 @@ impl AmqpClient {
     fn ask_about_queue(&mut self, method: &queue::Method<'_>) {
         match method {
             queue::Method::Declare(declare) => {
-                let texts = declare
-                    .arguments
-                    .iter()
-                    .filter_map(|(name, value)| Some((name.as_str()?, Value::string(value.as_text()?))));
+                let entries = declare.arguments.iter().filter_map(|(name, value)| {
+                    let value =
+                        value.as_text().map(Value::string).or_else(|| value.as_integer().map(Value::Long));
+                    Some((name.as_str()?, value?))
+                });
                 self.request(
                     "PUT",
                     &format!("/queues/{}", declare.queue),
-                    &[("arguments", Encoded::object(texts).value())],
+                    &[("arguments", Encoded::object(entries).value())],
                 );
             }
             queue::Method::Bind(bind) => {
