@@ -52,6 +52,35 @@ fn offsets_survive_power_cuts_and_are_not_used_again_on_a_clock_of_1970() {
 }
 
 #[test]
+fn a_reader_keeps_its_shortcut_through_a_burst_and_a_flush_and_loses_it_when_it_stays_away() {
+    let mut store = open(&SimDisk::new(4), None);
+    let payload = reading(NOW, 0, "1").payload;
+    let push = |store: &mut SeriesStore, count: i64| {
+        (0..count)
+            .for_each(|n| store.push(Reading { payload: payload.clone(), ..reading(NOW + n, n % 50, "") }));
+        flush(store, None);
+    };
+    // Only the shortcut hands over the very buffer that came in.
+    let read = |store: &mut SeriesStore, from: u64| {
+        let page = store.read_stream(&everything(), StreamStart::Offset(from)).unwrap();
+        let shared = page.readings.iter().filter(|found| found.payload.as_ptr() == payload.as_ptr());
+        (shared.count(), page.readings.len(), page.next)
+    };
+    push(&mut store, 1);
+    let (.., mut next) = read(&mut store, 0);
+    push(&mut store, 16_384);
+    for _ in 0..4 {
+        let (shared, readings, end) = read(&mut store, next);
+        assert_eq!((shared, readings), (4096, 4096));
+        next = end;
+    }
+    push(&mut store, 5);
+    push(&mut store, 5);
+    let (shared, readings, _) = read(&mut store, next);
+    assert_eq!((shared, readings), (0, 10));
+}
+
+#[test]
 fn a_reader_at_the_end_gets_what_a_page_from_the_tails_has() {
     let mut random = Random::new(3);
     let mut store = open(&SimDisk::new(3), None);

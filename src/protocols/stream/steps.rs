@@ -226,8 +226,9 @@ impl Streams {
         match &feed.source {
             Source::Declared(_) => self.tasks.push_back(Task::Extend(id)),
             Source::Collection(name) => {
-                let query =
-                    Query { collection: name.clone(), limit: Some(PAGE_READINGS_MAX), ..Query::default() };
+                // Each page looks at all series, so a lone reader that is behind takes the store's largest.
+                let limit = (!tail.has_more || feed.readers > 1).then_some(PAGE_READINGS_MAX);
+                let query = Query { collection: name.clone(), limit, ..Query::default() };
                 let request =
                     PageRequest { query, start: StreamStart::Offset(tail.next), waits: true, delay };
                 self.requests.push((id, Some(request)));

@@ -31,7 +31,8 @@ struct Cursor<'m> {
     walk: Walk<'m>,
     batch: Batch<'m>,
     done: usize,
-    /// Bytes of the next batch. A query for the newest readings mostly wants few, so its batches start small.
+    /// Bytes of the next batch. A query for the newest readings and a page of a stream mostly want few of each
+    /// series, so their batches start small.
     batch_bytes: usize,
     /// Its part of [`KEPT_BYTES`].
     kept_bytes: usize,
@@ -69,7 +70,7 @@ impl<'m> Merge<'m> {
             batch: Batch::default(),
             done: 0,
             kept_bytes: 0,
-            batch_bytes: if order == Order::Newest { SHARE_BYTES_MIN } else { share_bytes },
+            batch_bytes: if order == Order::Oldest { share_bytes } else { SHARE_BYTES_MIN },
         };
         let cursors: Vec<Cursor<'m>> = members.iter().map(cursor).collect();
         let heap =

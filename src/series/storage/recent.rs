@@ -11,9 +11,11 @@ use crate::storage::offsets::Offsets;
 use crate::storage::registry::SeriesId;
 use crate::storage::store::{FlushTo, SeriesStore};
 
-/// A reader that is further behind than this has no shortcut.
-const READINGS_MAX: usize = 8192;
-const BYTES_MAX: usize = 1 << 20;
+/// A reader that is further behind than this has no shortcut. The readings that wait while a flush is under way
+/// arrive all at once, and must fit.
+const BYTES_MAX: usize = 8 << 20;
+/// About the memory of a reading beside its payload and its origin's texts.
+const READING_OVERHEAD_BYTES: usize = 256;
 
 /// One reading, with what is needed to tell that it is still as it came.
 #[derive(Clone, Debug)]
@@ -33,6 +35,8 @@ pub(crate) struct Recent {
     transaction: u64,
     /// The readings below this offset have left their tails for the file.
     stored_end: u64,
+    /// The reader has asked for a page since the last flush.
+    was_read: bool,
     readings: VecDeque<RecentReading>,
     bytes: usize,
 }
@@ -42,12 +46,12 @@ impl Recent {
     pub fn push(&mut self, recent: RecentReading) -> bool {
         self.bytes += bytes_of(&recent.reading);
         self.readings.push_back(recent);
-        self.readings.len() <= READINGS_MAX && self.bytes <= BYTES_MAX
+        self.bytes <= BYTES_MAX
     }
 }
 
 fn bytes_of(reading: &StreamReading) -> usize {
-    reading.payload.len() + reading.origin.bytes()
+    reading.payload.len() + reading.origin.bytes() + READING_OVERHEAD_BYTES
 }
 
 impl SeriesStore {
@@ -55,27 +59,32 @@ impl SeriesStore {
     pub(crate) fn keep_recent(&mut self, collection: &str, from: u64) {
         let transaction = self.last_transaction;
         if let Some(offsets) = self.offsets.get_mut(collection) {
-            offsets.recent =
-                Some(Recent { from, transaction, stored_end: from, readings: VecDeque::new(), bytes: 0 });
+            offsets.recent = Some(Recent {
+                from,
+                transaction,
+                stored_end: from,
+                was_read: true,
+                readings: VecDeque::new(),
+                bytes: 0,
+            });
         }
     }
 
-    /// Lets the kept readings outlast the flush that has just stored `parts` and is about to empty their tails,
-    /// unless it has removed some of them.
+    /// Lets the kept readings outlast the flush that has just stored `parts` and is about to empty their tails.
+    /// They are dropped if it has removed some of them, or if their reader seems to be gone.
     pub(crate) fn keep_recent_over_flush(&mut self, parts: &[FlushTo]) {
         let mut all = std::mem::take(&mut self.offsets);
-        for (collection, Offsets { recent, marks, .. }) in &mut all {
-            let is_untouched = |recent: &&mut Recent| {
-                recent.transaction + 1 == self.last_transaction
-                    && marks.removed <= recent.from
-                    && self.is_unchanged(recent)
-            };
-            if let Some(recent) = recent.as_mut().filter(is_untouched) {
-                recent.transaction = self.last_transaction;
-                if parts.iter().any(|part| *part.collection == **collection) {
-                    recent.stored_end = marks.stored;
-                }
+        for (collection, Offsets { recent: kept, marks, .. }) in &mut all {
+            let Some(mut recent) = kept.take() else { continue };
+            let is_untouched = recent.transaction + 1 == self.last_transaction
+                && marks.removed <= recent.from
+                && self.is_unchanged(&recent);
+            let has_reader = std::mem::take(&mut recent.was_read) || recent.readings.is_empty();
+            recent.transaction = self.last_transaction;
+            if parts.iter().any(|part| *part.collection == **collection) {
+                recent.stored_end = marks.stored;
             }
+            *kept = (is_untouched && has_reader).then_some(recent);
         }
         self.offsets = all;
     }
@@ -94,9 +103,11 @@ impl SeriesStore {
         let offsets = self.offsets.get_mut(collection)?;
         let end = offsets.end();
         let recent = offsets.recent.as_mut()?;
+        recent.was_read = true;
         let count = readings_max.min(recent.readings.len());
         let readings: Vec<_> = recent.readings.drain(..count).map(|recent| recent.reading).collect();
         recent.bytes -= readings.iter().map(bytes_of).sum::<usize>();
+        recent.readings.shrink_to(2 * recent.readings.len().max(count));
         recent.from = recent.readings.front().map_or(end, |next| next.reading.offset);
         Some(StreamPage {
             readings,
