@@ -72,6 +72,12 @@ impl BatchBuilder {
         Self { batch, rows: Vec::new(), ends: Vec::new() }
     }
 
+    /// Makes room for so many further rows, which take about so many bytes.
+    pub fn reserve(&mut self, rows: usize, bytes: usize) {
+        self.ends.reserve(rows);
+        self.rows.reserve(bytes);
+    }
+
     /// Adds a row and says where it will lie. `None` when the keys of this batch (65 536 pieces) do not
     /// suffice, or the body is longer than 32 767 pieces of [`ROW_BYTES_MAX`]; nothing is added then.
     pub fn push(&mut self, kind: u8, body: &[u8]) -> Option<RowSpan> {

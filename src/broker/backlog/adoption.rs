@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Mono;
@@ -27,11 +28,7 @@ impl BacklogContext<'_> {
     /// Adopts the chunks that the store has written. A chunk whose rows changed since the plan is discarded.
     pub fn adopt(&mut self, moving: Vec<MovingChunk>, charges: &BTreeMap<ChunkNumber, u64>) {
         let now = self.context.now;
-        let chunk_of_row: BTreeMap<RowKey, usize> = moving
-            .iter()
-            .enumerate()
-            .flat_map(|(at, moving)| moving.rows.iter().map(move |held| (held.key(), at)))
-            .collect();
+        let chunk_of_row = chunk_of_row(&moving);
         let involved = rows_by_queue(&moving);
         let mut waiting: BTreeMap<(usize, QueueIndex), usize> = BTreeMap::new();
         for (index, rows) in &involved {
@@ -131,6 +128,16 @@ impl BacklogContext<'_> {
         let expiries = moving.rows.iter().map(|held| expiry_at(&moving.chunk, queue, held));
         expiries.min().unwrap_or(NEVER)
     }
+}
+
+/// For each moving row, the position of its chunk. No peer chooses the keys, so any seed will do.
+fn chunk_of_row(moving: &[MovingChunk]) -> Map<RowKey, usize> {
+    let mut chunks = hash_map::map(0);
+    chunks.reserve(moving.iter().map(|moving| moving.rows.len()).sum());
+    for (at, moving) in moving.iter().enumerate() {
+        chunks.extend(moving.rows.iter().map(|held| (held.key(), at)));
+    }
+    chunks
 }
 
 /// How many of the moving rows each queue is owed.

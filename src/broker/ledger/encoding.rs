@@ -24,6 +24,8 @@ impl Ledger {
         let mut sets: BTreeMap<Vec<Taker>, Rc<TakerSet>> = BTreeMap::new();
         let mut row = Vec::new();
         let later = self.pending.split_off(self.fitting());
+        let needed = || self.pending.iter().filter(|held| !held.is_settled());
+        builder.reserve(needed().count(), needed().map(|held| rows::message_bytes(&held.message)).sum());
         for held in std::mem::replace(&mut self.pending, later) {
             if let Some(span) = self.replaced.pop_front().filter(|span| span.pieces > 0) {
                 builder.delete(span);

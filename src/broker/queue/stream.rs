@@ -60,11 +60,24 @@ pub(crate) struct Log {
     pub readers: BTreeSet<QueueIndex>,
     /// Readers wait for [`StreamNews::Grown`].
     pub is_awaited: bool,
+    /// The last small properties that came. Most messages repeat them, and share this buffer.
+    usual_properties: Bytes,
 }
 
 impl Log {
     pub fn new(limits: StreamLimits, floor: u64) -> Self {
         Self { limits, next: floor, floor, kept_end: floor, ..Self::default() }
+    }
+
+    /// A buffer with these properties for the copy of a message.
+    fn own_properties(&mut self, properties: &Bytes) -> Bytes {
+        if properties.len() > COPIED_BYTES_MAX {
+            return properties.clone();
+        }
+        if self.usual_properties != properties {
+            self.usual_properties = own(properties);
+        }
+        self.usual_properties.clone()
     }
 
     pub fn has_unkept(&self) -> bool {
@@ -86,12 +99,14 @@ pub(crate) fn offset_of(message: &Message) -> Option<u64> {
     message.annotations.as_ref()?.serial.as_deref()?.parse().ok()
 }
 
+/// A buffer with these bytes for a stream's copy of a message. Sharing allocates a count, which is no cheaper
+/// than a small copy and keeps two allocations alive.
+fn own(bytes: &Bytes) -> Bytes {
+    if bytes.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(bytes) } else { bytes.clone() }
+}
+
 /// A message as a stream stores it.
-fn with_offset(message: &Message, offset: u64) -> Message {
-    // Sharing a buffer allocates a count, which is no cheaper than a small copy and keeps two allocations alive.
-    let own = |bytes: &Bytes| {
-        if bytes.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(bytes) } else { bytes.clone() }
-    };
+fn with_offset(message: &Message, offset: u64, properties: Bytes) -> Message {
     let mut annotations = message.annotations.clone().unwrap_or_default();
     annotations.serial = Some(offset.to_string().into());
     annotations.publisher = None;
@@ -99,7 +114,7 @@ fn with_offset(message: &Message, offset: u64) -> Message {
         address: message.address.clone(),
         body: own(&message.body),
         retain: false,
-        properties: own(&message.properties),
+        properties,
         exchange: message.exchange.clone(),
         annotations: Some(annotations),
         ..*message
@@ -160,7 +175,8 @@ impl Queue {
             return Some(Offered::Refused);
         }
         let log = self.log_mut().sure("the queue is a stream")?;
-        let message = with_offset(&published.message, log.next);
+        let message =
+            with_offset(&published.message, log.next, log.own_properties(&published.message.properties));
         log.next += 1;
         let batch = context.ledger.open_batch();
         let is_same_batch = log.unkept.pop_back_if(|(last, _)| *last == batch).is_some();

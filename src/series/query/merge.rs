@@ -198,6 +198,9 @@ impl Cursor<'_> {
         if self.done == self.batch.len() {
             self.drop_batch();
         }
+        if self.walk.position() == END {
+            self.walk.restart(END);
+        }
         let excess = self.batch.bytes.saturating_sub(2 * share_bytes);
         let others = kept.bytes() - std::mem::take(&mut self.kept_bytes);
         let wanted = excess + self.walk.bytes();

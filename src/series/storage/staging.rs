@@ -24,7 +24,7 @@ use crate::storage::keys;
 use crate::storage::registry::{Registry, SeriesId};
 
 /// The most bytes of the log. A start reads all of them, and memory holds about half.
-const LOG_BYTES_MAX: u64 = 9 << 20;
+const LOG_BYTES_MAX: u64 = 10 << 20;
 /// In a small file the log has at most the usable bytes divided by this.
 const LOG_SHARE: u64 = 8;
 /// So many staged readings pay for packing one series, unless the log is too short for that many of each.

@@ -222,13 +222,12 @@ impl SeriesStore {
     /// Drops a collection's readings before `sequence` from the tails: they are stored by now, or lost to a
     /// bound.
     pub fn forget(&mut self, collection: &str, sequence: u64) {
-        self.tails.retain(|_, tail| {
-            let has_older = tail.readings().first().is_some_and(|pending| pending.sequence < sequence);
-            if has_older && *tail.collection == *collection {
-                tail.retain(|pending| pending.sequence >= sequence);
-            }
-            !tail.readings().is_empty()
-        });
+        let rest = |(id, tail): (SeriesId, Tail)| {
+            let is_meant = *tail.collection == *collection;
+            Some((id, tail.without_before(if is_meant { sequence } else { 0 })?))
+        };
+        // A flush ends most tails, and building a map is cheaper than removing its entries one by one.
+        self.tails = std::mem::take(&mut self.tails).into_iter().filter_map(rest).collect();
     }
 
     /// Readings of one collection in memory.

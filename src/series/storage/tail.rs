@@ -113,6 +113,15 @@ impl Tail {
         self.indexes = None;
     }
 
+    /// The tail without the readings of messages before this sequence; `None` when that leaves none.
+    pub fn without_before(mut self, sequence: u64) -> Option<Self> {
+        self.readings.last().filter(|last| last.sequence >= sequence)?;
+        if self.readings[0].sequence < sequence {
+            self.retain(|pending| pending.sequence >= sequence);
+        }
+        Some(self)
+    }
+
     fn push(&mut self, pending: Pending) {
         self.time_max = self.time_max.max(pending.row.time);
         Arc::make_mut(&mut self.readings).push(pending);
