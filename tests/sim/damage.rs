@@ -24,7 +24,8 @@ pub fn ends_run(world: &mut World, persisted: BatchNumber) -> Result<bool, Strin
     if findings.damage.is_empty() && !is_last_record_gone {
         return Ok(false);
     }
-    if world.outcome.damages == 0 {
+    // A failing disk can damage a file too, and the power can go while the store mends that.
+    if world.outcome.damages == 0 && (world.outcome.faults == 0 || is_last_record_gone) {
         return Err(format!("the start found damage where none was done: {findings:?}"));
     }
     if findings.damage.is_empty() {
