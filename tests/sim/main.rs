@@ -106,6 +106,14 @@ fn seeds_of_the_list_hold() {
     hold(listed_seeds().map(|(seed, _)| seed));
 }
 
+/// Few seeds have a quorum queue, so these are picked out.
+#[test]
+fn seeds_with_a_quorum_queue_hold() {
+    let has_one = |seed: &u64| world::plan_of(*seed).0.amqp.iter().any(|profile| profile.keeps_dead);
+    let count = if number("SIM_SEED").is_some() { 0 } else { effort(2, 20) };
+    hold((2_000_000..).filter(has_one).zip(0..count).map(|(seed, _)| seed));
+}
+
 #[test]
 fn fresh_seeds_hold() {
     if let Some(seed) = number("SIM_SEED") {

@@ -112,15 +112,21 @@ const WALL_BEGAN_MS: u64 = 1_791_700_000_000;
 /// A start may be cut off or meet a full disk, but not for ever.
 const START_TRIES_MAX: u32 = 40;
 
-/// Runs a seed to its end.
-pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, String> {
+/// What a seed decides before its run begins, and the random numbers that are left for the run.
+pub fn plan_of(seed: u64) -> (Plan, Hardships, Random) {
     let mut random = Random::new(seed);
     let mut plan = Plan::of(&mut random, Random::new(!seed).below(3) == 0);
-    plan.mistake = mistake;
     let hardships = Hardships::of(seed, &mut plan);
     if seed % 2 == 1 {
         plan.keep_dead_letters();
     }
+    (plan, hardships, random)
+}
+
+/// Runs a seed to its end.
+pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, String> {
+    let (mut plan, hardships, mut random) = plan_of(seed);
+    plan.mistake = mistake;
     if mistake == Some(Mistake::IgnoreWriteErrors) {
         plan.fault_one_in = 40;
     }
