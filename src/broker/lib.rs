@@ -88,10 +88,8 @@ pub use queue::spool::{SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueu
 pub use queue::table::STREAM_PREFIX;
 pub use recovery::{Recovered, RecoverySummary};
 pub use routing::Envelope;
-pub use routing::exchange::{
-    BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, MessageReader,
-    Target,
-};
+pub use routing::exchange::{BindingArguments, ExchangeIndex, HeaderMatch, MessageReader, Target};
+pub use routing::options::{ExchangeKind, ExchangeOptions, HashOn};
 pub use routing::topic_index::{Level, TopicIndex, mqtt_levels, pattern_levels};
 pub use session::wills::Will;
 pub use terms::access::{AccessRules, PassedOver, ReadRules};

@@ -12,9 +12,8 @@ use gatewayd_base::time::Now;
 use crate::Broker;
 use crate::ledger::gate::Gate;
 use crate::queue::named::{QueueFacts, QueueOptions};
-use crate::routing::exchange::{
-    BindingArguments, ExchangeIndex, ExchangeOptions, Exchanges, MessageReader, Target,
-};
+use crate::routing::exchange::{BindingArguments, ExchangeIndex, Exchanges, MessageReader, Target};
+use crate::routing::options::ExchangeOptions;
 use crate::terms::client::Client;
 use crate::terms::queue::{QueueIndex, TopologyRefused};
 

@@ -6,7 +6,8 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Message;
 
 use super::topics::LastMessage;
-use crate::routing::exchange::{BindingArguments, ExchangeIndex, ExchangeOptions, Target};
+use crate::routing::exchange::{BindingArguments, ExchangeIndex, Target};
+use crate::routing::options::ExchangeOptions;
 use crate::terms::queue::QueueIndex;
 
 /// An MQTT session.

@@ -9,7 +9,8 @@ use gatewayd_store::stored_bytes;
 use super::NamedContext;
 use crate::queue::entry::Entry;
 use crate::queue::named::QueueOptions;
-use crate::routing::exchange::{BindingArguments, ExchangeIndex, ExchangeKind, ExchangeOptions, HashOn};
+use crate::routing::exchange::{BindingArguments, ExchangeIndex};
+use crate::routing::options::{ExchangeKind, ExchangeOptions, HashOn};
 use crate::terms::allowance::Allowance;
 use crate::terms::queue::TopologyRefused;
 

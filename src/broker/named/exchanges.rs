@@ -10,8 +10,9 @@ use crate::ledger::gate::Gate;
 use crate::ledger::rows::RecordKey;
 use crate::routing::BindingEnds;
 use crate::routing::exchange::{
-    Binding, BindingArguments, Exchange, ExchangeIndex, ExchangeOptions, Exchanges, Target, name_hash,
+    Binding, BindingArguments, Exchange, ExchangeIndex, Exchanges, Target, name_hash,
 };
+use crate::routing::options::ExchangeOptions;
 use crate::terms::queue::TopologyRefused;
 
 const EXCHANGES_MAX: usize = 10_000;

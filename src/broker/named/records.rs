@@ -7,9 +7,8 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer, put_optiona
 
 use crate::queue::entry::Returns;
 use crate::queue::named::{DeadLetter, Named, QueueOptions, QueueSettings, ReadyOverflow};
-use crate::routing::exchange::{
-    BindingArguments, Exchange, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch,
-};
+use crate::routing::exchange::{BindingArguments, Exchange, HeaderMatch};
+use crate::routing::options::{ExchangeKind, ExchangeOptions, HashOn};
 use crate::terms::stream::StreamLimits;
 
 const AUTO_DELETE: u8 = 1;

@@ -1,6 +1,7 @@
 //! The routing tables: exchanges, their bindings, and the index of topic patterns.
 
 pub(crate) mod exchange;
+pub(crate) mod options;
 pub(crate) mod topic_index;
 
 use std::collections::BTreeMap;
