@@ -24,8 +24,7 @@ pub fn ends_run(world: &mut World, persisted: BatchNumber) -> Result<bool, Strin
     if findings.damage.is_empty() && !is_last_record_gone {
         return Ok(false);
     }
-    // A failing disk can damage a file too, and the power can go while the store mends that.
-    if world.outcome.damages == 0 && (world.outcome.faults == 0 || is_last_record_gone) {
+    if world.outcome.damages == 0 && !(world.outcome.faults > 0 && is_of_failing_disk(&findings.damage)) {
         return Err(format!("the start found damage where none was done: {findings:?}"));
     }
     if findings.damage.is_empty() {
@@ -37,6 +36,13 @@ pub fn ends_run(world: &mut World, persisted: BatchNumber) -> Result<bool, Strin
         receipt_stays(world)?;
     }
     Ok(true)
+}
+
+/// True if the start itself met an error of the disk, or went on with mending that the power had cut off.
+fn is_of_failing_disk(damage: &[String]) -> bool {
+    damage
+        .first()
+        .is_some_and(|cause| cause.contains("injected") || cause.starts_with("an earlier start met damage"))
 }
 
 fn receipt_stays(world: &mut World) -> Check {
