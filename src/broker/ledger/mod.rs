@@ -470,7 +470,7 @@ impl Ledger {
         }
         self.in_flight = None;
         self.in_flight_bytes = 0;
-        self.overhead_bytes = persisted.overhead_bytes;
+        self.set_overhead(persisted.overhead_bytes);
         self.budget.commit(now.mono, persisted.bytes_written);
     }
 

@@ -188,6 +188,7 @@ pub(crate) struct ExchangeRecord {
 impl ExchangeRecord {
     /// Appends the record: name, kind, flags (bits: auto-delete, internal, delayed), alternate exchange (0,
     /// or 1 and its name), what is hashed (0 address, 1 header and name, 2 property and name), arguments.
+    /// A random exchange is a fanout one whose property is `x-local-random`.
     pub fn put(out: &mut Vec<u8>, exchange: &Exchange) {
         let options = &exchange.options;
         put_bytes(out, exchange.name.as_bytes());
