@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use gatewayd::cli::remote::Remote;
 use gatewayd::cli::{self, Exit, Invocation, Io, Request, Show, StorageCommand};
-use gatewayd::config::{Config, Files, default_state_path};
 use gatewayd::net::client::Client;
 use gatewayd::net::target::Target;
 use gatewayd::net::{self, Clock, log};
 use gatewayd::settings::SettingsSource;
+use gatewayd_config::{Config, Files, default_state_path};
 
 /// Between two screens of `status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);

@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest, Sha256};
 
 use self::synced::SyncedFiles;
-use crate::auth::{Acl, LineError, Users};
-use crate::config::{Config, ConfigSource, Files, KeyLocations, OnCorrupt, Secret, files};
-use crate::store::{self, StoreOptions};
 use crate::tls::{Certificates, ClientCertificates};
+use gatewayd_auth::{Acl, LineError, Users};
+use gatewayd_config::{Config, ConfigSource, Files, KeyLocations, OnCorrupt, Secret, files};
+use gatewayd_store::{self as store, StoreOptions};
 
 /// A configuration and what its files hold.
 #[derive(Clone, Debug)]
@@ -99,12 +99,12 @@ impl Settings {
         let failures = [users.as_ref().err(), acl.as_ref().err(), certificates.as_ref().err()];
         let mut errors: Vec<String> = failures.into_iter().flatten().flatten().cloned().collect();
         errors.extend(check_uplink_files(&config, &places, source));
-        let undeclared = crate::gateway::check_topology(&config).into_iter();
+        let undeclared = gatewayd_gateway::check_topology(&config).into_iter();
         errors.extend(undeclared.map(|refused| format!("{}: {}", places.show(&refused.key), refused.why)));
         match (users, acl, certificates) {
             (Ok(users), Ok(acl), Ok(certificates)) if errors.is_empty() => {
                 let lists = reader.digest.finalize().into();
-                let mut warnings = crate::config::warnings(&config, &places, path, source);
+                let mut warnings = gatewayd_config::warnings(&config, &places, path, source);
                 warnings.extend(
                     acl.iter().flat_map(|acl| rights::warnings(&config, acl, users.as_ref(), source)),
                 );

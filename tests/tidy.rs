@@ -22,7 +22,7 @@ struct Layers {
     rows: &'static [(&'static str, &'static [&'static str])],
 }
 
-/// The shell reaches the crates of the core by their public paths, so its rows name those too.
+/// The shell's rows also name crates of the core, and modules of `base`, `codec` and `protocols`.
 const SHELL: Layers = Layers {
     folder: "src/",
     shared: &[
@@ -540,7 +540,11 @@ impl Source {
         // `a/b.rs` is two below the root; inside a `mod` of its own it is one more.
         let depth = self.path_in_crate().trim_end_matches("/mod.rs").split('/').count();
         let mut inner = 0;
+        let is_shell = self.crate_folder() == "src/";
+        let crates = ["gatewayd_base::", "gatewayd_codec::", "gatewayd_protocols::", "gatewayd_"];
+        let crates = if is_shell { crates.to_vec() } else { Vec::new() };
         self.code().flat_map(move |(number, line)| {
+            let line = &crates.iter().fold(line.to_owned(), |line, name| line.replace(name, root));
             if line.starts_with("mod ") && line.ends_with('{') {
                 inner = 1;
             }

@@ -22,10 +22,10 @@ use std::io::{self, Read, Write};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::ids::{BatchNumber, RowKey};
-use crate::message::record::{Reader as Fields, put_bytes, put_integer};
-use crate::series::copy::SeriesEntry;
-use crate::store::copy::{CopiedEntry, CopiedState, Table};
+use gatewayd_base::ids::{BatchNumber, RowKey};
+use gatewayd_base::message::record::{Reader as Fields, put_bytes, put_integer};
+use gatewayd_series::copy::SeriesEntry;
+use gatewayd_store::copy::{CopiedEntry, CopiedState, Table};
 
 /// Newest format that is read, and the one that is written.
 const FORMAT: u64 = 3;

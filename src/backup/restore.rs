@@ -5,11 +5,11 @@ use std::io::Read;
 use std::sync::Arc;
 
 use super::archive::{self, ArchiveError, Ending, Run};
-use crate::ids::RowKey;
-use crate::series::copy as series;
-use crate::store::copy::Table;
-use crate::store::restore;
-use crate::store::{Disk, StoreError, StoreOptions};
+use gatewayd_base::ids::RowKey;
+use gatewayd_series::copy as series;
+use gatewayd_store::copy::Table;
+use gatewayd_store::restore;
+use gatewayd_store::{Disk, StoreError, StoreOptions};
 
 /// The size limits of the files that a restore makes.
 #[derive(Clone, Debug)]
@@ -135,9 +135,9 @@ fn read(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::BatchNumber;
-    use crate::store::BatchBuilder;
-    use crate::store::copy::{CopiedEntry, CopiedState};
+    use gatewayd_base::ids::BatchNumber;
+    use gatewayd_store::BatchBuilder;
+    use gatewayd_store::copy::{CopiedEntry, CopiedState};
 
     fn checked(entries: &[CopiedEntry], last: u64) -> Result<Contents, RestoreError> {
         let state = CopiedState { last_batch: BatchNumber(last), boot: 1, ..CopiedState::default() };

@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use super::{Exit, Io};
-use crate::auth::{Acl, Identity};
-use crate::config::Config;
+use gatewayd_auth::{Acl, Identity};
+use gatewayd_config::Config;
 
 /// The arguments of `acl test`.
 #[derive(Clone, PartialEq, Eq, Debug)]

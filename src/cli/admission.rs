@@ -2,7 +2,7 @@
 
 use super::request::Show;
 use super::verbs::{Argument, JSON, Kind, VERB, Verb};
-use crate::http::routes::Operation;
+use gatewayd_http::routes::Operation;
 
 const WHO: Argument =
     Argument { name: "name", kind: Kind::Text, summary: "A user name; either this or --address" };

@@ -12,12 +12,12 @@ use super::state_folder;
 use super::{Exit, Io};
 use crate::backup::archive::{Ending, Writer};
 use crate::backup::restore;
-use crate::config::Config;
-use crate::series::copy as series;
 use crate::settings::store_options;
-use crate::store::shadow::Shadow;
-use crate::store::{self, Disk, OpenError, Store, StoreError, StoreOptions};
-use crate::time::calendar;
+use gatewayd_base::time::calendar;
+use gatewayd_config::Config;
+use gatewayd_series::copy as series;
+use gatewayd_store::shadow::Shadow;
+use gatewayd_store::{self as store, Disk, OpenError, Store, StoreError, StoreOptions};
 
 /// Asks the running gateway for its backup, and passes it on in pieces. Returns the status, and the body when
 /// the status is not 200.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::config::{show_bytes, show_duration};
-use crate::text::replace_controls;
-use crate::time::calendar;
+use gatewayd_base::text::replace_controls;
+use gatewayd_base::time::calendar;
+use gatewayd_config::{show_bytes, show_duration};
 
 /// The label of a member, without its unit: `uptime_ms` is shown as `uptime`, and the unit stands at the
 /// number.

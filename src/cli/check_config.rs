@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::service::{Service, Verdict};
 use super::{Exit, Io};
-use crate::config::{Config, files};
+use gatewayd_config::{Config, files};
 
 /// Prints the errors in the configuration and the files that it names, or that there are none. With
 /// `show_effective`, a sound configuration is printed in full. The files of the installed service's

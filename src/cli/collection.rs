@@ -8,12 +8,12 @@ use clap::ArgMatches;
 use super::cell::printable;
 use super::request::{Request, Show};
 use super::verbs::{Argument, Kind};
-use crate::config::{Config, show_duration};
-use crate::http::routes::Operation;
-use crate::ingest::{Collector, Taken};
-use crate::series::{EstimatedBy, Item, Reading, put_json};
-use crate::time::Wall;
-use crate::topic::matches_text;
+use gatewayd_base::time::Wall;
+use gatewayd_base::topic::matches_text;
+use gatewayd_config::{Config, show_duration};
+use gatewayd_http::routes::Operation;
+use gatewayd_ingest::{Collector, Taken};
+use gatewayd_series::{EstimatedBy, Item, Reading, put_json};
 
 const fn option(name: &'static str, summary: &'static str) -> Argument {
     Argument { name, kind: Kind::Text, summary }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::config::Config;
+use gatewayd_config::Config;
 
 /// The control socket of the gateway that runs as a system service.
 pub const SYSTEM_SOCKET: &str = "/run/gatewayd/control.sock";

@@ -16,12 +16,12 @@ use serde_json::Value;
 use super::cell::{about_bytes, printable};
 use super::service::{Service, Verdict};
 use super::{Exit, Io};
-use crate::config::{Config, ConfigSource, show_bytes};
-use crate::documents::{Document, Finding, Status};
-use crate::percent::encoded;
-use crate::time::Now;
-use crate::topic::matches_text;
-use crate::units::DAY;
+use gatewayd_base::percent::encoded;
+use gatewayd_base::time::Now;
+use gatewayd_base::topic::matches_text;
+use gatewayd_base::units::DAY;
+use gatewayd_config::{Config, ConfigSource, show_bytes};
+use gatewayd_documents::{Document, Finding, Status};
 
 /// The uptime in seconds from which rates are extrapolated to a day or a month.
 const RATE_SINCE_S: u64 = 600;

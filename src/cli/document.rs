@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::cell::{cell, label};
 use super::table::render_table;
-use crate::documents::{Member, Shape};
+use gatewayd_documents::{Member, Shape};
 
 /// Renders an object. A member that is an object or a list of objects follows under a heading of its own.
 pub(super) fn render_document(shape: &Shape, value: &Value, out: &mut String) {

@@ -44,9 +44,9 @@ use std::time::Duration;
 use clap::ArgMatches;
 use clap::error::ErrorKind;
 
-use crate::config::{Config, ConfigSource};
-use crate::invariant::Sure;
-use crate::units::{DAY, SECOND, parse_duration};
+use gatewayd_base::invariant::Sure;
+use gatewayd_base::units::{DAY, SECOND, parse_duration};
+use gatewayd_config::{Config, ConfigSource};
 
 pub use acl_test::{AclTest, acl_test};
 pub use backup::{Online, backup};
@@ -342,7 +342,7 @@ fn invocation(matches: &ArgMatches) -> Invocation {
             Invocation::Storage { config, command }
         }
         Some(("manual", verb)) => Invocation::Manual { folder: PathBuf::from(word(verb, "FOLDER")) },
-        Some(("openapi", _)) => Invocation::Help(format!("{:#}\n", crate::http::openapi::description())),
+        Some(("openapi", _)) => Invocation::Help(format!("{:#}\n", gatewayd_http::openapi::description())),
         Some(("completions", verb)) => Invocation::Completions { shell: word(verb, "SHELL") },
         Some((name, verb)) => asking(config, verbs::VERBS, name, verb),
         None => Invocation::Run { config },

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::cell::printable;
-use crate::time::calendar;
+use gatewayd_base::time::calendar;
 
 /// The most points that are drawn. Further ones are left out and counted.
 const POINTS_MAX: usize = 200_000;

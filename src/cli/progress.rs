@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::cell::about_bytes;
-use crate::store::{Disk, File};
+use gatewayd_store::{Disk, File};
 
 /// The line is drawn anew after this many bytes, so quick work shows none.
 const STEP_BYTES: u64 = 256 * 1024;

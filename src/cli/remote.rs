@@ -9,7 +9,7 @@ use super::verbs::{Argument, Kind};
 use super::{
     AclTest, Exit, IngestTest, Invocation, Io, Request, Show, StorageCommand, UserAction, UserCommand, user,
 };
-use crate::http::routes::{Call, Operation};
+use gatewayd_http::routes::{Call, Operation};
 
 /// The options for reaching another gateway. They stand before the verb, because some verbs have a `--user`
 /// of their own.

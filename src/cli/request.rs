@@ -12,10 +12,10 @@ use super::plot::Plot;
 use super::table::{Table, render_table};
 use super::trace::trace_text;
 use super::verbs::{Kind, Verb};
-use crate::documents::Shape;
-use crate::http::routes::{self, Operation, PAGE_ROWS_MAX, Route};
-use crate::text::replace_controls;
-use crate::time::calendar;
+use gatewayd_base::text::replace_controls;
+use gatewayd_base::time::calendar;
+use gatewayd_documents::Shape;
+use gatewayd_http::routes::{self, Operation, PAGE_ROWS_MAX, Route};
 
 // The size of a plot, in characters.
 const PLOT_WIDTH: usize = 100;

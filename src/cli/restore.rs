@@ -20,10 +20,10 @@ use super::progress::Progress;
 use super::state_folder::{own_like, refused, state_in};
 use super::{Exit, Io};
 use crate::backup::restore::{self, Bounds, Contents, RestoreError};
-use crate::config::Config;
 use crate::settings::store_options;
-use crate::store::{Disk, FileDisk, NAME_FILE, StoreError, exchange};
-use crate::time::calendar;
+use gatewayd_base::time::calendar;
+use gatewayd_config::Config;
+use gatewayd_store::{Disk, FileDisk, NAME_FILE, StoreError, exchange};
 
 /// The arguments of `restore`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,10 +6,10 @@ use super::cell::{about_bytes, printable};
 use super::request::Show;
 use super::table::render_table;
 use super::verbs::{Argument, JSON, Kind, SEARCH, VERB, Verb};
-use crate::documents::{Alarm, RuleRun};
-use crate::http::routes::Operation;
-use crate::http::rules::RuleOperation;
-use crate::time::calendar;
+use gatewayd_base::time::calendar;
+use gatewayd_documents::{Alarm, RuleRun};
+use gatewayd_http::routes::Operation;
+use gatewayd_http::rules::RuleOperation;
 
 const NAME: Argument = Argument { name: "NAME", kind: Kind::Word, summary: "Name of the rule" };
 const ALARM_ARGUMENTS: &[Argument] = &[

@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use super::Io;
 use super::request::Request;
-use crate::http::routes::{self, Call, Operation, Route};
-use crate::text::excerpt;
-use crate::time::moment::{self, Assumption, Moment};
-use crate::time::{Wall, calendar, zone};
-use crate::topic::doubt;
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::moment::{self, Assumption, Moment};
+use gatewayd_base::time::{Wall, calendar, zone};
+use gatewayd_base::topic::doubt;
+use gatewayd_http::routes::{self, Call, Operation, Route};
 
 /// Gets a path of the gateway's API. Returns the body if the status is 200.
 pub type Get<'a> = dyn Fn(&str) -> Option<String> + 'a;

@@ -1,7 +1,7 @@
 //! The manual page gateway.toml(5), made of the table of keys.
 
-use crate::config::SECTIONS;
-use crate::config::reference::INTRODUCTION;
+use gatewayd_config::SECTIONS;
+use gatewayd_config::reference::INTRODUCTION;
 
 const HEAD: &str = "\
 .TH GATEWAY.TOML 5 \"\" \"gatewayd\" \"gatewayd\"

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{Exit, Io};
-use crate::config::Config;
-use crate::store::{Disk, FileDisk, FolderError, NAME_FILE, exchange};
+use gatewayd_config::Config;
+use gatewayd_store::{Disk, FileDisk, FolderError, NAME_FILE, exchange};
 
 /// Files in the folder that hold nothing of the gateway's state.
 const WITHOUT_STATE: [&str; 5] =

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::cell::{about_bytes, about_time, printable};
 use super::table::render_table;
-use crate::documents::{Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic};
+use gatewayd_documents::{Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic};
 
 /// Rows of a table that are shown on the screen.
 const ROWS_MAX: usize = 10;

@@ -8,17 +8,17 @@ use super::progress::Progress;
 use super::state_folder::{own_like, take};
 use super::{Exit, Io};
 use crate::backup::restore;
-use crate::broker::Recovered;
-use crate::config::Config;
-use crate::gateway::LogState;
-use crate::gateway::check_series_transaction;
-use crate::ids::RowKey;
-use crate::series::{SeriesStore, copy as series};
 use crate::settings::store_options;
-use crate::store::chunk::ChunkRead;
-use crate::store::shadow::Shadow;
-use crate::store::{self, Disk, OnCorrupt, Store, StoreError, StoreOptions};
-use crate::time::{Now, calendar};
+use gatewayd_base::ids::RowKey;
+use gatewayd_base::time::{Now, calendar};
+use gatewayd_broker::Recovered;
+use gatewayd_config::Config;
+use gatewayd_gateway::LogState;
+use gatewayd_gateway::check_series_transaction;
+use gatewayd_series::{SeriesStore, copy as series};
+use gatewayd_store::chunk::ChunkRead;
+use gatewayd_store::shadow::Shadow;
+use gatewayd_store::{self as store, Disk, OnCorrupt, Store, StoreError, StoreOptions};
 
 /// The subcommands of `storage` that work on the files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

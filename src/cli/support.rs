@@ -12,9 +12,9 @@ use serde_json::Value;
 use super::cell::printable;
 use super::doctor::{AskGateway, finding_line, findings};
 use super::{Exit, Io};
-use crate::config::{Config, ConfigSource};
-use crate::documents::Finding;
-use crate::time::{Now, calendar};
+use gatewayd_base::time::{Now, calendar};
+use gatewayd_config::{Config, ConfigSource};
+use gatewayd_documents::Finding;
 
 /// The running gateway's documents that are copied, each under its heading.
 const DOCUMENTS: [(&str, &str); 5] = [

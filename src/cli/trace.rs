@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::cell::cell;
 use super::table::render_table;
-use crate::time::calendar;
+use gatewayd_base::time::calendar;
 
 fn since(trace: &Value) -> String {
     let since = trace.get("since_ms").and_then(Value::as_i64).unwrap_or(0);

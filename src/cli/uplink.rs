@@ -5,8 +5,8 @@ use serde_json::Value;
 use super::cell::printable;
 use super::request::Show;
 use super::verbs::{Argument, JSON, Kind, VERB, Verb};
-use crate::http::routes::Operation;
-use crate::http::uplinks::UplinkOperation::{self, Flush, List, Move, Pause, Replay, Resume, Test};
+use gatewayd_http::routes::Operation;
+use gatewayd_http::uplinks::UplinkOperation::{self, Flush, List, Move, Pause, Replay, Resume, Test};
 
 const NAME: Argument = Argument { name: "UPLINK", kind: Kind::Word, summary: "Name of the uplink or bridge" };
 

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use super::service::Service;
 use super::{Exit, Io};
-use crate::auth::{
+use gatewayd_auth::{
     ITERATIONS_DEFAULT, PasswordFile, SALT_BYTES, Users, check_user_name, hash_password, replace_private,
 };
-use crate::config::Config;
+use gatewayd_config::Config;
 
 /// The arguments of `user add`, `user passwd` and `user rm`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub(super) fn change_file(
         None => configured_file(config, io)?,
     };
     let text = match io.files.read(&path) {
-        Ok(bytes) => String::from_utf8(crate::text::normalize(&bytes).into_owned())
+        Ok(bytes) => String::from_utf8(gatewayd_base::text::normalize(&bytes).into_owned())
             .map_err(|_| failed(format!("{}: the text is not UTF-8", path.display())))?,
         Err(error) if error.kind() == io::ErrorKind::NotFound && command.action == UserAction::Add => {
             String::new()
@@ -174,7 +174,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::cli::Ask;
-    use crate::config::Files;
+    use gatewayd_config::Files;
 
     /// A folder of files for one test.
     pub(in crate::cli) struct Scratch(PathBuf);

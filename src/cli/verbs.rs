@@ -15,7 +15,7 @@ use clap::builder::{Resettable, StyledStr};
 use clap::{Arg, ArgAction, Command, value_parser};
 
 use super::request::Show;
-use crate::http::routes::Operation;
+use gatewayd_http::routes::Operation;
 
 /// A verb or, inside another, its second word.
 pub(super) struct Verb {
@@ -275,8 +275,8 @@ mod tests {
 
     #[test]
     fn the_default_in_the_help_is_the_default() {
-        let shown = format!("[default: {}]", crate::auth::ITERATIONS_DEFAULT);
+        let shown = format!("[default: {}]", gatewayd_auth::ITERATIONS_DEFAULT);
         assert!(access::ITERATIONS.summary.ends_with(&shown));
-        assert_eq!(crate::config::DEFAULT_PATH, "/etc/gateway.toml");
+        assert_eq!(gatewayd_config::DEFAULT_PATH, "/etc/gateway.toml");
     }
 }

@@ -20,9 +20,9 @@ use super::socket::listeners::{AcceptHandler, Accepted};
 use super::socket::stream::Stream;
 use super::socket::tls::{Tls, TlsStream};
 use super::socket::{reader, refusal};
-use crate::config::{Bind, ListenerKind};
-use crate::gateway::{Accept, Protocol, Refusal};
-use crate::websocket::Rules;
+use gatewayd_codec::websocket::Rules;
+use gatewayd_config::{Bind, ListenerKind};
+use gatewayd_gateway::{Accept, Protocol, Refusal};
 
 /// Makes the handler to which the listeners pass their connections.
 pub(super) fn handler(rounds: Rc<Rounds>, sockets: Rc<ClientSockets>, http: Rc<HttpState>) -> AcceptHandler {

@@ -24,10 +24,10 @@ use tokio_rustls::TlsConnector;
 
 use super::clock::Clock;
 use crate::cli::remote::Remote;
-use crate::config::{ConfigSource, TlsFiles};
-use crate::documents;
-use crate::text::replace_controls;
 use crate::tls::ClientCertificates;
+use gatewayd_base::text::replace_controls;
+use gatewayd_config::{ConfigSource, TlsFiles};
+use gatewayd_documents as documents;
 
 /// A gateway that does not accept a connection or answer a simple request within this time counts as
 /// unreachable.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::time_sync;
-use crate::time::{Mono, Now, Wall};
+use gatewayd_base::time::{Mono, Now, Wall};
 
 /// 2025-01-01: an earlier wall clock was never set.
 const PLAUSIBLE_SINCE_MS: u64 = 1_735_689_600_000;

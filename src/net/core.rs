@@ -17,9 +17,9 @@ use super::clock::Clock;
 use super::guard::Guard;
 use super::stores::series_thread::SeriesThread;
 use super::stores::store_thread::StoreThread;
-use crate::gateway::{Gateway, Ticket};
-use crate::limits;
-use crate::time::Now;
+use gatewayd_base::limits;
+use gatewayd_base::time::Now;
+use gatewayd_gateway::{Gateway, Ticket};
 
 /// The longest time for which an HTTP request waits until its change is on flash.
 const KEPT_TIMEOUT: Duration = Duration::from_secs(15);

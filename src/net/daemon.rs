@@ -30,11 +30,11 @@ use super::stores::series_opening::{self, OpenedSeries};
 use super::systemd::notify;
 use super::systemd::watch;
 use super::tasks::Tasks;
-use crate::config::OnCorrupt;
-use crate::gateway::{Facts, Gateway, GatewayPolicy, RecoveredBroker, broker_policy, recover_broker};
-use crate::series::SeriesStore;
 use crate::settings::{Settings, SettingsSource, store_options};
-use crate::store::{self, FileDisk, FolderError, OpenError, Store, StoreError};
+use gatewayd_config::OnCorrupt;
+use gatewayd_gateway::{Facts, Gateway, GatewayPolicy, RecoveredBroker, broker_policy, recover_broker};
+use gatewayd_series::SeriesStore;
+use gatewayd_store::{self as store, FileDisk, FolderError, OpenError, Store, StoreError};
 
 /// How long a clean stop waits for the flash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -346,7 +346,7 @@ fn recover(
     );
     let (id, unsaved_name) = identity::gateway_id(config).map_err(RunError::System)?;
     let policy = GatewayPolicy::new(config, id);
-    crate::uplink::open_spools(began, &mut broker, config, seed);
+    gatewayd_uplink::open_spools(began, &mut broker, config, seed);
     let mut gateway =
         Gateway::new(policy, settings.users.clone(), settings.acl.clone(), broker, summary, seed, began);
     gateway.configure_access(began, config);

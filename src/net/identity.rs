@@ -11,9 +11,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::process::random_seed;
-use crate::auth::replace_private;
-use crate::config::{Config, GatewayId};
-use crate::store::NAME_FILE;
+use gatewayd_auth::replace_private;
+use gatewayd_config::{Config, GatewayId};
+use gatewayd_store::NAME_FILE;
 
 /// What systemd leaves in `/etc/machine-id` until the first boot is complete.
 const NO_MACHINE_ID: &str = "uninitialized";

@@ -9,10 +9,10 @@ use super::clock::Clock;
 use super::core::Core;
 use super::daemon::offline;
 use super::rounds::Rounds;
-use crate::broker::{Broker, Imported, SessionPart};
 use crate::cli::{self, Exit, Io};
-use crate::gateway::mosquitto_db;
 use crate::settings::Settings;
+use gatewayd_broker::{Broker, Imported, SessionPart};
+use gatewayd_gateway::mosquitto_db;
 
 /// The import fails when the store stays congested for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);

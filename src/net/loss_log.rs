@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::spawn_local;
 
 use super::core::Core;
-use crate::gateway::LossReport;
+use gatewayd_gateway::LossReport;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

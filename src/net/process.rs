@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::http::metrics::ProcessFigures;
+use gatewayd_http::metrics::ProcessFigures;
 
 /// Clock ticks in a second, as /proc counts them. Linux uses 100 on every architecture.
 const TICKS_PER_S: f64 = 100.0;

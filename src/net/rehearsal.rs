@@ -16,8 +16,8 @@ use tokio::time::sleep;
 use super::core::Core;
 use super::http::status_only;
 use super::systemd::notify;
-use crate::store::disk::PAGE_BYTES;
-use crate::store::{self, Disk, FileDisk};
+use gatewayd_store::disk::PAGE_BYTES;
+use gatewayd_store::{self as store, Disk, FileDisk};
 
 /// The environment variable that names the file which an updater makes once the running version stays.
 const VARIABLE: &str = "GATEWAYD_MIGRATE_AFTER";

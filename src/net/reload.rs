@@ -23,10 +23,10 @@ use super::socket::clients::ClientSockets;
 use super::socket::listeners::Listeners;
 use super::systemd::notify;
 use super::uplink::Dialer;
-use crate::config::{Config, ListenerKind};
-use crate::gateway::ConnectionInfo;
 use crate::settings::{Settings, SettingsSource};
-use crate::time::Now;
+use gatewayd_base::time::Now;
+use gatewayd_config::{Config, ListenerKind};
+use gatewayd_gateway::ConnectionInfo;
 
 /// How often the files of certificates are checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);

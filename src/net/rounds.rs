@@ -27,10 +27,10 @@ use super::stores::rules::run_rules;
 use super::stores::store_thread::Load;
 use super::stores::streams::PageTasks;
 use super::uplink::Dialer;
-use crate::broker::BacklogRequest;
-use crate::gateway::Output;
-use crate::ids::ConnectionId;
-use crate::time::{Mono, Now};
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::BacklogRequest;
+use gatewayd_gateway::Output;
 
 /// The deadline by which the gateway says that it has work to do at once.
 const AT_ONCE: Mono = Mono::ZERO;

@@ -8,9 +8,9 @@ use super::client::{Client, refusal};
 use super::clock::Clock;
 use crate::cli::support::{Subject, support};
 use crate::cli::{self, Exit, Invocation, Io, Printer, Request, StorageCommand};
-use crate::config::Config;
-use crate::documents::{Finding, ReloadRefused, Report, Status};
-use crate::http::routes::{Operation, Route};
+use gatewayd_config::Config;
+use gatewayd_documents::{Finding, ReloadRefused, Report, Status};
+use gatewayd_http::routes::{Operation, Route};
 
 /// The gateway that a verb is for.
 pub struct Target {

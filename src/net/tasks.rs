@@ -20,8 +20,8 @@ use super::stores::series_thread::SeriesThread;
 use super::stores::store_answers;
 use super::stores::store_thread::{Load, StoreThread};
 use super::uplink::Dialer;
-use crate::gateway::Gateway;
-use crate::store::Store;
+use gatewayd_gateway::Gateway;
+use gatewayd_store::Store;
 
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);

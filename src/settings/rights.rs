@@ -1,9 +1,9 @@
 //! Lines of an ACL file that can match nothing, whatever clients do.
 
-use crate::auth::{Acl, Users, Whose};
-use crate::config::{ClientCert, Config, ConfigSource};
-use crate::text::{excerpt, normalize};
-use crate::topic::doubt;
+use gatewayd_auth::{Acl, Users, Whose};
+use gatewayd_base::text::{excerpt, normalize};
+use gatewayd_base::topic::doubt;
+use gatewayd_config::{ClientCert, Config, ConfigSource};
 
 /// The most lines that get a warning of their own. The others are counted.
 const SHOWN_MAX: usize = 10;

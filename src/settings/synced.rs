@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use crate::config::{ConfigSource, Files};
+use gatewayd_config::{ConfigSource, Files};
 
 /// The file system, where each file and folder that is read is also synced.
 pub(super) struct SyncedFiles<'a>(pub &'a Files);

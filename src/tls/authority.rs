@@ -22,8 +22,8 @@ use x509_cert::der::{Decode, Encode};
 
 use super::certificate::{client_name, server_names, wall};
 use super::{Validity, pem, provider};
-use crate::config::UsernameFromCert;
-use crate::time::Wall;
+use gatewayd_base::time::Wall;
+use gatewayd_config::UsernameFromCert;
 
 /// The CA and the devices' certificates begin here, so that a clock which starts in 1970 locks nobody out.
 pub(crate) const BEGINNING: Wall = Wall(0);
@@ -162,7 +162,7 @@ pub(crate) fn checked_name(text: &str) -> Result<String, String> {
         Ok(_) => Ok(name),
         Err(_) => Err(format!(
             "`{}` is no host name and no address: write it as gw.example or 192.168.1.20, without a scheme or a port",
-            crate::text::excerpt(text)
+            gatewayd_base::text::excerpt(text)
         )),
     }
 }

@@ -11,9 +11,9 @@ use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use crate::config::UsernameFromCert;
-use crate::invariant::Sure;
-use crate::time::Wall;
+use gatewayd_base::invariant::Sure;
+use gatewayd_base::time::Wall;
+use gatewayd_config::UsernameFromCert;
 
 const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 

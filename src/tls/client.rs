@@ -13,8 +13,8 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::trust::Trust;
 use super::{Certificates, TlsError, certificates, far_ends, provider, unreadable};
-use crate::config::{ConfigSource, TlsFiles};
-use crate::time::Wall;
+use gatewayd_base::time::Wall;
+use gatewayd_config::{ConfigSource, TlsFiles};
 
 /// Where Debian and Yocto, Fedora, SUSE, and Alpine and OpenWrt keep the system's roots.
 const SYSTEM_ROOTS: [&str; 4] = [

@@ -5,7 +5,7 @@ use rustls::{AlertDescription, CertificateError, Error, SignatureAlgorithm};
 
 use super::Certificates;
 use super::hello::Hello;
-use crate::config::TlsVersion;
+use gatewayd_config::TlsVersion;
 
 const TLS_1_2: u16 = 0x0303;
 const TLS_1_3: u16 = 0x0304;

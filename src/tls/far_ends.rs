@@ -19,7 +19,7 @@ use x509_cert::der::Decode;
 
 use super::certificate::{client_name, server_names};
 use super::trust::{Trust, is_version_1, within_time};
-use crate::config::UsernameFromCert;
+use gatewayd_config::UsernameFromCert;
 
 /// The verifier for an uplink with a `ca` of its own.
 #[derive(Debug)]

@@ -152,7 +152,7 @@ fn numbers(mut bytes: &[u8]) -> Vec<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::Random;
+    use gatewayd_base::random::Random;
 
     fn records(messages: &[u8], bytes_each: usize) -> Vec<u8> {
         let record = |part: &[u8]| {

@@ -29,8 +29,8 @@ use sha2::{Digest, Sha256};
 pub use certificate::{Validity, client_name};
 pub use client::ClientCertificates;
 
-use crate::config::{ClientCert, ConfigSource, TlsFiles, TlsVersion};
-use crate::time::Wall;
+use gatewayd_base::time::Wall;
+use gatewayd_config::{ClientCert, ConfigSource, TlsFiles, TlsVersion};
 use revocation::Revocations;
 
 /// The content of a `[tls.*]` table's files, parsed, with the key matched to its certificate.

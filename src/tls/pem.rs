@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_cert::der::{AnyRef, Decode, Tag, Tagged};
 
 use super::certificate::validity;
-use crate::text::normalize;
+use gatewayd_base::text::normalize;
 
 /// The error for each kind of file that a label in it reveals. `FILE` stands for the file's path.
 const LABELS: [(&str, &str); 7] = [

@@ -20,7 +20,7 @@ use x509_cert::time::Time;
 
 use super::certificate::wall;
 use super::trust::has_signed;
-use crate::time::Wall;
+use gatewayd_base::time::Wall;
 
 /// The revocation lists of one file.
 #[derive(Debug, Default)]

@@ -4,8 +4,8 @@
 use serde_json::Value;
 
 use super::{Findings, Level};
-use crate::auth::{Acl, Users, Whose};
-use crate::config::{ClientCert, Config, ConfigSource};
+use gatewayd_auth::{Acl, Users, Whose};
+use gatewayd_config::{ClientCert, Config, ConfigSource};
 
 /// The most unmatched lines that are shown. The others are counted.
 const SHOWN_MAX: usize = 10;
@@ -32,7 +32,7 @@ pub(super) fn check(config: &Config, used: Option<&Value>, files: &dyn ConfigSou
         config.auth.password_file.as_ref().and_then(|file| Users::parse(&files.read(file).ok()?).ok());
     let by_certificate = config.enabled_listeners().any(|listener| listener.client_cert != ClientCert::None);
     let allows_anonymous = config.enabled_listeners().any(|listener| listener.allow_anonymous);
-    let text = crate::text::normalize(&text);
+    let text = gatewayd_base::text::normalize(&text);
     let text = String::from_utf8_lossy(&text);
     let line_of = |number: usize| text.lines().nth(number - 1).unwrap_or_default().trim();
     let place = |number: usize| format!("{}:{number}: `{}`", path.display(), line_of(number));

@@ -2,10 +2,10 @@
 //! machine.
 
 use super::{Findings, Level};
-use crate::config::{Bind, Config, ConfigSource};
-use crate::time::Wall;
 use crate::tls::Certificates;
-use crate::units::DAY;
+use gatewayd_base::time::Wall;
+use gatewayd_base::units::DAY;
+use gatewayd_config::{Bind, Config, ConfigSource};
 
 /// A certificate that expires within this many days is a problem.
 const SOON_DAYS: u64 = 30;
@@ -13,7 +13,7 @@ const SOON_DAYS: u64 = 30;
 /// Checks the certificates that enabled listeners name.
 pub(super) fn check(config: &Config, now: Wall, files: &dyn ConfigSource, found: &mut Findings) {
     for (name, table) in &config.tls {
-        let of_table = |listener: &&crate::config::Listener| listener.tls.as_ref() == Some(name);
+        let of_table = |listener: &&gatewayd_config::Listener| listener.tls.as_ref() == Some(name);
         let binds: Vec<&Bind> = config.enabled_listeners().filter(of_table).map(|l| &l.bind).collect();
         if binds.is_empty() {
             continue;

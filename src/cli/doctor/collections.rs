@@ -2,10 +2,10 @@
 
 use super::{AskGateway, Findings, Level};
 use crate::cli::cell::about_time;
-use crate::config::{Config, show_duration};
-use crate::documents::{Collection, FailingRoute};
-use crate::percent::encoded;
-use crate::series::Rules;
+use gatewayd_base::percent::encoded;
+use gatewayd_config::{Config, show_duration};
+use gatewayd_documents::{Collection, FailingRoute};
+use gatewayd_series::Rules;
 
 pub(super) fn check(config: &Config, collections: &[Collection], found: &mut Findings) {
     for collection in collections {

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::*;
 use crate::cli::user::tests::Scratch;
-use crate::time::{Mono, Wall};
+use gatewayd_base::time::{Mono, Wall};
 
 const NOW: Now = Now { mono: Mono::ZERO, wall: Wall(1_796_000_000_000), wall_trusted: true };
 
@@ -127,7 +127,12 @@ fn lines_for_nobody_and_lines_that_met_nothing_are_told() {
     assert_eq!(err, "", "{out}");
     let look = |config: &Config, used: &Value| {
         let mut found = Vec::new();
-        access::check(config, Some(used), &crate::config::Files { state_path: scratch.path("") }, &mut found);
+        access::check(
+            config,
+            Some(used),
+            &gatewayd_config::Files { state_path: scratch.path("") },
+            &mut found,
+        );
         let name = format!("{}:", scratch.path("acl").display());
         found.into_iter().map(|(level, text)| (level, text.replace(&name, ""))).collect::<Vec<_>>()
     };
@@ -144,6 +149,6 @@ fn lines_for_nobody_and_lines_that_met_nothing_are_told() {
     // A file that has changed since has other lines.
     assert_eq!(look(&config, &json!({ "lines": 5, "unmet": [3] })).len(), 2);
     // A certificate may name anybody.
-    config.listeners[0].client_cert = crate::config::ClientCert::Optional;
+    config.listeners[0].client_cert = gatewayd_config::ClientCert::Optional;
     assert_eq!(look(&config, &json!({ "lines": 4, "unmet": [] })).len(), 1);
 }

@@ -3,10 +3,10 @@
 use serde::Deserialize;
 
 use super::{AskGateway, Findings, Level, RATE_SINCE_S};
-use crate::config::Config;
-use crate::config::uplink::{Protocol, Uplink};
-use crate::documents::UplinkStatus;
-use crate::units::DAY;
+use gatewayd_base::units::DAY;
+use gatewayd_config::Config;
+use gatewayd_config::uplink::{Protocol, Uplink};
+use gatewayd_documents::UplinkStatus;
 
 const MONTH_S: u64 = 30 * DAY.as_secs();
 /// IPv4 and TCP headers of a packet and of its acknowledgement.

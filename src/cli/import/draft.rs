@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::config::form::quoted;
-use crate::text::replace_controls;
+use gatewayd_base::text::replace_controls;
+use gatewayd_config::form::quoted;
 
 /// The result of an import so far.
 #[derive(Default)]

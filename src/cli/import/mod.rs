@@ -14,10 +14,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use super::{Exit, Io};
-use crate::config::{ConfigSource, DEFAULT_PATH};
 use crate::settings::Settings;
-use crate::text::replace_controls;
 use draft::Draft;
+use gatewayd_base::text::replace_controls;
+use gatewayd_config::{ConfigSource, DEFAULT_PATH};
 pub use mosquitto::{MosquittoImport, import_mosquitto};
 pub use rabbitmq::{RabbitMqImport, import_rabbitmq};
 

@@ -12,8 +12,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::config::{ConfigSource, DEFAULT_PATH};
 use crate::settings::Settings;
+use gatewayd_config::{ConfigSource, DEFAULT_PATH};
 use unit::Unit;
 
 /// The user that the packaged unit names.
@@ -119,7 +119,7 @@ impl<'a> Service<'a> {
         // Other users have another state folder by default.
         let state = settings.as_ref().map(|settings| &settings.config.storage.path);
         if let Some(path) = state.filter(|_| rustix::process::geteuid().is_root())
-            && !path.starts_with(crate::config::STATE_PATH)
+            && !path.starts_with(gatewayd_config::STATE_PATH)
             && let Err(error) = self.require(READ | WRITE | ENTER, path)
             && error.kind() != io::ErrorKind::NotFound
         {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::ConfigSource;
+use gatewayd_config::ConfigSource;
 
 /// The folders of system units, the one that overrides the others first.
 const FOLDERS: [&str; 5] = [

@@ -10,14 +10,14 @@ use clap::ArgMatches;
 
 use super::files::{PRIVATE, PUBLIC, create_folder, read, write};
 use super::{Failure, base_folder, machine, print, words};
-use crate::auth::check_user_name;
 use crate::cli::service::Service;
 use crate::cli::{Exit, Io};
-use crate::config::ConfigSource;
-use crate::text::excerpt;
-use crate::time::{Wall, calendar};
 use crate::tls::Validity;
 use crate::tls::authority::{Authority, checked_name, names_in};
+use gatewayd_auth::check_user_name;
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::{Wall, calendar};
+use gatewayd_config::ConfigSource;
 
 const DAY_MS: u64 = 86_400_000;
 const AUTHORITY_DAYS: u32 = 30 * 365;

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
-use crate::config::ConfigSource;
 use crate::tls::authority::checked_name;
+use gatewayd_config::ConfigSource;
 
 /// Flags of an IPv6 address that will not last: temporary, failed, or deprecated.
 const PASSING: u32 = 0x01 | 0x08 | 0x20;

@@ -14,12 +14,12 @@ pub use certificates::{CertificateCommand, certificate};
 
 use super::user::{self, UserAction, UserCommand};
 use super::{Exit, Io};
-use crate::auth::{Users, check_user_name};
-use crate::config::{Config, DEFAULT_PATH};
 use crate::settings::Settings;
-use crate::time::Wall;
 use certificates::Folder;
 use files::{PUBLIC, create_folder, write};
+use gatewayd_auth::{Users, check_user_name};
+use gatewayd_base::time::Wall;
+use gatewayd_config::{Config, DEFAULT_PATH};
 
 const DROP_IN: &str = "gateway.d/50-setup.toml";
 

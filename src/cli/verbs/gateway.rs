@@ -1,7 +1,7 @@
 //! The verbs about the gateway as a whole, and about the program itself.
 
 use super::{Argument, JSON, Kind, SHELLS, VERB, Verb};
-use crate::http::routes::Operation;
+use gatewayd_http::routes::Operation;
 
 pub(super) const RUN: Verb = Verb {
     name: "run",

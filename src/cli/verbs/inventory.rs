@@ -2,8 +2,8 @@
 
 use super::{Argument, JSON, Kind, SEARCH, VERB, Verb};
 use crate::cli::request::Show;
-use crate::documents::{Document, SessionDetails};
-use crate::http::routes::{InventoryOperation, Operation};
+use gatewayd_documents::{Document, SessionDetails};
+use gatewayd_http::routes::{InventoryOperation, Operation};
 
 const OFFSET: Argument =
     Argument { name: "offset", kind: Kind::Number { min: 0, max: u32::MAX as i64 }, summary: "Rows to skip" };

@@ -2,7 +2,7 @@
 
 use super::{Argument, JSON, Kind, SEARCH, VERB, Verb};
 use crate::cli::request::Show;
-use crate::http::routes::Operation;
+use gatewayd_http::routes::Operation;
 
 const QUEUE: Argument = Argument { name: "QUEUE", kind: Kind::Word, summary: "Name of the queue or session" };
 const QUEUE_KIND: Argument = Argument {

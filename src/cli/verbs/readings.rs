@@ -2,7 +2,7 @@
 
 use super::{Argument, Kind, VERB, Verb};
 use crate::cli::collection::{BOM, DECIMAL, NEWEST, SEPARATOR, TIMEOUT, ZONE};
-use crate::http::routes::Operation;
+use gatewayd_http::routes::Operation;
 
 const COLLECTION: Argument =
     Argument { name: "COLLECTION", kind: Kind::Word, summary: "Name of the collection" };

@@ -1,7 +1,7 @@
 //! The verbs about the state folder.
 
 use super::{Argument, JSON, Kind, VERB, Verb};
-use crate::http::routes::Operation;
+use gatewayd_http::routes::Operation;
 
 pub(super) const STORAGE: Verb = Verb {
     name: "storage",

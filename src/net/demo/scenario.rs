@@ -17,7 +17,7 @@ use super::tally::{Event, Stage, Tally};
 use super::threads::{POLL_INTERVAL, Threads};
 use super::{Stop, report, worker};
 use crate::cli::Exit;
-use crate::units::show_duration;
+use gatewayd_base::units::show_duration;
 
 /// The longest wait for a start, for the history, and for the readings that are under way at the end.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -11,9 +11,11 @@ use super::connection::{Connection, protocol_error};
 use super::plant::{DEVICES, Fault, ReadingId, history_times_ms};
 use super::tally::{Event, Stage};
 use super::threads::{Flag, POLL_INTERVAL, Threads};
-use crate::mqtt::codec::client::{self, Connect, ConnectReturnCode, Publish, ServerPacket};
-use crate::mqtt::codec::{Decoded, PacketIdentifier, Properties, ProtocolVersion, QualityOfService};
-use crate::topic::TopicName;
+use gatewayd_base::topic::TopicName;
+use gatewayd_protocols::mqtt::codec::client::{self, Connect, ConnectReturnCode, Publish, ServerPacket};
+use gatewayd_protocols::mqtt::codec::{
+    Decoded, PacketIdentifier, Properties, ProtocolVersion, QualityOfService,
+};
 
 const VERSION: ProtocolVersion = ProtocolVersion::V311;
 const IN_FLIGHT_MAX: usize = 100;
@@ -207,7 +209,7 @@ mod tests {
     use std::sync::mpsc::channel;
 
     use super::*;
-    use crate::mqtt::codec::{self, ControlPacket};
+    use gatewayd_protocols::mqtt::codec::{self, ControlPacket};
 
     /// Accepts a connection and reads up to its first PUBLISH: its identifier, its DUP flag and its payload.
     fn first_publish(listener: &TcpListener) -> (Connection, PacketIdentifier, bool, Vec<u8>) {

@@ -9,8 +9,8 @@ use super::connection::{Connection, protocol_error};
 use super::plant::ReadingId;
 use super::tally::{Event, Stage};
 use super::threads::{Flag, POLL_INTERVAL, Threads};
-use crate::amqp091::codec::method::{basic, channel, connection, queue};
-use crate::amqp091::codec::{
+use gatewayd_protocols::amqp091::codec::method::{basic, channel, connection, queue};
+use gatewayd_protocols::amqp091::codec::{
     self, Decoded, FieldTable, Frame, FrameType, LongString, Method, PROTOCOL_HEADER,
 };
 

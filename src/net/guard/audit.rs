@@ -17,8 +17,8 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::auth::address_of;
 use crate::net::socket::active_listener::ActiveListener;
+use gatewayd_auth::address_of;
 
 const WINDOW: Duration = Duration::from_mins(1);
 /// The most lines for one kind of event in one [`WINDOW`].

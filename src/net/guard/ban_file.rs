@@ -12,9 +12,9 @@ use tokio::sync::Mutex;
 use tokio::task::{AbortHandle, spawn_blocking, spawn_local};
 use tokio::time::sleep;
 
-use crate::auth::{Banned, replace_private};
-use crate::http::admission::Ban;
 use crate::net::core::Core;
+use gatewayd_auth::{Banned, replace_private};
+use gatewayd_http::admission::Ban;
 
 /// The longest time for which a ban can be set.
 pub(in crate::net) const DURATION_MAX: Duration = Duration::from_hours(365 * 24);

@@ -3,10 +3,10 @@
 use std::fmt::Display;
 
 use super::audit::{Actor, Event};
-use crate::auth::Report;
-use crate::gateway::{ConnectionInfo, End};
-use crate::ids::ConnectionId;
 use crate::net::core::Core;
+use gatewayd_auth::Report;
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_gateway::{ConnectionInfo, End};
 
 /// Records that a client has logged in.
 pub(in crate::net) fn joined(core: &Core, id: ConnectionId) {

@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::auth::{Login, address_of};
+use gatewayd_auth::{Login, address_of};
 
 /// What a wrong password costs, in checks.
 pub(super) const FAILURE_COST: u64 = 64;

@@ -18,12 +18,12 @@ use std::rc::Rc;
 use tokio::sync::watch;
 
 use super::socket::active_listener::ActiveListener;
-use crate::auth::{Acl, Identity};
-use crate::config::Auth;
-use crate::series::Allowed;
 use crate::settings::Settings;
 use audit::{Actor, Audit, Event};
 use descriptors::Descriptors;
+use gatewayd_auth::{Acl, Identity};
+use gatewayd_config::Auth;
+use gatewayd_series::Allowed;
 use socket_pool::SocketPool;
 use tokens::Tokens;
 

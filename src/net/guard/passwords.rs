@@ -16,12 +16,12 @@ use super::audit::{Actor, Event};
 use super::events;
 use super::fair_queue::{FAILURE_COST, FairQueue};
 use super::socket_pool::SlotPermit;
-use crate::auth::{Challenge, Login};
-use crate::gateway::LoginCheck;
-use crate::ids::ConnectionId;
 use crate::net::core::Core;
 use crate::net::socket::active_listener::ActiveListener;
 use crate::net::socket::handshake::{lower_priority, yield_processor};
+use gatewayd_auth::{Challenge, Login};
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_gateway::LoginCheck;
 
 const WORKERS: usize = 2;
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use crate::auth::address_of;
+use gatewayd_auth::address_of;
 
 /// An address is over its share when it holds more than one slot in this many.
 const FAIR_SHARE_DIVISOR: usize = 8;

@@ -10,8 +10,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
 
-use crate::auth::Challenge;
-use crate::time::Mono;
+use gatewayd_auth::Challenge;
+use gatewayd_base::time::Mono;
 
 /// A token ends when it has not been used for this long, and at this age in any case.
 const IDLE_MAX: Duration = Duration::from_hours(8);
@@ -93,7 +93,7 @@ impl Tokens {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::{SALT_BYTES, Users, hash_password};
+    use gatewayd_auth::{SALT_BYTES, Users, hash_password};
 
     fn issue(tokens: &Tokens, now: Mono, user: &str) -> TokenId {
         let line = format!("{user}:{}", hash_password(b"secret", [7; SALT_BYTES], 1));

@@ -11,17 +11,17 @@ use tokio::sync::oneshot;
 
 use super::caller::Credential;
 use super::error::ApiError;
-use crate::auth::{Challenge, Login, Role, is_local_peer};
-use crate::config::{Auth, DefaultRole, Listener, LoopbackAdmin};
-use crate::gateway::{LoginCheck, Refusal};
-use crate::http::routes::{Operation, Route};
 use crate::net::core::Core;
 use crate::net::guard::audit::{Actor, Event};
 use crate::net::guard::passwords::{Passwords, Requester};
 use crate::net::guard::socket_pool::{Phase, SlotPermit};
 use crate::net::guard::tokens::TokenId;
 use crate::net::socket::active_listener::ActiveListener;
-use crate::websocket::Site;
+use gatewayd_auth::{Challenge, Login, Role, is_local_peer};
+use gatewayd_codec::websocket::Site;
+use gatewayd_config::{Auth, DefaultRole, Listener, LoopbackAdmin};
+use gatewayd_gateway::{LoginCheck, Refusal};
+use gatewayd_http::routes::{Operation, Route};
 
 /// Every request logs in, so the log records a user's login only after a pause of this length.
 const LOGIN_LOG_PAUSE: Duration = Duration::from_mins(10);

@@ -13,10 +13,10 @@ use super::messages::read_body;
 use super::response::ok;
 use super::state::HttpState;
 use crate::cli::{self, Exit, Io};
-use crate::documents::{Configuration, Report};
-use crate::http::Response;
-use crate::http::routes::Call;
 use crate::net::client::Client;
+use gatewayd_documents::{Configuration, Report};
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
 
 /// Lets one verb run at a time. Two must not rewrite the password file at once, nor take all blocking
 /// threads.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::error::ApiError;
 use super::response::ok;
 use super::state::HttpState;
-use crate::auth::{BANS_MAX, Banned};
-use crate::documents::Kicked;
-use crate::http::Response;
-use crate::http::admission::{BanAdded, Lifted};
-use crate::http::routes::Call;
 use crate::net::core::Core;
 use crate::net::guard::ban_file::{self, DURATION_MAX};
-use crate::units::parse_duration;
+use gatewayd_auth::{BANS_MAX, Banned};
+use gatewayd_base::units::parse_duration;
+use gatewayd_documents::Kicked;
+use gatewayd_http::Response;
+use gatewayd_http::admission::{BanAdded, Lifted};
+use gatewayd_http::routes::Call;
 
 pub(super) fn bans(core: &Core) -> Response {
     ok(&ban_file::list(core))

@@ -12,14 +12,14 @@ use super::{
     administration, admission, collections, influx, inventory, lists, login, messages, rules, uplinks,
     workers,
 };
-use crate::documents;
-use crate::http::routes::{Call, Operation};
-use crate::http::{Response, metrics, openapi, page};
 use crate::net::core::Core;
 use crate::net::process;
 use crate::net::stores::backup::{self, StartError};
 use crate::net::stores::collections::{figures_unless_stalled, is_stalled};
-use crate::series::Allowed;
+use gatewayd_documents as documents;
+use gatewayd_http::routes::{Call, Operation};
+use gatewayd_http::{Response, metrics, openapi, page};
+use gatewayd_series::Allowed;
 
 /// Answers a request whose caller has the role that its route needs.
 pub(super) async fn answer(

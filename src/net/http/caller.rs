@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use crate::auth::Role;
-use crate::gateway::Inspector;
 use crate::net::core::Core;
 use crate::net::guard::tokens::TokenId;
-use crate::series::Allowed;
+use gatewayd_auth::Role;
+use gatewayd_gateway::Inspector;
+use gatewayd_series::Allowed;
 
 /// What a request has shown to log in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

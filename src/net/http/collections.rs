@@ -8,13 +8,13 @@ use super::error::ApiError;
 use super::messages::read_body;
 use super::response::{HttpResponse, ok, stream, stream_after_first_piece};
 use super::state::HttpState;
-use crate::documents::{Collection, Deleted, Removals};
-use crate::http::routes::{Call, Operation};
-use crate::http::{Response, collections};
-use crate::ingest::last_values::Latest;
 use crate::net::core::Core;
 use crate::net::stores::collections::flush;
-use crate::series::{Format, Query};
+use gatewayd_documents::{Collection, Deleted, Removals};
+use gatewayd_http::routes::{Call, Operation};
+use gatewayd_http::{Response, collections};
+use gatewayd_ingest::last_values::Latest;
+use gatewayd_series::{Format, Query};
 
 const LATEST_ROWS_DEFAULT: usize = 100;
 

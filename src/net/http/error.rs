@@ -2,10 +2,10 @@
 
 use std::fmt::Display;
 
-use crate::gateway::{PublishRefused, WorkRefused};
-use crate::http::Response;
 use crate::net::stores::errors::{PieceError, RequestError};
-use crate::series::QueryError;
+use gatewayd_gateway::{PublishRefused, WorkRefused};
+use gatewayd_http::Response;
+use gatewayd_series::QueryError;
 
 /// The error of every HTTP handler. Each text is the member `error` of the answer's body.
 #[derive(Debug)]

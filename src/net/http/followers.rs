@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use tokio::sync::mpsc;
 
-use crate::gateway::followed_json;
 use crate::net::core::Core;
 use crate::net::stores::series_thread::Piece;
-use crate::series::Allowed;
+use gatewayd_gateway::followed_json;
+use gatewayd_series::Allowed;
 
 /// The most messages that wait for a slow follower. Further ones are left out.
 const WAITING_MAX: usize = 256;

@@ -8,9 +8,9 @@ use super::caller::Caller;
 use super::collections::delete_selected;
 use super::error::ApiError;
 use super::state::HttpState;
-use crate::auth::Role;
-use crate::influx::Changes;
-use crate::series::Query;
+use gatewayd_auth::Role;
+use gatewayd_influx::Changes;
+use gatewayd_series::Query;
 
 enum Change {
     Create(String),

@@ -10,12 +10,12 @@ use super::error::ApiError;
 use super::lists::refresh_rates;
 use super::response::ok;
 use super::workers::once_kept;
-use crate::documents::{Cleared, SessionRemoved};
-use crate::gateway::Listing;
-use crate::http::Response;
-use crate::http::routes::{Call, InventoryOperation, PAGE_ROWS_MAX};
 use crate::net::core::Core;
 use crate::net::log::recent;
+use gatewayd_documents::{Cleared, SessionRemoved};
+use gatewayd_gateway::Listing;
+use gatewayd_http::Response;
+use gatewayd_http::routes::{Call, InventoryOperation, PAGE_ROWS_MAX};
 
 /// Lets two listings take steps at a time, so that many callers do not lengthen the core's rounds.
 static LISTING_PERMITS: Semaphore = Semaphore::const_new(2);

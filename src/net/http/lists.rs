@@ -4,11 +4,11 @@ use super::error::ApiError;
 use super::messages::no_queue;
 use super::response::ok;
 use super::workers::once_kept;
-use crate::documents::Acknowledged;
-use crate::http::Response;
-use crate::http::routes::Call;
 use crate::net::core::Core;
-use crate::time::Now;
+use gatewayd_base::time::Now;
+use gatewayd_documents::Acknowledged;
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
 
 pub(super) fn queues(core: &Core, call: &Call) -> Response {
     let now = refresh_rates(core);

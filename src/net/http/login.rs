@@ -5,9 +5,9 @@ use super::caller::{Caller, Credential};
 use super::error::ApiError;
 use super::response::ok;
 use super::state::HttpState;
-use crate::documents::{Login, Logout};
-use crate::http::Response;
 use crate::net::core::Core;
+use gatewayd_documents::{Login, Logout};
+use gatewayd_http::Response;
 
 pub(super) fn log_in(core: &Core, caller: Caller) -> Result<Response, ApiError> {
     let token = match (caller.credential, &caller.user) {

@@ -9,15 +9,15 @@ use super::inventory::complete;
 use super::request_body::{BodyError, BodyPermit, discard};
 use super::response::{HttpResponse, ok, stream};
 use super::state::HttpState;
-use crate::auth::{Identity, Role};
-use crate::documents::{NearMiss, Published, Purged};
-use crate::gateway::{self, DirectPublish, Listing, PendingPeek, PublishRefused};
-use crate::http::Response;
-use crate::http::routes::Call;
-use crate::limits;
-use crate::message::Assurance;
 use crate::net::core::Core;
-use crate::series::Format;
+use gatewayd_auth::{Identity, Role};
+use gatewayd_base::limits;
+use gatewayd_base::message::Assurance;
+use gatewayd_documents::{NearMiss, Published, Purged};
+use gatewayd_gateway::{self as gateway, DirectPublish, Listing, PendingPeek, PublishRefused};
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+use gatewayd_series::Format;
 
 const PEEK_LIMIT_DEFAULT: u64 = 10;
 

@@ -43,12 +43,12 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::task::spawn_local;
 
 use super::guard::audit::{Actor, Audit, Event};
-use crate::auth::{Role, address_of};
-use crate::http::routes::{self, Access, Answer, Operation, Route};
 use access::Authorization;
 use caller::Caller;
 use connections::{ActiveRequest, ActiveRequestBody, HttpConnection};
 use error::ApiError;
+use gatewayd_auth::{Role, address_of};
+use gatewayd_http::routes::{self, Access, Answer, Operation, Route};
 use response::{HttpResponse, whole};
 use state::HttpState;
 

@@ -9,9 +9,9 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::body::AnswerBody;
 use super::error::ApiError;
-use crate::documents::Document;
-use crate::http::{Response, page};
 use crate::net::stores::series_thread::Piece;
+use gatewayd_documents::Document;
+use gatewayd_http::{Response, page};
 
 /// A response as hyper sends it.
 pub(super) type HttpResponse = hyper::Response<AnswerBody>;

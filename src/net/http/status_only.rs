@@ -14,9 +14,9 @@ use tokio::time::timeout;
 use super::api;
 use super::error::ApiError;
 use super::response::whole;
-use crate::http::Response;
-use crate::http::routes::{self, Operation};
 use crate::net::core::Core;
+use gatewayd_http::Response;
+use gatewayd_http::routes::{self, Operation};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -5,14 +5,14 @@ use jiff::tz::TimeZone;
 use super::error::ApiError;
 use super::response::ok;
 use super::state::HttpState;
-use crate::http::Response;
-use crate::http::routes::Call;
-use crate::http::uplinks::UplinkOperation;
 use crate::net::uplink::replay;
-use crate::text::excerpt;
-use crate::time::moment;
-use crate::topic::TopicFilter;
-use crate::uplink::{MoveRefused, Order, Replay};
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::moment;
+use gatewayd_base::topic::TopicFilter;
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+use gatewayd_http::uplinks::UplinkOperation;
+use gatewayd_uplink::{MoveRefused, Order, Replay};
 
 pub(super) async fn answer(
     state: &HttpState,

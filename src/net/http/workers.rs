@@ -10,13 +10,13 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::response::ok;
 use super::state::HttpState;
-use crate::auth::Role;
-use crate::broker::ReadyOverflow;
-use crate::documents::{Declared, Document, Purged, Settled};
-use crate::gateway::{Declaration, TakeId, Ticket, Verdict, WorkSource};
-use crate::http::Response;
-use crate::http::routes::{Call, Operation};
 use crate::net::core::Core;
+use gatewayd_auth::Role;
+use gatewayd_broker::ReadyOverflow;
+use gatewayd_documents::{Declared, Document, Purged, Settled};
+use gatewayd_gateway::{Declaration, TakeId, Ticket, Verdict, WorkSource};
+use gatewayd_http::Response;
+use gatewayd_http::routes::{Call, Operation};
 
 const LEASE_DEFAULT_MS: u64 = 30_000;
 

@@ -24,9 +24,9 @@ use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
-use crate::config::{Log, LogFormat, LogLevel};
-use crate::text::replace_controls;
-use crate::time::calendar;
+use gatewayd_base::text::replace_controls;
+use gatewayd_base::time::calendar;
+use gatewayd_config::{Log, LogFormat, LogLevel};
 use journal::Journal;
 use repeats::Repeats;
 

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-use crate::text::shortened;
+use gatewayd_base::text::shortened;
 
 /// Warnings and errors are kept apart from the other lines, so that logins do not push them out.
 const LINES_MAX: usize = 100;

@@ -4,8 +4,8 @@ use rustls::pki_types::CertificateDer;
 
 use super::handshake::ActiveTls;
 use super::socket_path::SocketAccess;
-use crate::config::{ClientCert, Listener, UsernameFromCert};
 use crate::tls::client_name;
+use gatewayd_config::{ClientCert, Listener, UsernameFromCert};
 
 /// One listener's configuration, with its number and its TLS settings. A reload makes a new one.
 pub(crate) struct ActiveListener {

@@ -14,10 +14,10 @@ use super::closed_peers::ClosedPeers;
 use super::layers::Layers;
 use super::lingering_close::LingeringCloses;
 use super::stream::Stream;
-use crate::gateway::{End, Gateway};
-use crate::ids::ConnectionId;
 use crate::net::core::Core;
-use crate::time::Now;
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::time::Now;
+use gatewayd_gateway::{End, Gateway};
 
 /// The most slices of output that one write call takes.
 const SLICES_MAX: usize = 16;

@@ -10,8 +10,8 @@ use std::rc::Rc;
 use tokio::sync::Notify;
 use tokio::task::{spawn_local, yield_now};
 
-use crate::ids::ConnectionId;
 use crate::net::core::Core;
+use gatewayd_base::ids::ConnectionId;
 
 /// The queue of connections that wait to be ended. It holds each connection at most once.
 #[derive(Debug, Default)]

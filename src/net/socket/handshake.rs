@@ -16,10 +16,10 @@ use tokio::time::timeout;
 
 use super::stream::{Detached, Stream};
 use super::tls::{Tls, TryWriter};
-use crate::config::Listener;
 use crate::tls::Certificates;
 use crate::tls::hello::{Beginning, Hello, RECORD_HEADER_BYTES, one_message_a_record};
-use crate::units::show_duration;
+use gatewayd_base::units::show_duration;
+use gatewayd_config::Listener;
 
 /// The most clear text that TLS allows in a record.
 const RECORD_BYTES_MAX: usize = 16 * 1024;

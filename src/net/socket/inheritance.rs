@@ -7,7 +7,7 @@ use std::os::unix::net::UnixListener;
 
 use listenfd::ListenFd;
 
-use crate::config::Bind;
+use gatewayd_config::Bind;
 
 /// The sockets that were handed over and that no listener has taken yet.
 #[derive(Debug, Default)]

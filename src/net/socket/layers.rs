@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 
 use super::stream::Stream;
 use super::tls::{PLAIN_BYTES_MAX, Tls};
-use crate::websocket::{self, CloseCode, Frames, PacketFramer, Rules, Upgrade};
+use gatewayd_codec::websocket::{self, CloseCode, Frames, PacketFramer, Rules, Upgrade};
 
 /// The TLS and WebSocket state of one connection, which turns the socket's bytes into the protocol's and
 /// back.

@@ -23,10 +23,10 @@ use super::handshake::{ActiveTls, Handshakes};
 use super::inheritance::{Inherited, InheritedSocket};
 use super::socket_path::{SocketAccess, SocketPath, unix_peer};
 use super::stream::Stream;
-use crate::config::{Bind, Listener};
-use crate::gateway::{CertificateFacts, ListenerFacts};
 use crate::net::core::Core;
 use crate::settings::Settings;
+use gatewayd_config::{Bind, Listener};
+use gatewayd_gateway::{CertificateFacts, ListenerFacts};
 
 /// The pause after an accept has failed for lack of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);

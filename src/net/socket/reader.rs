@@ -14,11 +14,11 @@ use super::client_socket::ClientSocket;
 use super::clients::ClientSockets;
 use super::layers::Layers;
 use super::stream::Stream;
-use crate::gateway::{Accept, Protocol};
-use crate::ids::ConnectionId;
-use crate::limits::READ_BYTES_MAX;
 use crate::net::guard::audit::Event;
 use crate::net::guard::events;
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::limits::READ_BYTES_MAX;
+use gatewayd_gateway::{Accept, Protocol};
 
 /// Makes an accepted socket a connection of the gateway and starts its reader. The socket is dropped when the
 /// gateway is full.

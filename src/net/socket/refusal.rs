@@ -9,8 +9,8 @@ use tokio::time::timeout;
 
 use super::layers::Layers;
 use super::stream::Stream;
-use crate::gateway::Refusal;
 use crate::net::guard::socket_pool::{Phase, SlotPermit};
+use gatewayd_gateway::Refusal;
 
 /// The time that a client gets to send its first packet and to read the answer.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::net::{UnixListener, UnixSocket, UnixStream};
 
-use crate::config::Listener;
+use gatewayd_config::Listener;
 
 /// The mode and group of a socket's file.
 #[derive(Clone, Copy, Debug)]

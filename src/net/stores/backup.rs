@@ -25,8 +25,8 @@ use super::store_thread::CopyStep;
 use crate::backup::archive::{Ending, Writer};
 use crate::net::core::Core;
 use crate::net::rounds::Rounds;
-use crate::series::copy::SeriesEntry;
-use crate::store::copy::CopiedEntry;
+use gatewayd_series::copy::SeriesEntry;
+use gatewayd_store::copy::CopiedEntry;
 
 /// The media type of the archive.
 pub(crate) const MEDIA_TYPE: &str = "application/x-tar";

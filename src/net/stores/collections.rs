@@ -9,9 +9,9 @@ use tokio::time::timeout;
 
 use super::errors::RequestError;
 use super::series_thread::SeriesAnswer;
-use crate::http::metrics::SeriesFigures;
 use crate::net::core::Core;
 use crate::net::rounds::Rounds;
+use gatewayd_http::metrics::SeriesFigures;
 
 /// The pause before a stop repeats a flush that has failed.
 const FLUSH_PAUSE: Duration = Duration::from_millis(500);

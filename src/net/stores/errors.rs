@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::series::QueryError;
-use crate::store::StoreError;
+use gatewayd_series::QueryError;
+use gatewayd_store::StoreError;
 
 /// Why a thread did not carry out a request.
 #[derive(Debug)]

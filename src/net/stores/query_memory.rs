@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-use crate::series::QueryError;
+use gatewayd_series::QueryError;
 
 const OWN_BYTES: usize = 1 << 20;
 const POOL_BYTES: usize = 16 << 20;

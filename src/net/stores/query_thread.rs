@@ -15,7 +15,9 @@ use tokio::sync::{Notify, mpsc};
 use super::errors::PieceError;
 use super::query_memory::{Holding, QueryMemory};
 use super::series_thread::{PIECES_MAX, Piece, SeriesThread};
-use crate::series::{Account, Charge, Format, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run};
+use gatewayd_series::{
+    Account, Charge, Format, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run,
+};
 
 /// How long a query may work on one piece of its answer, or wait for its caller to take one, unless it names
 /// a limit. An export that keeps flowing has no limit.

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Config;
-use crate::documents::Removals;
-use crate::gateway::{collection_rules, default_limits, series_options};
 use crate::net::client::Client;
-use crate::series::{DefaultLimits, Rules, SeriesOptions, SeriesStore, Start};
-use crate::store::shadow::Shadow;
-use crate::store::{Disk, FileDisk};
+use gatewayd_config::Config;
+use gatewayd_documents::Removals;
+use gatewayd_gateway::{collection_rules, default_limits, series_options};
+use gatewayd_series::{DefaultLimits, Rules, SeriesOptions, SeriesStore, Start};
+use gatewayd_store::shadow::Shadow;
+use gatewayd_store::{Disk, FileDisk};
 
 /// The memory for what opening the file writes.
 const SHADOW_BYTES_MAX: usize = 16 << 20;

@@ -8,10 +8,10 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 
 use crate::net::core::Core;
-use crate::rules::SummaryJob;
-use crate::series::{QueryError, Source};
-use crate::store::StoreError;
-use crate::time::Now;
+use gatewayd_base::time::Now;
+use gatewayd_rules::SummaryJob;
+use gatewayd_series::{QueryError, Source};
+use gatewayd_store::StoreError;
 
 /// These queries give no output until they end, and a replay waits for the flash as it goes.
 const TIME_LIMIT: Duration = Duration::from_secs(6 * 3600);

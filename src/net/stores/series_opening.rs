@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use crate::broker::Broker;
-use crate::config::Config;
-use crate::gateway::{LogState, default_limits, reconcile_series, reconcile_series_age, series_options};
-use crate::ingest::Collector;
 use crate::net::clock::{self, Clock};
-use crate::series::{DefaultLimits, OpenReport, SeriesOptions, SeriesStore, Start};
-use crate::store::{Disk, Recovery, StoreError};
+use gatewayd_broker::Broker;
+use gatewayd_config::Config;
+use gatewayd_gateway::{LogState, default_limits, reconcile_series, reconcile_series_age, series_options};
+use gatewayd_ingest::Collector;
+use gatewayd_series::{DefaultLimits, OpenReport, SeriesOptions, SeriesStore, Start};
+use gatewayd_store::{Disk, Recovery, StoreError};
 
 const FILE: &str = "series.redb";
 

@@ -12,10 +12,10 @@ use super::errors::RequestError;
 use super::series_inbox::Inbox;
 use super::series_opening::ClosedSeries;
 use super::series_thread::{PAUSE_MAX, PAUSE_MIN, Request, SeriesAnswer};
-use crate::gateway::SeriesRequest;
-use crate::ingest::{Collector, Taken};
-use crate::series::{QueryError, SeriesStore};
-use crate::store::StoreError;
+use gatewayd_gateway::SeriesRequest;
+use gatewayd_ingest::{Collector, Taken};
+use gatewayd_series::{QueryError, SeriesStore};
+use gatewayd_store::StoreError;
 
 /// The state of the series thread without a store.
 pub(super) struct Standby<'a> {

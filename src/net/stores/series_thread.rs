@@ -22,20 +22,20 @@ use super::removals::ProposedLimits;
 use super::series_inbox::{BusyWatch, Inbox};
 use super::series_opening::OpenedSeries;
 use super::series_standby::Standby;
-use crate::config::Config;
-use crate::documents::{Collection, LatestReading, Page};
-use crate::gateway::{SeriesRequest, collection_rules, default_limits};
-use crate::http::metrics::SeriesFigures;
-use crate::ingest::last_values::Latest;
-use crate::ingest::route::Route;
-use crate::ingest::{Collector, Taken, overview};
-use crate::series::copy::CopyPage;
-use crate::series::{
+use gatewayd_base::units::DAY;
+use gatewayd_config::Config;
+use gatewayd_documents::{Collection, LatestReading, Page};
+use gatewayd_gateway::{SeriesRequest, collection_rules, default_limits};
+use gatewayd_http::metrics::SeriesFigures;
+use gatewayd_ingest::last_values::Latest;
+use gatewayd_ingest::route::Route;
+use gatewayd_ingest::{Collector, Taken, overview};
+use gatewayd_series::copy::CopyPage;
+use gatewayd_series::{
     DefaultLimits, Query, QueryError, Reading, Removal, Rules, SeriesStore, Snapshot, StreamPage,
     StreamStart, put_json, wants,
 };
-use crate::store::StoreError;
-use crate::units::DAY;
+use gatewayd_store::StoreError;
 
 /// The first pause before a retry. It doubles up to [`PAUSE_MAX`].
 pub(super) const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -500,7 +500,7 @@ impl SeriesWorker {
     }
 
     fn delete(&mut self, query: &Query) -> Result<u64, RequestError> {
-        let wanted = |origin: &crate::series::Origin| query.takes_all_of(origin);
+        let wanted = |origin: &gatewayd_series::Origin| query.takes_all_of(origin);
         let span = query.since.unwrap_or(i64::MIN)..query.until.unwrap_or(i64::MAX);
         self.store.delete(&query.collection, &wanted, span).map_err(|error| {
             self.recover("readings were not deleted", &error);

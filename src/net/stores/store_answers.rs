@@ -5,8 +5,8 @@ use std::rc::Rc;
 use tokio::sync::mpsc;
 
 use super::store_thread::Answer;
-use crate::gateway::StoreCondition;
 use crate::net::core::Core;
+use gatewayd_gateway::StoreCondition;
 
 /// Takes the thread's answers until it has closed the store. Returns whether it closed cleanly.
 pub(in crate::net) async fn take_answers(core: Rc<Core>, mut answers: mpsc::Receiver<Answer>) -> bool {

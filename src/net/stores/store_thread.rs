@@ -21,10 +21,10 @@ use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
 
 use super::errors::RequestError;
-use crate::broker::BacklogRequest;
-use crate::store::chunk::{BacklogChanged, ChunkRows};
-use crate::store::copy::{CopiedPage, CopiedState};
-use crate::store::{Batch, Persisted, Salvaged, Store, StoreError};
+use gatewayd_broker::BacklogRequest;
+use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
+use gatewayd_store::copy::{CopiedPage, CopiedState};
+use gatewayd_store::{Batch, Persisted, Salvaged, Store, StoreError};
 
 /// Pause before the first attempt to recover; it doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -464,8 +464,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::ids::BatchNumber;
-    use crate::store::{BatchBuilder, FileDisk, StoreOptions};
+    use gatewayd_base::ids::BatchNumber;
+    use gatewayd_store::{BatchBuilder, FileDisk, StoreOptions};
 
     fn batch(number: u64) -> Batch {
         let mut builder = BatchBuilder::new(BatchNumber(number));

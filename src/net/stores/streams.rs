@@ -7,7 +7,7 @@ use std::rc::Rc;
 use tokio::task::{AbortHandle, spawn_local};
 
 use crate::net::core::Core;
-use crate::stream::{PageRequest, ReaderId};
+use gatewayd_protocols::stream::{PageRequest, ReaderId};
 
 /// The tasks that wait for new readings: the latest one for each tail that readers share.
 #[derive(Debug, Default)]

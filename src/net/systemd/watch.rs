@@ -10,9 +10,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::notify;
-use crate::gateway::{StoreCondition, fill};
 use crate::net::core::Core;
 use crate::net::stores::collections;
+use gatewayd_gateway::{StoreCondition, fill};
 
 /// The system's trust in the wall clock is asked for this often.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(60);

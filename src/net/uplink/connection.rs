@@ -15,10 +15,10 @@ use tokio::task::{spawn_local, yield_now};
 use tokio::time::timeout;
 
 use super::dial::{self, Stream, Transport};
-use crate::config::uplink::Url;
 use crate::net::core::Core;
-use crate::output::OutputBuffer;
-use crate::uplink::{Dial, DialEvent};
+use gatewayd_base::output::OutputBuffer;
+use gatewayd_config::uplink::Url;
+use gatewayd_uplink::{Dial, DialEvent};
 
 /// The time that a connection gets for its last bytes when it is closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -16,12 +16,12 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::proxy::Proxy;
-use crate::config::uplink::{Uplink, Url};
-use crate::config::{Config, Files, TlsFiles};
-use crate::time::{Now, Wall, calendar};
 use crate::tls::ClientCertificates;
-use crate::uplink::STEP_TIMEOUT;
-use crate::uplink::link::Step;
+use gatewayd_base::time::{Now, Wall, calendar};
+use gatewayd_config::uplink::{Uplink, Url};
+use gatewayd_config::{Config, Files, TlsFiles};
+use gatewayd_uplink::STEP_TIMEOUT;
+use gatewayd_uplink::link::Step;
 
 /// The time for connecting to an address that is not the host's last.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);

@@ -19,12 +19,12 @@ use std::{env, fs, io};
 use tokio::task::spawn_local;
 
 use super::core::Core;
-use crate::config::uplink::{Password, Uplink};
-use crate::config::{Config, Secret};
-use crate::documents::UplinkTest;
-use crate::uplink::{Dial, UplinkOutput, Uplinks};
 use connection::Connection;
 use dial::Transport;
+use gatewayd_config::uplink::{Password, Uplink};
+use gatewayd_config::{Config, Secret};
+use gatewayd_documents::UplinkTest;
+use gatewayd_uplink::{Dial, UplinkOutput, Uplinks};
 
 /// Owns the connections of all uplinks and bridges, and the settings with which they are made.
 pub(super) struct Dialer {
@@ -75,7 +75,7 @@ impl Dialer {
     pub fn removal_warnings(&self) -> Vec<String> {
         let all = self.core.gateway().uplink_status(self.core.now());
         let removed = all.iter().filter(|one| one.state == "removed" && one.waiting_messages > 0);
-        let warning = |one: &crate::documents::UplinkStatus| {
+        let warning = |one: &gatewayd_documents::UplinkStatus| {
             format!(
                 "uplink {0} is no longer configured, and its {1} waiting messages are dropped after a week; \
                  if it was renamed, `gatewayd uplink move {0} --to NEW` hands them over",

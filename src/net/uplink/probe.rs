@@ -12,12 +12,12 @@ use tokio::time::timeout;
 
 use super::connection::{close_gracefully, write_all};
 use super::dial::{Stream, Transport, describe};
-use crate::config::uplink::{Body, Protocol, Uplink, Url};
-use crate::documents::{UplinkTest, UplinkTestStep};
 use crate::net::core::Core;
-use crate::time::Mono;
-use crate::uplink::link::{LinkEvent, Step, Wire};
-use crate::uplink::{advice, printable};
+use gatewayd_base::time::Mono;
+use gatewayd_config::uplink::{Body, Protocol, Uplink, Url};
+use gatewayd_documents::{UplinkTest, UplinkTestStep};
+use gatewayd_uplink::link::{LinkEvent, Step, Wire};
+use gatewayd_uplink::{advice, printable};
 
 /// The time for all steps together. The command line waits a little longer for its answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);

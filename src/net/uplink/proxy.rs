@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::dial::describe;
-use crate::config::uplink::{Uplink, Url};
+use gatewayd_config::uplink::{Uplink, Url};
 
 /// The longest head of a proxy's answer that is read.
 const HEAD_BYTES_MAX: usize = 16 * 1024;

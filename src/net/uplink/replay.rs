@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::message::Message;
 use crate::net::core::Core;
-use crate::series::{Query, QueryError, StreamPage, StreamReading, StreamStart};
-use crate::time::Wall;
-use crate::uplink::Replay;
+use gatewayd_base::message::Message;
+use gatewayd_base::time::Wall;
+use gatewayd_series::{Query, QueryError, StreamPage, StreamReading, StreamStart};
+use gatewayd_uplink::Replay;
 
 const PAGE_READINGS: u64 = 1000;
 const RETRY_AFTER: Duration = Duration::from_secs(30);

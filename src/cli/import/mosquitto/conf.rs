@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::config::ConfigSource;
-use crate::text::{excerpt, normalize};
+use gatewayd_base::text::{excerpt, normalize};
+use gatewayd_config::ConfigSource;
 
 /// Options that belong to the listener named last in the same file, else to the default listener.
 const OF_LISTENER: &str = "bind_interface cafile capath certfile ciphers ciphers_tls1.3 crlfile dhparamfile http_dir keyfile \

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::conf::{Conf, Options, is_among, words};
 use crate::cli::import::draft::Draft;
-use crate::config::{EXPIRIES, Limits, MESSAGE_BYTES};
-use crate::units::{MIB, TIB, show_bytes, show_duration};
+use gatewayd_base::units::{MIB, TIB, show_bytes, show_duration};
+use gatewayd_config::{EXPIRIES, Limits, MESSAGE_BYTES};
 
 /// The largest message that fits the default bounds of queues, memory and store.
 const MESSAGE_BYTES_MAX: u64 = 8 * MIB;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use super::conf::{Conf, Line, Options, is_among, words};
 use crate::cli::import::draft::Draft;
-use crate::config::Bind;
+use gatewayd_config::Bind;
 
 /// Options that keep clients out or apart. While one is not mapped, its listener stays off.
 const RESTRICTIONS: &str = "auth_plugin plugin global_plugin plugin_use clientid_prefixes mount_point bind_interface \

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use crate::cli::{Exit, Io};
-use crate::config::ConfigSource;
 use conf::Conf;
+use gatewayd_config::ConfigSource;
 
 /// The arguments of `import mosquitto`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::text::normalize;
+use gatewayd_base::text::normalize;
 
 pub(super) type Table = Map<String, Value>;
 

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
 use crate::cli::{Exit, Io};
-use crate::config::ConfigSource;
 use definitions::Definitions;
+use gatewayd_config::ConfigSource;
 
 /// The arguments of `import rabbitmq`.
 #[derive(Clone, PartialEq, Eq, Debug)]

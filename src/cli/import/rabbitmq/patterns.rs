@@ -4,7 +4,7 @@
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::{Class, Hir, HirKind, Look, Repetition};
 
-use crate::glob;
+use gatewayd_base::glob;
 
 /// The most patterns that one expression becomes.
 const PATTERNS_MAX: usize = 64;
@@ -178,7 +178,7 @@ mod tests {
     use regex::Regex;
 
     use super::*;
-    use crate::random::Random;
+    use gatewayd_base::random::Random;
 
     #[test]
     fn usual_expressions_become_patterns() {

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use super::definitions::{Definitions, Permission, TopicPermission};
 use super::patterns::{Patterns, fits_a_line};
-use crate::auth::DEFAULT_EXCHANGE;
 use crate::cli::import::draft::Draft;
-use crate::message::{SHARED_EXCHANGE, swap_separators};
-use crate::topic::TopicFilter;
+use gatewayd_auth::DEFAULT_EXCHANGE;
+use gatewayd_base::message::{SHARED_EXCHANGE, swap_separators};
+use gatewayd_base::topic::TopicFilter;
 
 /// The exchanges that every virtual host has, beside the default one.
 pub(super) const BUILT_IN: [&str; 5] =

@@ -10,11 +10,11 @@ use serde_json::Value;
 
 use super::definitions::{Definitions, Policy, Queue};
 use super::patterns::Patterns;
-use crate::auth::DEFAULT_EXCHANGE;
 use crate::cli::import::draft::Draft;
-use crate::config::form::quoted;
-use crate::config::{Limits, key_path};
-use crate::units::{show_bytes, show_duration};
+use gatewayd_auth::DEFAULT_EXCHANGE;
+use gatewayd_base::units::{show_bytes, show_duration};
+use gatewayd_config::form::quoted;
+use gatewayd_config::{Limits, key_path};
 
 /// The policies of the definitions, each with its compiled pattern.
 pub(super) struct Policies<'a>(Vec<(&'a Policy, Regex)>);

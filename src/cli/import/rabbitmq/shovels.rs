@@ -8,9 +8,9 @@ use serde_json::Value;
 use super::definitions::{Definitions, Parameter};
 use super::permissions::filter_of_binding;
 use crate::cli::import::draft::{Draft, SecretFile};
-use crate::message::SHARED_EXCHANGE;
-use crate::percent;
-use crate::websocket::is_loopback_host;
+use gatewayd_base::message::SHARED_EXCHANGE;
+use gatewayd_base::percent;
+use gatewayd_codec::websocket::is_loopback_host;
 
 pub(super) fn convert(definitions: &Definitions, folder: &Path, draft: &mut Draft) {
     for parameter in &definitions.parameters {

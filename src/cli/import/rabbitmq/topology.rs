@@ -8,10 +8,10 @@ use super::definitions::{Binding, Definitions, Exchange, Queue, Table};
 use super::permissions::BUILT_IN;
 use super::policies::Policies;
 use crate::cli::import::draft::Draft;
-use crate::config::form::quoted;
-use crate::config::topology::{self, Argument, Arguments, show_arguments};
-use crate::config::{Config, QueueBounds, key_path};
-use crate::gateway::check_topology;
+use gatewayd_config::form::quoted;
+use gatewayd_config::topology::{self, Argument, Arguments, show_arguments};
+use gatewayd_config::{Config, QueueBounds, key_path};
+use gatewayd_gateway::check_topology;
 
 pub(super) fn convert(definitions: &Definitions, draft: &mut Draft) {
     let declared = definitions.exchanges.iter().filter(|exchange| !BUILT_IN.contains(&&*exchange.name));

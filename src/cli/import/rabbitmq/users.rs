@@ -6,8 +6,8 @@ use std::path::Path;
 use super::definitions::{Definitions, User};
 use super::patterns::fits_a_line;
 use super::permissions::Grant;
-use crate::auth::{ITERATIONS_DEFAULT, SALT_BYTES, Users, hash_password};
 use crate::cli::import::draft::{Draft, SecretFile};
+use gatewayd_auth::{ITERATIONS_DEFAULT, SALT_BYTES, Users, hash_password};
 
 const GUEST: &str = "guest";
 

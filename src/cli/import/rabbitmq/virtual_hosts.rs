@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::definitions::Definitions;
 use super::patterns::Patterns;
 use super::permissions::{BUILT_IN, Grant};
-use crate::auth::DEFAULT_EXCHANGE;
 use crate::cli::import::draft::Draft;
-use crate::text::replace_controls;
+use gatewayd_auth::DEFAULT_EXCHANGE;
+use gatewayd_base::text::replace_controls;
 
 /// The most obstacles that a refusal lists.
 const OBSTACLES_SHOWN_MAX: usize = 10;
