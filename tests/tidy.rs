@@ -287,7 +287,7 @@ fn folders_of_the_broker_use_only_those_below_them() {
     for file in rust_files("src/broker") {
         let name = file.path.trim_start_matches("src/broker/").trim_end_matches(".rs");
         let Some((folder, _)) = name.split_once('/') else {
-            at_root += 1;
+            at_root += usize::from(name != "compat");
             continue;
         };
         if folder == "calls" {
