@@ -107,6 +107,7 @@ const PROTOCOLS: Layers = Layers {
         ("amqp", &["stream"]),
         ("amqp10", &["amqp", "stream"]),
         ("amqp091", &["amqp", "stream"]),
+        ("compat", &["stream"]),
     ],
 };
 
@@ -230,7 +231,7 @@ fn modules_use_only_what_the_tables_allow() {
         let mut seen = BTreeSet::new();
         for file in rust_files(layers.folder).iter().filter(|file| file.crate_folder() == layers.folder) {
             let module = file.module();
-            if module == "lib" {
+            if matches!(module, "lib" | "library") {
                 continue;
             }
             seen.insert(module.to_owned());

@@ -27,6 +27,7 @@ mod batch;
 mod borrows;
 mod bounds;
 mod calls;
+pub mod compat;
 mod context;
 mod dead_letters;
 mod import;

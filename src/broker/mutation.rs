@@ -79,6 +79,3 @@ pub fn inject(mutation: Option<Mutation>) {
 pub fn is_injected(mutation: Mutation) -> bool {
     cfg!(debug_assertions) && ACTIVE.get() == Some(mutation)
 }
-
-#[doc(hidden)]
-pub use {inject as make, is_injected as is_made};

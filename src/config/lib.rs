@@ -7,6 +7,7 @@
 //! `reference` prints.
 
 mod address;
+pub mod compat;
 mod error;
 mod findings;
 pub mod form;
@@ -46,9 +47,6 @@ pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
 pub use warnings::warnings;
 
 pub use gatewayd_base::units::{show_bytes, show_duration};
-
-#[doc(hidden)]
-pub use {KeyLocations as Places, Location as Place, SecretForm as SecretPlace};
 
 use findings::Findings;
 use source::SourceFile;
@@ -90,14 +88,6 @@ impl Config {
         } else {
             Err(sorted(findings.errors, &paths))
         }
-    }
-
-    #[doc(hidden)]
-    pub fn load_with_places(
-        path: Option<&Path>,
-        source: &dyn ConfigSource,
-    ) -> Result<(Self, KeyLocations), Vec<ConfigError>> {
-        Self::load_with_locations(path, source)
     }
 
     fn from_documents(documents: &[reader::Document<'_>], findings: &mut Findings) -> Self {

@@ -4,6 +4,7 @@
 //! deterministic: the disk comes in through the store's trait `Disk`, and time as an argument. The crate
 //! `ingest` decides which message becomes which reading, and the caller decides when readings are stored.
 
+pub mod compat;
 mod encoding;
 mod name;
 mod output;
@@ -39,6 +40,3 @@ pub use storage::store::{
     FlushTo, OpenReport, Rules, SeriesCounters, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
 };
 pub use storage::tail::Reading;
-
-#[doc(hidden)]
-pub use {FieldRef as Place, OpenReport as Found};

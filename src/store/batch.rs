@@ -15,9 +15,6 @@ pub struct RowSpan {
     pub pieces: u16,
 }
 
-#[doc(hidden)]
-pub use RowSpan as Place;
-
 /// Rows to add and rows to remove, in one atomic step.
 #[derive(Clone, Debug)]
 pub struct Batch {

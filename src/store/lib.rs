@@ -22,8 +22,6 @@ mod row;
 
 pub use backend::{FileDisk, FolderError};
 pub use backlog::{StoredChunk, chunk, compact};
-#[doc(hidden)]
-pub use batch::Place;
 pub use batch::{Batch, BatchBuilder, Persisted, RowSpan};
 pub use disk::{Disk, File};
 pub use engine::{OnCorrupt, ReplayReport, Salvaged, Store, StoreOptions, Usage};

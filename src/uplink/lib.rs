@@ -10,6 +10,7 @@
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
 
+pub mod compat;
 mod connector;
 mod forwarded;
 mod lanes;
@@ -438,22 +439,6 @@ impl Uplinks {
             .values()
             .map(|entry| entry.machine.status(now, broker, entry.spool, &entry.config))
             .collect()
-    }
-
-    #[doc(hidden)]
-    pub fn tend(&mut self, context: &mut Context<'_>) {
-        self.poll(context);
-    }
-
-    #[doc(hidden)]
-    pub fn nudge(&mut self, now: Now) {
-        self.retry_soon(now);
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn hungry_replay(&self, broker: &Broker) -> Option<(String, Replay)> {
-        self.replay_needing_page(broker)
     }
 
     fn machine(&self, dial: Dial) -> Option<&Machine> {

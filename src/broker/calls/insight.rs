@@ -62,16 +62,6 @@ impl Broker {
         self.insight.taps.close_tap(tap);
     }
 
-    #[doc(hidden)]
-    pub fn look_on(&mut self, filter: &str) -> u32 {
-        self.open_tap(filter)
-    }
-
-    #[doc(hidden)]
-    pub fn look_away(&mut self, tap: u32) {
-        self.close_tap(tap);
-    }
-
     /// The next message that matched a tap.
     pub fn poll_seen(&mut self) -> Option<Seen> {
         self.insight.taps.poll_seen()

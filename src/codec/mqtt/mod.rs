@@ -39,8 +39,6 @@ pub use connect::{Connect, Will, version_of_answer};
 pub use disconnect::{Auth, Disconnect, encode_disconnect_reason};
 pub use error::{EncodeError, Fault, ProtocolError};
 pub use fixed_header::FixedHeader;
-#[doc(hidden)]
-pub use properties::PropertyOwner as Place;
 pub use properties::{Properties, PropertyId, PropertyOwner, PropertyType, PropertyValue};
 pub use property_list::PropertyList;
 pub use publish::{Publish, encode_publish, encode_publish_head, publish_bytes};

@@ -162,21 +162,6 @@ impl Streams {
         Self { forms, ..Self::default() }
     }
 
-    /// Like [`Streams::open_reader`], with the error as text.
-    #[doc(hidden)]
-    pub fn open(
-        &mut self,
-        broker: &mut Broker,
-        now: Now,
-        owner: ConnectionId,
-        collection: &str,
-        start: StreamStart,
-        selector: Selector,
-    ) -> Result<QueueIndex, String> {
-        self.open_reader(broker, now, owner, collection, start, selector)
-            .map_err(|refused| refused.to_string())
-    }
-
     /// Makes a reader of the declared stream of this name, or else of the collection, and returns the queue to
     /// consume from. The reader ends with that queue's consumer.
     ///

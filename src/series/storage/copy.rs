@@ -32,9 +32,6 @@ pub struct CopyPage {
     pub damaged: Vec<Vec<u8>>,
 }
 
-#[doc(hidden)]
-pub use CopyPage as SeriesBite;
-
 /// The progress of a copy.
 #[derive(Debug, Default)]
 pub(crate) struct Copying {

@@ -43,9 +43,6 @@ pub struct CopiedPage {
     pub caught_up: bool,
 }
 
-#[doc(hidden)]
-pub use CopiedPage as CopiedBite;
-
 /// The state of the store at the moment that a copy shows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopiedState {

@@ -18,8 +18,6 @@ use crate::query::value::number_in;
 use crate::storage::registry::Origin;
 pub use expression::Expression;
 pub use field_ref::FieldRef;
-#[doc(hidden)]
-pub use field_ref::FieldRef as Place;
 pub use parser::ConditionError;
 pub use pattern::{Pattern, PatternBudget};
 
@@ -140,12 +138,6 @@ impl Condition {
     #[must_use]
     pub fn field_refs(&self) -> &[FieldRef] {
         &self.field_refs
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn places(&self) -> &[FieldRef] {
-        self.field_refs()
     }
 
     /// Whether it holds for a reading. `value` returns the reading's value for a position in
