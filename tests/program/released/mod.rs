@@ -1,6 +1,5 @@
 //! What was released stays. Each folder here holds the state that a release wrote and the names that it
-//! offered, and this build must open the one and still have the other. `0.2.0/paths.rs` does the same for the
-//! library's public paths.
+//! offered, and this build must open the one and still have the other.
 //!
 //! To add the folder of a release, or of a new format version:
 //!
@@ -11,8 +10,6 @@
 mod amqp;
 mod interface;
 mod mqtt;
-#[path = "0.2.0/paths.rs"]
-mod paths;
 mod state;
 
 use std::fs::{self, File};
