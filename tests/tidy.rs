@@ -77,6 +77,7 @@ const SHELL: Layers = Layers {
                 "cli",
                 "config",
                 "gateway",
+                "greeting",
                 "http",
                 "influx",
                 "ingest",
