@@ -17,16 +17,16 @@ const FRAME_BYTES_MAX: u32 = 128 * 1024;
 pub struct Channel(TcpStream);
 
 pub struct Delivery {
-    /// The header `line`.
-    pub line: Option<i64>,
+    /// The header `line` of a queue's message, or the offset of a stream's.
+    pub number: Option<i64>,
     pub body: Vec<u8>,
 }
 
-/// A table of at most one integer.
-pub fn table(entry: Option<(&str, i32)>) -> FieldTableBuilder {
+/// A table of at most one entry.
+pub fn table(entry: Option<(&str, FieldValue<'_>)>) -> FieldTableBuilder {
     let mut table = FieldTableBuilder::new();
     if let Some((name, value)) = entry {
-        table.push(name, FieldValue::LongInt(value)).unwrap();
+        table.push(name, value).unwrap();
     }
     table
 }
@@ -72,7 +72,7 @@ impl Channel {
         self.expect::<exchange::DeclareOk>();
     }
 
-    pub fn declare_queue(&mut self, queue: &str, argument: Option<(&str, i32)>) {
+    pub fn declare_queue(&mut self, queue: &str, argument: Option<(&str, FieldValue<'_>)>) {
         let arguments = table(argument);
         let declare = queue::Declare {
             queue,
@@ -124,17 +124,34 @@ impl Channel {
             Method::Basic(basic::Method::GetEmpty(_)) => return None,
             other => panic!("basic.get was answered with {other:?}"),
         };
-        let header = self.read_payload();
-        let headers = ContentHeader::decode(&header).unwrap().properties.headers;
-        let line = headers.and_then(|headers| headers.find("line")?.as_integer());
-        // Every body of these tests fills exactly one frame.
-        let body = self.read_payload();
+        let delivery = self.read_content("line");
         self.send(CHANNEL, &basic::Ack { delivery_tag: tag, multiple: false });
-        Some(Delivery { line, body })
+        Some(delivery)
     }
 
     pub fn drain(&mut self, queue: &str) -> Vec<Delivery> {
         std::iter::from_fn(|| self.take(queue)).collect()
+    }
+
+    /// Reads up to 100 messages of a stream, from its beginning.
+    pub fn read_stream(mut self, queue: &str) -> impl Iterator<Item = Delivery> {
+        self.send(CHANNEL, &basic::Qos { prefetch_size: 0, prefetch_count: 100, global: false });
+        self.expect::<basic::QosOk>();
+        let arguments = table(Some(("x-stream-offset", FieldValue::LongString(b"first"))));
+        let consume = basic::Consume {
+            queue,
+            consumer_tag: "reader",
+            no_local: false,
+            no_ack: false,
+            exclusive: false,
+            no_wait: true,
+            arguments: arguments.table(),
+        };
+        self.send(CHANNEL, &consume);
+        std::iter::repeat_with(move || {
+            self.expect::<basic::Deliver<'_>>();
+            self.read_content("x-stream-offset")
+        })
     }
 
     /// Waits until the gateway has read all that was sent.
@@ -153,6 +170,14 @@ impl Channel {
         let payload = self.read_payload();
         let method = Method::decode(&payload).unwrap();
         assert_eq!(method.id(), Answer::ID, "{method:?}");
+    }
+
+    fn read_content(&mut self, number_header: &str) -> Delivery {
+        let header = self.read_payload();
+        let headers = ContentHeader::decode(&header).unwrap().properties.headers;
+        let number = headers.and_then(|headers| headers.find(number_header)?.as_integer());
+        // Every body of these tests fills exactly one frame.
+        Delivery { number, body: self.read_payload() }
     }
 
     fn read_payload(&mut self) -> Vec<u8> {

@@ -21,7 +21,7 @@ pub fn names(daemon: &Daemon) -> Names {
     add_routes(&mut names, daemon);
     // The fields of a client show only while one is connected.
     let _client = Channel::open(daemon);
-    for document in ["status", "queues", "clients", "losses", "collections"] {
+    for document in ["status", "queues", "clients", "losses", "collections", "rules", "alarms"] {
         let value = serde_json::from_str(&get(daemon, &format!("/api/v1/{document}"))).unwrap();
         add_fields(&mut names, &value, &format!("field {document}"));
     }

@@ -9,6 +9,7 @@
 
 mod amqp;
 mod interface;
+mod later_state;
 mod mqtt;
 mod state;
 
@@ -32,29 +33,32 @@ message_bytes_max = "64KiB"
 retention = ""
 "#;
 
+/// The recordings that were made before `later_state`.
+const WITHOUT_LATER_STATE: [&str; 3] = ["0.1.0", "0.2.0", "format-2"];
+
 #[test]
 fn state_of_a_clean_stop_opens_whole() {
     for release in releases() {
-        state::verify(&mut unpacked(&release.join("stopped.tar.gz")));
+        verify(&mut unpacked(&release.join("stopped.tar.gz")), &release);
     }
 }
 
 #[test]
 fn state_of_a_kill_opens_whole() {
     for release in releases() {
-        state::verify(&mut unpacked(&release.join("killed.tar.gz")));
+        verify(&mut unpacked(&release.join("killed.tar.gz")), &release);
     }
 }
 
 #[test]
 fn a_backup_is_restored_whole() {
     for release in releases() {
-        let mut daemon = Daemon::new("released", CONFIG);
+        let mut daemon = new_daemon();
         let backup = daemon.folder().join("backup");
         let file = File::create(&backup).unwrap();
         succeed(Command::new("gzip").arg("-dc").arg(release.join("backup.gz")).stdout(file));
         verb(&daemon, &["restore", backup.to_str().unwrap()]);
-        state::verify(&mut daemon);
+        verify(&mut daemon, &release);
     }
 }
 
@@ -72,11 +76,26 @@ fn no_verb_flag_route_parameter_field_metric_or_key_is_gone() {
 
 #[test]
 fn a_fresh_record_opens_whole() {
-    let mut daemon = Daemon::new("released", CONFIG);
+    let mut daemon = new_daemon();
     let folder =
         std::env::var_os("RECORD_INTO").map_or_else(|| daemon.folder().join("record"), PathBuf::from);
     record(&mut daemon, &folder);
-    state::verify(&mut unpacked(&folder.join("killed.tar.gz")));
+    verify(&mut unpacked(&folder.join("killed.tar.gz")), &folder);
+}
+
+fn new_daemon() -> Daemon {
+    Daemon::new("released", &[CONFIG, later_state::CONFIG].concat())
+}
+
+/// Starts a gateway on the state of `release`, and finds all that was recorded.
+fn verify(daemon: &mut Daemon, release: &Path) {
+    if WITHOUT_LATER_STATE.iter().any(|name| release.ends_with(name)) {
+        state::verify(daemon);
+    } else {
+        later_state::assert_staged(daemon);
+        state::verify(daemon);
+        later_state::verify(daemon);
+    }
 }
 
 /// Writes the four files of a release into `folder`.
@@ -115,7 +134,7 @@ fn releases() -> Vec<PathBuf> {
 /// A gateway that is not started, with the state folder in `archive`.
 fn unpacked(archive: &Path) -> Daemon {
     println!("{}", archive.display());
-    let daemon = Daemon::new("released", CONFIG);
+    let daemon = new_daemon();
     succeed(Command::new("tar").args(["--no-same-owner", "-xf"]).arg(archive).arg("-C").arg(daemon.folder()));
     daemon
 }

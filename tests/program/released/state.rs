@@ -1,11 +1,11 @@
 //! The state that is recorded of each release, and the check that a gateway still has all of it.
 
-use gatewayd::amqp091::codec::BasicProperties;
+use gatewayd::amqp091::codec::{BasicProperties, FieldValue};
 use serde_json::{Value, json};
 
 use super::amqp::{Channel, table};
 use super::mqtt::Client;
-use super::{get, verb};
+use super::{get, later_state, verb};
 use crate::daemon::Daemon;
 
 const SESSION_OF_VERSION3: &str = "client=three clean=0";
@@ -45,7 +45,7 @@ fn publish_readings(daemon: &Daemon, readings: &[Value]) {
 
 /// Publishes a job whose priority is also in its header `line`.
 fn publish_job(channel: &mut Channel, priority: u8, delivery_mode: Option<u8>) {
-    let headers = table(Some(("line", priority.into())));
+    let headers = table(Some(("line", FieldValue::LongInt(priority.into()))));
     let properties = BasicProperties {
         delivery_mode,
         priority: Some(priority),
@@ -55,10 +55,11 @@ fn publish_job(channel: &mut Channel, priority: u8, delivery_mode: Option<u8>) {
     channel.publish("work", "job", &properties, b"job");
 }
 
-/// Starts an empty gateway and leaves it running with sessions, a retained value, queues, a loss and
-/// readings.
+/// Starts an empty gateway and leaves it running with sessions, a retained value, queues, a loss,
+/// readings, and the state of `later_state`.
 pub fn fill(daemon: &mut Daemon) {
     daemon.start_listening();
+    later_state::fill_before_stop(daemon);
     let mut three = Client::connect(daemon, SESSION_OF_VERSION3);
     three.subscribe("plant/+/alarm", 1);
     three.publish(1, "topic=state/door retain=1", "open");
@@ -70,8 +71,8 @@ pub fn fill(daemon: &mut Daemon) {
     let mut channel = Channel::open(daemon);
     channel.declare_direct_exchange("work");
     channel.declare_queue("bulk", None);
-    channel.declare_queue("jobs", Some(("x-max-priority", 5)));
-    channel.declare_queue("short", Some(("x-max-length", 1)));
+    channel.declare_queue("jobs", Some(("x-max-priority", FieldValue::LongInt(5))));
+    channel.declare_queue("short", Some(("x-max-length", FieldValue::LongInt(1))));
     channel.bind("jobs", "work", "job");
     let persistent = BasicProperties { delivery_mode: PERSISTENT, ..BasicProperties::default() };
     for body in bulk() {
@@ -81,7 +82,7 @@ pub fn fill(daemon: &mut Daemon) {
         publish_job(&mut channel, priority, PERSISTENT);
         channel.publish("", "short", &persistent, priority.to_string().as_bytes());
     }
-    assert_eq!(channel.take("jobs").unwrap().line, Some(5));
+    assert_eq!(channel.take("jobs").unwrap().number, Some(5));
     channel.close();
 
     // The stop puts the first half into series.redb; a kill finds the second in the journal.
@@ -89,11 +90,13 @@ pub fn fill(daemon: &mut Daemon) {
     publish_readings(daemon, &readings[..30]);
     daemon.terminate();
     daemon.start_listening();
+    later_state::fill_after_stop(daemon);
     publish_readings(daemon, &readings[30..]);
     publish_alarms(daemon, "plant/1/alarm", alarms());
 }
 
-/// Starts a gateway on what [`fill`] left and finds all of it. The second start reads what a migration wrote.
+/// Starts a gateway on what [`fill`] left and finds what every release has recorded. The second start reads what a
+/// migration wrote.
 pub fn verify(daemon: &mut Daemon) {
     daemon.start_listening();
     get(daemon, "/readyz");
@@ -132,7 +135,7 @@ fn verify_sessions(daemon: &Daemon) {
 fn verify_queues(daemon: &Daemon) {
     let mut channel = Channel::open(daemon);
     publish_job(&mut channel, 2, None);
-    let lines: Vec<_> = channel.drain("jobs").iter().map(|job| job.line).collect();
+    let lines: Vec<_> = channel.drain("jobs").iter().map(|job| job.number).collect();
     assert_eq!(lines, [Some(3), Some(2), Some(1)]);
     let mut bodies =
         |queue| channel.drain(queue).into_iter().map(|delivery| delivery.body).collect::<Vec<_>>();
