@@ -10,6 +10,7 @@ use super::ledger::rows::RecordKey;
 use super::ledger::view::{DurableQueue, LedgerView};
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord, RecordedTarget};
 use super::queue::cold::put_cold_record;
+use super::queue::named::NamedKind;
 use super::queue::table::Queues;
 use super::routing::exchange::{Exchanges, Target};
 use super::routing::{BindingEnds, Routing};
@@ -61,9 +62,15 @@ impl LedgerView for BrokerView<'_> {
             RecordKey::Queue(id) => {
                 let queue = self.queues.by_id(id)?;
                 let named = queue.named()?;
-                let delays = named.delays.and_then(|exchange| self.routing.exchanges.get(exchange));
+                let delays = match named.kind {
+                    NamedKind::Delay(index) => {
+                        self.routing.exchanges.get(index).map(|exchange| exchange.number)
+                    }
+                    NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Stream(_) | NamedKind::Reader(_) => {
+                        None
+                    }
+                };
                 let mut out = Vec::new();
-                let delays = delays.map(|e| e.number);
                 let returned = queue.returned();
                 QueueRecord::put(&mut out, &queue.name, named, delays, &returned);
                 Some(out)

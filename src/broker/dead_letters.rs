@@ -97,7 +97,9 @@ impl Broker {
         let stays = |(tag, reason): &(u64, DeathReason)| self.forward(now, index, *tag, *reason).is_none();
         let kept: Vec<_> = offered.iter().copied().filter(stays).collect();
         let forwarded = offered.len() - kept.len();
-        if let Some(named) = self.queues.named_mut(index).filter(|_| forwarded > 0) {
+        if forwarded > 0
+            && let Some(named) = self.queues.named_mut(index)
+        {
             named.dead.drain(from + kept.len()..from + offered.len());
             named.dead.range_mut(from..).zip(kept).for_each(|(place, dead)| *place = dead);
         }

@@ -15,7 +15,7 @@ use super::ledger::gate::Gate;
 use super::ledger::held::{Held, RETAINED};
 use super::queue::entry::expiry;
 use super::queue::table::Queues;
-use super::queue::{Offered, Queue, Visit};
+use super::queue::{Crowding, Offered, Queue, Visit};
 use super::routing::exchange::{ExchangeIndex, Hit, exchange_of, share_number};
 use super::routing::{Envelope, Match};
 use super::session::retained::sent_bytes;
@@ -110,7 +110,7 @@ impl Broker {
             let Some(queue) = table.live_mut(by.queue) else { continue };
             let offered = if queue.kind() == QueueKind::Named && avoid.contains(&queue.name) {
                 None
-            } else if queue.named().is_some_and(|named| named.spool.is_some()) {
+            } else if queue.spool().is_some() {
                 // A spool spans several queues, so it borrows the whole table, which is borrowed anew
                 // afterwards.
                 let offered = self.named_context(now).offer_spool(by.queue, held);
@@ -121,8 +121,7 @@ impl Broker {
             } else if queue.bounds.overflow == Overflow::Reject {
                 offer_rejecting(table, &mut context, held, by, order, &mut refused)
             } else {
-                let crowded = false;
-                queue.offer(&mut context, held, by, order, crowded)
+                queue.offer(&mut context, held, by, order, Crowding::None)
             };
             match offered {
                 Some(Offered::Taken) => {}
@@ -313,11 +312,11 @@ impl Queue {
         held: &Rc<Held>,
         by: &Match,
         order: u64,
-        crowded: bool,
+        crowding: Crowding,
     ) -> Option<Offered> {
         match self.kind() {
             QueueKind::Session => Some(self.offer_session(context, held, by, order)),
-            QueueKind::Named => self.offer_named(context, held, crowded),
+            QueueKind::Named => self.offer_named(context, held, crowding),
             QueueKind::Collection => Some(self.collect(context, held, by.options.assurance_max)),
         }
     }
@@ -347,14 +346,17 @@ fn offer_rejecting(
     let kind = table.live(by.queue)?.kind();
     let policy = context.policy;
     let memory = context.memory;
-    let crowded = kind == QueueKind::Named
-        && table.rejecting_are_crowded(by.queue, held.message.charge() as u64, policy, memory.get());
-    let offered = table.live_mut(by.queue)?.offer(context, held, by, order, crowded);
+    let crowding = if kind == QueueKind::Named {
+        table.crowding(by.queue, held.message.charge() as u64, policy, memory.get())
+    } else {
+        Crowding::None
+    };
+    let offered = table.live_mut(by.queue)?.offer(context, held, by, order, crowding);
     if kind == QueueKind::Session
         && held.message.assurance.min(by.options.assurance_max) != Assurance::AtMostOnce
     {
-        let crowded = table.rejecting_are_crowded(by.queue, 0, policy, memory.get());
-        *refused |= table.live_mut(by.queue)?.refuse_newest(context, crowded);
+        let crowding = table.crowding(by.queue, 0, policy, memory.get());
+        *refused |= table.live_mut(by.queue)?.refuse_newest(context, crowding);
     }
     offered
 }

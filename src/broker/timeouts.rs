@@ -9,6 +9,7 @@ use super::Broker;
 use super::context::event::Event;
 use super::mutation::{Mutation, is_injected};
 use super::queue::Queue;
+use super::queue::named::NamedKind;
 use super::terms::client::Settlement;
 use super::terms::queue::{NEVER, QueueIndex};
 
@@ -89,22 +90,23 @@ impl Broker {
         let (queues, mut context) = self.queue_context(now);
         let Some(queue) = queues.live_mut(index) else { return };
         queue.timer_at = NEVER;
-        if queue.log().is_some() {
-            return queue.retain(&mut context);
-        }
-        match queue.named().map(|named| (named.unused_until(), named.delays)) {
-            None if is_injected(Mutation::KeepExpired) => return,
-            None => {
+        let Some(named) = queue.named() else {
+            if !is_injected(Mutation::KeepExpired) {
                 queue.expire_waiting(&mut context);
                 queue.sift_expired(&mut context);
-                return;
             }
-            Some((unused_until, _)) if unused_until <= now.mono => {
+            return;
+        };
+        match named.kind {
+            NamedKind::Stream(_) => return queue.retain(&mut context),
+            _ if named.unused_until() <= now.mono => {
                 self.named_context(now).end_queue(index);
                 return;
             }
-            Some((_, Some(exchange))) => self.route_due(now, index, exchange),
-            Some((_, None)) => queue.expire_heads_due_now(&mut context),
+            NamedKind::Delay(exchange) => self.route_due(now, index, exchange),
+            NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Reader(_) => {
+                queue.expire_heads_due_now(&mut context)
+            }
         }
         self.with_queue(now, index, Queue::await_expiry);
         self.take_back_overdue(now, index);

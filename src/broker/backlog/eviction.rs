@@ -96,7 +96,7 @@ impl BacklogContext<'_> {
         if let Some(batch) = old {
             self.context.backlog.ages.push_front((Mono::ZERO, batch));
         }
-        old.filter(|_| self.context.ledger.has_live_messages())
+        if self.context.ledger.has_live_messages() { old } else { None }
     }
 
     /// Takes the store's answer to a change; `None` when the change failed.

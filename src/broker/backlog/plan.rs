@@ -107,7 +107,8 @@ impl Candidate<'_> {
         group.takers.clear();
         group.takers.extend(self.claims.iter().map(taker));
         group.priority = if self.claims[0].queue.log().is_some() { 0 } else { message.priority };
-        group.lasting = lasting(message.time_to_live_ms.filter(|_| has_session_taker()));
+        let expires_in_session = message.time_to_live_ms.is_some() && has_session_taker();
+        group.lasting = lasting(if expires_in_session { message.time_to_live_ms } else { None });
     }
 }
 

@@ -43,7 +43,7 @@ impl BacklogContext<'_> {
             let Some(cold) = &mut queue.cold else { continue };
             cold.queued = false;
             let was_to_sift = cold.expiring || cold.lending;
-            let sifted = expired.or_else(|| lent.filter(|_| cold.lending));
+            let sifted = if cold.lending { expired.or(lent) } else { expired };
             cold.expiring = expired.is_some();
             cold.lending &= lent.is_some();
             let sifts = sifted.is_some();

@@ -8,7 +8,7 @@ use crate::Broker;
 use crate::context::QueueContext;
 use crate::context::event::{Event, Got};
 use crate::queue::Queue;
-use crate::queue::named::Reader;
+use crate::queue::named::ReadingUser;
 use crate::terms::access::{PassedOver, ReadRules};
 use crate::terms::client::{Client, ConsumeRefused, Credit, Settlement, Subscriber};
 use crate::terms::queue::{QueueIndex, QueueKind};
@@ -59,7 +59,7 @@ impl Broker {
         subscriber: Subscriber,
         user: Option<&str>,
     ) -> Result<(), ConsumeRefused> {
-        let reader = self.is_open_to_others(index).then(|| Reader::new(user));
+        let reader = self.is_open_to_others(index).then(|| ReadingUser::new(user));
         self.join(now, index, subscriber, reader)
     }
 
@@ -72,12 +72,13 @@ impl Broker {
         now: Now,
         index: QueueIndex,
         subscriber: Subscriber,
-        reader: Option<Reader>,
+        reader: Option<ReadingUser>,
     ) -> Result<(), ConsumeRefused> {
-        let named = self.queues.named_mut(index).filter(|named| named.log.is_none());
+        let named = self.queues.named_mut(index).filter(|named| named.kind.takes_consumers());
         let named = named.ok_or(ConsumeRefused::Missing)?;
         let taken = named.consumers.iter().any(|consumer| consumer.subscriber.exclusive);
-        if taken || subscriber.exclusive && !named.consumers.is_empty() {
+        let would_share = subscriber.exclusive && !named.consumers.is_empty();
+        if taken || would_share {
             return Err(ConsumeRefused::Exclusive);
         }
         named.add_consumer(subscriber, reader);
@@ -166,7 +167,7 @@ impl Broker {
         index: QueueIndex,
         fetch: impl FnOnce(&mut Queue, &mut QueueContext<'_>) -> Option<Got>,
     ) -> Option<Got> {
-        self.queues.named(index).filter(|named| named.log.is_none())?;
+        self.queues.named(index).filter(|named| named.kind.takes_consumers())?;
         self.with_queue(now, index, |queue, context| queue.expire_heads(context));
         self.route_dead_letters(now);
         if self.awaits_rows(index) {

@@ -128,7 +128,7 @@ impl Broker {
         keeps_serial: bool,
     ) {
         let mut message = held.message.clone();
-        if let Some(annotations) = message.annotations.as_mut().filter(|_| !keeps_serial) {
+        if !keeps_serial && let Some(annotations) = &mut message.annotations {
             annotations.serial = None;
         }
         self.add_to_spool(now, spool, SpoolLane::Live, message);

@@ -13,9 +13,9 @@ use gatewayd_base::time::{Now, Wall};
 use crate::Broker;
 use crate::ledger::gate::Gate;
 use crate::ledger::held::Held;
-use crate::queue::named::{Named, QueueOptions, QueueSettings, ReadyOverflow};
+use crate::queue::named::{Named, NamedKind, QueueOptions, QueueSettings, ReadyOverflow};
 use crate::queue::stream::{Found, Log, Refill};
-use crate::queue::{Offered, Queue};
+use crate::queue::{Crowding, Offered, Queue};
 use crate::terms::queue::{QueueIndex, TopologyRefused};
 use crate::terms::stream::{StreamFacts, StreamLimits, StreamNews, StreamRun};
 
@@ -33,8 +33,7 @@ impl Broker {
         arguments: Bytes,
     ) -> Result<(QueueIndex, Gate), TopologyRefused> {
         let options = QueueOptions { durable: true, arguments, ..QueueOptions::default() };
-        let mut stream = Named::new(options, now.mono);
-        stream.log = Some(Box::new(Log::new(limits, 0)));
+        let stream = Named::new(NamedKind::Stream(Box::new(Log::new(limits, 0))), options, now.mono);
         self.in_named(now, |named| named.create_named(name, stream))
     }
 
@@ -104,9 +103,9 @@ impl Broker {
         let settings = QueueSettings { overflow: Some(ReadyOverflow::Reject), ..QueueSettings::default() };
         let options =
             QueueOptions { exclusive: true, auto_delete: true, settings, ..QueueOptions::default() };
-        let mut reader = Named::new(options, now.mono);
+        let refill = Box::new(Refill { stream, unsettled_max: None });
+        let mut reader = Named::new(NamedKind::Reader(refill), options, now.mono);
         reader.owner = Some(owner.into());
-        reader.refill = Some(Box::new(Refill { stream, unsettled_max: None }));
         let (index, _) = self.in_named(now, |named| named.create_named(name, reader))?;
         if let Some(log) = stream.and_then(|stream| self.queue_mut(stream)?.log_mut()) {
             log.readers.insert(index);
@@ -124,7 +123,7 @@ impl Broker {
     #[must_use]
     pub fn reader_has_room(&self, index: QueueIndex, charge: u64) -> bool {
         self.queue(index).is_some_and(|queue| !queue.would_overflow(charge))
-            && !self.queues.rejecting_are_crowded(index, charge, &self.policy, self.memory.get())
+            && self.queues.crowding(index, charge, &self.policy, self.memory.get()) == Crowding::None
     }
 
     /// Like [`Broker::enqueue`], for a message that may be shared.
@@ -150,7 +149,7 @@ impl Broker {
     }
 
     fn await_unsettled(&mut self, index: QueueIndex, unsettled_max: u32) {
-        if let Some(refill) = self.queues.named_mut(index).and_then(|named| named.refill.as_mut()) {
+        if let Some(Named { kind: NamedKind::Reader(refill), .. }) = self.queues.named_mut(index) {
             refill.unsettled_max = Some(unsettled_max);
         }
     }

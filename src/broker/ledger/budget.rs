@@ -71,7 +71,9 @@ impl FlashBudget {
     pub fn commit(&mut self, now: Mono, bytes: u64) {
         self.spend(now, bytes);
         self.next_commit_at = Mono::ZERO;
-        if let Some(per_day) = self.bytes_per_day.filter(|_| self.emptied) {
+        if self.emptied
+            && let Some(per_day) = self.bytes_per_day
+        {
             let gap_us = (COMMIT_BYTES * DAY_US / per_day.max(1)).min(GAP_US_MAX);
             self.paced_until = Mono(self.paced_until.max(now).0 + gap_us);
             self.next_commit_at = Mono(self.paced_until.0.saturating_sub(BURST_COMMITS * gap_us));

@@ -16,7 +16,7 @@ use crate::ledger::held::{Held, TAKER_CONNECTED};
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::entry::{Entry, Flight, InFlight, make_room};
 use crate::queue::named::ReadyOverflow;
-use crate::queue::{Offered, Queue};
+use crate::queue::{Crowding, Offered, Queue};
 use crate::terms::client::Settlement;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::Overflow;
@@ -26,12 +26,11 @@ const DELIVERY_OVERHEAD: i64 = 64;
 
 impl Queue {
     /// Takes one copy, or hands it straight to a consumer. `None` when the message is not for named queues.
-    /// `crowded`: the queues that reject hold as much as they may.
     pub fn offer_named(
         &mut self,
         context: &mut QueueContext<'_>,
         held: &Rc<Held>,
-        crowded: bool,
+        crowding: Crowding,
     ) -> Option<Offered> {
         let is_spooled = || held.message.annotations.as_ref().is_some_and(|notes| notes.serial.is_some());
         if held.message.address.len() > limits::SHARED_ADDRESS_BYTES_MAX && !is_spooled() {
@@ -45,7 +44,8 @@ impl Queue {
         // A copy has the assurance that the publisher asked for, but named queues promise at most
         // at-least-once.
         let mut entry = Entry::new(Rc::clone(held), held.message.assurance.min(Assurance::AtLeastOnce));
-        if self.bounds.overflow == Overflow::Reject && (crowded || self.would_overflow(entry.charge())) {
+        let lacks_room = || crowding == Crowding::Full || self.would_overflow(entry.charge());
+        if self.bounds.overflow == Overflow::Reject && lacks_room() {
             self.refuse(context, &entry);
             return Some(Offered::Refused);
         }
@@ -76,18 +76,14 @@ impl Queue {
         let priority = entry.held.message.priority;
         self.charge(&entry);
         let Some(named) = self.role.sure_named() else { return };
-        if named.delays.is_some() {
-            named.push_by_time(&mut self.ready, entry);
-        } else {
-            named.push(&mut self.ready, entry);
-        }
+        named.push(&mut self.ready, entry);
         if self.cold.is_some() {
             self.move_behind_cold(priority);
         }
     }
 
     pub fn would_overflow(&self, charge: u64) -> bool {
-        if self.messages == 0 && self.named().is_some_and(|named| named.refill.is_some()) {
+        if self.messages == 0 && self.refill().is_some() {
             // The reader of a stream would wait for ever before a message that is larger than its bounds.
             return false;
         }

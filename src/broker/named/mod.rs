@@ -34,14 +34,10 @@ pub(crate) struct NamedContext<'a> {
 impl NamedContext<'_> {
     /// Offers a copy to one named queue, which may be gone.
     pub fn offer_named(&mut self, index: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
-        let crowded = self.queues.rejecting_are_crowded(
-            index,
-            held.message.charge() as u64,
-            self.context.policy,
-            self.context.memory.get(),
-        );
+        let charge = held.message.charge() as u64;
+        let crowding = self.queues.crowding(index, charge, self.context.policy, self.context.memory.get());
         let queue = self.queues.get_mut(index).filter(|queue| queue.kind() == QueueKind::Named)?;
-        queue.offer_named(&mut self.context, held, crowded)
+        queue.offer_named(&mut self.context, held, crowding)
     }
 
     /// Has the open batch written at once, and answers the gate that waits for it.

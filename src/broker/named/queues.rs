@@ -10,7 +10,7 @@ use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::ledger::gate::Gate;
 use crate::mutation::{Mutation, is_injected};
-use crate::queue::named::{Named, QueueOptions, ReadyOverflow};
+use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::SPOOL_PREFIX;
 use crate::queue::{DURABLE, Queue, Role};
 use crate::routing::exchange::{Binding, BindingArguments, ExchangeIndex, Target};
@@ -26,7 +26,7 @@ impl NamedContext<'_> {
         options: QueueOptions,
         client: impl Into<Client>,
     ) -> Result<(QueueIndex, Gate), TopologyRefused> {
-        let mut named = Named::new(options, self.context.now.mono);
+        let mut named = Named::new(NamedKind::Plain, options, self.context.now.mono);
         named.owner = named.options.exclusive.then(|| client.into());
         self.create_named(name, named)
     }
@@ -47,18 +47,24 @@ impl NamedContext<'_> {
     pub fn insert_named(&mut self, id: QueueId, name: &str, mut named: Named, durable: bool) -> QueueIndex {
         named.set_policy(self.context.policy.queue_policy_of(name));
         self.context.counters.count_change();
-        let hidden = named.delays.is_some();
-        if !hidden {
+        if !named.kind.is_delay() {
             // A delay queue is charged with its exchange.
             self.allowance.charge(queue_bytes(name, &named.options));
         }
-        // Only its stream fills the queue of a reader.
-        let takes_publishes = !hidden && named.refill.is_none();
+        let (takes_publishes, delaying) = match named.kind {
+            NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Stream(_) => (true, None),
+            NamedKind::Delay(exchange) => (false, self.routing.exchanges.get_mut(exchange)),
+            // Only its stream fills the queue of a reader.
+            NamedKind::Reader(_) => (false, None),
+        };
         let bounds = named_bounds(self.context.policy, name, Some(&named));
         let index = self
             .queues
             .insert(Queue::new(id, name.into(), durable, bounds, Role::Named(Box::new(named))))
             .index;
+        if let Some(exchange) = delaying {
+            exchange.delay_queue = Some(index);
+        }
         if takes_publishes && !self.queues.is_parking_queue(name) {
             let key = gatewayd_base::message::swap_separators(name);
             let arguments = BindingArguments::default();
@@ -78,16 +84,11 @@ impl NamedContext<'_> {
     /// Puts a queue back that was found at start. `None` when another one has its name.
     pub fn recover_queue(&mut self, id: QueueId, name: &str, mut named: Named) -> Option<QueueIndex> {
         // The queue of an exchange that delays is not to be found by its name, so it needs none of its own.
-        if named.delays.is_none() && self.queues.named.contains_key(name) {
+        if !named.kind.is_delay() && self.queues.named.contains_key(name) {
             return None;
         }
         named.used_at = self.context.now.mono;
-        let delays = named.delays;
-        let index = self.insert_named(id, name, named, DURABLE);
-        if let Some(exchange) = delays.and_then(|exchange| self.routing.exchanges.get_mut(exchange)) {
-            exchange.delay_queue = Some(index);
-        }
-        Some(index)
+        Some(self.insert_named(id, name, named, DURABLE))
     }
 
     /// Creates the hidden queue in which a delaying exchange holds messages back.
@@ -98,13 +99,9 @@ impl NamedContext<'_> {
             return;
         };
         let options = QueueOptions { durable, ..QueueOptions::default() };
-        let mut named = Named::new(options, self.context.now.mono);
-        named.delays = Some(exchange);
+        let named = Named::new(NamedKind::Delay(exchange), options, self.context.now.mono);
         let id = self.context.ledger.queue_id();
         let index = self.insert_named(id, &name, named, durable);
-        if let Some(exchange) = self.routing.exchanges.get_mut(exchange) {
-            exchange.delay_queue = Some(index);
-        }
         self.queues.write_record(index, &mut self.context);
     }
 
@@ -136,8 +133,8 @@ impl NamedContext<'_> {
                 consumer: consumer.subscriber.handle,
             });
         }
-        self.end_reading(index, named);
-        if named.delays.is_none() {
+        self.end_reading(index, &named.kind);
+        if !named.kind.is_delay() {
             self.allowance.refund(queue_bytes(&queue.name, &named.options));
         }
         self.unbind_deleted_queue(index);
@@ -146,14 +143,20 @@ impl NamedContext<'_> {
     }
 
     /// Ends the readers of a stream that has ended, or takes a reader that has ended off its stream.
-    fn end_reading(&mut self, index: QueueIndex, ended: &Named) {
-        for reader in ended.log.iter().flat_map(|log| &log.readers) {
-            self.end_queue(*reader);
-        }
-        let Some(refill) = &ended.refill else { return };
-        self.context.agenda.stream_news.push_back(StreamNews::ReaderEnded(index));
-        if let Some(log) = refill.stream.and_then(|stream| self.queues.get_mut(stream)?.log_mut()) {
-            log.readers.remove(&index);
+    fn end_reading(&mut self, index: QueueIndex, ended: &NamedKind) {
+        match ended {
+            NamedKind::Plain | NamedKind::Delay(_) | NamedKind::Spool(_) => {}
+            NamedKind::Stream(log) => {
+                for reader in &log.readers {
+                    self.end_queue(*reader);
+                }
+            }
+            NamedKind::Reader(refill) => {
+                self.context.agenda.stream_news.push_back(StreamNews::ReaderEnded(index));
+                if let Some(log) = refill.stream.and_then(|stream| self.queues.get_mut(stream)?.log_mut()) {
+                    log.readers.remove(&index);
+                }
+            }
         }
     }
 
@@ -203,7 +206,7 @@ impl NamedContext<'_> {
 
 /// The bounds of a named queue: its own choice of overflow comes first.
 pub(crate) fn named_bounds(policy: &Policy, name: &str, named: Option<&Named>) -> QueueBounds {
-    if named.is_some_and(|named| named.log.is_some()) {
+    if let Some(Named { kind: NamedKind::Stream(_), .. }) = named {
         // The defaults are for queues that are emptied. A stream has only the bounds that name it.
         let bounds = policy.bounds_naming(name).unwrap_or(UNBOUNDED);
         return QueueBounds { overflow: Overflow::DropOldest, ..bounds };

@@ -10,7 +10,7 @@ use crate::context::QueueContext;
 use crate::context::event::Got;
 use crate::queue::Queue;
 use crate::queue::entry::Entry;
-use crate::queue::named::{Named, Reader};
+use crate::queue::named::{Named, ReadingUser};
 use crate::terms::access::PassedOver;
 
 /// The priority of a ready entry, and its position among those of that priority.
@@ -52,7 +52,7 @@ impl Queue {
         settled: bool,
         user: Option<&str>,
     ) -> Option<Got> {
-        let position = self.first_readable(context, Some(&mut Reader::new(user)));
+        let position = self.first_readable(context, Some(&mut ReadingUser::new(user)));
         let named = self.role.sure_named()?;
         named.used_at = context.now.mono;
         named.is_passed_over = position.is_none() && !context.is_memory_short();
@@ -68,7 +68,7 @@ impl Queue {
     fn first_readable(
         &self,
         context: &mut QueueContext<'_>,
-        mut reader: Option<&mut Reader>,
+        mut reader: Option<&mut ReadingUser>,
     ) -> Option<Position> {
         for level in self.levels().rev() {
             let list = self.level(level);
@@ -99,14 +99,14 @@ impl Queue {
 
 /// Whether the rules let a reader have an entry. A consumer that is no reader may have all.
 #[inline]
-pub(super) fn may_receive(context: &QueueContext<'_>, reader: Option<&Reader>, entry: &Entry) -> bool {
+pub(super) fn may_receive(context: &QueueContext<'_>, reader: Option<&ReadingUser>, entry: &Entry) -> bool {
     let (Some(rules), Some(reader)) = (context.read_rules, reader) else { return true };
     rules.may_receive(reader.user.as_deref(), &entry.held.message)
 }
 
 /// The position behind the last entry that the reader passed over; 0 if that entry has left the list. Entries
 /// that were on flash come back with other orders, so the message is compared too.
-fn resumes_at(reader: &Reader, level: u8, list: &VecDeque<Entry>) -> usize {
+fn resumes_at(reader: &ReadingUser, level: u8, list: &VecDeque<Entry>) -> usize {
     let Some((order, held)) = reader.passed.get(&level) else { return 0 };
     let at = list.partition_point(|entry| entry.order < *order);
     let is_there = list.get(at).is_some_and(|entry| Rc::as_ptr(&entry.held) == held.as_ptr());

@@ -6,7 +6,7 @@ use gatewayd_base::message::Value;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer, put_optional, read_optional};
 
 use crate::queue::entry::Returns;
-use crate::queue::named::{DeadLetter, Named, QueueOptions, QueueSettings, ReadyOverflow};
+use crate::queue::named::{DeadLetter, Named, NamedKind, QueueOptions, QueueSettings, ReadyOverflow};
 use crate::routing::exchange::{BindingArguments, Exchange, HeaderMatch};
 use crate::routing::options::{ExchangeKind, ExchangeOptions, HashOn};
 use crate::terms::stream::StreamLimits;
@@ -49,12 +49,16 @@ impl QueueRecord {
         returned: &[(RowKey, Returns)],
     ) {
         put_bytes(out, name.as_bytes());
+        let log = match &named.kind {
+            NamedKind::Plain | NamedKind::Delay(_) | NamedKind::Spool(_) | NamedKind::Reader(_) => None,
+            NamedKind::Stream(log) => Some(log),
+        };
         let auto_delete = if named.options.auto_delete { AUTO_DELETE } else { 0 };
-        out.push(auto_delete | if named.log.is_some() { STREAM } else { 0 });
+        out.push(auto_delete | if log.is_some() { STREAM } else { 0 });
         put_optional(out, delays);
         put_bytes(out, &named.options.arguments);
         put_settings(out, named.settings());
-        if let Some(log) = &named.log {
+        if let Some(log) = log {
             put_optional(out, log.limits.bytes_max);
             put_optional(out, log.limits.age_max_ms);
             put_integer(out, log.floor);
@@ -329,7 +333,7 @@ mod tests {
         let arguments = Bytes::from_static(b"raw");
         let options =
             QueueOptions { durable: true, exclusive: false, auto_delete: true, settings, arguments };
-        let named = Named::new(options.clone(), Mono(0));
+        let named = Named::new(NamedKind::Plain, options.clone(), Mono(0));
         let mut out = Vec::new();
         QueueRecord::put(&mut out, "q", &named, Some(4), &[]);
         let record =

@@ -25,11 +25,11 @@ use crate::ledger::Urgency;
 use crate::ledger::held::Held;
 use crate::ledger::rows::RecordKey;
 use crate::queue::entry::Entry;
-use crate::queue::named::{Named, QueueOptions, ReadyOverflow};
+use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::{
     PARKING_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues,
 };
-use crate::queue::{DURABLE, Offered, Queue};
+use crate::queue::{Crowding, DURABLE, Offered, Queue};
 use crate::routing::exchange::Target;
 use crate::routing::topic_index::mqtt_levels;
 use crate::terms::client::Service;
@@ -50,7 +50,7 @@ impl NamedContext<'_> {
         let parking = self.queues.named_queue(&format!("{name}{PARKING_SUFFIX}"));
         let name = format!("{SPOOL_PREFIX}{name}");
         let head = self.open_spool_queue(&name);
-        if self.queues.spool_named(head).spool.is_some() {
+        if self.queues.spool_queue(head).spool().is_some() {
             return SpoolIndex(head);
         }
         if let Some(parking) = parking {
@@ -75,7 +75,7 @@ impl NamedContext<'_> {
         let mut record = Reader::new(&named.options.arguments);
         let reserved = record.integer().unwrap_or(0);
         let floor = reserved.max(self.context.now.wall.0.saturating_mul(1000)).min(u64::MAX / 2);
-        named.spool = Some(Box::new(Spool {
+        named.kind = NamedKind::Spool(Box::new(Spool {
             plan: None,
             queues,
             next_serial: floor + random % (SERIALS_RESERVED / 4),
@@ -169,9 +169,9 @@ impl NamedContext<'_> {
         // The message has had its room in the spool, so the segment must not refuse it.
         self.queues.spool_queue_mut(segment).bounds = UNBOUNDED;
         let held = Held::new(message, self.context.memory);
-        let crowded = false;
-        self.queues
-            .act(segment, &mut self.context, |queue, context| queue.offer_named(context, &held, crowded));
+        self.queues.act(segment, &mut self.context, |queue, context| {
+            queue.offer_named(context, &held, Crowding::None)
+        });
         self.keep_spool_bounds(spool);
         self.flush_within(UNACKNOWLEDGED_FLUSH);
     }
@@ -348,7 +348,12 @@ impl NamedContext<'_> {
     fn create_durable(&mut self, name: &str) -> QueueIndex {
         let options = QueueOptions { durable: true, ..QueueOptions::default() };
         let id = self.context.ledger.queue_id();
-        let index = self.insert_named(id, name, Named::new(options, self.context.now.mono), DURABLE);
+        let index = self.insert_named(
+            id,
+            name,
+            Named::new(NamedKind::Plain, options, self.context.now.mono),
+            DURABLE,
+        );
         self.touch_spool_queue(index);
         index
     }

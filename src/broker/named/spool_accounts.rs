@@ -2,12 +2,12 @@
 
 use gatewayd_base::time::Wall;
 
-use crate::queue::Queue;
 use crate::queue::named::Named;
 use crate::queue::spool::{
     PARKING_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolAccount, SpoolIndex, SpoolQueues,
 };
 use crate::queue::table::Queues;
+use crate::queue::{Crowding, Queue};
 use crate::terms::policy::Policy;
 use crate::terms::queue::QueueIndex;
 
@@ -23,7 +23,7 @@ impl Queues {
         let segments = || queues.segments.iter().map(|segment| self.spool_queue(*segment));
         segments().map(|queue| u64::from(queue.messages)).sum::<u64>() < u64::from(plan.bounds.messages_max)
             && segments().map(|queue| queue.bytes).sum::<u64>() + bytes <= plan.bounds.bytes_max
-            && !self.rejecting_are_crowded(queues.live(), bytes, policy, memory_bytes)
+            && self.crowding(queues.live(), bytes, policy, memory_bytes) == Crowding::None
     }
 
     /// The segment for messages that were set aside, if the spool has one.
@@ -57,7 +57,7 @@ impl Queues {
             && count <= u64::from(queue.bounds.messages_max)
             && queue.bytes + bytes <= queue.bounds.bytes_max
             && queue.named().is_some_and(|named| !named.would_overflow(count.saturating_sub(1), bytes))
-            && !self.rejecting_are_crowded(index, bytes, policy, memory_bytes)
+            && self.crowding(index, bytes, policy, memory_bytes) == Crowding::None
     }
 
     /// The spool's figures.
@@ -75,11 +75,11 @@ impl Queues {
     }
 
     pub fn spool(&self, SpoolIndex(head): SpoolIndex) -> &Spool {
-        self.named(head).and_then(|named| named.spool.as_deref()).expect("an open spool has its head")
+        self.get(head).and_then(Queue::spool).expect("an open spool has its head")
     }
 
     pub fn spool_mut(&mut self, SpoolIndex(head): SpoolIndex) -> &mut Spool {
-        self.spool_named(head).spool.as_deref_mut().expect("an open spool has its head")
+        self.get_mut(head).and_then(Queue::spool_mut).expect("an open spool has its head")
     }
 
     pub fn spool_named(&mut self, index: QueueIndex) -> &mut Named {

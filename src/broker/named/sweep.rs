@@ -70,8 +70,10 @@ impl NamedContext<'_> {
         let mut ending = Vec::new();
         for (source, bindings) in self.routing.exchanges.unbind_all(&mut self.routing.index, target, budget) {
             // The implicit bindings of the default exchange are not counted.
-            for (key, binding) in bindings.iter().filter(|_| source != ExchangeIndex::DEFAULT) {
-                self.forget_binding(key, binding, SOON);
+            if source != ExchangeIndex::DEFAULT {
+                for (key, binding) in &bindings {
+                    self.forget_binding(key, binding, SOON);
+                }
             }
             ending.extend(self.ends_unbound(source).then_some(source));
         }

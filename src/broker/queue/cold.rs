@@ -345,7 +345,7 @@ impl Queue {
         self.durable
             && self.messages > 0
             && self.kind() != QueueKind::Collection
-            && self.named().is_none_or(|named| named.delays.is_none())
+            && self.named().is_none_or(|named| !named.kind.is_delay())
     }
 
     /// The priority levels that the queue tells apart.
@@ -488,7 +488,10 @@ impl Queue {
     /// While the session's client is away: the first chunk from which other members of a share may take
     /// messages, and its next key.
     pub fn lendable_part(&self) -> Option<(ChunkNumber, RowKey)> {
-        let cold = self.cold.as_ref().filter(|_| !self.has_taker())?;
+        let cold = self.cold.as_ref()?;
+        if self.has_taker() {
+            return None;
+        }
         let lends = |part: &&ChunkRef| part.flags & TAKER_SHARED != 0 && part.next() >= cold.lends_from;
         cold.chunks().find(lends).map(|part| (part.chunk.number, part.next()))
     }

@@ -118,7 +118,8 @@ fn unload_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl Fn
     for entry in list.into_iter().rev() {
         let position = cursor.of(&entry);
         let key = entry.held.key();
-        let Some(chunk) = entry.held.chunk().filter(|_| returns(&entry)) else {
+        let chunk = if returns(&entry) { entry.held.chunk() } else { None };
+        let Some(chunk) = chunk else {
             kept.push((position, entry));
             continue;
         };
@@ -174,7 +175,7 @@ pub(crate) fn expiry_at(chunk: &Chunk, queue: &Queue, held: &Held) -> Mono {
     let known = chunk.known_since;
     let latest = remaining(known, queue.expiry_of(known.mono, &held.message), held);
     // The time that it waited before it moved counts also under a clock that is not trusted.
-    let offset_us = chunk.arrival_offset_us.filter(|_| latest != NEVER);
+    let offset_us = if latest == NEVER { None } else { chunk.arrival_offset_us };
     let by_arrival =
         offset_us.and_then(|offset_us| u64::try_from(wall_expiry_us(queue, held) + offset_us).ok());
     by_arrival.map_or(latest, |at| latest.min(Mono(at)))

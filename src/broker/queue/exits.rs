@@ -9,7 +9,7 @@ use gatewayd_base::message::{Death, DeathReason, Message, SHARED_EXCHANGE};
 use gatewayd_base::time::Mono;
 
 use super::entry::Entry;
-use super::named::DeadLetter;
+use super::named::{DeadLetter, NamedKind};
 use super::{Queue, Role};
 use crate::context::QueueContext;
 use crate::context::agenda::{Agenda, Origin, PendingDeadLetter};
@@ -176,10 +176,11 @@ impl Queue {
         // died there.
         let since_rejected =
             annotations.deaths.iter().take_while(|death| death.reason != DeathReason::Rejected);
-        let avoid = since_rejected
-            .filter(|_| self.kind() == QueueKind::Named)
-            .map(|death| death.queue.clone())
-            .collect();
+        let avoid = if self.kind() == QueueKind::Named {
+            since_rejected.map(|death| death.queue.clone()).collect()
+        } else {
+            Vec::new()
+        };
         message.retain = false;
         if let Some(address) = target.address {
             // The configured address replaces all that the publisher gave, as in RabbitMQ.
@@ -257,7 +258,7 @@ impl Queue {
     fn expire_heads_until(&mut self, context: &mut QueueContext<'_>, until: Mono, mut left: usize) {
         while left > 0
             && let Role::Named(named) = &mut self.role
-            && named.delays.is_none()
+            && !named.kind.is_delay()
             && let Some(entry) = named.pop_expired(&mut self.ready, until)
         {
             left -= 1;
@@ -280,15 +281,16 @@ impl Queue {
     /// Sets a named queue's timer for its front message and its own expiry. Needed whenever the front
     /// changes.
     pub fn set_front_timer(&mut self, context: &mut QueueContext<'_>) {
-        if let Some(named) = self.named() {
-            if named.log.is_some() {
-                return self.set_retention_timer(context);
-            }
-            let front =
-                named.next_expiry(&self.ready).unwrap_or(NEVER).min(self.cold_expiry().unwrap_or(NEVER));
-            let at = front.min(named.unused_until());
-            if at != NEVER {
-                self.set_timer(at.max(context.now.mono) + PRECISION, context.agenda);
+        let Some(named) = self.named() else { return };
+        match named.kind {
+            NamedKind::Stream(_) => self.set_retention_timer(context),
+            NamedKind::Plain | NamedKind::Delay(_) | NamedKind::Spool(_) | NamedKind::Reader(_) => {
+                let front =
+                    named.next_expiry(&self.ready).unwrap_or(NEVER).min(self.cold_expiry().unwrap_or(NEVER));
+                let at = front.min(named.unused_until());
+                if at != NEVER {
+                    self.set_timer(at.max(context.now.mono) + PRECISION, context.agenda);
+                }
             }
         }
     }

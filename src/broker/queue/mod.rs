@@ -20,7 +20,7 @@ pub(crate) mod stream;
 pub(crate) mod table;
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
 use std::rc::Rc;
 
 use gatewayd_base::ids::{BatchNumber, ConnectionId, QueueId, RowKey};
@@ -106,6 +106,14 @@ pub(crate) enum Offered {
     },
     /// A stream has put a copy of its own into the open batch.
     Appended,
+}
+
+/// Whether the queues that reject have room together. `Queues::crowding` decides it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Crowding {
+    None,
+    /// The queues that reject hold as much as they may.
+    Full,
 }
 
 /// The publish that last matched a queue, so that overlapping filters deliver once.
@@ -199,7 +207,8 @@ impl Queue {
         let returned = all.filter(|entry| entry.returns > 0 && entry.is_durable(self.durable));
         let keyed = returned.map(|entry| (entry.held.key(), entry.all_returns()));
         // Rows that were not read back since the start.
-        let unread = named.returned.iter().filter(|_| self.cold.is_some()).map(|(key, count)| (*key, *count));
+        let unread = if self.cold.is_some() { named.returned.iter() } else { btree_map::Iter::default() };
+        let unread = unread.map(|(key, count)| (*key, *count));
         keyed.chain(unread).filter(|(key, _)| key.0 != 0).take(RETURNED_MAX).collect()
     }
 
@@ -245,11 +254,8 @@ impl Queue {
         }
         let charge = front.charge();
         let fits = self.messages < self.bounds.messages_max && self.bytes + charge <= self.bounds.bytes_max;
-        if fits || self.in_flight.is_empty() && self.ready.is_empty() {
-            self.role.sure_session()?.replay.pop_front()
-        } else {
-            None
-        }
+        let is_empty = self.in_flight.is_empty() && self.ready.is_empty();
+        if fits || is_empty { self.role.sure_session()?.replay.pop_front() } else { None }
     }
 
     /// Takes out the newest message, for a queue that rejects what does not fit.

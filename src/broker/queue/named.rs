@@ -109,7 +109,7 @@ pub enum ReadyOverflow {
 
 /// A user who takes messages from a queue that others may use too.
 #[derive(Debug)]
-pub(crate) struct Reader {
+pub(crate) struct ReadingUser {
     /// `None` for an anonymous client.
     pub user: Option<Box<str>>,
     /// For each priority, the order and the message of the last entry that the reader passed over. The next
@@ -117,7 +117,7 @@ pub(crate) struct Reader {
     pub passed: BTreeMap<u8, (u64, Weak<Held>)>,
 }
 
-impl Reader {
+impl ReadingUser {
     pub fn new(user: Option<&str>) -> Self {
         Self { user: user.map(Into::into), passed: BTreeMap::new() }
     }
@@ -127,7 +127,7 @@ impl Reader {
 pub(crate) struct Consumer {
     pub subscriber: Subscriber,
     /// `None` for a consumer that is given every message.
-    pub reader: Option<Reader>,
+    pub reader: Option<ReadingUser>,
     pub unsettled: u32,
     /// Names it within the queue; never 0, never used again.
     pub serial: u64,
@@ -164,21 +164,43 @@ impl Consumer {
     }
 }
 
+/// The kind of a named queue, with the state that only this kind has.
+#[derive(Debug)]
+pub(crate) enum NamedKind {
+    /// An ordinary queue. The segments of a spool are such queues.
+    Plain,
+    /// A hidden queue that holds back the messages which this exchange delays, ordered by when they are due.
+    Delay(ExchangeIndex),
+    /// The head of a spool. A start finds it as a plain queue, until its uplink opens the spool.
+    Spool(Box<Spool>),
+    /// A declared stream.
+    Stream(Box<Log>),
+    /// The queue of a stream's reader.
+    Reader(Box<Refill>),
+}
+
+impl NamedKind {
+    pub const fn is_delay(&self) -> bool {
+        matches!(self, Self::Delay(_))
+    }
+
+    /// Whether clients may consume and fetch from the queue. A stream's readers have queues of their own.
+    pub const fn takes_consumers(&self) -> bool {
+        match self {
+            Self::Plain | Self::Delay(_) | Self::Spool(_) | Self::Reader(_) => true,
+            Self::Stream(_) => false,
+        }
+    }
+}
+
 /// The state that only a named queue has.
 #[derive(Debug)]
 pub(crate) struct Named {
+    pub kind: NamedKind,
     pub options: QueueOptions,
     pub policy: Option<Box<QueuePolicy>>,
     /// The client that has the queue for itself: a connection, or the uplink for a spool.
     pub owner: Option<Client>,
-    /// Set for a hidden queue that holds back the messages which this exchange delays.
-    pub delays: Option<ExchangeIndex>,
-    /// Set for the head of a spool.
-    pub(crate) spool: Option<Box<Spool>>,
-    /// Set for a declared stream.
-    pub log: Option<Box<Log>>,
-    /// Set for the queue of a stream's reader.
-    pub refill: Option<Box<Refill>>,
     pub consumers: Vec<Consumer>,
     /// Position of the consumer that is asked first for the next message.
     round_robin_at: usize,
@@ -201,16 +223,13 @@ pub(crate) struct Named {
 }
 
 impl Named {
-    pub fn new(options: QueueOptions, now: Mono) -> Self {
+    pub fn new(kind: NamedKind, options: QueueOptions, now: Mono) -> Self {
         let levels = usize::from(options.settings.highest_level());
         Self {
+            kind,
             options,
             policy: None,
             owner: None,
-            delays: None,
-            spool: None,
-            log: None,
-            refill: None,
             consumers: Vec::new(),
             round_robin_at: 0,
             last_serial: 0,
@@ -232,7 +251,10 @@ impl Named {
 
     /// Takes the operator's policy. Queues that delay, streams and their readers go by their own rules.
     pub fn set_policy(&mut self, policy: Option<Box<QueuePolicy>>) {
-        self.policy = policy.filter(|_| self.delays.is_none() && self.log.is_none() && self.refill.is_none());
+        self.policy = match self.kind {
+            NamedKind::Plain | NamedKind::Spool(_) => policy,
+            NamedKind::Delay(_) | NamedKind::Stream(_) | NamedKind::Reader(_) => None,
+        };
     }
 
     /// The shorter of the times to live that its arguments and its policy give to messages.
@@ -248,7 +270,12 @@ impl Named {
 
     /// The number of its consumers or, for a stream, of its readers.
     pub fn takers(&self) -> usize {
-        self.log.as_ref().map_or(self.consumers.len(), |log| log.readers.len())
+        match &self.kind {
+            NamedKind::Plain | NamedKind::Delay(_) | NamedKind::Spool(_) | NamedKind::Reader(_) => {
+                self.consumers.len()
+            }
+            NamedKind::Stream(log) => log.readers.len(),
+        }
     }
 
     /// Messages that overtake the queue's own.
@@ -275,27 +302,25 @@ impl Named {
         self.overtaking.iter().rev().chain(std::iter::once(ready))
     }
 
-    /// Puts a message behind all that came before it.
+    /// Puts a message behind all that came before it. A queue that delays goes by the time at which it is due.
     pub fn push(&mut self, ready: &mut VecDeque<Entry>, mut entry: Entry) {
         entry.order = self.next_order;
         self.next_order += 1;
         self.ready_bytes += entry.charge();
-        let level = self.level(ready, &entry);
-        level.push_back(entry);
+        match self.kind {
+            NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Stream(_) | NamedKind::Reader(_) => {
+                self.level(ready, &entry).push_back(entry)
+            }
+            NamedKind::Delay(_) => {
+                let at = ready.partition_point(|other| other.expires_at <= entry.expires_at);
+                ready.insert(at, entry);
+            }
+        }
     }
 
     /// Leaves so many numbers out: for messages that are not in memory.
     pub const fn skip_orders(&mut self, count: u64) {
         self.next_order += count;
-    }
-
-    /// Puts a message by the time at which it is due.
-    pub fn push_by_time(&mut self, ready: &mut VecDeque<Entry>, mut entry: Entry) {
-        entry.order = self.next_order;
-        self.next_order += 1;
-        self.ready_bytes += entry.charge();
-        let at = ready.partition_point(|other| other.expires_at <= entry.expires_at);
-        ready.insert(at, entry);
     }
 
     /// Puts a message back to its place.
@@ -416,7 +441,7 @@ impl Named {
     }
 
     /// Adds a consumer; the one that is active stays so.
-    pub fn add_consumer(&mut self, subscriber: Subscriber, reader: Option<Reader>) {
+    pub fn add_consumer(&mut self, subscriber: Subscriber, reader: Option<ReadingUser>) {
         self.last_serial += 1;
         self.consumers.push(Consumer { subscriber, reader, unsettled: 0, serial: self.last_serial });
     }
@@ -439,22 +464,21 @@ impl Named {
 
     /// How long a message lasts here, or is held back where the queue delays.
     pub fn lasts_ms(&self, message: &Message) -> Option<u64> {
-        if self.delays.is_some() {
-            return message.annotations.as_ref()?.delay_ms;
-        }
-        if self.log.is_some() || self.refill.is_some() {
+        match self.kind {
+            NamedKind::Plain | NamedKind::Spool(_) => match (self.time_to_live_ms(), message.time_to_live_ms)
+            {
+                (Some(a), Some(b)) => Some(a.min(b)),
+                (a, b) => a.or(b),
+            },
+            NamedKind::Delay(_) => message.annotations.as_ref()?.delay_ms,
             // Only its retention removes a message from a stream.
-            return None;
-        }
-        match (self.time_to_live_ms(), message.time_to_live_ms) {
-            (Some(a), Some(b)) => Some(a.min(b)),
-            (a, b) => a.or(b),
+            NamedKind::Stream(_) | NamedKind::Reader(_) => None,
         }
     }
 
     /// When the queue ends because nobody uses it.
     pub fn unused_until(&self) -> Mono {
-        expiry(self.used_at, self.settings().expires_ms.filter(|_| self.consumers.is_empty()))
+        if self.consumers.is_empty() { expiry(self.used_at, self.settings().expires_ms) } else { NEVER }
     }
 
     /// The returns of a message that its consumer is told: not every queue counts them.

@@ -64,10 +64,11 @@ impl Queue {
         if let Some(named) = self.named() {
             // A named queue never joins a message, and its entries stand in key order unless it is a delay
             // queue. So the long tail above the mark is not visited.
-            let sorted = named.delays.is_none();
+            let sorted = !named.kind.is_delay();
             let below = |entry: &&Entry| {
                 let key = entry.held.key();
-                !entry.is_durable(self.durable) || key < mark && key != RowKey(0)
+                let is_written_below = key < mark && key != RowKey(0);
+                !entry.is_durable(self.durable) || is_written_below
             };
             let waiting =
                 named.levels(&self.ready).flat_map(|level| level.iter().take_while(|e| !sorted || below(e)));

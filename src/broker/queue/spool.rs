@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use gatewayd_base::time::Wall;
 
+use super::Queue;
+use super::named::NamedKind;
 use crate::terms::queue::{QueueBounds, QueueIndex};
 
 /// Starts the name of every queue of a spool. Clients cannot declare such names.
@@ -86,4 +88,15 @@ pub(crate) struct Spool {
     pub muted: bool,
     pub entered: u64,
     pub dropped_by_ended: u64,
+}
+
+impl Queue {
+    /// The spool whose head this queue is.
+    pub fn spool(&self) -> Option<&Spool> {
+        if let NamedKind::Spool(spool) = &self.named()?.kind { Some(spool) } else { None }
+    }
+
+    pub fn spool_mut(&mut self) -> Option<&mut Spool> {
+        if let NamedKind::Spool(spool) = &mut self.role.named_mut()?.kind { Some(spool) } else { None }
+    }
 }

@@ -18,6 +18,7 @@ use gatewayd_base::time::{Mono, Wall};
 use super::cold::ChunkRef;
 use super::collection::is_never_acknowledged;
 use super::entry::{Entry, make_room};
+use super::named::{Named, NamedKind};
 use super::{Offered, Queue};
 use crate::context::QueueContext;
 use crate::context::receipt::LostRun;
@@ -153,11 +154,15 @@ pub(crate) enum Found<'q> {
 
 impl Queue {
     pub fn log(&self) -> Option<&Log> {
-        self.named()?.log.as_deref()
+        if let NamedKind::Stream(log) = &self.named()?.kind { Some(log) } else { None }
     }
 
     pub fn log_mut(&mut self) -> Option<&mut Log> {
-        self.role.named_mut()?.log.as_deref_mut()
+        if let NamedKind::Stream(log) = &mut self.role.named_mut()?.kind { Some(log) } else { None }
+    }
+
+    pub fn refill(&self) -> Option<&Refill> {
+        if let NamedKind::Reader(refill) = &self.named()?.kind { Some(refill) } else { None }
     }
 
     /// The stream's chunks of the backlog.
@@ -305,13 +310,13 @@ impl Queue {
 
     /// True for the queue of a reader of a declared stream.
     pub fn reads_declared_stream(&self) -> bool {
-        self.named().and_then(|named| named.refill.as_ref()).is_some_and(|refill| refill.stream.is_some())
+        self.refill().is_some_and(|refill| refill.stream.is_some())
     }
 
     /// Asks for more messages if this is a reader's queue that has handed over what it had.
     pub fn report_drained(&mut self, context: &mut QueueContext<'_>) {
         let messages = self.messages;
-        if let Some(refill) = self.role.named_mut().and_then(|named| named.refill.as_mut())
+        if let Some(Named { kind: NamedKind::Reader(refill), .. }) = self.role.named_mut()
             && self.ready.is_empty()
             && refill.unsettled_max.take_if(|max| messages <= *max).is_some()
         {

@@ -11,7 +11,7 @@ use gatewayd_base::invariant::Sure;
 use super::entry::ENTRY_BYTES;
 use super::named::{Named, QueueFacts};
 use super::session::Session;
-use super::{Queue, Role};
+use super::{Crowding, Queue, Role};
 use crate::context::QueueContext;
 use crate::ledger::gate::Gate;
 use crate::ledger::held::HELD_BYTES;
@@ -159,7 +159,7 @@ impl Queues {
             Role::Session(_) => self.sessions.insert(name, index),
             Role::Collection(_) => self.collections.insert(name, index),
             // The queue of an exchange that delays is not found by name.
-            Role::Named(named) if named.delays.is_some() => None,
+            Role::Named(named) if named.kind.is_delay() => None,
             Role::Named(_) => self.named.insert(name, index),
         };
         if is_stream_reader(&queue) {
@@ -177,7 +177,7 @@ impl Queues {
         match &queue.role {
             Role::Session(_) => self.sessions.remove(&queue.name),
             Role::Collection(_) => self.collections.remove(&queue.name),
-            Role::Named(named) if named.delays.is_some() => None,
+            Role::Named(named) if named.kind.is_delay() => None,
             Role::Named(_) => self.named.remove(&queue.name),
         };
         self.durable.remove(&queue.id);
@@ -195,25 +195,25 @@ impl Queues {
         self.free.push(index);
     }
 
-    /// True when the queue rejects and has no room for `charge` more: queues that reject lose nothing to make
+    /// Whether a queue that rejects lacks the room for `charge` more. Such queues lose nothing to make
     /// room for others, so together they may hold half. Stream readers have a share of their own.
-    pub(crate) fn rejecting_are_crowded(
+    pub(crate) fn crowding(
         &self,
         index: QueueIndex,
         charge: u64,
         policy: &Policy,
         memory_bytes: u64,
-    ) -> bool {
+    ) -> Crowding {
         let rejects = |queue: &&Queue| queue.bounds.overflow == Overflow::Reject;
-        let Some(queue) = self.get(index).filter(rejects) else { return false };
+        let Some(queue) = self.get(index).filter(rejects) else { return Crowding::None };
         if is_stream_reader(queue) {
-            return self.stream_readers_are_crowded(queue, charge, policy);
+            return self.crowding_of_readers(queue, charge, policy);
         }
         let flash_half = if queue.durable { policy.flash_quota_bytes / 2 } else { u64::MAX };
         let memory_half = policy.memory_max / 2;
         // The queues are summed up only when all messages together could exceed a half.
         if memory_bytes + charge <= flash_half.min(memory_half) {
-            return false;
+            return Crowding::None;
         }
         let mut bytes = charge;
         let mut memory = charge;
@@ -221,10 +221,10 @@ impl Queues {
             bytes += queue.in_memory().1;
             memory += queue.memory_bytes();
         }
-        bytes > flash_half || memory > memory_half
+        if bytes > flash_half || memory > memory_half { Crowding::Full } else { Crowding::None }
     }
 
-    fn stream_readers_are_crowded(&self, reader: &Queue, charge: u64, policy: &Policy) -> bool {
+    fn crowding_of_readers(&self, reader: &Queue, charge: u64, policy: &Policy) -> Crowding {
         let share = policy.memory_max / STREAMS_SHARE;
         let holds_little = reader.memory_bytes() < share / STREAM_LITTLE;
         let limit = if holds_little { 2 * share } else { share };
@@ -236,7 +236,7 @@ impl Queues {
         // A message that is larger than the share passes while the readers hold nothing.
         let is_crowded = held > 0 && held + added > limit;
         self.readers_bytes_bound.set(if is_crowded { held } else { held + added });
-        is_crowded
+        if is_crowded { Crowding::Full } else { Crowding::None }
     }
 }
 

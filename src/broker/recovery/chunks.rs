@@ -111,7 +111,7 @@ impl ColdRows {
         let mut unreadable = 0;
         for (number, (charge, summary)) in &self.chunks {
             broker.backlog.last = broker.backlog.last.max(*number);
-            let chunk = Chunk::read(now, *number, *charge, summary).filter(|_| self.counts(*number));
+            let chunk = if self.counts(*number) { Chunk::read(now, *number, *charge, summary) } else { None };
             let Some(chunk) = chunk else {
                 // The window has not adopted the chunk, so it holds the rows itself.
                 unreadable += usize::from(self.counts(*number));
@@ -223,7 +223,7 @@ impl ColdRows {
             if !part.wants(*key) {
                 continue;
             }
-            let message = rows::read_message_row(body).filter(|_| is_tagged(*key));
+            let message = if is_tagged(*key) { rows::read_message_row(body) } else { None };
             let Some((_, message)) = message else {
                 survivors.push(*key);
                 continue;

@@ -30,7 +30,7 @@ use super::ledger::view::DurableQueue;
 use super::mutation::{Mutation, is_injected};
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord};
 use super::queue::entry::{Entry, expiry, remaining};
-use super::queue::named::Named;
+use super::queue::named::{Named, NamedKind};
 use super::queue::session::{Releasing, Session};
 use super::queue::stream::Log;
 use super::queue::{DURABLE, Queue, Role};
@@ -520,13 +520,14 @@ fn recover_exchange(broker: &mut Broker, now: Now, number: u64, content: &[u8]) 
 fn recover_named(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -> Option<()> {
     broker.ledger.recovered_id(id.0);
     let record = QueueRecord::read(content)?;
-    let delays = match record.delays {
-        Some(number) => Some(broker.routing.exchanges.by_number(number)?),
-        None => None,
+    let kind = match (record.delays, record.stream) {
+        (None, None) => NamedKind::Plain,
+        (Some(number), None) => NamedKind::Delay(broker.routing.exchanges.by_number(number)?),
+        (None, Some((limits, floor))) => NamedKind::Stream(Box::new(Log::new(limits, floor))),
+        // No version writes such a record.
+        (Some(_), Some(_)) => return None,
     };
-    let mut named = Named::new(record.options, now.mono);
-    named.delays = delays;
-    named.log = record.stream.map(|(limits, floor)| Box::new(Log::new(limits, floor)));
+    let mut named = Named::new(kind, record.options, now.mono);
     named.returned = record.returned.into_iter().collect();
     let index = broker.named_context(now).recover_queue(id, &record.name, named)?;
     broker.with_queue(now, index, Queue::set_front_timer);
@@ -663,11 +664,7 @@ impl Broker {
                 remaining(now, expiry(now.mono, named.lasts_ms(&entry.held.message)), &entry.held);
             queue.messages += 1;
             queue.bytes += entry.charge();
-            if named.delays.is_some() {
-                named.push_by_time(&mut queue.ready, entry);
-            } else {
-                named.push(&mut queue.ready, entry);
-            }
+            named.push(&mut queue.ready, entry);
         }
         self.with_queue(now, index, Queue::set_front_timer);
     }

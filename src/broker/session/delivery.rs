@@ -18,7 +18,7 @@ use crate::ledger::{LAZY_SETTLEMENT, Urgency};
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::entry::{Entry, Flight, InFlight, expiry};
 use crate::queue::session::{Releasing, Session};
-use crate::queue::{Offered, Queue};
+use crate::queue::{Crowding, Offered, Queue};
 use crate::routing::Match;
 use crate::terms::counters::LossReason;
 use crate::terms::subscription::SubscribeOptions;
@@ -104,11 +104,11 @@ impl Queue {
     }
 
     /// For a session that rejects and has just taken a copy: drops its newest message if the session is over
-    /// its bounds, or if the queues that reject are `crowded`. True when a message was dropped.
-    pub fn refuse_newest(&mut self, context: &mut QueueContext<'_>, crowded: bool) -> bool {
+    /// its bounds, or if the queues that reject are full. True when a message was dropped.
+    pub fn refuse_newest(&mut self, context: &mut QueueContext<'_>, crowding: Crowding) -> bool {
         let reason = match (self.is_over(), self.durable) {
             (true, _) => LossReason::QueueBound,
-            (false, _) if !crowded => return false,
+            (false, _) if crowding == Crowding::None => return false,
             (false, true) => LossReason::FlashQuota,
             (false, false) => LossReason::MemoryBound,
         };
@@ -241,7 +241,7 @@ impl Queue {
     /// the same tags, then the releases that are owed. [MQTT-4.4.0-1], [MQTT-4.6.0-1]
     pub fn redeliver(&mut self, context: &mut QueueContext<'_>, connection: ConnectionId) {
         self.resend(context);
-        let session = self.session().filter(|_| !is_injected(Mutation::ForgetOwedRelease));
+        let session = if is_injected(Mutation::ForgetOwedRelease) { None } else { self.session() };
         for &Releasing { tag, kept_by } in session.into_iter().flat_map(|session| &*session.releasing) {
             if kept_by <= context.ledger.persisted() || is_injected(Mutation::ReleaseBeforeKept) {
                 context.events.push_back(Event::Release { connection, tag });
@@ -354,7 +354,10 @@ impl Queue {
 
     /// Has a durable session's step of an exactly-once exchange written at once, and answers its batch.
     pub fn keep_step(&mut self, context: &mut QueueContext<'_>, change: WindowChange) -> Option<BatchNumber> {
-        let session = self.role.sure_session().filter(|_| self.durable)?;
+        let session = self.role.sure_session()?;
+        if !self.durable {
+            return None;
+        }
         session.window_dirty.set(true);
         session.window_batch = context.ledger.add_window_change(context.now.mono, change, Urgency::Now);
         Some(session.window_batch)
@@ -362,9 +365,10 @@ impl Queue {
 
     /// The gate for a reply within a QoS 2 exchange.
     pub fn window_gate(&self) -> Gate {
-        self.session()
-            .filter(|_| self.durable)
-            .map_or(Gate::Open, |session| Gate::Batch(session.window_batch))
+        match self.session() {
+            Some(session) if self.durable => Gate::Batch(session.window_batch),
+            _ => Gate::Open,
+        }
     }
 
     fn free_tag(&self, context: &mut QueueContext<'_>, tag: u32) {

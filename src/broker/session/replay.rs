@@ -69,7 +69,8 @@ impl SessionContext<'_> {
         let identifier = options.identifier;
         let mut candidates = self.retained.candidates(&replay.filter, &replay.from);
         // [MQTT-3.8.3-3]
-        let spared = self.queues.live(replay.index).filter(|_| options.no_local).map(|queue| &*queue.name);
+        let own_name = self.queues.live(replay.index).map(|queue| &*queue.name);
+        let spared = if options.no_local { own_name } else { None };
         let is_wanted = |message: &Message| {
             message.publisher().is_none_or(|by| Some(&*by.client) != spared)
                 && self.sessions.is_upheld(message)

@@ -14,10 +14,10 @@ use gatewayd_base::message::{Assurance, Message};
 
 use super::SessionContext;
 use crate::ledger::held::Held;
-use crate::queue::Queue;
 use crate::queue::cold::Behind;
 use crate::queue::entry::{Entry, Flight};
 use crate::queue::lazy_box::LazyBox;
+use crate::queue::{Crowding, Queue};
 use crate::terms::queue::{Overflow, QueueIndex};
 
 /// Messages that a member takes over at once.
@@ -384,15 +384,12 @@ impl SessionContext<'_> {
 
     /// True when one more message of this size pushes none out of the queue.
     fn has_room(&self, index: QueueIndex, charge: u64) -> bool {
-        self.queues.get(index).is_some_and(|queue| {
+        let fits = |queue: &Queue| {
             queue.messages < queue.bounds.messages_max
                 && queue.bytes.saturating_add(charge) <= queue.bounds.bytes_max
-        }) && !self.queues.rejecting_are_crowded(
-            index,
-            charge,
-            self.context.policy,
-            self.context.memory.get(),
-        )
+        };
+        let crowding = || self.queues.crowding(index, charge, self.context.policy, self.context.memory.get());
+        self.queues.get(index).is_some_and(fits) && crowding() == Crowding::None
     }
 }
 
