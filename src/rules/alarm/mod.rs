@@ -24,7 +24,7 @@ use crate::plan::{Plan, millis};
 use crate::step::{Output, Step};
 use crate::table::Table;
 pub(crate) use watch::Watch;
-use watch::{Change, Start, State};
+use watch::{Change, Phase, Start, State};
 
 /// A longer reading is shown in an alarm by the fields of its conditions alone.
 const READING_BYTES_MAX: usize = 256;
@@ -113,7 +113,8 @@ impl Alarms {
             return;
         }
         watch.newest_ms = item.time;
-        let needs_clear = raises != Some(true) && (watch.is_raised || raises.is_none());
+        let is_raised = matches!(watch.phase, Phase::Raised);
+        let needs_clear = raises != Some(true) && (is_raised || raises.is_none());
         let is_cleared = needs_clear && clears() == Some(true);
         if raises.is_none() && !is_cleared {
             step.counters.unreadable += 1;
@@ -122,38 +123,44 @@ impl Alarms {
         let start = Start::of(item, moment);
         self.heard.remove(&(watch.heard.listened_ms, index));
         self.heard.insert((start.listened_ms, index));
-        let is_quiet = raises == Some(false) && !watch.is_raised && watch.pending.is_none()
-            || watch.is_raised && !is_cleared;
-        let has_news =
-            !is_quiet || watch.is_heard_saved || watch.is_unheard || watch.change.state == State::Silent;
+        let keeps_phase = match watch.phase {
+            Phase::Normal => raises == Some(false),
+            Phase::Raised => !is_cleared,
+            Phase::Expected | Phase::Pending(_) => false,
+        };
         watch.heard = start;
-        if has_news {
-            watch.is_heard_saved = false;
-            watch.is_unheard = false;
-            watch.is_raised &= !is_cleared;
-            self.judge(step, index, item, raises == Some(true));
+        if keeps_phase && !watch.is_heard_saved && watch.change.state != State::Silent {
+            return;
         }
+        watch.is_heard_saved = false;
+        let pending = watch.phase.pending_since();
+        let mut since = start;
+        watch.phase = if is_raised && !is_cleared {
+            Phase::Raised
+        } else if raises == Some(true) {
+            since = pending.unwrap_or(start);
+            let held_ms = moment.listened_ms.saturating_sub(since.listened_ms);
+            if held_ms >= settings.hold.map_or(0, millis) { Phase::Raised } else { Phase::Pending(since) }
+        } else {
+            Phase::Normal
+        };
+        if let Some(pending) = pending {
+            self.pending.remove(&(pending.listened_ms, index));
+        }
+        self.enter_phase(step, index, item, since);
     }
 
-    /// Starts, ends or completes the wait for `for` after a usable reading, and tells what has changed.
-    fn judge(&mut self, step: &mut Step<'_>, index: u32, item: &Item<'_>, raises: bool) {
+    /// Acts on the phase that a usable reading has led to: starts the wait for `for`, or tells what has changed.
+    fn enter_phase(&mut self, step: &mut Step<'_>, index: u32, item: &Item<'_>, since: Start) {
         self.table.touch(index);
         let Some((_, watch)) = self.table.get_mut(index) else { return };
-        let mut since = watch.heard;
-        if let Some(pending) = watch.pending.take() {
-            self.pending.remove(&(pending.listened_ms, index));
-            since = if raises { pending } else { since };
-        }
-        if raises && !watch.is_raised {
-            let held_ms = step.moment.listened_ms.saturating_sub(since.listened_ms);
-            watch.is_raised = held_ms >= step.plan.settings.hold.map_or(0, millis);
-            if !watch.is_raised {
-                watch.pending = Some(since);
-                self.pending.insert((since.listened_ms, index));
-            }
-        }
-        let state = if watch.is_raised { State::Raised } else { State::Ok };
-        if state != watch.change.state || watch.pending.is_some() {
+        let state = match watch.phase {
+            Phase::Expected | Phase::Normal | Phase::Pending(_) => State::Ok,
+            Phase::Raised => State::Raised,
+        };
+        let pending = watch.phase.pending_since();
+        self.pending.extend(pending.map(|pending| (pending.listened_ms, index)));
+        if state != watch.change.state || pending.is_some() {
             watch.reading = shown(step.plan, item).into();
         }
         if state != watch.change.state {
@@ -170,7 +177,7 @@ impl Alarms {
         let hold_ms = plan.settings.hold.map_or(0, millis);
         let pending =
             self.pending.first().map(|(at, index)| (at.saturating_add(hold_ms), *index, State::Raised));
-        let silent = plan.settings.silent.filter(|_| timers == Timers::All).zip(self.heard.first());
+        let silent = if timers == Timers::All { plan.settings.silent.zip(self.heard.first()) } else { None };
         let silent =
             silent.map(|(silent, (at, index))| (at.saturating_add(millis(silent)), *index, State::Silent));
         pending.into_iter().chain(silent).min_by_key(|(due_ms, ..)| *due_ms)
@@ -183,12 +190,13 @@ impl Alarms {
         let Some((_, index, state)) = due else { return false };
         let Some((_, watch)) = self.table.get_mut(index) else { return false };
         // Silence ends the wait too, since nobody knows whether `raise` still holds.
-        let pending = watch.pending.take();
+        let pending = watch.phase.pending_since();
         if let Some(pending) = pending {
+            watch.phase = Phase::Normal;
             self.pending.remove(&(pending.listened_ms, index));
         }
         let since = if state == State::Raised {
-            watch.is_raised = true;
+            watch.phase = Phase::Raised;
             pending.unwrap_or(watch.heard)
         } else {
             self.heard.remove(&(watch.heard.listened_ms, index));
@@ -256,9 +264,9 @@ impl Alarms {
     fn review_row(&mut self, step: &mut Step<'_>, index: u32) {
         let plan = step.plan;
         let Some((origin, watch)) = self.table.get_mut(index) else { return };
-        let is_expected = || plan.expected.contains_key(&origin.topic);
-        let is_wanted = plan.takes_series(origin) && (!watch.is_unheard || is_expected());
-        let topic = plan.topic_for(origin).ok().filter(|_| is_wanted);
+        let is_no_longer_expected = watch.phase.is_expected() && !plan.expected.contains_key(&origin.topic);
+        let is_wanted = plan.takes_series(origin) && !is_no_longer_expected;
+        let topic = if is_wanted { plan.topic_for(origin).ok() } else { None };
         if topic.as_ref() == Some(&watch.topic) {
             return;
         }
@@ -281,8 +289,10 @@ impl Alarms {
 
     /// Starts the silence of an expected topic that has no series.
     fn expect(&mut self, step: &mut Step<'_>, origin: &Origin) {
-        if let Some((_, watch)) = self.add(step, origin).and_then(|index| self.table.get_mut(index)) {
-            watch.is_unheard = true;
+        if let Some((_, watch)) = self.add(step, origin).and_then(|index| self.table.get_mut(index))
+            && matches!(watch.phase, Phase::Normal)
+        {
+            watch.phase = Phase::Expected;
         }
     }
 
@@ -292,7 +302,8 @@ impl Alarms {
         let topic = step.topic_for(origin)?;
         if let Some(index) = self.owners.get(&topic).copied() {
             let (owner, watch) = self.table.get(index)?;
-            if owner.topic != origin.topic || step.plan.has_payload_tags && !watch.is_unheard {
+            let has_other_tags = step.plan.has_payload_tags && !watch.phase.is_expected();
+            if owner.topic != origin.topic || has_other_tags {
                 let remedy = "add {topic} or {tags} to publish";
                 step.counters.note_fault(format!("a second series of {topic:.80} is not watched: {remedy}"));
                 return None;
@@ -302,7 +313,7 @@ impl Alarms {
         }
         let expected = step.plan.expected.get(&origin.topic);
         if let Some(index) = expected.and_then(|expected| self.table.find(expected))
-            && self.table.get(index).is_some_and(|(_, watch)| watch.is_unheard)
+            && self.table.get(index).is_some_and(|(_, watch)| watch.phase.is_expected())
         {
             self.forget(step, index);
         }
@@ -322,7 +333,7 @@ impl Alarms {
         let Some((_, watch)) = self.table.get(index) else { return };
         self.owners.insert(watch.topic.clone(), index);
         self.counts[watch.change.state as usize] += 1;
-        self.pending.extend(watch.pending.map(|pending| (pending.listened_ms, index)));
+        self.pending.extend(watch.phase.pending_since().map(|pending| (pending.listened_ms, index)));
         if watch.change.state != State::Silent {
             self.heard.insert((watch.heard.listened_ms, index));
         }
@@ -334,7 +345,7 @@ impl Alarms {
         self.owners.remove(&watch.topic);
         self.counts[watch.change.state as usize] -= 1;
         self.heard.remove(&(watch.heard.listened_ms, index));
-        if let Some(pending) = watch.pending {
+        if let Some(pending) = watch.phase.pending_since() {
             self.pending.remove(&(pending.listened_ms, index));
         }
         if let Some(deletion) = watch.deletion(&step.plan.name, &origin, step.moment) {

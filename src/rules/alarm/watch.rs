@@ -10,6 +10,11 @@ use crate::memo::{put_option, put_signed, read_option, read_signed};
 use crate::step::{Moment, Output};
 use crate::table::Row;
 
+/// The flags in a memo.
+const RAISED: u8 = 1;
+const EXPECTED: u8 = 2;
+const ESTIMATED: u8 = 4;
+
 /// The state that an alarm's message tells.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum State {
@@ -64,6 +69,29 @@ impl Start {
     }
 }
 
+/// What the readings of a series have shown. Silence is no phase: it ends only [`Phase::Pending`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum Phase {
+    /// The series is named in `expect`, and no reading has come yet.
+    Expected,
+    #[default]
+    Normal,
+    /// `raise` holds since this moment, which is not long enough.
+    Pending(Start),
+    /// `raise` has held, and nothing has cleared it.
+    Raised,
+}
+
+impl Phase {
+    pub const fn is_expected(self) -> bool {
+        matches!(self, Self::Expected)
+    }
+
+    pub const fn pending_since(self) -> Option<Start> {
+        if let Self::Pending(since) = self { Some(since) } else { None }
+    }
+}
+
 /// The last change of an alarm's state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Change {
@@ -82,15 +110,10 @@ pub(crate) struct Watch {
     /// The topic of its alarm.
     pub(super) topic: Box<str>,
     pub(super) change: Change,
-    /// `raise` has held, and nothing has cleared it. Silence does not end this.
-    pub(super) is_raised: bool,
-    /// It is only expected: no reading has come yet.
-    pub(super) is_unheard: bool,
-    /// Since when `raise` holds, while that is not long enough.
-    pub(super) pending: Option<Start>,
+    pub(super) phase: Phase,
     /// Its last usable reading.
     pub(super) heard: Start,
-    /// The memo has `heard`. While readings keep coming it has not, so that they cost no writes.
+    /// True while the memo holds `heard`. Readings that keep coming leave it out, so that they cost no writes.
     pub(super) is_heard_saved: bool,
     pub(super) newest_ms: i64,
     /// As JSON, the reading that raised the alarm or may raise it. Empty when there is none.
@@ -173,15 +196,18 @@ impl Row for Watch {
     fn put(&self, out: &mut Vec<u8>) {
         let change = &self.change;
         put_bytes(out, self.topic.as_bytes());
-        out.push(
-            u8::from(self.is_raised) | u8::from(self.is_unheard) << 1 | u8::from(change.is_estimated) << 2,
-        );
+        let phase_flag = match self.phase {
+            Phase::Expected => EXPECTED,
+            Phase::Normal | Phase::Pending(_) => 0,
+            Phase::Raised => RAISED,
+        };
+        out.push(phase_flag | if change.is_estimated { ESTIMATED } else { 0 });
         put_integer(out, change.sequence);
         out.extend([change.state as u8, change.was as u8]);
         for time_ms in [change.since_ms, change.time_ms, self.newest_ms] {
             put_signed(out, time_ms);
         }
-        put_option(out, self.pending, Start::put);
+        put_option(out, self.phase.pending_since(), Start::put);
         put_option(out, self.is_heard_saved.then_some(self.heard), Start::put);
         put_bytes(out, self.reading.as_bytes());
     }
@@ -195,17 +221,20 @@ impl Row for Watch {
             was: State::read(reader)?,
             since_ms: read_signed(reader)?,
             time_ms: read_signed(reader)?,
-            is_estimated: flags & 4 != 0,
+            is_estimated: flags & ESTIMATED != 0,
         };
         let newest_ms = read_signed(reader)?;
-        let pending = read_option(reader, Start::read)?;
+        let phase = match read_option(reader, Start::read)? {
+            Some(since) => Phase::Pending(since),
+            None if flags & RAISED != 0 => Phase::Raised,
+            None if flags & EXPECTED != 0 => Phase::Expected,
+            None => Phase::Normal,
+        };
         let heard = read_option(reader, Start::read)?;
         Some(Self {
             topic,
             change,
-            is_raised: flags & 1 != 0,
-            is_unheard: flags & 2 != 0,
-            pending,
+            phase,
             heard: heard.unwrap_or_default(),
             is_heard_saved: heard.is_some(),
             newest_ms,
