@@ -118,6 +118,19 @@ const CODECS: Layers = Layers {
     rows: &[("mqtt", &[]), ("amqp091", &[]), ("amqp10", &[]), ("batch", &[]), ("websocket", &[])],
 };
 
+const SERIES: Layers = Layers {
+    folder: "src/series/",
+    shared: &[],
+    rows: &[
+        ("terms", &[]),
+        ("encoding", &["terms"]),
+        ("storage", &["terms", "encoding"]),
+        ("query", &["terms", "encoding", "storage"]),
+        ("output", &["terms", "query"]),
+        ("compat", &["Condition", "FieldRef"]),
+    ],
+};
+
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
 const PARTIAL_USES: [(&str, &str, &[&str]); 9] = [
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
@@ -228,7 +241,7 @@ const ARCHITECTURE_LINES_MAX: usize = 380;
 #[test]
 fn modules_use_only_what_the_tables_allow() {
     let mut complaints = String::new();
-    for layers in [SHELL, PROTOCOLS, CODECS] {
+    for layers in [SHELL, PROTOCOLS, CODECS, SERIES] {
         let mut seen = BTreeSet::new();
         for file in rust_files(layers.folder).iter().filter(|file| file.crate_folder() == layers.folder) {
             let module = file.module();
@@ -268,7 +281,7 @@ fn some_crates_use_only_parts_of_others() {
 #[test]
 fn the_tables_have_no_circle_and_no_edge_between_protocols() {
     let protocols = ["mqtt", "amqp091", "amqp10"];
-    for rows in [SHELL.rows, PROTOCOLS.rows, CODECS.rows, &BROKER_EDGES] {
+    for rows in [SHELL.rows, PROTOCOLS.rows, CODECS.rows, SERIES.rows, &BROKER_EDGES] {
         for (at, (module, uses)) in rows.iter().enumerate() {
             for used in *uses {
                 let is_below = rows[at..].iter().any(|(name, _)| name == used);

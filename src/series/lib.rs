@@ -3,40 +3,50 @@
 //! A *series* is the readings of one collection that came on one topic with one set of tags. This crate is
 //! deterministic: the disk comes in through the store's trait `Disk`, and time as an argument. The crate
 //! `ingest` decides which message becomes which reading, and the caller decides when readings are stored.
+//!
+//! The folders, each of which uses only those before it:
+//!
+//! | folder | owns |
+//! |---|---|
+//! | `terms` | the vocabulary: origins, documents, paths, values |
+//! | `encoding` | the bytes of chunks and of staged readings |
+//! | `storage` | the store: tails, the file and its transactions, retention, copies |
+//! | `query` | snapshots, conditions, aggregates, the pages of a stream |
+//! | `output` | results as text |
 
 pub mod compat;
 mod encoding;
-mod name;
 mod output;
 mod query;
 mod storage;
+mod terms;
 
-pub use encoding::chunk::Field;
-pub use encoding::document;
-pub use name::check_collection_name;
 pub use output::format::{Dialect, Format, Out, Writer, put_json};
 pub use output::gauges::{gauges, put_label_value};
-pub use output::lines::{MEASUREMENT_TAG, line_name};
+pub use output::lines::line_name;
 pub use query::aggregate::{Aggregate, Function};
-pub use query::condition;
 pub use query::condition::{Condition, ConditionError, FieldRef};
-pub use query::fields::{FieldType, field_types};
 pub use query::memory::{Account, Charge};
-pub use query::path::{Path, elements, members};
 pub use query::permission::Allowed;
 pub use query::snapshot::{Member, Snapshot};
-pub use query::stream::{StreamPage, StreamReading, StreamStart};
-pub use query::value::Value;
+pub use query::stream::StreamStart;
 pub use query::window::Alignment;
-pub use query::{Bucket, Item, Query, QueryError, Report, Scan, Sink, Source, run, wants};
+pub use query::{Bucket, Query, QueryError, Report, Scan, Sink, Source, condition, run, wants};
 pub use storage::clock::{EstimatedBy, Start};
 pub use storage::copy;
 pub use storage::limits::DefaultLimits;
 pub use storage::outlook::{Limit, Outlook};
-pub use storage::registry::{Extent, Origin, Series, SeriesId};
+pub use storage::registry::{Extent, Series, SeriesId};
 pub use storage::repeats::Twins;
 pub use storage::retention::{Cause, Removal};
 pub use storage::store::{
     FlushTo, OpenReport, Rules, SeriesCounters, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
 };
 pub use storage::tail::Reading;
+pub use terms::document;
+pub use terms::fields::{FieldType, field_types};
+pub use terms::name::check_collection_name;
+pub use terms::origin::{MEASUREMENT_TAG, Origin};
+pub use terms::path::{Path, elements, members};
+pub use terms::reading::{Item, StreamPage, StreamReading};
+pub use terms::value::{Field, Value};

@@ -19,11 +19,12 @@ use std::ops::Range;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::column::{Column, TEXT_BYTES_MAX, Texts};
-use crate::encoding::document::{NUMBER, Payload, SLOTS_MAX, STRING, WHOLE, WORD, join, split, unescape};
 use crate::encoding::integers;
 use crate::encoding::slots::{Needed, Slots};
 use crate::encoding::stamps::{self, Stamps};
-use crate::query::path::{JsonSpan, Kind, Path};
+use crate::terms::document::{NUMBER, Payload, SLOTS_MAX, STRING, WHOLE, WORD, join, split, unescape};
+use crate::terms::path::{JsonSpan, Kind, Path};
+use crate::terms::value::Field;
 
 /// Readings in one chunk.
 pub(crate) const READINGS_MAX: usize = 4096;
@@ -148,31 +149,6 @@ enum Site {
     Selected,
 }
 
-/// A field of one reading.
-#[derive(Clone, PartialEq, Debug)]
-pub enum Field<'a> {
-    Number(f64),
-    /// A string, or a payload that is no JSON.
-    Text(std::borrow::Cow<'a, str>),
-    /// `true` or `false`.
-    Truth(bool),
-    Null,
-    /// An object or an array: the field exists, but has no single value.
-    Whole,
-}
-
-impl Field<'_> {
-    fn into_owned(self) -> Field<'static> {
-        match self {
-            Self::Text(text) => Field::Text(text.into_owned().into()),
-            Self::Number(number) => Field::Number(number),
-            Self::Truth(truth) => Field::Truth(truth),
-            Self::Null => Field::Null,
-            Self::Whole => Field::Whole,
-        }
-    }
-}
-
 impl Chunk {
     /// Takes rows apart.
     pub fn of(rows: &[Row], estimated: Option<u32>) -> Self {
@@ -193,7 +169,7 @@ impl Chunk {
                 skeleton.clear();
                 skeleton.push(WHOLE);
                 slots.clear();
-                slots.push(crate::encoding::document::Slot { kind: WHOLE, text: &row.payload });
+                slots.push(crate::terms::document::Slot { kind: WHOLE, text: &row.payload });
             }
             let shape = find(&skeleton).unwrap_or_else(|| {
                 // Mostly all rows have the first shape.

@@ -3,7 +3,6 @@
 pub(crate) mod blocks;
 pub(crate) mod chunk;
 pub(crate) mod column;
-pub mod document;
 pub(crate) mod integers;
 pub(crate) mod slots;
 pub(crate) mod staged;

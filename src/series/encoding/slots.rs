@@ -1,7 +1,7 @@
 //! The slots of a skeleton that a reader needs. Decoding passes over the columns of numbers in the others.
 
-use crate::encoding::document::{SLOTS_MAX, WHOLE};
-use crate::query::path::{Kind, Path};
+use crate::terms::document::{SLOTS_MAX, WHOLE};
+use crate::terms::path::{Kind, Path};
 
 /// Tells which slots of a skeleton are needed.
 pub(crate) type Needed<'n> = &'n dyn Fn(&[u8]) -> Slots;

@@ -18,9 +18,9 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use crate::encoding::blocks::{put_signed, read_signed, unzigzag, zigzag};
 use crate::encoding::chunk::{Chunk, Row};
 use crate::encoding::column::{Column, decimal, write_decimal};
-use crate::encoding::document::{NUMBER, Slot, join, split};
 use crate::encoding::slots::Needed;
 use crate::encoding::stamps::Stamps;
+use crate::terms::document::{NUMBER, Slot, join, split};
 
 const MEASURED: u8 = 1;
 const FRACTION: u8 = 2;

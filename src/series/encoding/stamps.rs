@@ -20,8 +20,9 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::chunk::Row;
 use crate::encoding::integers;
-use crate::storage::offsets::RANK_BITS;
 
+/// Bits of an offset below its millisecond.
+pub(crate) const RANK_BITS: u32 = 10;
 const LESS_TIME: u8 = 1;
 
 /// Offsets and marks, one for each reading.

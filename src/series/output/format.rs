@@ -5,11 +5,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatewayd_documents::json::Object;
 
-use crate::encoding::document::{Payload, unescape};
 use crate::output::lines::Lines;
-use crate::query::path::{JsonSpan, Kind, leaves};
-use crate::query::value::Value;
-use crate::query::{Bucket, Item, Query, Sink};
+use crate::query::{Bucket, Query, Sink};
+use crate::terms::document::Payload;
+use crate::terms::fields::each_field;
+use crate::terms::path::Kind;
+use crate::terms::reading::Item;
+use crate::terms::value::Value;
 
 /// Text is passed on in pieces of about this size.
 const PIECE_BYTES: usize = 64 << 10;
@@ -287,34 +289,6 @@ pub fn put_json(out: &mut Vec<u8>, item: &Item<'_>) {
     object.end();
 }
 
-/// Calls `each` with the path, kind and text of each field of a payload. Strings come without quotes and
-/// escapes.
-pub(crate) fn each_field(payload: &[u8], each: &mut dyn FnMut(&str, Kind, &str)) {
-    match Payload::of(payload) {
-        Payload::Object(text) => {
-            leaves(text.as_bytes(), &mut |name, found| {
-                each(name, found.kind, &value_text(text, found));
-            });
-        }
-        Payload::Json(text) => {
-            let text = text.trim();
-            if let Some(found) = crate::query::path::find(text.as_bytes(), &[]) {
-                each("payload", found.kind, &value_text(text, found));
-            }
-        }
-        Payload::Text(text, _) => each("payload", Kind::String, text),
-        Payload::Binary(bytes) => each("payload", Kind::String, &BASE64_STANDARD.encode(bytes)),
-    }
-}
-
-fn value_text(text: &str, found: JsonSpan) -> String {
-    if found.kind == Kind::String {
-        let inside = text.as_bytes().get(found.start + 1..found.end.saturating_sub(1)).unwrap_or_default();
-        return unescape(inside);
-    }
-    text.get(found.start..found.end).unwrap_or_default().to_owned()
-}
-
 /// The column names and values of a reading: time, topic and tags, then the fields of its payload.
 fn row_of(item: &Item<'_>, dialect: Dialect) -> Vec<(String, String)> {
     let mut row = vec![
@@ -352,7 +326,7 @@ fn write_row(out: &mut Vec<u8>, dialect: Dialect, columns: &[String], row: Vec<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::registry::Origin;
+    use crate::terms::origin::Origin;
 
     fn item<'a>(origin: &'a Origin, payload: &'a [u8]) -> Item<'a> {
         Item { time: 1_791_754_335_817, estimated: false, measured: false, origin, payload }
@@ -363,7 +337,7 @@ mod tests {
         let mut out = Vec::new();
         put_json(&mut out, &item(&origin, payload));
         let text = String::from_utf8(out).unwrap();
-        assert!(crate::encoding::document::check(&text).is_ok(), "{text}");
+        assert!(crate::terms::document::check(&text).is_ok(), "{text}");
         text.replace(", \"_topic\": \"s/a\", \"_received_at\": 1791754335817", "")
     }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::output::format::each_field;
-use crate::query::fields::FieldType;
-use crate::query::{Item, Query, QueryError, Scan, Source};
+use crate::query::{Query, QueryError, Scan, Source};
+use crate::terms::fields::{FieldType, each_field};
+use crate::terms::reading::Item;
 
 /// Values and bytes of one answer.
 const SAMPLES_MAX: u64 = 10_000;

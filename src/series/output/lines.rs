@@ -5,12 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::output::format::each_field;
-use crate::query::Item;
-use crate::query::fields::FieldType;
+use crate::terms::fields::{FieldType, each_field};
+use crate::terms::origin::MEASUREMENT_TAG;
+use crate::terms::reading::Item;
 
-/// The tag that holds the measurement of a reading that came as line protocol.
-pub const MEASUREMENT_TAG: &str = "_measurement";
 /// Bytes of the names whose types are remembered. Further names always get their type's suffix.
 const NAMES_BYTES_MAX: usize = 1 << 20;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::query::condition::FieldRef;
-use crate::query::path::Path;
-use crate::query::value::Value;
+use crate::terms::path::Path;
+use crate::terms::value::Value;
 
 /// Values that a percentile is taken from exactly; more are counted in classes.
 const EXACT_MAX: usize = 16_384;

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use crate::encoding::chunk::{Chunk, Field};
+use crate::encoding::chunk::Chunk;
 use crate::encoding::slots::Slots;
+use crate::query::Query;
 use crate::query::bound::Bound;
 use crate::query::condition::{Condition, FieldRef};
-use crate::query::value::Value;
-use crate::query::{Item, Query};
-use crate::storage::registry::Origin;
+use crate::terms::origin::Origin;
+use crate::terms::reading::Item;
+use crate::terms::value::{Field, Value};
 
 /// Bytes of time, offset and mark.
 const ROW_BYTES: usize = 17;
@@ -86,7 +87,7 @@ impl<'m> Batch<'m> {
         let fields = Bound::all(projection.fields, chunk);
         let numbers: Vec<Option<Vec<f64>>> = fields.iter().map(Bound::numbers).collect();
         batch.fields = fields.iter().map(|_| Values::Mixed(Vec::new())).collect();
-        let constant = origin.filter(|_| by.iter().all(Bound::is_constant));
+        let constant = if by.iter().all(Bound::is_constant) { origin } else { None };
         batch.groups.extend(constant.map(|origin| group(&by, 0, origin)));
         let mixed = fields.into_iter().enumerate().filter(|(at, _)| numbers[*at].is_none()).collect();
         let row_bytes = ROW_BYTES + size_of::<f64>() * numbers.len();

@@ -1,10 +1,10 @@
 //! A field reference bound to a chunk: looked up once for all readings of the chunk.
 
-use crate::encoding::chunk::{Chunk, Field, Located};
+use crate::encoding::chunk::{Chunk, Located};
 use crate::query::condition::FieldRef;
-use crate::query::path::Path;
-use crate::query::value::Value;
-use crate::storage::registry::Origin;
+use crate::terms::origin::Origin;
+use crate::terms::path::Path;
+use crate::terms::value::{Field, Value};
 
 /// A [`FieldRef`] together with the columns of one chunk that hold its values.
 pub(crate) struct Bound<'c> {

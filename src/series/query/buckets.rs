@@ -13,9 +13,9 @@ use crate::query::memory::Charge;
 use crate::query::merge::Merge;
 use crate::query::snapshot::Member;
 use crate::query::steps::Counters;
-use crate::query::value::Value;
 use crate::query::walk::{Context, Order};
 use crate::query::{Bucket, Query, QueryError};
+use crate::terms::value::Value;
 
 /// Bytes of one window's cells and of the counters' last values.
 const BYTES_MAX: usize = 32 << 20;

@@ -162,7 +162,8 @@ impl Fall {
             let is_near_top = room > 0.0 && room <= (REGISTER_TOP * range).max(2.0 * rise);
             is_near_top && (*lowest..lowest + range / 2.0).contains(&self.low) && self.depth() > range / 2.0
         };
-        REGISTERS.into_iter().find(fits).filter(|_| are_whole).map(|(_, range)| range - self.depth())
+        let register = if are_whole { REGISTERS.into_iter().find(fits) } else { None };
+        register.map(|(_, range)| range - self.depth())
     }
 }
 

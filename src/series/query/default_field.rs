@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use crate::query::aggregate::{Aggregate, Function};
 use crate::query::condition::FieldRef;
-use crate::query::fields::{FieldType, field_types};
-use crate::query::path::Path;
 use crate::query::snapshot::Member;
 use crate::query::{Query, QueryError, Scan, Source};
+use crate::terms::fields::{FieldType, field_types};
+use crate::terms::path::Path;
 
 /// Readings at each end of the span from which the fields of a series are learnt.
 const SAMPLED_READINGS: usize = 16;
@@ -91,7 +91,8 @@ impl Found {
                 && (found <= FieldType::NumberInText || matches!(function, Function::First | Function::Last))
         };
         let of = |name: &String| {
-            let path = Path::parse(name).filter(|_| !name.contains('"')).unwrap_or_else(|| Path::name(name));
+            let parsed = if name.contains('"') { None } else { Path::parse(name) };
+            let path = parsed.unwrap_or_else(|| Path::name(name));
             Aggregate { function, field: Some(FieldRef::Field(vec![path])) }
         };
         let mut all: Vec<_> =

@@ -43,7 +43,9 @@ impl Charge {
     /// # Errors
     /// See [`Account::take`].
     pub fn set(&mut self, bytes: usize) -> Result<(), QueryError> {
-        if let Some(account) = self.account.as_ref().filter(|_| bytes > self.bytes) {
+        if bytes > self.bytes
+            && let Some(account) = &self.account
+        {
             account.take(bytes - self.bytes)?;
         }
         self.record(bytes);
@@ -61,7 +63,9 @@ impl Charge {
     }
 
     fn record(&mut self, bytes: usize) {
-        if let Some(account) = self.account.as_ref().filter(|_| bytes < self.bytes) {
+        if bytes < self.bytes
+            && let Some(account) = &self.account
+        {
             account.give_back(self.bytes - bytes);
         }
         self.bytes = bytes;

@@ -10,17 +10,14 @@ pub(crate) mod buckets;
 pub mod condition;
 pub(crate) mod counter;
 pub(crate) mod default_field;
-pub(crate) mod fields;
 pub(crate) mod memory;
 pub(crate) mod merge;
-pub(crate) mod path;
 pub(crate) mod permission;
 mod samples;
 pub(crate) mod snapshot;
 pub(crate) mod split;
 pub(crate) mod steps;
 pub(crate) mod stream;
-pub(crate) mod value;
 pub(crate) mod walk;
 pub(crate) mod window;
 
@@ -32,8 +29,10 @@ use std::time::Duration;
 use gatewayd_base::topic::matches_text;
 use gatewayd_store::StoreError;
 
-use crate::storage::registry::Origin;
 use crate::storage::store::SeriesStore;
+use crate::terms::origin::Origin;
+use crate::terms::reading::Item;
+use crate::terms::value::Value;
 use aggregate::Aggregate;
 use batch::Projection;
 use condition::{Condition, FieldRef};
@@ -41,7 +40,6 @@ use memory::Charge;
 use merge::Merge;
 use permission::Allowed;
 use snapshot::{Member, Snapshot};
-use value::Value;
 use walk::{Context, Order};
 use window::Alignment;
 
@@ -97,18 +95,6 @@ impl Query {
     pub(crate) fn span(&self) -> Range<i64> {
         self.since.unwrap_or(i64::MIN)..self.until.unwrap_or(i64::MAX)
     }
-}
-
-/// A reading that was found.
-#[derive(Clone, Copy, Debug)]
-pub struct Item<'a> {
-    pub time: i64,
-    /// The time is of a clock that was not trusted.
-    pub estimated: bool,
-    /// The time is from the payload.
-    pub measured: bool,
-    pub origin: &'a Origin,
-    pub payload: &'a [u8],
 }
 
 /// Aggregates of one window and group.

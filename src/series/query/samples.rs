@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::encoding::document::{WHOLE, split};
 use crate::encoding::slots::Slots;
 use crate::query::snapshot::Member;
 use crate::query::walk::{Order, Walk};
 use crate::query::{Query, QueryError, Scan};
-use crate::storage::registry::Origin;
+use crate::terms::document::{WHOLE, split};
+use crate::terms::origin::Origin;
 
 /// Runs and readings of a series that its fields are learnt from.
 const SAMPLED_RUNS_MAX: usize = 16;
@@ -71,7 +71,8 @@ impl Scan<'_> {
         let mut slots = Vec::new();
         for member in members {
             let is_small = member.readings() <= readings_left;
-            let Some(payload) = member.recent_payload().filter(|_| !is_small) else {
+            let recent = if is_small { None } else { member.recent_payload() };
+            let Some(payload) = recent else {
                 readings_left -= if is_small { member.readings() } else { 0 };
                 self.samples(member, query, each)?;
                 continue;

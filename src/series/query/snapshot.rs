@@ -6,14 +6,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::Row;
-use crate::query::{Query, QueryError};
+use crate::query::{Query, QueryError, Scan};
 use crate::storage::database::SeriesFile;
-use crate::storage::registry::{Origin, Series, SeriesId};
+use crate::storage::registry::{Series, SeriesId};
 use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
+use crate::terms::origin::Origin;
 
 /// The series of a query at one moment, with their tails, so that it can run beside the store's
 /// owner.
@@ -81,7 +83,7 @@ impl Member {
 
     /// Adds a reading whose offset no other has. Returns the memory that it takes.
     pub fn push(&mut self, time: i64, offset: u64, payload: &[u8]) -> usize {
-        let row = Row { time, offset, payload: bytes::Bytes::copy_from_slice(payload), ..Row::default() };
+        let row = Row { time, offset, payload: Bytes::copy_from_slice(payload), ..Row::default() };
         Arc::make_mut(self.tail.get_or_insert_default()).push(Pending { sequence: 0, estimated: None, row });
         size_of::<Pending>() + payload.len()
     }
@@ -136,6 +138,22 @@ impl SeriesStore {
         self.snapshot_from(query, 0)
     }
 
+    /// Time and payload of a series' newest reading; `None` when it has none that can be read.
+    #[must_use]
+    pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
+        let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time);
+        let tail = tail.map(|newest| Arc::new(vec![newest.clone()]));
+        let member = Member { id, series: self.registry().shared(id)?, tail };
+        let snapshot = Snapshot { file: self.file()?, members: Vec::new(), collections: BTreeSet::new() };
+        let query = Query { newest_first: true, ..Query::default() };
+        let mut found = None;
+        let read = Scan::new(&snapshot, &mut &*self).readings(&[&member], &query, &mut |item| {
+            found = Some((item.time, Bytes::copy_from_slice(item.payload)));
+            false
+        });
+        read.ok().and(found)
+    }
+
     /// As [`SeriesStore::snapshot`], for readings from `offset` on.
     pub(crate) fn snapshot_from(&self, query: &Query, offset: u64) -> Result<Option<Snapshot>, QueryError> {
         let collections = self.collections();
@@ -143,11 +161,11 @@ impl SeriesStore {
             return Ok(None);
         }
         let file = self.file().ok_or(StoreError::NotOpen)?;
-        let members = self.registry.iter_shared().filter_map(|(id, series)| {
+        let members = self.registry().iter_shared().filter_map(|(id, series)| {
             if !query.all_collections && series.collection != query.collection {
                 return None;
             }
-            let tail = self.tails.get(&id).and_then(|tail| tail.shared_from(offset));
+            let tail = self.shared_tail(id, offset);
             let wanted = (tail.is_some()
                 || series.extent.offset_bound() > offset
                 || series.staged.offsets.1 >= offset)

@@ -10,7 +10,7 @@ use crate::query::merge::Merge;
 use crate::query::snapshot::Member;
 use crate::query::walk::Order;
 use crate::query::{Query, QueryError, Scan};
-use crate::storage::registry::Origin;
+use crate::terms::origin::Origin;
 
 /// The readings of one origin that were copied.
 struct Part {
@@ -87,7 +87,8 @@ impl Scan<'_> {
         })?;
         let before = query.since.map(|since| (Order::Newest, i64::MIN..since));
         let after = query.until.map(|until| (Order::Oldest, until..i64::MAX));
-        for (order, span) in before.into_iter().chain(after).filter(|_| !counters.is_empty()) {
+        let sides = if counters.is_empty() { [None, None] } else { [before, after] };
+        for (order, span) in sides.into_iter().flatten() {
             let mut missing = 0;
             for part in parts.iter_mut().flatten() {
                 part.neighbours = vec![Neighbours::default(); counters.len()];

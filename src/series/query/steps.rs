@@ -13,7 +13,7 @@ use crate::query::counter::{Counter, Neighbours};
 use crate::query::merge::Merge;
 use crate::query::snapshot::Member;
 use crate::query::walk::{Context, Order};
-use crate::storage::registry::Origin;
+use crate::terms::origin::Origin;
 
 /// A counter with the time of its last value; `None` until it has one.
 type Tracked = Option<(i64, Counter)>;

@@ -11,9 +11,9 @@ use crate::query::merge::Merge;
 use crate::query::snapshot::{Member, Snapshot};
 use crate::query::walk::{Context, Order, Walk};
 use crate::query::{Query, QueryError, wants};
-use crate::storage::offsets::{OFFSET_FIRST, Offsets};
-use crate::storage::registry::{Origin, Series};
+use crate::storage::registry::Series;
 use crate::storage::store::SeriesStore;
+use crate::terms::reading::{StreamPage, StreamReading};
 
 /// Readings and payload bytes that one page looks at.
 const PAGE_READINGS_MAX: u64 = 4096;
@@ -33,29 +33,6 @@ pub enum StreamStart {
     Time(i64),
 }
 
-/// A reading with its offset.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct StreamReading {
-    pub offset: u64,
-    pub time: i64,
-    pub estimated: bool,
-    pub measured: bool,
-    pub origin: Origin,
-    pub payload: Bytes,
-}
-
-/// Some readings of a stream. A condition may leave a page empty that is not the last.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct StreamPage {
-    pub readings: Vec<StreamReading>,
-    /// Where the next page begins.
-    pub next: u64,
-    /// No reading follows yet.
-    pub caught_up: bool,
-    /// Retention has removed readings at or after the offset that was asked for.
-    pub skipped: bool,
-}
-
 impl SeriesStore {
     /// The page that begins at `start`. Only the query's collection, topic, ACL, condition and limit apply.
     ///
@@ -63,15 +40,7 @@ impl SeriesStore {
     /// See [`QueryError`].
     pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
         self.migrate()?;
-        if let Some(ceiling) = self.offsets.get(&query.collection).and_then(Offsets::ceiling_due) {
-            let this_start = self.options.start.number.into();
-            self.transact(|change, _| {
-                let marks = change.marks_mut(&query.collection);
-                marks.ceiling = ceiling;
-                marks.ceiling_start = this_start;
-                Ok(())
-            })?;
-        }
+        self.sync_ceiling(&query.collection)?;
         let end = self.stream_end(&query.collection);
         let from = match start {
             StreamStart::First => Some(0),
@@ -80,7 +49,7 @@ impl SeriesStore {
             StreamStart::Last => self.stream_snapshot(query, 0)?.members.iter().filter_map(last_offset).max(),
             StreamStart::Time(time) => self.offset_at(query, time)?,
         };
-        let removed = self.offsets.get(&query.collection).map_or(0, |offsets| offsets.marks.removed);
+        let removed = self.removed_end(&query.collection);
         let skipped = matches!(start, StreamStart::Offset(offset) if offset < removed);
         let from = from.unwrap_or(end);
         let takes_all = query.topic.is_none()
@@ -97,12 +66,6 @@ impl SeriesStore {
             self.keep_recent(&query.collection, end);
         }
         Ok(StreamPage { skipped, ..page })
-    }
-
-    /// The end of a collection's stream: all offsets so far are below it, and no future offset is.
-    #[must_use]
-    pub fn stream_end(&self, collection: &str) -> u64 {
-        self.offsets.get(collection).map_or(OFFSET_FIRST, Offsets::end)
     }
 
     fn stream_snapshot(&self, query: &Query, from: u64) -> Result<Snapshot, QueryError> {

@@ -64,8 +64,8 @@ impl Alignment {
         let ahead_ms = zoned.map_or(0, |(zone, at)| i64::from(zone.to_offset(at).seconds()) * 1000);
         let into = time.saturating_add(ahead_ms).saturating_sub(self.offset_ms).rem_euclid(every_ms);
         let start = time.saturating_sub(into);
-        zoned
-            .filter(|_| every_ms > HOUR_MS)
+        let civil = if every_ms > HOUR_MS { zoned } else { None };
+        civil
             .and_then(|(zone, _)| civil_window(zone, start.saturating_add(ahead_ms), every_ms, time))
             .unwrap_or_else(|| start..start.saturating_add(every_ms))
     }

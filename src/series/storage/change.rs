@@ -13,11 +13,12 @@ use crate::storage::database::{Rows, first_entry, get, last_entry, put, remove};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::offsets::{Marks, Offsets};
-use crate::storage::registry::{Extent, Origin, Registry, SeriesId, SeriesState, put_name};
+use crate::storage::registry::{Extent, Registry, SeriesId, SeriesState, put_name};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::staging::{LogChange, StagingLog};
 use crate::storage::store::{FILE_BYTES_MIN, SeriesCounters, accepts};
 use crate::storage::tail::Tail;
+use crate::terms::origin::Origin;
 
 /// Chunks that one transaction removes to keep the bounds, corrects, or packs out of turn. The next transaction
 /// continues.

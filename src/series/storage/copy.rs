@@ -14,10 +14,9 @@ use gatewayd_store::{Disk, StoreError};
 use crate::encoding::chunk;
 use crate::storage::backend::Counters;
 use crate::storage::database::{Cap, FILE, SeriesFile};
-use crate::storage::keys;
 use crate::storage::registry::{SeriesId, SeriesState, read_series};
-use crate::storage::staging;
 use crate::storage::store::SeriesStore;
+use crate::storage::{keys, staging};
 
 /// A key with its value; without one it was removed since it was copied.
 pub type SeriesEntry = (Vec<u8>, Option<Vec<u8>>);

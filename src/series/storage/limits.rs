@@ -108,7 +108,9 @@ impl Limits {
 
     /// Takes a record from the file, unless memory has a newer one.
     pub fn load(&mut self, name: &str, record: &[u8]) {
-        if let Some(record) = Record::read(record).filter(|_| !self.unwritten.contains(name)) {
+        if !self.unwritten.contains(name)
+            && let Some(record) = Record::read(record)
+        {
             self.records.insert(name.into(), record);
         }
     }
@@ -277,7 +279,7 @@ impl SeriesStore {
         let is_first = self.retention.trusted_ms().is_none();
         self.record_unknown_limits();
         let reached_ms = now_ms.map(|now_ms| self.retention.advance(now_ms));
-        if let Some(reached_ms) = reached_ms.filter(|_| is_first) {
+        if is_first && let Some(reached_ms) = reached_ms {
             self.limits.leave_an_hour(reached_ms);
         }
         self.review_limits(reached_ms);

@@ -107,7 +107,9 @@ impl SeriesStore {
         let mut found: Vec<ChunkKey> = Vec::new();
         self.file().ok_or(StoreError::NotOpen)?.read(|view| {
             view.range(&[keys::CHUNK], &keys::after(keys::CHUNK), |key, value| {
-                found.extend(ChunkKey::try_from(key).ok().filter(|_| chunk::is_old(value)));
+                if chunk::is_old(value) {
+                    found.extend(ChunkKey::try_from(key).ok());
+                }
                 Ok(true)
             })
         })?;

@@ -9,10 +9,9 @@
 
 use gatewayd_base::message::record::{Reader, put_integer};
 
+use crate::encoding::stamps::RANK_BITS;
 use crate::storage::recent::Recent;
 
-/// Bits of an offset below its millisecond.
-pub(crate) const RANK_BITS: u32 = 10;
 /// Offsets below this belong to readings that format 1 stored.
 pub(crate) const OFFSET_FIRST: u64 = 1 << 40;
 /// A clock beyond this (the year 2109) does not move offsets, which stay below 2^53 for JavaScript's sake.

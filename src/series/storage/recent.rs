@@ -6,10 +6,10 @@
 
 use std::collections::VecDeque;
 
-use crate::query::stream::{StreamPage, StreamReading};
 use crate::storage::offsets::Offsets;
 use crate::storage::registry::SeriesId;
 use crate::storage::store::{FlushTo, SeriesStore};
+use crate::terms::reading::{StreamPage, StreamReading};
 
 /// A reader that is further behind than this has no shortcut. The readings that wait while a flush is under way
 /// arrive all at once, and must fit.
@@ -57,7 +57,7 @@ fn bytes_of(reading: &StreamReading) -> usize {
 impl SeriesStore {
     /// Begins to keep a collection's readings for a reader that has seen all before `from`.
     pub(crate) fn keep_recent(&mut self, collection: &str, from: u64) {
-        let transaction = self.last_transaction;
+        let transaction = self.last_transaction();
         if let Some(offsets) = self.offsets.get_mut(collection) {
             offsets.recent = Some(Recent {
                 from,
@@ -76,11 +76,11 @@ impl SeriesStore {
         let mut all = std::mem::take(&mut self.offsets);
         for (collection, Offsets { recent: kept, marks, .. }) in &mut all {
             let Some(mut recent) = kept.take() else { continue };
-            let is_untouched = recent.transaction + 1 == self.last_transaction
+            let is_untouched = recent.transaction + 1 == self.last_transaction()
                 && marks.removed <= recent.from
                 && self.is_unchanged(&recent);
             let has_reader = std::mem::take(&mut recent.was_read) || recent.readings.is_empty();
-            recent.transaction = self.last_transaction;
+            recent.transaction = self.last_transaction();
             if parts.iter().any(|part| *part.collection == **collection) {
                 recent.stored_end = marks.stored;
             }
@@ -97,7 +97,8 @@ impl SeriesStore {
         readings_max: usize,
     ) -> Option<StreamPage> {
         let recent = self.offsets.get(collection)?.recent.as_ref()?;
-        if recent.from != from || recent.transaction != self.last_transaction || !self.is_unchanged(recent) {
+        if recent.from != from || recent.transaction != self.last_transaction() || !self.is_unchanged(recent)
+        {
             return None;
         }
         let offsets = self.offsets.get_mut(collection)?;

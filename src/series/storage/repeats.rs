@@ -204,9 +204,10 @@ impl Repeats {
                 return true;
             };
             // The readings of a chunk of format 1 have no offsets yet, by which a revision could name them.
-            let has_time = chunk::peek(bytes).filter(|_| !chunk::is_old(bytes)).is_some_and(|summary| {
-                summary.estimated.is_none() && start.saturating_add(summary.span) >= time
-            });
+            let has_time = !chunk::is_old(bytes)
+                && chunk::peek(bytes).is_some_and(|summary| {
+                    summary.estimated.is_none() && start.saturating_add(summary.span) >= time
+                });
             let Some(chunk) = has_time.then(|| self.decoded(key, bytes)).flatten() else { return true };
             let positions = equal_range(&chunk.times, |other| other.cmp(&time));
             for (row, at) in chunk.rows_in(positions.clone()).iter().zip(positions) {
@@ -282,7 +283,10 @@ impl SeriesStore {
             let Pending { row: other, estimated, .. } = &tail.readings()[at];
             return (is_same(other) && !(row.measured && estimated.is_some())).then_some(Version::InTail(at));
         }
-        let (file, series) = self.file.as_ref().zip(self.registry.get(id)).filter(|_| row.measured)?;
+        if !row.measured {
+            return None;
+        }
+        let (file, series) = self.file.as_ref().zip(self.registry.get(id))?;
         let stored = *self.repeats.on_flash(file, (id, series), row, arrival).ok()?.last()?;
         self.repeats.row(file, series, stored).filter(is_same).map(Version::Stored)
     }

@@ -48,8 +48,8 @@ impl RetentionClock {
     }
 
     /// The moment that retention has reached, once the clock has been trusted since the start.
-    pub fn trusted_ms(&self) -> Option<i64> {
-        self.reached_ms.filter(|_| self.is_trusted)
+    pub const fn trusted_ms(&self) -> Option<i64> {
+        if self.is_trusted { self.reached_ms } else { None }
     }
 
     /// Whether a flush at `now_ms` is to look for readings that are too old. That takes a pass through all

@@ -10,17 +10,33 @@ use bytes::Bytes;
 use gatewayd_documents::json::Object;
 
 use crate::encoding::chunk::Row;
-use crate::encoding::document::Payload;
-use crate::query::path::members;
 use crate::storage::registry::SeriesId;
 use crate::storage::repeats::{Arrival, Version};
 use crate::storage::store::SeriesStore;
+use crate::terms::document::Payload;
+use crate::terms::path::members;
 
 /// The bytes that revisions may take over from earlier versions between two flushes. A short line can revise a
 /// large point, so the bound on waiting messages does not bound these.
 const TAKEN_OVER_BYTES_MAX: usize = 32 << 20;
 /// Reading so many bytes of an earlier version counts as much as keeping one.
 const READ_BYTES_PER_KEPT: usize = 16;
+
+/// The account of what revisions take over from earlier versions.
+#[derive(Debug, Default)]
+pub(super) struct TakenOver {
+    /// The bytes since the last flush.
+    bytes: usize,
+    /// True once a revision was split from its point because `bytes` reached its bound.
+    has_split_points: bool,
+}
+
+impl TakenOver {
+    /// Begins to count anew, after a flush.
+    pub const fn restart(&mut self) {
+        self.bytes = 0;
+    }
+}
 
 impl SeriesStore {
     /// Makes `row` the next version of its point, if that exists. Returns the reading that is to join the tail:
@@ -35,7 +51,7 @@ impl SeriesStore {
             if !self.may_take_over() {
                 return Some(row);
             }
-            self.taken_over_bytes += earlier.payload.len() / READ_BYTES_PER_KEPT;
+            self.taken_over.bytes += earlier.payload.len() / READ_BYTES_PER_KEPT;
         }
         self.counters.repeated += 1;
         let own_bytes = row.payload.len();
@@ -43,17 +59,19 @@ impl SeriesStore {
         if row.payload == earlier.payload {
             return None;
         }
-        if let Some(at) = position.filter(|_| earlier.offset >= arrival.first_offset) {
+        if earlier.offset >= arrival.first_offset
+            && let Some(at) = position
+        {
             self.tails.get_mut(&id)?.set_payload(at, row.payload);
             return None;
         }
-        self.taken_over_bytes += row.payload.len().saturating_sub(own_bytes);
+        self.taken_over.bytes += row.payload.len().saturating_sub(own_bytes);
         Some(Row { revises: earlier.first_offset(), ..row })
     }
 
     fn may_take_over(&mut self) -> bool {
-        let may = self.taken_over_bytes < TAKEN_OVER_BYTES_MAX;
-        if !may && !std::mem::replace(&mut self.has_split_points, true) {
+        let may = self.taken_over.bytes < TAKEN_OVER_BYTES_MAX;
+        if !may && !std::mem::replace(&mut self.taken_over.has_split_points, true) {
             self.warnings.push(
                 "writes revise large points faster than memory allows, so some are stored as readings of their \
                  own: write all fields of a point in one line"

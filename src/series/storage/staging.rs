@@ -199,7 +199,10 @@ impl StagingLog {
             if position == 0 {
                 self.end_run(registry, id);
             }
-            let Some(series) = registry.get_mut(id).filter(|_| is_stored(id)) else { continue };
+            if !is_stored(id) {
+                continue;
+            }
+            let Some(series) = registry.get_mut(id) else { continue };
             let continues = position == series.staged.bytes() as u64;
             if !continues || (position == 0 && Staged::first_offset(records) < Some(series.extent.offset_end))
             {

@@ -6,15 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::encoding::chunk::Row;
-use crate::output::lines::MEASUREMENT_TAG;
-use crate::query::Item;
-use crate::query::stream::StreamReading;
 use crate::storage::clock::EstimatedBy;
 use crate::storage::recent::RecentReading;
-use crate::storage::registry::{Origin, SeriesId};
+use crate::storage::registry::SeriesId;
 use crate::storage::repeats::{Arrival, TailIndex, Twins};
 use crate::storage::retention::{Cause, Removal};
 use crate::storage::store::{Rules, SeriesStore};
+use crate::terms::origin::{MEASUREMENT_TAG, Origin};
+use crate::terms::reading::{Item, StreamReading};
 
 /// A reading that comes in.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -209,7 +208,9 @@ impl SeriesStore {
                 payload: row.payload.clone(),
             };
             let has_room = recent.push(RecentReading { series: id, estimated_by: estimated, reading: copy });
-            offsets.recent.take_if(|_| !has_room);
+            if !has_room {
+                offsets.recent = None;
+            }
         }
         let tail = self.tails.entry(id).or_insert_with(|| Tail::new(reading.collection));
         tail.push(Pending { sequence: reading.sequence, estimated, row });

@@ -15,7 +15,7 @@ use gatewayd_base::message::record::{Reader, put_integer};
 
 use super::{KIND_DECIMALS, KIND_FLOATS, Texts};
 use crate::encoding::integers;
-use crate::query::value::EXACT_MAX;
+use crate::terms::value::EXACT_MAX;
 
 /// Digits of a mantissa.
 const DIGITS_MAX: usize = 18;

@@ -2,8 +2,8 @@
 //! does not say".
 
 use super::{Condition, Field, FieldRef, Node, Operand, Operator, Texts};
-use crate::query::Item;
-use crate::query::value::Value;
+use crate::terms::reading::Item;
+use crate::terms::value::Value;
 
 /// A value that is computed from a reading, such as `raw * 0.1 - 40`. It is written as one side of a
 /// comparison is.
@@ -49,7 +49,7 @@ impl Condition {
                 }
                 _ => false,
             };
-            leaf.test(self.texts, &value).filter(|_| !is_unknown)
+            if is_unknown { None } else { leaf.test(self.texts, &value) }
         })
     }
 }
@@ -57,7 +57,7 @@ impl Condition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Origin;
+    use crate::terms::origin::Origin;
 
     const READING: &str = r#"{"raw": 650, "text": "840", "state": "error", "none": null, "on": false,
         "pm-25": 7, "big": 9007199254740993, "pos": {"lat": 1}}"#;

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use crate::encoding::chunk::{Field, within};
-use crate::query::Item;
-use crate::query::path::Path;
-use crate::query::value::Value;
-use crate::storage::registry::Origin;
+use crate::encoding::chunk::within;
+use crate::terms::origin::Origin;
+use crate::terms::path::Path;
+use crate::terms::reading::Item;
+use crate::terms::value::{Field, Value};
 
 /// A reference to one value of each reading: a field of the payload, a tag, the topic or the time.
 #[derive(Clone, PartialEq, Eq, Debug)]

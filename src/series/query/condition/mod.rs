@@ -13,9 +13,9 @@ pub mod tokenizer;
 
 use std::cmp::Ordering;
 
-pub use crate::encoding::chunk::Field;
-use crate::query::value::number_in;
-use crate::storage::registry::Origin;
+use crate::terms::origin::Origin;
+pub use crate::terms::value::Field;
+use crate::terms::value::number_in;
 pub use expression::Expression;
 pub use field_ref::FieldRef;
 pub use parser::ConditionError;

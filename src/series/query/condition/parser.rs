@@ -18,7 +18,7 @@ use std::fmt;
 
 use super::tokenizer::{self, Language, Unclosed, begins_number, begins_path, unquoted};
 use super::{Arithmetic, Condition, Expression, FieldRef, Node, Operand, Operator, Texts};
-use crate::query::path::Path;
+use crate::terms::path::Path;
 
 /// Bytes of a condition.
 const TEXT_BYTES_MAX: usize = 4096;
@@ -374,7 +374,9 @@ impl Parser {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Item, Origin, Query, wants};
+    use crate::query::{Query, wants};
+    use crate::terms::origin::Origin;
+    use crate::terms::reading::Item;
     use gatewayd_base::random::Random;
 
     fn holds(condition: &str, payload: &str) -> bool {

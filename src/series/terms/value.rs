@@ -1,13 +1,36 @@
-//! A field's value as queries hand it out.
+//! A field's value: as a reading lends it, and as queries hand it out.
 
 use std::fmt;
 
 use gatewayd_documents::json;
 
-use crate::encoding::chunk::Field;
-
 /// From here on a double does not hold every integer.
 pub(crate) const EXACT_MAX: f64 = (1u64 << 53) as f64;
+
+/// A field of one reading.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Field<'a> {
+    Number(f64),
+    /// A string, or a payload that is no JSON.
+    Text(std::borrow::Cow<'a, str>),
+    /// `true` or `false`.
+    Truth(bool),
+    Null,
+    /// An object or an array: the field exists, but has no single value.
+    Whole,
+}
+
+impl Field<'_> {
+    pub(crate) fn into_owned(self) -> Field<'static> {
+        match self {
+            Self::Text(text) => Field::Text(text.into_owned().into()),
+            Self::Number(number) => Field::Number(number),
+            Self::Truth(truth) => Field::Truth(truth),
+            Self::Null => Field::Null,
+            Self::Whole => Field::Whole,
+        }
+    }
+}
 
 /// The value of a field or of an aggregate in a query's result. It owns its text.
 #[derive(Clone, PartialEq, Debug, Default)]

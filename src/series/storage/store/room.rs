@@ -16,7 +16,7 @@ const HALVINGS_MAX: u32 = 32;
 const SPARE: u64 = 16;
 
 /// Stores the readings of `parts`, after making room for them if that is needed.
-pub(crate) fn flush(
+pub(super) fn flush(
     store: &mut SeriesStore,
     now_ms: Option<i64>,
     parts: &[FlushTo],

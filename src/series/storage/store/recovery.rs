@@ -45,7 +45,7 @@ impl SeriesStore {
     }
 
     /// Opens the file and loads its records. A damaged file is set aside and replaced by an empty one.
-    pub(crate) fn open_file(&mut self) -> Result<Watermarks, StoreError> {
+    pub(super) fn open_file(&mut self) -> Result<Watermarks, StoreError> {
         match self.read_file() {
             Err(StoreError::Corrupted(what)) if self.options.quarantine => {
                 self.abandon();

@@ -1,7 +1,7 @@
 //! Paths to fields, such as `value`, `pos.lat`, `points[0].x` or `points[name=temp].value`, looked up in a
 //! document or its skeleton.
 //!
-//! The text is valid JSON, or a skeleton of one: `encoding::document` has checked that. Of members with one
+//! The text is valid JSON, or a skeleton of one: `terms::document` has checked that. Of members with one
 //! name the last counts.
 //!
 //! Lists of fields join names with dots, also names that have dots of their own. So where the segments of a
@@ -11,7 +11,7 @@ mod listed;
 
 use std::fmt;
 
-use crate::encoding::document::{NUMBER, STRING, WORD, unescape};
+use crate::terms::document::{NUMBER, STRING, WORD, unescape};
 
 /// The most segments that a path has.
 const SEGMENTS_MAX: usize = 32;
@@ -405,7 +405,7 @@ fn string_end(text: &[u8], at: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::encoding::document::{Slot, check, split};
+    use crate::terms::document::{Slot, check, split};
 
     const TEXT: &str =
         r#" {"a": 1, "b":{"c":"x,}", "d" : [10, {"e":true}, []], "\u0066": null}, "g": {}, "a": 2.5} "#;

@@ -1,9 +1,11 @@
-//! The fields of a payload with their types, for catalogues.
+//! The fields of a payload: their paths, their texts and their types.
 
-use crate::encoding::document::Payload;
-use crate::output::format::each_field;
-use crate::query::path::{Kind, elements};
-use crate::query::value::number_in;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+use crate::terms::document::{Payload, unescape};
+use crate::terms::path::{JsonSpan, Kind, elements, find, leaves};
+use crate::terms::value::number_in;
 
 /// Elements of an array that are listed, and arrays within each other.
 const ELEMENTS_MAX: usize = 16;
@@ -67,4 +69,32 @@ fn below(prefix: &str, payload: &[u8], depth: usize, each: &mut dyn FnMut(&str, 
             (_, Some(found)) => each(&path, found),
         }
     });
+}
+
+/// Calls `each` with the path, kind and text of each field of a payload. Strings come without quotes and
+/// escapes.
+pub(crate) fn each_field(payload: &[u8], each: &mut dyn FnMut(&str, Kind, &str)) {
+    match Payload::of(payload) {
+        Payload::Object(text) => {
+            leaves(text.as_bytes(), &mut |name, found| {
+                each(name, found.kind, &value_text(text, found));
+            });
+        }
+        Payload::Json(text) => {
+            let text = text.trim();
+            if let Some(found) = find(text.as_bytes(), &[]) {
+                each("payload", found.kind, &value_text(text, found));
+            }
+        }
+        Payload::Text(text, _) => each("payload", Kind::String, text),
+        Payload::Binary(bytes) => each("payload", Kind::String, &BASE64_STANDARD.encode(bytes)),
+    }
+}
+
+fn value_text(text: &str, found: JsonSpan) -> String {
+    if found.kind == Kind::String {
+        let inside = text.as_bytes().get(found.start + 1..found.end.saturating_sub(1)).unwrap_or_default();
+        return unescape(inside);
+    }
+    text.get(found.start..found.end).unwrap_or_default().to_owned()
 }

@@ -15,7 +15,7 @@ use crate::storage::store::{SeriesCounters, SeriesStore};
 
 impl SeriesStore {
     /// Changes the file in one transaction; memory follows when it is synced.
-    pub(crate) fn transact<T>(
+    pub(in crate::storage) fn transact<T>(
         &mut self,
         act: impl FnOnce(&mut Change<'_>, &mut Rows<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
@@ -69,7 +69,7 @@ impl SeriesStore {
 
     /// Packs the staged readings of the series that `is_meant` accepts, a bounded number in each transaction.
     /// `eager_chunks` is as in [`Change`].
-    pub(crate) fn pack_staged(
+    pub(super) fn pack_staged(
         &mut self,
         is_meant: impl Fn(&Series) -> bool,
         eager_chunks: usize,
@@ -123,14 +123,14 @@ impl SeriesStore {
     }
 
     /// Forgets series that hold nothing at all.
-    pub(crate) fn drop_empty(&mut self) {
+    pub(super) fn drop_empty(&mut self) {
         self.tails.retain(|_, tail| !tail.readings().is_empty());
         for id in self.unwritten.extract_if(.., |id| !self.tails.contains_key(id)) {
             self.registry.remove(id);
         }
     }
 
-    pub(crate) fn abandon(&mut self) {
+    pub(super) fn abandon(&mut self) {
         if let Some(file) = self.file.take().and_then(Arc::into_inner) {
             file.abandon();
         }

@@ -1,7 +1,7 @@
 //! Finds a field by the name that lists give it, such as `SDS0X1.PM2.5` for `{"SDS0X1": {"PM2.5": 4}}`.
 
 use super::{JsonSpan, Walk, string_end};
-use crate::encoding::document::unescape;
+use crate::terms::document::unescape;
 
 /// The value with this name in a JSON text or a skeleton. Of several, the last counts.
 pub(super) fn find(text: &[u8], name: &str) -> Option<JsonSpan> {
@@ -59,8 +59,9 @@ impl Walk<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::encoding::document::split;
-    use crate::{Path, field_types};
+    use crate::terms::document::split;
+    use crate::terms::fields::field_types;
+    use crate::terms::path::Path;
 
     #[test]
     fn every_listed_name_finds_its_field() {

@@ -5,17 +5,18 @@
 //! is replayed after a power cut is not stored twice. The store does flushes, retention, deletion, and the
 //! correction of estimated times. It has one owner, and queries read snapshots beside it.
 
+mod recovery;
+mod room;
+mod transaction;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use gatewayd_base::ids::RowKey;
 use gatewayd_store::{Disk, StoreError};
 
-use crate::query::snapshot::{Member, Snapshot};
-use crate::query::{Query, Scan};
 use crate::storage::backend::Counters;
 use crate::storage::clock::{Start, Starts};
 use crate::storage::copy::Copying;
@@ -23,14 +24,15 @@ use crate::storage::database::{self, SeriesFile};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
 use crate::storage::migration::Migration;
-use crate::storage::offsets::Offsets;
+use crate::storage::offsets::{OFFSET_FIRST, Offsets};
 use crate::storage::packing::TAKEN_MAX;
-use crate::storage::registry::{Extent, Origin, Registry, Series, SeriesId};
+use crate::storage::registry::{Extent, Registry, Series, SeriesId};
 use crate::storage::repeats::Repeats;
 use crate::storage::retention::{Removal, RetentionClock};
-use crate::storage::room;
+use crate::storage::revisions::TakenOver;
 use crate::storage::staging::StagingLog;
 use crate::storage::tail::{Pending, Tail};
+use crate::terms::origin::Origin;
 
 /// The smallest cap of the file. A smaller file could not hold the readings of one flush beside the pages it
 /// replaces.
@@ -106,56 +108,53 @@ pub struct SeriesCounters {
     pub syncs: u64,
 }
 
-/// The open store.
+/// The open store. No field is open beyond `storage`: queries read through its methods.
 #[derive(Debug)]
 pub struct SeriesStore {
-    pub(crate) disk: Arc<dyn Disk>,
-    /// Its `collections` have moved to `limits`.
-    pub(crate) options: SeriesOptions,
+    disk: Arc<dyn Disk>,
+    /// The options without their `collections`, which `limits` holds.
+    pub(super) options: SeriesOptions,
     /// The cap has refused to double the file, so the next open extends it to the full length that the cap
     /// allows.
-    pub(crate) extend_to_cap: bool,
+    extend_to_cap: bool,
     /// `None` after a failure, until [`SeriesStore::reopen`] succeeds.
-    pub(crate) file: Option<Arc<SeriesFile>>,
-    pub(crate) registry: Registry,
+    pub(super) file: Option<Arc<SeriesFile>>,
+    pub(super) registry: Registry,
     /// Series whose record is not on flash.
-    pub(crate) unwritten: BTreeSet<SeriesId>,
-    pub(crate) tails: BTreeMap<SeriesId, Tail>,
-    pub(crate) log: StagingLog,
+    pub(super) unwritten: BTreeSet<SeriesId>,
+    pub(super) tails: BTreeMap<SeriesId, Tail>,
+    log: StagingLog,
     /// The number of the last transaction that is on flash.
-    pub(crate) last_transaction: u64,
+    last_transaction: u64,
     /// A flush that failed, by its number: it may have taken effect all the same.
     unsure: Option<(u64, Vec<FlushTo>)>,
-    /// The number of a transaction that failed: it may have taken effect, too.
-    pub(crate) failed: Option<u64>,
+    /// The number of a transaction that failed: it may have taken effect all the same.
+    failed: Option<u64>,
     /// The file was set aside, and memory has not followed yet.
-    pub(crate) is_file_new: bool,
-    pub(crate) starts: Starts,
+    is_file_new: bool,
+    pub(super) starts: Starts,
     /// This start's number and record, until a transaction has written them.
-    pub(crate) unwritten_start: Option<(u32, Vec<u8>)>,
+    unwritten_start: Option<(u32, Vec<u8>)>,
     /// Starts whose records are of no use any more.
-    pub(crate) useless_starts: Vec<u32>,
-    pub(crate) disk_counters: Arc<Counters>,
-    pub(crate) counters: SeriesCounters,
+    useless_starts: Vec<u32>,
+    disk_counters: Arc<Counters>,
+    pub(super) counters: SeriesCounters,
     /// By collection, readings that came since the start and went to its shared series.
-    pub(crate) shared: BTreeMap<Box<str>, u64>,
-    pub(crate) damage: Vec<String>,
+    pub(super) shared: BTreeMap<Box<str>, u64>,
+    damage: Vec<String>,
     /// Warnings for the operator that are not reported yet.
-    pub(crate) warnings: Vec<String>,
-    pub(crate) offsets: BTreeMap<Box<str>, Offsets>,
-    pub(crate) repeats: Repeats,
-    pub(crate) retention: RetentionClock,
-    pub(crate) limits: Limits,
-    /// The bytes that revisions have taken over from earlier versions since the last flush.
-    pub(crate) taken_over_bytes: usize,
-    /// Those have reached their bound since the start.
-    pub(crate) has_split_points: bool,
+    pub(super) warnings: Vec<String>,
+    pub(super) offsets: BTreeMap<Box<str>, Offsets>,
+    pub(super) repeats: Repeats,
+    pub(super) retention: RetentionClock,
+    pub(super) limits: Limits,
+    pub(super) taken_over: TakenOver,
     /// Removals that are not reported yet.
-    pub(crate) removals: Vec<Removal>,
-    /// It lasts while chunks of format 1 are left.
-    pub(crate) migration: Option<Migration>,
+    pub(super) removals: Vec<Removal>,
+    /// The migration, while chunks of format 1 are left.
+    pub(super) migration: Option<Migration>,
     /// A copy that is under way.
-    pub(crate) copying: Option<Copying>,
+    pub(super) copying: Option<Copying>,
 }
 
 impl SeriesStore {
@@ -198,8 +197,7 @@ impl SeriesStore {
             copying: None,
             offsets: BTreeMap::new(),
             retention: RetentionClock::default(),
-            taken_over_bytes: 0,
-            has_split_points: false,
+            taken_over: TakenOver::default(),
             removals: Vec::new(),
             migration: None,
         };
@@ -256,19 +254,14 @@ impl SeriesStore {
         let now_ms = self.advance_retention(now_ms);
         let now_ms = now_ms.filter(|now_ms| self.retention.is_due(*now_ms, self.registry.len()));
         room::flush(self, now_ms, parts)?;
-        self.taken_over_bytes = 0;
+        self.taken_over.restart();
         // The readings are stored whatever becomes of this. `trim` reports a migration that fails.
         drop(self.migrate_some());
         Ok(())
     }
 
     /// One attempt at a flush. The readings are halved `halvings` times, and only the newest are stored.
-    pub(crate) fn try_flush(
-        &mut self,
-        now_ms: Option<i64>,
-        parts: &[FlushTo],
-        halvings: u32,
-    ) -> Result<(), StoreError> {
+    fn try_flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo], halvings: u32) -> Result<(), StoreError> {
         let number = self.last_transaction + 1;
         self.unsure = Some((number, parts.to_vec()));
         let stored = self.transact(|change, rows| {
@@ -528,22 +521,6 @@ impl SeriesStore {
         self.tail(id).len()
     }
 
-    /// Time and payload of a series' newest reading; `None` when it has none that can be read.
-    #[must_use]
-    pub fn newest(&self, id: SeriesId) -> Option<(i64, Bytes)> {
-        let tail = self.tail(id).iter().max_by_key(|pending| pending.row.time);
-        let tail = tail.map(|newest| Arc::new(vec![newest.clone()]));
-        let member = Member { id, series: self.registry.shared(id)?, tail };
-        let snapshot = Snapshot { file: self.file()?, members: Vec::new(), collections: BTreeSet::new() };
-        let query = Query { newest_first: true, ..Query::default() };
-        let mut found = None;
-        let read = Scan::new(&snapshot, &mut &*self).readings(&[&member], &query, &mut |item| {
-            found = Some((item.time, Bytes::copy_from_slice(item.payload)));
-            false
-        });
-        read.ok().and(found)
-    }
-
     /// Makes a collection for a write, unless it exists.
     ///
     /// # Errors
@@ -568,12 +545,46 @@ impl SeriesStore {
         known.chain(self.limits.configured.keys().cloned()).collect()
     }
 
+    /// The end of a collection's stream: all offsets so far are below it, and no future offset is.
+    #[must_use]
+    pub fn stream_end(&self, collection: &str) -> u64 {
+        self.offsets.get(collection).map_or(OFFSET_FIRST, Offsets::end)
+    }
+
+    /// All offsets that retention has removed from a collection are below this.
+    pub(crate) fn removed_end(&self, collection: &str) -> u64 {
+        self.offsets.get(collection).map_or(0, |offsets| offsets.marks.removed)
+    }
+
+    /// Syncs a new ceiling if a reader may not see the collection's newest offset without one.
+    pub(crate) fn sync_ceiling(&mut self, collection: &str) -> Result<(), StoreError> {
+        let Some(ceiling) = self.offsets.get(collection).and_then(Offsets::ceiling_due) else {
+            return Ok(());
+        };
+        let this_start = self.options.start.number.into();
+        self.transact(|change, _| {
+            let marks = change.marks_mut(collection);
+            marks.ceiling = ceiling;
+            marks.ceiling_start = this_start;
+            Ok(())
+        })
+    }
+
+    pub(crate) const fn registry(&self) -> &Registry {
+        &self.registry
+    }
+
+    /// The readings in a series' tail from an offset on, for a snapshot; `None` when there are none.
+    pub(crate) fn shared_tail(&self, id: SeriesId, offset: u64) -> Option<Arc<Vec<Pending>>> {
+        self.tails.get(&id)?.shared_from(offset)
+    }
+
     pub(crate) fn tail(&self, id: SeriesId) -> &[Pending] {
         self.tails.get(&id).map(Tail::readings).unwrap_or_default()
     }
 
     /// Bytes of payloads that a flush of `parts` would store.
-    pub(crate) fn due_bytes(&self, parts: &[FlushTo]) -> u64 {
+    fn due_bytes(&self, parts: &[FlushTo]) -> u64 {
         let part = |tail: &Tail| parts.iter().find(|part| part.collection == tail.collection);
         let due = self.tails.values().filter_map(|tail| Some(tail.through(part(tail)?.through)));
         due.flatten().map(|pending| pending.row.payload.len() as u64).sum()

@@ -1,0 +1,9 @@
+//! The vocabulary of readings: where they come from, their documents, and the paths and values of their fields.
+
+pub mod document;
+pub(crate) mod fields;
+pub(crate) mod name;
+pub(crate) mod origin;
+pub(crate) mod path;
+pub(crate) mod reading;
+pub(crate) mod value;

@@ -1,0 +1,40 @@
+//! Readings as the store hands them out: lent by a query, or owned in a page of a stream.
+
+use bytes::Bytes;
+
+use crate::terms::origin::Origin;
+
+/// A reading that was found.
+#[derive(Clone, Copy, Debug)]
+pub struct Item<'a> {
+    pub time: i64,
+    /// The time is of a clock that was not trusted.
+    pub estimated: bool,
+    /// The time is from the payload.
+    pub measured: bool,
+    pub origin: &'a Origin,
+    pub payload: &'a [u8],
+}
+
+/// A reading with its offset.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StreamReading {
+    pub offset: u64,
+    pub time: i64,
+    pub estimated: bool,
+    pub measured: bool,
+    pub origin: Origin,
+    pub payload: Bytes,
+}
+
+/// Some readings of a stream. A condition may leave a page empty that is not the last.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct StreamPage {
+    pub readings: Vec<StreamReading>,
+    /// Where the next page begins.
+    pub next: u64,
+    /// No reading follows yet.
+    pub caught_up: bool,
+    /// Retention has removed readings at or after the offset that was asked for.
+    pub skipped: bool,
+}
