@@ -134,18 +134,19 @@ pub mod auth {
 }
 
 pub mod broker {
+    pub use gatewayd_broker::compat::{ExchangeKind, ExchangeOptions, ExchangeView};
     pub use gatewayd_broker::{
         AccessRules, BacklogRequest, BindingArguments, BindingView, Broker, BrokerStatus, Client,
         CollectionPlan, ConsumeRefused, Counters, Credit, CreditPool, DeadLetter, Delivery, EXPIRY_NEVER,
-        Envelope, Event, ExchangeIndex, ExchangeKind, ExchangeOptions, ExchangeView, FlashBudget, Flushable,
-        Gate, Got, HashOn, HeaderMatch, Held, Imported, LastMessage, Level, LossReason, LossReceipt,
-        MessageReader, Opened, Outlet, Overflow, PassedOver, Peeked, Policy, Publisher, QueueBounds,
-        QueueFacts, QueueIndex, QueueKind, QueueOptions, QueuePolicy, QueueSettings, QueueStatus, ReadRules,
-        ReadyOverflow, Recovered, RecoverySummary, Replay, Routed, SEVERAL_IDENTIFIERS, STREAM_PREFIX, Seen,
-        Service, SessionPart, SessionRefused, SessionTerms, SessionView, Settlement, SpoolAccount,
-        SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues, StreamFacts, StreamLimits, StreamNews, StreamRun,
-        SubscribeOptions, Subscriber, Target, TopicIndex, TopicView, TopologyRefused, TraceExample,
-        TraceStep, Traced, WATCHED_FOR, WantedFigures, Watch, Will, WillNumber, mqtt_levels, pattern_levels,
+        Envelope, Event, ExchangeIndex, FlashBudget, Flushable, Gate, Got, HashOn, HeaderMatch, Held,
+        Imported, LastMessage, Level, LossReason, LossReceipt, MessageReader, Opened, Outlet, Overflow,
+        PassedOver, Peeked, Policy, Publisher, QueueBounds, QueueFacts, QueueIndex, QueueKind, QueueOptions,
+        QueuePolicy, QueueSettings, QueueStatus, ReadRules, ReadyOverflow, Recovered, RecoverySummary,
+        Replay, Routed, SEVERAL_IDENTIFIERS, STREAM_PREFIX, Seen, Service, SessionPart, SessionRefused,
+        SessionTerms, SessionView, Settlement, SpoolAccount, SpoolIndex, SpoolLane, SpoolPlan, SpoolQueues,
+        StreamFacts, StreamLimits, StreamNews, StreamRun, SubscribeOptions, Subscriber, Target, TopicIndex,
+        TopicView, TopologyRefused, TraceExample, TraceStep, Traced, WATCHED_FOR, WantedFigures, Watch, Will,
+        WillNumber, mqtt_levels, pattern_levels,
     };
     pub mod mutation {
         pub use gatewayd_broker::mutation::{Mutation, inject, is_injected};

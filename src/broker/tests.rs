@@ -144,7 +144,7 @@ fn exchanges_bound_in_a_circle_deliver_once() {
     let mut broker = broker();
     let queue = declare(&mut broker, "q", QueueSettings::default(), false);
     for name in ["one", "two"] {
-        broker.create_exchange(now(0), name, ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
+        broker.declare_exchange(now(0), name, ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
     }
     let (one, two) = (broker.exchange("one").expect("declared"), broker.exchange("two").expect("declared"));
     for (source, target) in [
@@ -166,12 +166,33 @@ fn what_is_not_routed_takes_the_alternate_exchange() {
     let queue = declare(&mut broker, "rest", QueueSettings::default(), false);
     let options =
         ExchangeOptions { alternate: Some("ae".into()), ..ExchangeOptions::new(ExchangeKind::Direct) };
-    broker.create_exchange(now(0), "main", options).expect("room");
-    broker.create_exchange(now(0), "ae", ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
+    broker.declare_exchange(now(0), "main", options).expect("room");
+    broker.declare_exchange(now(0), "ae", ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
     let (main, ae) = (broker.exchange("main").expect("declared"), broker.exchange("ae").expect("declared"));
     broker.bind(now(0), ae, Target::Queue(queue), "", BindingArguments::default()).expect("room");
     let routed = broker.publish(now(1), message("k", "x", Assurance::AtMostOnce), Envelope::to(main));
     assert_eq!((routed.queues, drain(&mut broker, 1, queue).len()), (1, 1));
+}
+
+#[test]
+fn a_program_of_0_4_0_gets_its_random_exchange() {
+    let mut broker = broker();
+    let hash_on = HashOn::Property("x-local-random".into());
+    let options =
+        compat::ExchangeOptions { hash_on, ..compat::ExchangeOptions::new(compat::ExchangeKind::Fanout) };
+    assert_eq!(options, compat::ExchangeOptions::random());
+    assert_eq!(options.type_name(), "x-local-random");
+    broker.create_exchange(now(0), "random", options.clone()).expect("room");
+    let random = broker.exchange("random").expect("declared");
+    assert_eq!(broker.options_of(random), Some(&ExchangeOptions::new(ExchangeKind::Random)));
+    assert_eq!(broker.exchange_options(random), Some(&options));
+    assert_eq!(broker.exchange_views().filter(|view| view.options.is_random()).count(), 1);
+    for name in ["a", "b"] {
+        let queue = declare(&mut broker, name, QueueSettings::default(), false);
+        broker.bind(now(0), random, Target::Queue(queue), "", BindingArguments::default()).expect("room");
+    }
+    let routed = broker.publish(now(1), message("k", "x", Assurance::AtMostOnce), Envelope::to(random));
+    assert_eq!(routed.queues, 1);
 }
 
 #[test]
@@ -351,7 +372,7 @@ fn what_is_delayed_is_routed_when_it_is_due() {
     let mut broker = broker();
     let queue = declare(&mut broker, "q", QueueSettings::default(), false);
     let options = ExchangeOptions { delayed: true, ..ExchangeOptions::new(ExchangeKind::Direct) };
-    broker.create_exchange(now(0), "later", options).expect("room");
+    broker.declare_exchange(now(0), "later", options).expect("room");
     let later = broker.exchange("later").expect("declared");
     broker.bind(now(0), later, Target::Queue(queue), "k", BindingArguments::default()).expect("room");
     for (body, delay_ms) in [("second", Some(200)), ("first", Some(100)), ("now", None)] {
@@ -430,7 +451,7 @@ fn a_circle_of_dead_letters_ends_also_after_a_rejection() {
 #[test]
 fn dead_letters_do_not_multiply_without_end() {
     let mut broker = broker();
-    broker.create_exchange(now(0), "all", ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
+    broker.declare_exchange(now(0), "all", ExchangeOptions::new(ExchangeKind::Fanout)).expect("room");
     let fanout = broker.exchange("all").expect("it was made");
     for n in 0..12 {
         let queue = declare(&mut broker, &n.to_string(), mortal(Some(0), "all", None), false);
@@ -504,7 +525,7 @@ fn the_account_has_room_for_the_numbers_that_are_allowed() {
     }
     for n in predeclared..10_000 {
         let options = ExchangeOptions::new(ExchangeKind::Direct);
-        broker.create_exchange(now(0), &format!("an exchange with number {n}"), options).expect("room");
+        broker.declare_exchange(now(0), &format!("an exchange with number {n}"), options).expect("room");
     }
     let target = Target::Queue(broker.named_queue("a queue with number 1").expect("it was made"));
     let source = broker.exchange("an exchange with number 99").expect("it was made");

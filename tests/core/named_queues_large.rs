@@ -86,7 +86,7 @@ fn publish(broker: &mut Broker, at: u64, queue: &str, body: usize) {
 fn bound_often(disk: &SimDisk) -> (Store, Broker, QueueIndex) {
     let (mut store, mut broker, _) = start(disk, 0);
     let queue = declare(&mut broker, "q", QueueSettings::default());
-    broker.create_exchange(now(0), "logs", ExchangeOptions::new(ExchangeKind::Direct)).unwrap();
+    broker.declare_exchange(now(0), "logs", ExchangeOptions::new(ExchangeKind::Direct)).unwrap();
     let logs = broker.exchange("logs").unwrap();
     for number in 0..MANY {
         let key = format!("key-{number}");
@@ -101,7 +101,7 @@ fn bound_often(disk: &SimDisk) -> (Store, Broker, QueueIndex) {
 
 /// All bindings are removed while the store takes no batch: "if unused" cannot be answered before.
 fn sweep(broker: &mut Broker) {
-    broker.create_exchange(now(2), "spare", ExchangeOptions::new(ExchangeKind::Direct)).unwrap();
+    broker.declare_exchange(now(2), "spare", ExchangeOptions::new(ExchangeKind::Direct)).unwrap();
     broker.delete_exchange(now(2), broker.exchange("spare").unwrap(), true).unwrap();
 }
 

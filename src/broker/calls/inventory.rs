@@ -109,7 +109,8 @@ impl Broker {
     }
 
     /// All exchanges, in no particular order.
-    pub fn exchange_views(&self) -> impl Iterator<Item = ExchangeView<'_>> {
+    #[doc(hidden)]
+    pub fn all_exchanges(&self) -> impl Iterator<Item = ExchangeView<'_>> {
         self.routing.exchanges.iter().map(|(index, exchange)| ExchangeView {
             index,
             name: &exchange.name,

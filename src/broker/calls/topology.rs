@@ -31,8 +31,9 @@ impl Broker {
     }
 
     /// The options that an exchange was declared with.
+    #[doc(hidden)]
     #[must_use]
-    pub fn exchange_options(&self, index: ExchangeIndex) -> Option<&ExchangeOptions> {
+    pub fn options_of(&self, index: ExchangeIndex) -> Option<&ExchangeOptions> {
         self.routing.exchanges.get(index).map(|exchange| &exchange.options)
     }
 
@@ -88,13 +89,14 @@ impl Broker {
     ///
     /// # Errors
     /// When there are too many, or there is no room for its name and arguments.
-    pub fn create_exchange(
+    #[doc(hidden)]
+    pub fn declare_exchange(
         &mut self,
         now: Now,
         name: &str,
         options: ExchangeOptions,
     ) -> Result<Gate, TopologyRefused> {
-        self.in_named(now, |named| named.create_exchange(name, options))
+        self.in_named(now, |named| named.declare_exchange(name, options))
     }
 
     /// Deletes an exchange with all bindings from it and to it.

@@ -7,10 +7,11 @@ use gatewayd_base::message::Value;
 use gatewayd_store::stored_bytes;
 
 use super::NamedContext;
+use super::records::stored_hash_on;
 use crate::queue::entry::Entry;
 use crate::queue::named::QueueOptions;
 use crate::routing::exchange::{BindingArguments, ExchangeIndex};
-use crate::routing::options::{ExchangeKind, ExchangeOptions, HashOn};
+use crate::routing::options::{ExchangeKind, ExchangeOptions};
 use crate::terms::allowance::Allowance;
 use crate::terms::queue::TopologyRefused;
 
@@ -23,10 +24,8 @@ const BINDINGS_MAX: usize = 200_000;
 
 /// The charge of an exchange: its row, and that of its delay queue.
 pub(crate) fn exchange_bytes(name: &str, options: &ExchangeOptions) -> usize {
-    let hash_on = match &options.hash_on {
-        HashOn::Address => 0,
-        HashOn::Header(name) | HashOn::Property(name) => name.len(),
-    };
+    let (_, hashed_name) = stored_hash_on(options);
+    let hash_on = hashed_name.map_or(0, str::len);
     let alternate = options.alternate.as_ref().map_or(0, |alternate| alternate.len());
     let delayed = if options.delayed { row_bytes(name.len()) } else { 0 };
     row_bytes(name.len() + options.arguments.len() + alternate + hash_on) + delayed

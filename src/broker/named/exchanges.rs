@@ -18,7 +18,11 @@ use crate::terms::queue::TopologyRefused;
 const EXCHANGES_MAX: usize = 10_000;
 
 impl NamedContext<'_> {
-    pub fn create_exchange(&mut self, name: &str, options: ExchangeOptions) -> Result<Gate, TopologyRefused> {
+    pub fn declare_exchange(
+        &mut self,
+        name: &str,
+        options: ExchangeOptions,
+    ) -> Result<Gate, TopologyRefused> {
         if self.routing.exchanges.len() >= EXCHANGES_MAX {
             return Err(TopologyRefused::TooMany);
         }

@@ -23,6 +23,9 @@ const RETURNS_UNLIMITED: u8 = 4;
 const AT_LEAST_ONCE: u8 = 8;
 const HAS_CONSUMER_TIMEOUT: u8 = 16;
 
+/// A random exchange is stored as a fanout exchange that hashes on this property, which no declaration can name.
+const RANDOM_MARK: &str = "x-local-random";
+
 /// The record of a named queue. Only durable queues that belong to no connection have one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct QueueRecord {
@@ -192,11 +195,10 @@ pub(crate) struct ExchangeRecord {
 impl ExchangeRecord {
     /// Appends the record: name, kind, flags (bits: auto-delete, internal, delayed), alternate exchange (0,
     /// or 1 and its name), what is hashed (0 address, 1 header and name, 2 property and name), arguments.
-    /// A random exchange is a fanout one whose property is `x-local-random`.
     pub fn put(out: &mut Vec<u8>, exchange: &Exchange) {
         let options = &exchange.options;
         put_bytes(out, exchange.name.as_bytes());
-        out.push(options.kind.code());
+        out.push(kind_code(options.kind));
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         out.push(
             flag(options.auto_delete, AUTO_DELETE)
@@ -207,16 +209,10 @@ impl ExchangeRecord {
         if let Some(alternate) = &options.alternate {
             put_bytes(out, alternate.as_bytes());
         }
-        match &options.hash_on {
-            HashOn::Address => out.push(0),
-            HashOn::Header(name) => {
-                out.push(1);
-                put_bytes(out, name.as_bytes());
-            }
-            HashOn::Property(name) => {
-                out.push(2);
-                put_bytes(out, name.as_bytes());
-            }
+        let (hashed, name) = stored_hash_on(options);
+        out.push(hashed);
+        if let Some(name) = name {
+            put_bytes(out, name.as_bytes());
         }
         put_bytes(out, &options.arguments);
     }
@@ -225,13 +221,16 @@ impl ExchangeRecord {
         let mut reader = Reader::new(content);
         let name = reader.string()?.into();
         let code = reader.byte()?;
-        let kind = ExchangeKind::ALL.into_iter().find(|kind| kind.code() == code)?;
+        let kind = ExchangeKind::ALL.into_iter().find(|kind| kind_code(*kind) == code)?;
         let flags = reader.byte()?;
         let alternate = if reader.byte()? == 0 { None } else { Some(reader.string()?.into()) };
-        let hash_on = match reader.byte()? {
-            0 => HashOn::Address,
-            1 => HashOn::Header(reader.string()?.into()),
-            2 => HashOn::Property(reader.string()?.into()),
+        let (kind, hash_on) = match reader.byte()? {
+            0 => (kind, HashOn::Address),
+            1 => (kind, HashOn::Header(reader.string()?.into())),
+            2 => match (kind, reader.string()?) {
+                (ExchangeKind::Fanout, RANDOM_MARK) => (ExchangeKind::Random, HashOn::Address),
+                (_, name) => (kind, HashOn::Property(name.into())),
+            },
             _ => return None,
         };
         let arguments = Bytes::copy_from_slice(reader.bytes()?);
@@ -246,6 +245,26 @@ impl ExchangeRecord {
             arguments,
         };
         reader.is_empty().then_some(Self { name, options })
+    }
+}
+
+const fn kind_code(kind: ExchangeKind) -> u8 {
+    match kind {
+        ExchangeKind::Direct => 0,
+        ExchangeKind::Fanout | ExchangeKind::Random => 1,
+        ExchangeKind::Topic => 2,
+        ExchangeKind::Headers => 3,
+        ExchangeKind::ConsistentHash => 4,
+    }
+}
+
+/// What an exchange's record says is hashed: the code, and the name of the header or property.
+pub(super) fn stored_hash_on(options: &ExchangeOptions) -> (u8, Option<&str>) {
+    match (options.kind, &options.hash_on) {
+        (ExchangeKind::Random, _) => (2, Some(RANDOM_MARK)),
+        (_, HashOn::Address) => (0, None),
+        (_, HashOn::Header(name)) => (1, Some(name)),
+        (_, HashOn::Property(name)) => (2, Some(name)),
     }
 }
 
@@ -311,7 +330,20 @@ impl BindingRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::routing::exchange::Exchanges;
     use gatewayd_base::time::Mono;
+
+    #[test]
+    fn a_random_exchange_is_stored_as_a_marked_fanout_exchange() {
+        let stored = b"\x01r\x01\x00\x00\x02\x0ex-local-random\x00";
+        let options = ExchangeOptions::new(ExchangeKind::Random);
+        let mut exchanges = Exchanges::new(0);
+        let index = exchanges.insert("r", 9, options.clone());
+        let mut out = Vec::new();
+        ExchangeRecord::put(&mut out, exchanges.get(index).unwrap());
+        assert_eq!(out, stored);
+        assert_eq!(ExchangeRecord::read(stored), Some(ExchangeRecord { name: "r".into(), options }));
+    }
 
     #[test]
     fn records_read_back() {

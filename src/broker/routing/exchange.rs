@@ -3,6 +3,8 @@
 //! This file owns the table, matching and the guard against loops. `named` writes the records and decides the
 //! gates. The default exchange is a direct one to which each named queue is bound under its own name.
 
+use std::any::Any;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -154,6 +156,8 @@ pub(crate) struct Exchange {
     pub number: u64,
     pub record_batch: BatchNumber,
     pub options: ExchangeOptions,
+    /// The options in the shape that the released library lends out. Only `compat` fills and reads this.
+    pub released_options: OnceCell<Box<dyn Any>>,
     pub bindings: BTreeMap<(Target, Box<str>), Vec<Binding>>,
     /// The queue that holds back delayed messages.
     pub delay_queue: Option<QueueIndex>,
@@ -273,13 +277,17 @@ impl Exchanges {
             ExchangeKind::Direct => Routes::Keys(hash_map::map(self.seed)),
             ExchangeKind::Topic if index == ExchangeIndex::SHARED => Routes::Topic(None),
             ExchangeKind::Topic => Routes::Topic(Some(Box::new(TopicIndex::new(self.seed)))),
-            ExchangeKind::Fanout | ExchangeKind::Headers | ExchangeKind::ConsistentHash => Routes::Bindings,
+            ExchangeKind::Fanout
+            | ExchangeKind::Headers
+            | ExchangeKind::ConsistentHash
+            | ExchangeKind::Random => Routes::Bindings,
         };
         let exchange = Exchange {
             name: name.into(),
             number,
             record_batch: BatchNumber(0),
             options,
+            released_options: OnceCell::new(),
             bindings: BTreeMap::new(),
             delay_queue: None,
             routes,
@@ -446,8 +454,7 @@ impl Exchange {
     /// alive.
     fn tolerates_leftovers(&self) -> bool {
         let options = &self.options;
-        let chooses = options.kind == ExchangeKind::ConsistentHash || options.is_random();
-        options.alternate.is_none() && !options.auto_delete && !chooses
+        options.alternate.is_none() && !options.auto_delete && !options.kind.chooses_one()
     }
 
     pub fn remove_route(&mut self, shared: &mut TopicIndex<SubscribeOptions>, target: Target, key: &str) {
@@ -508,7 +515,7 @@ impl Exchange {
                     targets.push(Hit::new(target.code(), ALL_ASSURANCES));
                 }
             }
-            ExchangeKind::Fanout if self.options.is_random() => {
+            ExchangeKind::Random => {
                 // The number of the publish stands in for a die, so that a seed replays the choice.
                 let drawn = self
                     .bindings

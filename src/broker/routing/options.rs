@@ -15,20 +15,33 @@ pub enum ExchangeKind {
     Headers,
     /// To one binding, chosen by a hash; a binding's key is its weight.
     ConsistentHash,
+    /// To one binding, chosen by chance.
+    Random,
 }
 
 impl ExchangeKind {
-    pub const ALL: [Self; 5] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers, Self::ConsistentHash];
+    pub const ALL: [Self; 6] =
+        [Self::Direct, Self::Fanout, Self::Topic, Self::Headers, Self::ConsistentHash, Self::Random];
 
-    /// Its number on flash.
+    /// RabbitMQ's name for it.
     #[must_use]
-    pub const fn code(self) -> u8 {
+    pub const fn name(self) -> &'static str {
         match self {
-            Self::Direct => 0,
-            Self::Fanout => 1,
-            Self::Topic => 2,
-            Self::Headers => 3,
-            Self::ConsistentHash => 4,
+            Self::Direct => "direct",
+            Self::Fanout => "fanout",
+            Self::Topic => "topic",
+            Self::Headers => "headers",
+            Self::ConsistentHash => "x-consistent-hash",
+            Self::Random => "x-local-random",
+        }
+    }
+
+    /// True when it gives each message to only one of its bindings.
+    #[must_use]
+    pub const fn chooses_one(self) -> bool {
+        match self {
+            Self::Direct | Self::Fanout | Self::Topic | Self::Headers => false,
+            Self::ConsistentHash | Self::Random => true,
         }
     }
 }
@@ -60,36 +73,7 @@ pub struct ExchangeOptions {
     pub arguments: Bytes,
 }
 
-/// The property that a random exchange is said to hash on. No declaration can name it.
-const CHANCE: &str = "x-local-random";
-
 impl ExchangeOptions {
-    /// A durable exchange that gives each message to one of its bindings, by chance. It is a fanout exchange
-    /// with a mark, because released programs match on all variants of [`ExchangeKind`] and [`HashOn`].
-    #[must_use]
-    pub fn random() -> Self {
-        Self { hash_on: HashOn::Property(CHANCE.into()), ..Self::new(ExchangeKind::Fanout) }
-    }
-
-    /// RabbitMQ's name for the way in which it routes.
-    #[must_use]
-    pub fn type_name(&self) -> &'static str {
-        match self.kind {
-            ExchangeKind::Direct => "direct",
-            ExchangeKind::Fanout if self.is_random() => "x-local-random",
-            ExchangeKind::Fanout => "fanout",
-            ExchangeKind::Topic => "topic",
-            ExchangeKind::Headers => "headers",
-            ExchangeKind::ConsistentHash => "x-consistent-hash",
-        }
-    }
-
-    /// True for an exchange like [`ExchangeOptions::random`].
-    #[must_use]
-    pub fn is_random(&self) -> bool {
-        matches!(&self.hash_on, HashOn::Property(name) if &**name == CHANCE)
-    }
-
     /// A durable exchange with default options.
     #[must_use]
     pub const fn new(kind: ExchangeKind) -> Self {

@@ -14,7 +14,7 @@ impl Gateway {
     #[must_use]
     pub fn exchanges(&self, selection: &Selection) -> Page<Exchange> {
         let mut views: Vec<_> =
-            self.broker.exchange_views().filter(|view| selection.matches(&[view.name])).collect();
+            self.broker.all_exchanges().filter(|view| selection.matches(&[view.name])).collect();
         views.sort_unstable_by_key(|view| view.name);
         selection.page(&views, exchange_document)
     }
@@ -30,7 +30,7 @@ impl Listing<Page<Binding>> {
         queue: Option<&str>,
         selection: Selection,
     ) -> Self {
-        let names = gateway.broker.exchange_views().map(|view| view.name);
+        let names = gateway.broker.all_exchanges().map(|view| view.name);
         let is_wanted = |name: &&str| !name.is_empty() && exchange.is_none_or(|wanted| wanted == *name);
         let mut sources: Vec<Box<str>> = names.filter(is_wanted).map(Into::into).collect();
         sources.sort_unstable_by(|a, b| b.cmp(a));
@@ -72,7 +72,7 @@ fn exchange_document(view: &ExchangeView<'_>) -> Exchange {
     let options = view.options;
     Exchange {
         name: view.name.to_owned(),
-        kind: options.type_name().to_owned(),
+        kind: options.kind.name().to_owned(),
         durable: options.durable,
         auto_delete: options.auto_delete,
         internal: options.internal,

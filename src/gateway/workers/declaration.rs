@@ -139,7 +139,7 @@ impl Gateway {
                 internal: true,
                 ..ExchangeOptions::new(ExchangeKind::Fanout)
             };
-            self.broker.create_exchange(now, DELAY_EXCHANGE, options).ok()?;
+            self.broker.declare_exchange(now, DELAY_EXCHANGE, options).ok()?;
         }
         let exchange = self.broker.exchange(DELAY_EXCHANGE)?;
         let target = Target::Exchange(ExchangeIndex::SHARED);

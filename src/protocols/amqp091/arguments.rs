@@ -232,11 +232,13 @@ pub(super) fn exchange_options(
     } else {
         kind
     };
-    let plain =
-        plain_exchange(kind).ok_or_else(|| Fault::precondition(format!("unknown exchange type '{kind}'")))?;
+    let known = ExchangeKind::ALL.into_iter().find(|known| known.name() == kind);
+    let kind = known.ok_or_else(|| Fault::precondition(format!("unknown exchange type '{kind}'")))?;
     let hash_on = match (string("hash-header")?, string("hash-property")?) {
-        (None, None) => plain.hash_on.clone(),
-        _ if plain.is_random() => return Err(refuse("hash-header", "a random exchange hashes on nothing")),
+        (None, None) => HashOn::Address,
+        _ if kind == ExchangeKind::Random => {
+            return Err(refuse("hash-header", "a random exchange hashes on nothing"));
+        }
         (Some(header), None) => HashOn::Header(header.into()),
         (None, Some(property @ ("correlation_id" | "message_id" | "timestamp"))) => {
             HashOn::Property(property.into())
@@ -251,18 +253,12 @@ pub(super) fn exchange_options(
         alternate: string("alternate-exchange")?.map(Into::into),
         hash_on,
         arguments: Bytes::copy_from_slice(arguments.as_bytes()),
-        ..plain
+        ..ExchangeOptions::new(kind)
     })
 }
 
-/// The options of an exchange of this type that has no arguments.
-fn plain_exchange(kind: &str) -> Option<ExchangeOptions> {
-    let of_each_kind = ExchangeKind::ALL.into_iter().map(ExchangeOptions::new);
-    of_each_kind.chain([ExchangeOptions::random()]).find(|options| options.type_name() == kind)
-}
-
 fn kind_name(options: &ExchangeOptions) -> &'static str {
-    if options.delayed { "x-delayed-message" } else { options.type_name() }
+    if options.delayed { "x-delayed-message" } else { options.kind.name() }
 }
 
 /// Compares a declaration with the existing exchange.
@@ -290,7 +286,7 @@ pub(super) fn check_exchange(
         HashOn::Address | HashOn::Header(_) => None,
     };
     compare("hash-property", property(wanted), property(existing))?;
-    compare("x-delayed-type", shown(wanted.type_name()), shown(existing.type_name()))
+    compare("x-delayed-type", shown(wanted.kind.name()), shown(existing.kind.name()))
 }
 
 /// Reads the arguments of a binding. `of_headers` is true when its source is a headers exchange.

@@ -3,7 +3,7 @@
 use gatewayd_auth::{Resource, Right};
 use gatewayd_base::limits::TOPIC_LEVELS_MAX;
 use gatewayd_base::message::swap_separators;
-use gatewayd_broker::{ExchangeKind, ExchangeOptions, Gate, Target};
+use gatewayd_broker::{ExchangeKind, Gate, Target};
 
 use super::arguments;
 use super::channel::Channel;
@@ -108,11 +108,10 @@ fn bind_to(
     arguments: FieldTable<'_>,
 ) -> Result<Gate, Fault> {
     let source_index = exchange_for_binding(context, source)?;
-    let options = context.broker.exchange_options(source_index);
-    if options.is_some_and(ExchangeOptions::is_random) && !key.is_empty() {
+    let kind = context.broker.options_of(source_index).map(|options| options.kind);
+    if kind == Some(ExchangeKind::Random) && !key.is_empty() {
         return Err(Fault::precondition(format!("a binding of a random exchange takes no key: '{key}'")));
     }
-    let kind = options.map(|options| options.kind);
     if kind == Some(ExchangeKind::ConsistentHash) && key.parse::<u64>().is_err() {
         return Err(Fault::precondition(format!("The binding key must be an integer: '{key}'")));
     }

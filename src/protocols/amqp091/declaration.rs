@@ -171,7 +171,7 @@ impl Channel {
                     options.durable = declare.durable;
                     options.auto_delete = declare.auto_delete;
                     options.internal = declare.internal;
-                    if let Some(existing) = context.broker.exchange_options(index) {
+                    if let Some(existing) = context.broker.options_of(index) {
                         arguments::check_exchange(&name, &options, existing)?;
                     }
                 }
@@ -190,7 +190,7 @@ impl Channel {
                     may_use(&transport.peer, context, Resource::Exchange, Right::Read, &name)?;
                     may_use(&transport.peer, context, Resource::Exchange, Right::Write, alternate)?;
                 }
-                let created = context.broker.create_exchange(context.now, &name, options);
+                let created = context.broker.declare_exchange(context.now, &name, options);
                 created.map_err(|refused| cannot_declare("exchange", &name, refused))?
             }
         };

@@ -4,7 +4,7 @@
 use gatewayd_auth::{Resource, Right};
 use gatewayd_base::limits::{SHARED_ADDRESS_BYTES_MAX, TOPIC_LEVELS_MAX};
 use gatewayd_base::message::{SHARED_EXCHANGE, swap_separators};
-use gatewayd_broker::{self as broker, BindingArguments, ExchangeKind, QueueIndex, QueueOptions, Settlement};
+use gatewayd_broker::{self as broker, BindingArguments, QueueIndex, QueueOptions, Settlement};
 
 use super::address::Address;
 use super::codec::{
@@ -318,9 +318,8 @@ impl Attachment<'_, '_> {
         let key = swap_separators(key);
         let exchange =
             self.context.broker.exchange(name).ok_or_else(|| Fault::not_found("exchange", name))?;
-        let options = self.context.broker.exchange_options(exchange);
-        if options.is_some_and(|options| options.kind == ExchangeKind::ConsistentHash || options.is_random())
-        {
+        let options = self.context.broker.options_of(exchange);
+        if options.is_some_and(|options| options.kind.chooses_one()) {
             return Err(Fault::not_implemented("subscriptions to a consistent-hash or random exchange"));
         }
         may_bind(&self.transport.peer, self.context, exchange, name, &key)?;

@@ -23,7 +23,7 @@ fn keys_stay_with_their_queue_when_another_goes_and_the_gateway_starts() {
     let disk = SimDisk::new(9);
     let (mut store, mut broker, _) = start(&disk, 0);
     let hash = ExchangeOptions::new(ExchangeKind::ConsistentHash);
-    broker.create_exchange(now(0), "hash", hash).unwrap();
+    broker.declare_exchange(now(0), "hash", hash).unwrap();
     let hash = broker.exchange("hash").unwrap();
     for name in ["h1", "h2", "h3", "h4"] {
         let queue = declare(&mut broker, name, QueueSettings::default(), true);

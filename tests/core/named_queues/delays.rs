@@ -4,7 +4,7 @@ use super::*;
 
 pub fn delaying(broker: &mut Broker, target: &str, key: &str) -> ExchangeIndex {
     let options = ExchangeOptions { delayed: true, ..ExchangeOptions::new(ExchangeKind::Direct) };
-    broker.create_exchange(now(0), "later", options).unwrap();
+    broker.declare_exchange(now(0), "later", options).unwrap();
     let later = broker.exchange("later").unwrap();
     let target = Target::Queue(broker.named_queue(target).unwrap());
     broker.bind(now(0), later, target, key, BindingArguments::default()).unwrap();
@@ -82,7 +82,7 @@ fn what_comes_to_it_by_way_of_another_exchange_is_delayed_too() {
     let (_, mut broker, _) = start(&disk, 0);
     let queue = declare(&mut broker, "q", QueueSettings::default(), true);
     let later = delaying(&mut broker, "q", "k");
-    broker.create_exchange(now(0), "before", ExchangeOptions::new(ExchangeKind::Fanout)).unwrap();
+    broker.declare_exchange(now(0), "before", ExchangeOptions::new(ExchangeKind::Fanout)).unwrap();
     let before = broker.exchange("before").unwrap();
     for source in [before, ExchangeIndex::SHARED] {
         broker.bind(now(0), source, Target::Exchange(later), "k", BindingArguments::default()).unwrap();

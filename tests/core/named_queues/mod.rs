@@ -114,7 +114,7 @@ fn queues_bindings_and_messages_survive_and_what_is_settled_does_not_come_back()
     let (mut store, mut broker, _) = start(&disk, 0);
     let queue = declare(&mut broker, "q", QueueSettings::default(), true);
     declare(&mut broker, "gone", QueueSettings::default(), false);
-    broker.create_exchange(now(0), "logs", ExchangeOptions::new(ExchangeKind::Topic)).unwrap();
+    broker.declare_exchange(now(0), "logs", ExchangeOptions::new(ExchangeKind::Topic)).unwrap();
     let logs = broker.exchange("logs").unwrap();
     for (source, key) in [(logs, "a/*"), (ExchangeIndex::SHARED, "s/#")] {
         broker.bind(now(0), source, Target::Queue(queue), key, BindingArguments::default()).unwrap();
@@ -159,7 +159,7 @@ fn what_is_delayed_or_expires_keeps_its_time_across_a_start() {
     let ttl = QueueSettings { time_to_live_ms: Some(1000), ..QueueSettings::default() };
     declare(&mut broker, "short", ttl, true);
     let delaying = ExchangeOptions { delayed: true, ..ExchangeOptions::new(ExchangeKind::Direct) };
-    broker.create_exchange(now(0), "later", delaying).unwrap();
+    broker.declare_exchange(now(0), "later", delaying).unwrap();
     let later = broker.exchange("later").unwrap();
     broker.bind(now(0), later, Target::Queue(queue), "k", BindingArguments::default()).unwrap();
     let annotations = Some(Box::new(Annotations { delay_ms: Some(1000), ..Annotations::default() }));
@@ -235,7 +235,7 @@ fn no_way_leads_a_client_s_message_to_the_gateway_s_topics() {
     let alternate =
         ExchangeOptions { alternate: Some("amq.topic".into()), ..ExchangeOptions::new(ExchangeKind::Direct) };
     for (name, options) in [("fan", fan), ("nowhere", alternate)] {
-        broker.create_exchange(now(0), name, options).unwrap();
+        broker.declare_exchange(now(0), name, options).unwrap();
     }
     let (fan, nowhere) = (broker.exchange("fan").unwrap(), broker.exchange("nowhere").unwrap());
     broker.bind(now(0), fan, shared, "", BindingArguments::default()).unwrap();
@@ -288,7 +288,7 @@ fn the_gateway_s_own_figures_reach_who_names_them_and_not_who_takes_everything()
         queue
     });
     // A figure does not take the way round either.
-    broker.create_exchange(now(0), "fan", ExchangeOptions::new(ExchangeKind::Fanout)).unwrap();
+    broker.declare_exchange(now(0), "fan", ExchangeOptions::new(ExchangeKind::Fanout)).unwrap();
     let fan = broker.exchange("fan").unwrap();
     let behind = declare(&mut broker, "behind", QueueSettings::default(), false);
     broker.bind(now(0), fan, Target::Queue(behind), "", BindingArguments::default()).unwrap();

@@ -23,7 +23,7 @@ fn all_queues_get_a_share_also_when_one_goes_and_the_gateway_starts() {
     };
     let disk = SimDisk::new(9);
     let (mut store, mut broker, _) = start(&disk, 0);
-    broker.create_exchange(now(0), "random", ExchangeOptions::random()).unwrap();
+    broker.declare_exchange(now(0), "random", ExchangeOptions::new(ExchangeKind::Random)).unwrap();
     let exchange = broker.exchange("random").unwrap();
     for name in ["a", "b", "c"] {
         let queue = declare(&mut broker, name, QueueSettings::default(), true);

@@ -21,7 +21,7 @@ fn fill(broker: &mut Broker) -> Vec<String> {
     let mut names = Vec::new();
     loop {
         let name = format!("large {}", names.len());
-        match broker.create_exchange(now(1), &name, large_exchange()) {
+        match broker.declare_exchange(now(1), &name, large_exchange()) {
             Ok(_) => names.push(name),
             Err(refused) => {
                 assert_eq!(refused, TopologyRefused::Crowded);
@@ -43,8 +43,8 @@ fn declare_all_kinds(broker: &mut Broker) {
         alternate: Some("alternate".into()),
         ..ExchangeOptions::new(ExchangeKind::Topic)
     };
-    broker.create_exchange(now(0), "later", later).unwrap();
-    broker.create_exchange(now(0), "headers", ExchangeOptions::new(ExchangeKind::Headers)).unwrap();
+    broker.declare_exchange(now(0), "later", later).unwrap();
+    broker.declare_exchange(now(0), "headers", ExchangeOptions::new(ExchangeKind::Headers)).unwrap();
     let dead_letter = Some(DeadLetter { exchange: "later".into(), address: Some("a/b".into()) });
     let settings = QueueSettings { dead_letter, priority_max: 9, ..QueueSettings::default() };
     let queue = Target::Queue(declare(broker, "q", settings, true));
@@ -93,8 +93,8 @@ fn what_is_declared_has_a_bound_in_bytes_and_gives_all_of_it_back() {
     assert_eq!(summary.unreadable, 0);
     assert_eq!(fill(&mut broker), [""; 0]);
     delete(&mut broker, &large[0]);
-    broker.create_exchange(now(4), &large[0], large_exchange()).unwrap();
-    let refused = broker.create_exchange(now(4), "one more", large_exchange()).unwrap_err();
+    broker.declare_exchange(now(4), &large[0], large_exchange()).unwrap();
+    let refused = broker.declare_exchange(now(4), "one more", large_exchange()).unwrap_err();
     assert_eq!(refused, TopologyRefused::Crowded, "the room of one is room for one");
     delete_all_kinds(&mut broker);
     large.iter().for_each(|name| delete(&mut broker, name));
@@ -143,7 +143,7 @@ fn deep_patterns_are_bounded_by_memory() {
     let (_, mut broker, _) = start(&disk, 0);
     let queue = Target::Queue(declare(&mut broker, "q", QueueSettings::default(), false));
     let transient = ExchangeOptions { durable: false, ..ExchangeOptions::new(ExchangeKind::Topic) };
-    broker.create_exchange(now(0), "t", transient).unwrap();
+    broker.declare_exchange(now(0), "t", transient).unwrap();
     let topics = broker.exchange("t").unwrap();
     for source in [topics, ExchangeIndex::SHARED] {
         let deep = |n: u32| format!("{n}{}", "/a".repeat(100));
