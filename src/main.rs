@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use gatewayd::cli::remote::Remote;
-use gatewayd::cli::{self, Exit, Invocation, Io, Request, Show, StorageCommand};
+use gatewayd::cli::{self, Command, Exit, Io, StorageCommand};
 use gatewayd::net::client::Client;
 use gatewayd::net::target::Target;
 use gatewayd::net::{self, Clock, log};
@@ -18,7 +18,7 @@ use gatewayd_config::{Config, Files, default_state_path};
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    let (invocation, remote) = cli::parse(env::args_os());
+    let (command, remote) = cli::read_command(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };
     let mut ask = |prompt: &str| rpassword::prompt_password(prompt);
@@ -29,10 +29,10 @@ fn main() -> ExitCode {
         ask: if io::stdin().is_terminal() { Some(&mut ask) } else { None },
         files: &files,
     };
-    let exit = match (&invocation, &remote) {
-        (Invocation::Run { config }, None) => return run(config.as_deref(), &files, &mut io),
-        (_, None) => locally(&invocation, &files, &mut io),
-        (_, Some(remote)) => remotely(&invocation, remote, &mut io),
+    let exit = match (&command, &remote) {
+        (Command::Run { config }, None) => return run(config.as_deref(), &files, &mut io),
+        (_, None) => locally(&command, &files, &mut io),
+        (_, Some(remote)) => remotely(&command, remote, &mut io),
     };
     // Whoever read the output has gone away: nothing is left to say to.
     exit.unwrap_or(Exit::Failed).into()
@@ -65,45 +65,45 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
 }
 
 /// A verb for the gateway of this machine.
-fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Result<Exit> {
-    let named = match invocation {
-        Invocation::Demo { duration } => {
+fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit> {
+    let named = match command {
+        Command::Demo { duration } => {
             let program = env::args_os().next().unwrap_or_else(|| "gatewayd".into());
             return net::demo::run(Path::new(&program), *duration, io);
         }
-        Invocation::Setup(command) => return cli::setup(command, Clock::start().now().wall, io),
-        Invocation::Certificate(command) => return cli::certificate(command, Clock::start().now().wall, io),
-        Invocation::IngestTest(test) => {
+        Command::Setup(setup) => return cli::setup(setup, Clock::start().now().wall, io),
+        Command::Certificate(asked) => return cli::certificate(asked, Clock::start().now().wall, io),
+        Command::IngestTest(test) => {
             let Some(config) = load(test.config.as_deref(), io)? else { return Ok(Exit::BadConfiguration) };
             let is_taken = test.run(&config, Clock::start().now().wall, io.out)?;
             return Ok(if is_taken { Exit::Ok } else { Exit::Failed });
         }
-        Invocation::CheckConfig { config, show_effective } => {
+        Command::CheckConfig { config, show_effective } => {
             return check_config(config.as_deref(), *show_effective, io);
         }
-        Invocation::Support { config, .. } => return support(invocation, config.as_deref(), io),
-        Invocation::ImportMosquittoDb { config, file } => {
+        Command::Support { config, .. } => return support(command, config.as_deref(), io),
+        Command::ImportMosquittoDb { config, file } => {
             return net::import_mosquitto_db(config.as_deref(), file, io);
         }
-        Invocation::Storage { config, command: StorageCommand::Repair } => {
+        Command::Storage { config, command: StorageCommand::Repair } => {
             return repair(config.as_deref(), files, io);
         }
-        Invocation::Status { config, .. }
-        | Invocation::Doctor { config }
-        | Invocation::DoctorJson { config }
-        | Invocation::Reload { config }
-        | Invocation::Ask { config, .. }
-        | Invocation::Backup { config, .. }
-        | Invocation::Storage { config, .. } => config.as_deref(),
-        _ => return cli::run_local(invocation, io).map(|exit| exit.unwrap_or(Exit::Usage)),
+        Command::Status { config, .. }
+        | Command::Doctor { config }
+        | Command::DoctorJson { config }
+        | Command::Reload { config }
+        | Command::Ask { config, .. }
+        | Command::Backup { config, .. }
+        | Command::Storage { config, .. } => config.as_deref(),
+        _ => return command.run_local(io).map(|exit| exit.unwrap_or(Exit::Usage)),
     };
     let Some(config) = load(named, io)? else {
-        if matches!(invocation, Invocation::Reload { .. }) {
+        if matches!(command, Command::Reload { .. }) {
             writeln!(io.err, "nothing has changed")?;
         }
         return Ok(Exit::BadConfiguration);
     };
-    if matches!(invocation, Invocation::Storage { command: StorageCommand::Compact, .. }) {
+    if matches!(command, Command::Storage { command: StorageCommand::Compact, .. }) {
         return cli::compact(&config, io);
     }
     let target = Target {
@@ -111,13 +111,13 @@ fn locally(invocation: &Invocation, files: &Files, io: &mut Io<'_>) -> io::Resul
         config: Some(config),
         has_colour: has_colour(),
     };
-    repeated(invocation, io, |io| target.run(invocation, io))
+    repeated(command, io, |io| target.run_command(command, io))
 }
 
 /// `check-config`, which also warns of limits that will remove stored readings.
 fn check_config(named: Option<&Path>, show_effective: bool, io: &mut Io<'_>) -> io::Result<Exit> {
     let exit = cli::check_config(named, show_effective, io)?;
-    let config = Config::load(named, io.files).ok().filter(|_| exit == Exit::Ok);
+    let config = if exit == Exit::Ok { Config::load(named, io.files).ok() } else { None };
     for warning in config.iter().flat_map(net::foreseen_removals) {
         writeln!(io.err, "warning: {warning}")?;
     }
@@ -126,45 +126,45 @@ fn check_config(named: Option<&Path>, show_effective: bool, io: &mut Io<'_>) -> 
 
 /// `support` for the gateway of this machine. It is needed most when the configuration is wrong, and then looks
 /// for the gateway in the usual state folder.
-fn support(invocation: &Invocation, named: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
+fn support(command: &Command, named: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
     let config = Config::load(named, io.files).unwrap_or_else(|_| {
         let mut config = Config::default();
         config.storage.path = io.files.state_path();
         config
     });
     let client = Client::local(control_socket(named, &config, io)?);
-    Target { client, config: Some(config), has_colour: false }.run(invocation, io)
+    Target { client, config: Some(config), has_colour: false }.run_command(command, io)
 }
 
 /// A verb for the gateways of `--url`, one after the other. The exit status is the highest of theirs.
-fn remotely(invocation: &Invocation, remote: &Remote, io: &mut Io<'_>) -> io::Result<Exit> {
-    let prepared = targets(invocation, remote, io)
-        .and_then(|targets| Ok((targets, cli::remote::request(invocation, io)?)));
+fn remotely(command: &Command, remote: &Remote, io: &mut Io<'_>) -> io::Result<Exit> {
+    let prepared = targets(command, remote, io)
+        .and_then(|targets| Ok((targets, cli::remote::request_on_files(command, io)?)));
     let (targets, on_its_files) = match prepared {
         Ok(prepared) => prepared,
         Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Usage),
     };
-    repeated(invocation, io, |io| {
+    repeated(command, io, |io| {
         let mut worst = Exit::Ok;
         for target in &targets {
             if targets.len() > 1 {
-                let out: &mut dyn Write = if prints_json(invocation) { io.err } else { io.out };
+                let out: &mut dyn Write = if command.prints_json() { io.err } else { io.out };
                 writeln!(out, "== {}", target.client)?;
             }
             worst = worst.max(match &on_its_files {
-                Some((request, body)) => target.report(request, body, io)?,
-                None => target.run(invocation, io)?,
+                Some((request, body)) => target.run_on_files(request, body, io)?,
+                None => target.run_command(command, io)?,
             });
         }
         Ok(worst)
     })
 }
 
-fn targets(invocation: &Invocation, remote: &Remote, io: &mut Io<'_>) -> Result<Vec<Target>, String> {
-    remote.check(invocation)?;
+fn targets(command: &Command, remote: &Remote, io: &mut Io<'_>) -> Result<Vec<Target>, String> {
+    remote.check_command(command)?;
     let login =
         remote.login(env::var_os("GATEWAYD_PASSWORD").and_then(|text| text.into_string().ok()), io)?;
-    let sends_password = login.is_some() || matches!(invocation, Invocation::User { .. });
+    let sends_password = login.is_some() || matches!(command, Command::User { .. });
     let targets = remote.urls.iter().map(|url| {
         let client = Client::remote(url, remote, login.as_ref(), io.files)?;
         if sends_password && client.is_exposed() && !remote.allow_plaintext {
@@ -244,30 +244,16 @@ fn has_colour() -> bool {
     io::stdout().is_terminal() && env::var_os("NO_COLOR").is_none()
 }
 
-fn prints_json(invocation: &Invocation) -> bool {
-    match invocation {
-        Invocation::Status { json, .. } => *json,
-        Invocation::DoctorJson { .. } => true,
-        Invocation::Ask { request, .. } => {
-            matches!(request.show, Show::Raw | Show::Export | Show::TableOnTerminal)
-        }
-        _ => false,
-    }
-}
-
 /// Shows something once, or with `--watch` until it is interrupted or nobody reads.
 fn repeated(
-    invocation: &Invocation,
+    command: &Command,
     io: &mut Io<'_>,
     show: impl Fn(&mut Io<'_>) -> io::Result<Exit>,
 ) -> io::Result<Exit> {
-    if !matches!(
-        invocation,
-        Invocation::Status { watch: true, .. } | Invocation::Ask { request: Request { watch: true, .. }, .. }
-    ) {
+    if !command.is_watched() {
         return show(io);
     }
-    let json = prints_json(invocation);
+    let json = command.prints_json();
     let clears = io::stdout().is_terminal() && !json;
     loop {
         if clears {

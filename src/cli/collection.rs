@@ -1,34 +1,22 @@
-//! Builds the HTTP requests of the verbs about collections, and runs `ingest test`.
+//! Reads the arguments of the verbs about collections, renders `storage usage`, and runs `ingest test`.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-use clap::ArgMatches;
+use serde_json::Value;
 
-use super::cell::printable;
-use super::request::{Request, Show};
-use super::verbs::{Argument, Kind};
-use gatewayd_base::time::Wall;
+use super::Command;
+use super::cell::{about_time, printable};
+use super::parser::Given;
+use super::printer::{Layout, plain};
+use super::request::ApiRequest;
+use super::table::Table;
+use gatewayd_base::time::{Wall, calendar};
 use gatewayd_base::topic::matches_text;
 use gatewayd_config::{Config, show_duration};
 use gatewayd_http::routes::Operation;
 use gatewayd_ingest::{Collector, Taken};
 use gatewayd_series::{EstimatedBy, Item, Reading, put_json};
-
-const fn option(name: &'static str, summary: &'static str) -> Argument {
-    Argument { name, kind: Kind::Text, summary }
-}
-
-pub(super) const NEWEST: Argument = option("newest", "Only so many of the newest readings, newest first");
-pub(super) const ZONE: Argument =
-    option("zone", "Days and weeks of this zone: Europe/Berlin, local [default: UTC]");
-pub(super) const TIMEOUT: Argument = option("timeout", "How long it may work without output [default: 60s]");
-pub(super) const SEPARATOR: Argument =
-    Argument { kind: Kind::Choice(&[",", ";", "|", "tab"]), ..option("separator", "Separator of CSV") };
-pub(super) const DECIMAL: Argument =
-    Argument { kind: Kind::Choice(&[".", ","]), ..option("decimal", "Decimal sign of CSV") };
-pub(super) const BOM: Argument =
-    Argument { kind: Kind::Flag, ..option("bom", "Begin CSV with a byte order mark, for Excel") };
 
 /// The arguments of `ingest test`, which shows the readings that the routes would make of a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -59,75 +47,114 @@ impl IngestTest {
     }
 }
 
-/// The request that `query`, `tail`, `export`, `delete` or `storage usage` stands for.
-///
-/// # Errors
-/// The arguments do not go together. The text says why.
-pub(super) fn request(operation: Operation, verb: &str, matches: &ArgMatches) -> Result<Request, String> {
-    let text = |name: &str| matches.try_get_one::<String>(name).ok().flatten().cloned();
-    let flag = |name: &str| matches.try_get_one::<bool>(name).ok().flatten().copied().unwrap_or(false);
-    if operation == Operation::Collections {
-        let show = if flag("json") { Show::Raw } else { Show::Usage };
-        return Ok(match text("collection") {
-            Some(name) => Request::new(Operation::Collection, &[&name], &[], show),
-            None => Request::new(operation, &[], &[], show),
-        });
-    }
-    let name = text("COLLECTION").or_else(|| text("COLLECTION|TOPIC")).unwrap_or_default();
-    if verb == "tail" && name.contains(['/', '+', '#']) {
-        if ["topic", "tags", "where"].into_iter().any(|key| text(key).is_some()) {
-            return Err(
-                "--topic and --where are for the readings of a collection, and so is --tags".to_owned()
-            );
+pub(super) fn query(given: Given<'_>) -> Command {
+    let mut parameters = given.parameters();
+    let layout = match (given.text("format"), given.flag("plot")) {
+        (Some(_), true) => return Command::misuse("--plot and --format do not go together"),
+        (None, true) => Layout::Plot,
+        (None, false) => Layout::TableOnTerminal,
+        (Some("table"), false) => {
+            parameters.retain(|(name, _)| *name != "format");
+            Layout::Table
         }
-        return Ok(Request::new(Operation::TailTopic, &[], &[("topic", name)], Show::Raw));
+        (Some(_), false) => Layout::Raw,
+    };
+    given.ask(parameters, layout)
+}
+
+pub(super) fn export(given: Given<'_>) -> Command {
+    let mut parameters = given.parameters();
+    if given.text("format").is_none() {
+        parameters.push(("format", "jsonl".to_owned()));
     }
-    let mut parameters = Vec::new();
-    for key in [
-        "since",
-        "until",
-        "topic",
-        "tags",
-        "where",
-        "every",
-        "agg",
-        "by",
-        "field",
-        "newest",
-        "zone",
-        "timeout",
-        "separator",
-        "decimal",
-    ] {
-        parameters.extend(text(key).map(|value| (key, value)));
+    given.ask(parameters, Layout::Export)
+}
+
+pub(super) fn tail(given: Given<'_>) -> Command {
+    let name = given.word("COLLECTION|TOPIC");
+    let parameters = given.parameters();
+    if !name.contains(['/', '+', '#']) {
+        return given.ask(parameters, Layout::Raw);
     }
-    if let Some(limit) = matches.try_get_one::<u32>("limit").ok().flatten() {
-        parameters.push(("limit", limit.to_string()));
+    if !parameters.is_empty() {
+        return Command::misuse("--topic and --where are for the readings of a collection, and so is --tags");
     }
-    let format = text("format");
-    let show = match (verb, format.as_deref()) {
-        ("delete", _) => Show::Count("deleted", "deleted # readings"),
-        ("tail", _) => Show::Raw,
-        ("export", format) => {
-            parameters.push(("format", format.unwrap_or("jsonl").to_owned()));
-            Show::Export
+    let request = ApiRequest::new(Operation::TailTopic, &[], &[("topic", name)], Layout::Raw);
+    Command::Ask { config: given.config(), request }
+}
+
+pub(super) fn usage(given: Given<'_>) -> Command {
+    let layout = if given.flag("json") { Layout::Raw } else { Layout::Text(usage_text) };
+    let request = match given.text("collection") {
+        Some(name) => ApiRequest::new(Operation::Collection, &[name], &[], layout),
+        None => ApiRequest::new(Operation::Collections, &[], &[], layout),
+    };
+    Command::Ask { config: given.config(), request }
+}
+
+/// Renders the sizes of all collections, or those of the series of one.
+pub(super) fn usage_text(answer: &[u8]) -> serde_json::Result<String> {
+    let rows: Vec<Value> = match serde_json::from_slice(answer)? {
+        Value::Array(rows) => rows,
+        one => serde_json::from_value(one["series"].clone())?,
+    };
+    let mut table = Table::default();
+    let mut text = Vec::new();
+    for row in &rows {
+        table.add(usage_row(row), &mut text).map_err(serde_json::Error::io)?;
+    }
+    table.finish(&mut text).map_err(serde_json::Error::io)?;
+    Ok(String::from_utf8_lossy(&text).into_owned())
+}
+
+fn usage_row(row: &Value) -> Vec<(String, String)> {
+    let text = |key: &str| row.get(key).map(plain).unwrap_or_default();
+    let time = |key: &str| row.get(key).and_then(Value::as_i64).map(calendar::show).unwrap_or_default();
+    let mut shown = match row.get("name") {
+        Some(name) => {
+            vec![("collection".to_owned(), plain(name)), ("series".to_owned(), text("series_count"))]
         }
-        _ if flag("plot") => Show::Plot,
-        (_, None) => Show::TableOnTerminal,
-        (_, Some("table")) => Show::Table,
-        (_, Some(format)) => {
-            parameters.push(("format", format.to_owned()));
-            Show::Raw
+        None => {
+            let topic = row.get("topic").filter(|topic| !topic.is_null()).map(plain);
+            vec![("topic".to_owned(), topic.unwrap_or_else(|| "(shared)".to_owned()))]
         }
     };
-    if flag("plot") && format.is_some() {
-        return Err("--plot and --format do not go together".to_owned());
+    let number = |key: &str| row.get(key).and_then(Value::as_u64).unwrap_or(0);
+    let readings = number("readings");
+    let bytes = number("bytes");
+    #[expect(clippy::cast_precision_loss, reason = "shown with two decimals")]
+    let each = match readings.saturating_sub(number("unflushed")) {
+        0 => String::new(),
+        compressed => format!("{:.2}", bytes as f64 / compressed as f64),
+    };
+    shown.extend([
+        ("readings".to_owned(), readings.to_string()),
+        ("bytes".to_owned(), bytes.to_string()),
+        ("bytes/reading".to_owned(), each),
+        ("first".to_owned(), time("first")),
+        ("last".to_owned(), time("last")),
+    ]);
+    if row.get("name").is_some() {
+        shown.extend([
+            ("unflushed".to_owned(), text("unflushed")),
+            ("shared".to_owned(), text("shared")),
+            ("malformed".to_owned(), text("malformed")),
+            (
+                "holds".to_owned(),
+                row.get("holds_ms").and_then(Value::as_u64).map(about_time).unwrap_or_default(),
+            ),
+        ]);
     }
-    parameters.extend(flag("bom").then(|| ("bom", "true".to_owned())));
-    if flag("all") {
-        parameters.push(("all", "true".to_owned()));
-    }
-    Ok(Request { is_confirmed: flag("yes"), ..Request::new(operation, &[&name], &parameters, show) })
+    shown
+}
+
+pub(super) fn test_ingest(given: Given<'_>) -> Command {
+    Command::IngestTest(IngestTest {
+        config: given.config(),
+        topic: given.word("topic"),
+        payload: given.word("payload").into_bytes(),
+        from_file: given.flag("file"),
+    })
 }
 
 /// As [`IngestTest::run`] on a gateway without a clock, for which no time is too old or too far ahead.

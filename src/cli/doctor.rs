@@ -127,7 +127,7 @@ pub fn findings(
             routes(config, ask, &mut found);
             collections::check(config, &status.collections, &mut found);
             collections::check_payloads(&status.collections, ask, &mut found);
-            uplinks::check(config, ask, &mut found);
+            uplinks::check(config, status, &mut found);
         }
         Err(why) => found.push((Level::Problem, format!("gateway: {why}"))),
     }

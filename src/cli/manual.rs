@@ -7,7 +7,7 @@ use std::path::Path;
 
 use clap_mangen::Man;
 
-use super::{Exit, Io, settings_page, verbs};
+use super::{Exit, Io, parser, settings_page};
 
 /// The last sections of every page.
 const CLOSING: &str = "\
@@ -37,7 +37,7 @@ pub(super) fn write(folder: &Path, io: &mut Io<'_>) -> io::Result<Exit> {
 
 fn pages(folder: &Path) -> io::Result<usize> {
     fs::create_dir_all(folder)?;
-    let mut command = verbs::command();
+    let mut command = parser::command();
     command.build();
     fs::write(folder.join("gateway.toml.5"), settings_page::page())?;
     Ok(1 + verb_pages(folder, &command, "gatewayd")?)

@@ -4,17 +4,19 @@
 //! Nothing prints by itself: text goes to the writers of [`Io`].
 
 mod acl_test;
-mod admission;
 mod backup;
 mod cell;
 mod check_config;
 mod collection;
+mod compat;
 mod control;
 mod doctor;
 mod document;
 mod import;
 mod manual;
+mod parser;
 mod plot;
+mod printer;
 mod progress;
 mod reload;
 pub mod remote;
@@ -35,32 +37,30 @@ mod uplink;
 mod user;
 mod verbs;
 
-use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::ArgMatches;
-use clap::error::ErrorKind;
-
-use gatewayd_base::invariant::Sure;
-use gatewayd_base::units::{DAY, SECOND, parse_duration};
 use gatewayd_config::{Config, ConfigSource};
 
 pub use acl_test::{AclTest, acl_test};
 pub use backup::{Online, backup};
 pub use check_config::check_config;
 pub use collection::{IngestTest, ingest_test};
+pub use compat::{Invocation, Request, Show, parse, run_local};
 pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
 pub(crate) use doctor::show_findings_as_json;
 pub use doctor::{doctor, findings, show_findings};
 pub use import::{MosquittoImport, RabbitMqImport, import_mosquitto, import_rabbitmq};
-pub use reload::render_reload;
-use remote::Remote;
+pub use parser::read_command;
+use printer::Layout;
+pub use printer::Printer;
 #[doc(hidden)]
-pub use request::Printer as Shower;
-pub use request::{Printer, Request, Show};
+pub use printer::Printer as Shower;
+pub(crate) use printer::unreadable_answer;
+pub use reload::render_reload;
+pub use request::ApiRequest;
 pub use restore::{Restore, restore};
 pub use setup::{CertificateCommand, Setup, certificate, setup};
 pub use status::render_status;
@@ -68,8 +68,9 @@ pub use storage::{StorageCommand, compact, own_state, refuse_repair, verify, ver
 pub use user::{UserAction, UserCommand, user};
 
 /// What the command line asks for.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Invocation {
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum Command {
     /// Run the gateway with this configuration file, else the usual one.
     Run {
         config: Option<PathBuf>,
@@ -97,7 +98,7 @@ pub enum Invocation {
     /// Ask the running gateway for something.
     Ask {
         config: Option<PathBuf>,
-        request: Request,
+        request: ApiRequest,
     },
     IngestTest(IngestTest),
     AclTest(AclTest),
@@ -182,222 +183,90 @@ pub struct Io<'a> {
     pub files: &'a dyn ConfigSource,
 }
 
-/// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
-pub fn parse(args: impl IntoIterator<Item = OsString>) -> (Invocation, Option<Remote>) {
-    match verbs::command().try_get_matches_from(args) {
-        Ok(matches) => (invocation(&matches), Remote::of(&matches)),
-        Err(error) => {
-            let text = error.render().to_string();
-            match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => (Invocation::Help(text), None),
-                _ => (Invocation::Usage(text), None),
+impl Command {
+    /// A command line that the parser lets through, and that makes no sense for this reason.
+    fn misuse(why: &str) -> Self {
+        Self::Usage(format!("error: {why}\n"))
+    }
+
+    /// Whether the output is for programs.
+    #[must_use]
+    pub const fn prints_json(&self) -> bool {
+        match self {
+            Self::Status { json, .. } => *json,
+            Self::DoctorJson { .. } => true,
+            Self::Ask { request, .. } => {
+                matches!(request.layout, Layout::Raw | Layout::Export | Layout::TableOnTerminal)
             }
+            _ => false,
         }
     }
-}
 
-/// Does what needs neither a running gateway nor a clock; `None` for the other verbs.
-///
-/// # Errors
-/// Writing failed: whoever reads has gone away.
-pub fn run_local(invocation: &Invocation, io: &mut Io<'_>) -> io::Result<Option<Exit>> {
-    Ok(Some(match invocation {
-        Invocation::Run { .. }
-        | Invocation::Demo { .. }
-        | Invocation::Status { .. }
-        | Invocation::Reload { .. }
-        | Invocation::Doctor { .. }
-        | Invocation::DoctorJson { .. }
-        | Invocation::Support { .. }
-        | Invocation::Setup(_)
-        | Invocation::Certificate(_)
-        | Invocation::Backup { .. }
-        | Invocation::ImportMosquittoDb { .. }
-        | Invocation::Storage { .. }
-        | Invocation::Ask { .. } => {
-            return Ok(None);
-        }
-        Invocation::Restore(command) => restore(command, io)?,
-        Invocation::IngestTest(test) => match Config::load(test.config.as_deref(), io.files) {
-            Ok(config) => {
-                let taken = ingest_test(&config, test, io.out)?;
-                if taken { Exit::Ok } else { Exit::Failed }
+    /// Whether `--watch` asks to repeat it.
+    #[must_use]
+    pub const fn is_watched(&self) -> bool {
+        matches!(
+            self,
+            Self::Status { watch: true, .. } | Self::Ask { request: ApiRequest { watch: true, .. }, .. }
+        )
+    }
+
+    /// Does what needs neither a running gateway nor a clock; `None` for the other verbs.
+    ///
+    /// # Errors
+    /// Writing failed: whoever reads has gone away.
+    pub fn run_local(&self, io: &mut Io<'_>) -> io::Result<Option<Exit>> {
+        Ok(Some(match self {
+            Self::Run { .. }
+            | Self::Demo { .. }
+            | Self::Status { .. }
+            | Self::Reload { .. }
+            | Self::Doctor { .. }
+            | Self::DoctorJson { .. }
+            | Self::Support { .. }
+            | Self::Setup(_)
+            | Self::Certificate(_)
+            | Self::Backup { .. }
+            | Self::ImportMosquittoDb { .. }
+            | Self::Storage { .. }
+            | Self::Ask { .. } => {
+                return Ok(None);
             }
-            Err(errors) => {
-                for error in errors {
-                    writeln!(io.err, "{error}")?;
+            Self::Restore(command) => restore(command, io)?,
+            Self::IngestTest(test) => match Config::load(test.config.as_deref(), io.files) {
+                Ok(config) => {
+                    let taken = ingest_test(&config, test, io.out)?;
+                    if taken { Exit::Ok } else { Exit::Failed }
                 }
-                Exit::BadConfiguration
-            }
-        },
-        Invocation::AclTest(test) => acl_test(test, io)?,
-        Invocation::ImportMosquitto(command) => import_mosquitto(command, io)?,
-        Invocation::ImportRabbitMq(command) => import_rabbitmq(command, io)?,
-        Invocation::Manual { folder } => manual::write(folder, io)?,
-        Invocation::CheckConfig { config, show_effective } => {
-            check_config(config.as_deref(), *show_effective, io)?
-        }
-        Invocation::User { config, command } => user(config.as_deref(), command, io)?,
-        Invocation::Completions { shell } => {
-            io.out.write_all(&completions(shell))?;
-            Exit::Ok
-        }
-        Invocation::Help(text) => {
-            io.out.write_all(text.as_bytes())?;
-            Exit::Ok
-        }
-        Invocation::Usage(text) => {
-            io.err.write_all(text.as_bytes())?;
-            Exit::Usage
-        }
-    }))
-}
-
-fn invocation(matches: &ArgMatches) -> Invocation {
-    let config = matches.get_one::<PathBuf>("config").cloned();
-    match matches.subcommand() {
-        Some(("check-config", verb)) => {
-            Invocation::CheckConfig { config, show_effective: verb.get_flag("show-effective") }
-        }
-        Some(("status", verb)) => Invocation::Status {
-            config,
-            json: verb.get_flag("json"),
-            check: verb.get_flag("check"),
-            ignore_losses: verb.get_flag("ignore-losses"),
-            watch: verb.get_flag("watch"),
-        },
-        Some(("demo", _)) if config.is_some() => {
-            Invocation::Usage("error: the demo writes its own configuration: leave --config out\n".to_owned())
-        }
-        Some(("demo", verb)) => demo(verb.get_one::<String>("for")),
-        Some(("doctor", verb)) if verb.get_flag("json") => Invocation::DoctorJson { config },
-        Some(("doctor", _)) => Invocation::Doctor { config },
-        Some(("support", verb)) => Invocation::Support { config, file: word(verb, "FILE") },
-        Some(("setup", verb)) => Invocation::Setup(Setup::of(config, verb)),
-        Some(("cert", verb)) => match verb.subcommand() {
-            Some((action, arguments)) => {
-                Invocation::Certificate(CertificateCommand::of(config.as_deref(), action, arguments))
-            }
-            None => Invocation::Usage("the verb cert needs gateway, device or revoke\n".to_owned()),
-        },
-        Some(("reload", _)) => Invocation::Reload { config },
-        Some(("user", verb)) if !matches!(verb.subcommand_name(), Some("ls" | "unlock")) => {
-            match verb.subcommand() {
-                Some((action, arguments)) => {
-                    Invocation::User { config, command: user_command(action, arguments) }
+                Err(errors) => {
+                    for error in errors {
+                        writeln!(io.err, "{error}")?;
+                    }
+                    Exit::BadConfiguration
                 }
-                None => Invocation::Usage("the verb user needs add, passwd or rm\n".to_owned()),
+            },
+            Self::AclTest(test) => acl_test(test, io)?,
+            Self::ImportMosquitto(command) => import_mosquitto(command, io)?,
+            Self::ImportRabbitMq(command) => import_rabbitmq(command, io)?,
+            Self::Manual { folder } => manual::write(folder, io)?,
+            Self::CheckConfig { config, show_effective } => {
+                check_config(config.as_deref(), *show_effective, io)?
             }
-        }
-        Some(("ingest", verb)) => match verb.subcommand() {
-            Some((_, arguments)) => Invocation::IngestTest(IngestTest {
-                config,
-                topic: word(arguments, "topic"),
-                payload: word(arguments, "payload").into_bytes(),
-                from_file: arguments.get_flag("file"),
-            }),
-            None => Invocation::Usage("the verb ingest needs test\n".to_owned()),
-        },
-        Some(("acl", verb)) => match verb.subcommand() {
-            Some((_, arguments)) => Invocation::AclTest(AclTest {
-                config,
-                acl_file: arguments.get_one::<PathBuf>("acl-file").cloned(),
-                user: arguments.get_one::<String>("user").cloned(),
-                client: word(arguments, "client"),
-                topic: word(arguments, "topic"),
-            }),
-            None => Invocation::Usage("the verb acl needs test\n".to_owned()),
-        },
-        Some(("import", verb)) => match verb.subcommand() {
-            Some(("mosquitto-db", arguments)) => {
-                Invocation::ImportMosquittoDb { config, file: word(arguments, "FILE").into() }
+            Self::User { config, command } => user(config.as_deref(), command, io)?,
+            Self::Completions { shell } => {
+                io.out.write_all(&completions(shell))?;
+                Exit::Ok
             }
-            Some(("rabbitmq", arguments)) => Invocation::ImportRabbitMq(RabbitMqImport {
-                source: word(arguments, "FILE").into(),
-                output: arguments.get_one::<PathBuf>("output").cloned(),
-                virtual_hosts: arguments.get_many::<String>("vhost").into_iter().flatten().cloned().collect(),
-            }),
-            Some((_, arguments)) => Invocation::ImportMosquitto(MosquittoImport {
-                source: arguments
-                    .get_one::<PathBuf>("source")
-                    .cloned()
-                    .unwrap_or_else(|| PathBuf::from("/etc/mosquitto/mosquitto.conf")),
-                output: arguments.get_one::<PathBuf>("output").cloned(),
-            }),
-            None => Invocation::Usage("the verb import needs mosquitto or rabbitmq\n".to_owned()),
-        },
-        Some(("backup", verb)) => Invocation::Backup { config, file: word(verb, "FILE") },
-        Some(("restore", verb)) => Invocation::Restore(Restore {
-            config,
-            file: word(verb, "FILE"),
-            force: verb.get_flag("force"),
-            check: verb.get_flag("check"),
-        }),
-        Some(("storage", verb)) if verb.subcommand_name() != Some("usage") => {
-            let command = match verb.subcommand_name() {
-                Some("repair") => StorageCommand::Repair,
-                Some("compact") => StorageCommand::Compact,
-                _ => StorageCommand::Verify,
-            };
-            Invocation::Storage { config, command }
-        }
-        Some(("manual", verb)) => Invocation::Manual { folder: PathBuf::from(word(verb, "FOLDER")) },
-        Some(("openapi", _)) => Invocation::Help(format!("{:#}\n", gatewayd_http::openapi::description())),
-        Some(("completions", verb)) => Invocation::Completions { shell: word(verb, "SHELL") },
-        Some((name, verb)) => asking(config, verbs::VERBS, name, verb),
-        None => Invocation::Run { config },
+            Self::Help(text) => {
+                io.out.write_all(text.as_bytes())?;
+                Exit::Ok
+            }
+            Self::Usage(text) => {
+                io.err.write_all(text.as_bytes())?;
+                Exit::Usage
+            }
+        }))
     }
-}
-
-/// A verb that asks the running gateway, by its row of the table; else `run`, as the parser lets no other
-/// through.
-fn asking(config: Option<PathBuf>, verbs: &[verbs::Verb], name: &str, matches: &ArgMatches) -> Invocation {
-    let Some(verb) = verbs.iter().find(|verb| verb.name == name).sure("the parser is made of this table")
-    else {
-        return Invocation::Usage(format!("error: unknown verb {name}\n"));
-    };
-    if let Some((name, matches)) = matches.subcommand() {
-        return asking(config, verb.verbs, name, matches);
-    }
-    let Some(operation) = verb.asks else { return Invocation::Run { config } };
-    match Request::of_verb(verb, matches) {
-        Some(request) => Invocation::Ask { config, request },
-        None => match collection::request(operation, name, matches) {
-            Ok(request) => Invocation::Ask { config, request },
-            Err(why) => Invocation::Usage(format!("error: {why}\n")),
-        },
-    }
-}
-
-fn demo(duration: Option<&String>) -> Invocation {
-    let Some(text) = duration else { return Invocation::Demo { duration: None } };
-    let why = match parse_duration(text) {
-        Ok(duration) if (SECOND..=DAY).contains(&duration) => {
-            return Invocation::Demo { duration: Some(duration) };
-        }
-        Ok(_) => "is not between 1s and 1d: write a duration such as \"30s\"".to_owned(),
-        Err(why) => why,
-    };
-    Invocation::Usage(format!("error: --for: `{text}` {why}\n"))
-}
-
-fn user_command(action: &str, arguments: &ArgMatches) -> UserCommand {
-    let is_removal = action == "rm";
-    UserCommand {
-        action: match action {
-            "add" => UserAction::Add,
-            "passwd" => UserAction::ChangePassword,
-            _ => UserAction::Remove,
-        },
-        name: word(arguments, "NAME"),
-        password_file: arguments.get_one::<PathBuf>("password-file").cloned(),
-        password_stdin: !is_removal && arguments.get_flag("password-stdin"),
-        iterations: if is_removal { None } else { arguments.get_one::<u32>("iterations").copied() },
-    }
-}
-
-fn word(matches: &ArgMatches, name: &str) -> String {
-    matches.get_one::<String>(name).cloned().unwrap_or_default()
 }
 
 fn completions(shell: &str) -> Vec<u8> {
@@ -407,12 +276,14 @@ fn completions(shell: &str) -> Vec<u8> {
         _ => clap_complete::Shell::Bash,
     };
     let mut text = Vec::new();
-    clap_complete::generate(shell, &mut verbs::command(), "gatewayd", &mut text);
+    clap_complete::generate(shell, &mut parser::command(), "gatewayd", &mut text);
     text
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsString;
+
     use super::*;
 
     fn parsed(line: &str) -> Invocation {
@@ -513,7 +384,7 @@ mod tests {
         );
         let Invocation::Help(text) = parsed("gatewayd --help") else { panic!() };
         for verb in verbs::VERBS {
-            assert!(text.contains(verb.name) && text.contains(verb.summary), "{text}");
+            assert!(text.contains(verb.name) && text.contains(verb.about()), "{text}");
         }
         assert!(text.ends_with("78 bad configuration\n"));
         assert!(matches!(parsed("gatewayd user add --help"), Invocation::Help(_)));

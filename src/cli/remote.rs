@@ -5,37 +5,23 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-use super::verbs::{Argument, Kind};
+pub use super::compat::{invocation, request};
+use super::printer::Layout;
+use super::verbs::{Argument, Kind, option};
 use super::{
-    AclTest, Exit, IngestTest, Invocation, Io, Request, Show, StorageCommand, UserAction, UserCommand, user,
+    AclTest, ApiRequest, Command, Exit, IngestTest, Io, StorageCommand, UserAction, UserCommand, user,
 };
 use gatewayd_http::routes::{Call, Operation};
 
 /// The options for reaching another gateway. They stand before the verb, because some verbs have a `--user`
 /// of their own.
 pub(super) const OPTIONS: &[Argument] = &[
-    Argument {
-        name: "user",
-        kind: Kind::Text,
-        summary: "Log in there; the password is GATEWAYD_PASSWORD, or is asked for",
-    },
-    Argument {
-        name: "password-from",
-        kind: Kind::Path,
-        summary: "Take the password from the first line of this file",
-    },
-    Argument { name: "ca", kind: Kind::Path, summary: "Trust these CA certificates [default: the system's]" },
-    Argument { name: "cert", kind: Kind::Path, summary: "Log in with this client certificate" },
-    Argument {
-        name: "key",
-        kind: Kind::Path,
-        summary: "Its private key [default: in the certificate's file]",
-    },
-    Argument {
-        name: "allow-plaintext",
-        kind: Kind::Flag,
-        summary: "Send passwords to another machine over http:// too",
-    },
+    option("user", Kind::Text, "Log in there; the password is GATEWAYD_PASSWORD, or is asked for"),
+    option("password-from", Kind::Path, "Take the password from the first line of this file"),
+    option("ca", Kind::Path, "Trust these CA certificates [default: the system's]"),
+    option("cert", Kind::Path, "Log in with this client certificate"),
+    option("key", Kind::Path, "Its private key [default: in the certificate's file]"),
+    option("allow-plaintext", Kind::Flag, "Send passwords to another machine over http:// too"),
 ];
 
 /// The gateways that a verb is for, and how to log in there.
@@ -69,22 +55,22 @@ impl Remote {
     ///
     /// # Errors
     /// The verb needs a local gateway, or a single one. The text says which.
-    pub fn check(&self, invocation: &Invocation) -> Result<(), &'static str> {
-        let is_endless =
-            |request: &Request| request.target.split('?').next().is_some_and(|path| path.ends_with("/tail"));
-        match invocation {
-            Invocation::Run { .. } => Err("--url needs a verb, such as status"),
-            Invocation::Restore(_)
-            | Invocation::Storage { command: StorageCommand::Repair | StorageCommand::Compact, .. } => {
+    #[doc(hidden)]
+    pub fn check_command(&self, command: &Command) -> Result<(), &'static str> {
+        let is_endless = |request: &ApiRequest| {
+            request.target.split('?').next().is_some_and(|path| path.ends_with("/tail"))
+        };
+        match command {
+            Command::Run { .. } => Err("--url needs a verb, such as status"),
+            Command::Restore(_)
+            | Command::Storage { command: StorageCommand::Repair | StorageCommand::Compact, .. } => {
                 Err("this verb needs a stopped gateway: run it on that machine, without --url")
             }
-            Invocation::Backup { .. } if self.urls.len() > 1 => {
-                Err("backup writes one file: name one gateway")
-            }
-            Invocation::Support { .. } if self.urls.len() > 1 => {
+            Command::Backup { .. } if self.urls.len() > 1 => Err("backup writes one file: name one gateway"),
+            Command::Support { .. } if self.urls.len() > 1 => {
                 Err("support writes one file: name one gateway")
             }
-            Invocation::Ask { request, .. } if self.urls.len() > 1 && is_endless(request) => {
+            Command::Ask { request, .. } if self.urls.len() > 1 && is_endless(request) => {
                 Err("tail does not end: name one gateway")
             }
             _ => Ok(()),
@@ -124,32 +110,33 @@ impl Remote {
 ///
 /// # Errors
 /// The verb names a local file, or its new password is not acceptable.
-pub fn request(invocation: &Invocation, io: &mut Io<'_>) -> Result<Option<(Request, Vec<u8>)>, String> {
+#[doc(hidden)]
+pub fn request_on_files(command: &Command, io: &mut Io<'_>) -> Result<Option<(ApiRequest, Vec<u8>)>, String> {
     let mut name = "";
     let mut parameters = Vec::new();
     let mut body = Vec::new();
-    let operation = match invocation {
-        Invocation::AclTest(AclTest { acl_file: Some(_), .. })
-        | Invocation::User { command: UserCommand { password_file: Some(_), .. }, .. } => {
+    let operation = match command {
+        Command::AclTest(AclTest { acl_file: Some(_), .. })
+        | Command::User { command: UserCommand { password_file: Some(_), .. }, .. } => {
             return Err(
                 "with --url the gateway uses the files of its own configuration: name none".to_owned()
             );
         }
-        Invocation::CheckConfig { show_effective, .. } => {
+        Command::CheckConfig { show_effective, .. } => {
             parameters.push(("show_effective", show_effective.to_string()));
             Operation::CheckConfig
         }
-        Invocation::AclTest(test) => {
+        Command::AclTest(test) => {
             parameters.extend([("topic", test.topic.clone()), ("client", test.client.clone())]);
             parameters.extend(test.user.clone().map(|user| ("user", user)));
             Operation::TestAcl
         }
-        Invocation::IngestTest(test) => {
+        Command::IngestTest(test) => {
             parameters.push(("topic", test.topic.clone()));
             body = test.read_payload()?;
             Operation::TestIngest
         }
-        Invocation::User { command, .. } => {
+        Command::User { command, .. } => {
             name = &command.name;
             parameters.extend(command.iterations.map(|count| ("iterations", count.to_string())));
             if command.action != UserAction::Remove {
@@ -163,13 +150,12 @@ pub fn request(invocation: &Invocation, io: &mut Io<'_>) -> Result<Option<(Reque
         }
         _ => return Ok(None),
     };
-    Ok(Some((Request::new(operation, &[name], &parameters, Show::Raw), body)))
+    Ok(Some((ApiRequest::new(operation, &[name], &parameters, Layout::Raw), body)))
 }
 
-/// The inverse of [`request`], on the gateway whose configuration file is `config`. A password is read as
+/// The inverse of [`request_on_files`], on the gateway whose configuration file is `config`. A password is read as
 /// standard input.
-#[must_use]
-pub fn invocation(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Invocation {
+pub(crate) fn command_on_files(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Command {
     let text = |name| call.parameter(name).unwrap_or_default().to_owned();
     let command = |action| UserCommand {
         action,
@@ -179,14 +165,12 @@ pub fn invocation(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Invocati
         iterations: call.integer("iterations").and_then(|count| count.try_into().ok()),
     };
     match call.route.operation {
-        Operation::AddUser => Invocation::User { config, command: command(UserAction::Add) },
-        Operation::ChangePassword => {
-            Invocation::User { config, command: command(UserAction::ChangePassword) }
-        }
-        Operation::RemoveUser => Invocation::User { config, command: command(UserAction::Remove) },
+        Operation::AddUser => Command::User { config, command: command(UserAction::Add) },
+        Operation::ChangePassword => Command::User { config, command: command(UserAction::ChangePassword) },
+        Operation::RemoveUser => Command::User { config, command: command(UserAction::Remove) },
         Operation::TestAcl => {
             let user = call.parameter("user").map(str::to_owned);
-            Invocation::AclTest(AclTest {
+            Command::AclTest(AclTest {
                 config,
                 acl_file: None,
                 user,
@@ -196,11 +180,11 @@ pub fn invocation(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Invocati
         }
         Operation::TestIngest => {
             let payload = body.to_vec();
-            Invocation::IngestTest(IngestTest { config, topic: text("topic"), payload, from_file: false })
+            Command::IngestTest(IngestTest { config, topic: text("topic"), payload, from_file: false })
         }
         operation => {
             debug_assert_eq!(operation, Operation::CheckConfig);
-            Invocation::CheckConfig { config, show_effective: text("show_effective") == "true" }
+            Command::CheckConfig { config, show_effective: text("show_effective") == "true" }
         }
     }
 }

@@ -3,141 +3,56 @@
 use serde_json::{Value, json};
 
 use super::cell::{about_bytes, printable};
-use super::request::Show;
+use super::printer::Layout::{Columns, Count, Text};
 use super::table::render_table;
-use super::verbs::{Argument, JSON, Kind, SEARCH, VERB, Verb};
+use super::verbs::{Argument, JSON, Kind, Verb, ask, group, parameter, word};
 use gatewayd_base::time::calendar;
 use gatewayd_documents::{Alarm, RuleRun};
-use gatewayd_http::routes::Operation;
-use gatewayd_http::rules::RuleOperation;
+use gatewayd_http::routes::Operation::Rule;
+use gatewayd_http::rules::RuleOperation::{Alarms, Forget, History, List, Replay, Test};
 
-const NAME: Argument = Argument { name: "NAME", kind: Kind::Word, summary: "Name of the rule" };
-const ALARM_ARGUMENTS: &[Argument] = &[
-    Argument { name: "rule", kind: Kind::Text, summary: "Only those of this rule" },
-    Argument {
-        name: "state",
-        kind: Kind::Text,
-        summary: "Only those in this state, such as raised or silent",
-    },
-    SEARCH,
-    Argument {
-        name: "offset",
-        kind: Kind::Number { min: 0, max: 100_000_000 },
-        summary: "Rows to leave out",
-    },
-    Argument {
-        name: "limit",
-        kind: Kind::Number { min: 1, max: 1000 },
-        summary: "Rows at most [default: 1000]",
-    },
-    JSON,
-];
+const NAME: Argument = word("NAME", "Name of the rule");
+const ALARM_ARGUMENTS: &[Argument] =
+    &[parameter("state").of(Kind::Text), parameter("offset").of(Kind::Number { min: 0, max: 100_000_000 })];
 const RULE_COLUMNS: &[&str] =
     &["name", "kind", "state", "readings", "messages", "unreadable", "lag_ms", "series", "raised", "silent"];
 
-pub(super) const RULE: Verb = Verb {
-    name: "rule",
-    summary: "List, test and replay the rules for alarms, changes and summaries",
-    verbs: &[
-        Verb {
-            name: "ls",
-            summary: "List the rules with their readings, messages, lag and open alarms",
-            examples: &["gatewayd rule ls"],
-            arguments: &[JSON],
-            asks: Some(Operation::Rule(RuleOperation::List)),
-            show: Some(Show::Columns(RULE_COLUMNS)),
-            ..VERB
-        },
-        Verb {
-            name: "test",
-            summary: "Show what stored readings would have caused, by the rule as the files have it now",
-            examples: &["gatewayd rule test warm --since 7d"],
-            arguments: &[
-                NAME,
-                Argument {
-                    name: "since",
-                    kind: Kind::Text,
-                    summary: "From this moment on: 7d (ago), 2026-11-29T10:00:00Z [default: 1d]",
-                },
-                Argument { name: "until", kind: Kind::Text, summary: "Before this moment [default: now]" },
-                Argument {
-                    name: "limit",
-                    kind: Kind::Number { min: 0, max: 10_000 },
-                    summary: "Messages to list at most [default: 50]",
-                },
-                JSON,
-            ],
-            asks: Some(Operation::Rule(RuleOperation::Test)),
-            show: Some(Show::RuleRun),
-            ..VERB
-        },
-        Verb {
-            name: "replay",
-            summary: "Publish what a rule makes of stored readings",
-            examples: &["gatewayd rule replay hourly --from 29d"],
-            arguments: &[
-                NAME,
-                Argument {
-                    name: "from",
-                    kind: Kind::Required,
-                    summary: "From this moment on: 7d (ago), 2026-11-29T10:00:00Z",
-                },
-                Argument { name: "to", kind: Kind::Text, summary: "Before this moment [default: now]" },
-                JSON,
-            ],
-            asks: Some(Operation::Rule(RuleOperation::Replay)),
-            show: Some(Show::RuleRun),
-            ..VERB
-        },
-        Verb {
-            name: "forget",
-            summary: "Make a rule forget devices, and delete their alarms",
-            examples: &["gatewayd rule forget warm --topic sensors/old/temp"],
-            arguments: &[
-                NAME,
-                Argument {
-                    name: "topic",
-                    kind: Kind::Required,
-                    summary: "Topics of the readings, as an MQTT filter",
-                },
-                JSON,
-            ],
-            asks: Some(Operation::Rule(RuleOperation::Forget)),
-            show: Some(Show::Count("forgotten", "# series forgotten")),
-            ..VERB
-        },
+pub(super) const RULE: Verb = group(
+    "rule",
+    "List, test and replay the rules for alarms, changes and summaries",
+    &[
+        ask("ls", Rule(List), Columns(RULE_COLUMNS)).examples(&["gatewayd rule ls"]),
+        ask("test", Rule(Test), Text(run_text))
+            .with(&[NAME])
+            .examples(&["gatewayd rule test warm --since 7d"]),
+        ask("replay", Rule(Replay), Text(run_text))
+            .with(&[NAME])
+            .examples(&["gatewayd rule replay hourly --from 29d"]),
+        ask("forget", Rule(Forget), Count("forgotten", "# series forgotten"))
+            .with(&[NAME, JSON])
+            .examples(&["gatewayd rule forget warm --topic sensors/old/temp"]),
     ],
-    ..VERB
-};
+);
 
-pub(super) const ALARM: Verb = Verb {
-    name: "alarm",
-    summary: "List the open alarms, or their history",
-    verbs: &[
-        Verb {
-            name: "ls",
-            summary: "List the open alarms, the newest first",
-            examples: &["gatewayd alarm ls", "gatewayd alarm ls --state silent"],
-            arguments: ALARM_ARGUMENTS,
-            asks: Some(Operation::Rule(RuleOperation::Alarms)),
-            show: Some(Show::Alarms),
-            ..VERB
-        },
-        Verb {
-            name: "history",
-            summary: "List the last 1000 changes of alarms, the newest first",
-            examples: &["gatewayd alarm history --rule warm"],
-            arguments: ALARM_ARGUMENTS,
-            asks: Some(Operation::Rule(RuleOperation::History)),
-            show: Some(Show::Alarms),
-            ..VERB
-        },
+pub(super) const ALARM: Verb = group(
+    "alarm",
+    "List the open alarms, or their history",
+    &[
+        ask("ls", Rule(Alarms), Text(alarms_text))
+            .with(ALARM_ARGUMENTS)
+            .examples(&["gatewayd alarm ls", "gatewayd alarm ls --state silent"]),
+        ask("history", Rule(History), Text(alarms_text))
+            .with(ALARM_ARGUMENTS)
+            .examples(&["gatewayd alarm history --rule warm"]),
     ],
-    ..VERB
-};
+);
+
+pub(super) fn alarms_text(answer: &[u8]) -> serde_json::Result<String> {
+    Ok(alarm_table(&serde_json::from_slice::<Vec<Alarm>>(answer)?))
+}
 
 /// Renders a table of alarms. An estimated time has `~` before it.
-pub(super) fn alarms_text(alarms: &[Alarm]) -> String {
+pub(super) fn alarm_table(alarms: &[Alarm]) -> String {
     let row = |alarm: &Alarm| {
         let time = |time_ms| format!("{}{}", if alarm.estimated { "~" } else { "" }, calendar::show(time_ms));
         json!({
@@ -161,7 +76,8 @@ pub(super) fn alarms_text(alarms: &[Alarm]) -> String {
 }
 
 /// Renders the answer of a test or a replay: its first messages, and what it has made of how much.
-pub(super) fn run_text(run: &RuleRun) -> String {
+pub(super) fn run_text(answer: &[u8]) -> serde_json::Result<String> {
+    let run: RuleRun = serde_json::from_slice(answer)?;
     let mut lines: Vec<String> = (run.first.iter())
         .map(|message| format!("{}  {}  {}", calendar::show(message.time_ms), message.topic, message.payload))
         .collect();
@@ -184,5 +100,5 @@ pub(super) fn run_text(run: &RuleRun) -> String {
         lines.push(format!("! {} readings lack the fields that the rule needs", run.unreadable));
     }
     lines.extend(run.fault.iter().map(|fault| format!("! {fault}")));
-    lines.iter().map(|line| printable(line) + "\n").collect()
+    Ok(lines.iter().map(|line| printable(line) + "\n").collect())
 }

@@ -7,34 +7,34 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::Io;
-use super::request::Request;
+pub use super::compat::announce;
+use super::request::ApiRequest;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment::{self, Assumption, Moment};
 use gatewayd_base::time::{Wall, calendar, zone};
 use gatewayd_base::topic::doubt;
-use gatewayd_http::routes::{self, Call, Operation, Route};
+use gatewayd_http::routes::{Call, Operation, Route};
 
 /// Gets a path of the gateway's API. Returns the body if the status is 200.
 pub type Get<'a> = dyn Fn(&str) -> Option<String> + 'a;
 
 /// Prints the notes on standard error, and asks before a deletion. Returns false when the user declines it.
-///
-/// # Errors
-/// The terminal failed.
-pub fn announce(request: &Request, now: Wall, get: &Get<'_>, io: &mut Io<'_>) -> io::Result<bool> {
+pub(crate) fn print_notes(
+    request: &ApiRequest,
+    now: Wall,
+    get: &Get<'_>,
+    io: &mut Io<'_>,
+) -> io::Result<bool> {
     use Operation::{DeleteReadings, QueryCollection, TailCollection};
-    let (path, parameters) = request.target.split_once('?').unwrap_or((&request.target, ""));
-    let call =
-        routes::find(request.method, path).and_then(|(route, names)| routes::call(route, names, parameters));
-    let call = call
-        .ok()
+    let call = request
+        .call()
         .filter(|call| matches!(call.route.operation, QueryCollection | TailCollection | DeleteReadings));
     // A wrong request gets no note, because the gateway refuses it with the reason.
     let Some((bounds, call)) = call.and_then(|call| Some((bounds(&call, now)?, call))) else {
         return Ok(true);
     };
-    for (key, moment) in bounds.iter().filter(|_| call.parameter("zone").is_none()) {
-        if moment.assumption != Assumption::None {
+    for (key, moment) in &bounds {
+        if call.parameter("zone").is_none() && moment.assumption != Assumption::None {
             let read = calendar::show(moment.ms);
             writeln!(
                 io.err,

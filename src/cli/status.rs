@@ -56,7 +56,7 @@ pub fn render_status(status: &Status) -> String {
     }
     if !status.alarms.newest.is_empty() {
         out.push_str("\nNEWEST OPEN ALARMS\n");
-        out.push_str(&super::rule::alarms_text(&status.alarms.newest));
+        out.push_str(&super::rule::alarm_table(&status.alarms.newest));
     }
     push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS);
     push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS);

@@ -53,8 +53,9 @@ pub(crate) fn support(
             sections.push(("Effective configuration", config.map(|config| config.show_effective())));
         }
         Subject::Remote => {
-            let found = ask("/api/v1/doctor")
-                .map(|found| serde_json::from_value::<Vec<_>>(found).unwrap_or_default());
+            let found = ask("/api/v1/doctor").and_then(|found| {
+                serde_json::from_value::<Vec<_>>(found).map_err(|error| super::unreadable_answer(&error))
+            });
             sections.push(("Findings", found.map(|found| finding_lines(&found))));
             let toml =
                 ask("/api/v1/config").map(|config| config["toml"].as_str().unwrap_or_default().to_owned());

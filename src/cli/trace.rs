@@ -40,7 +40,7 @@ fn cut(text: &str) -> String {
 }
 
 /// Renders a trace, section by section. Empty sections are left out.
-pub(super) fn trace_text(trace: &Value) -> String {
+pub(super) fn trace_text(answer: &[u8]) -> serde_json::Result<String> {
     const STEPS: &[&str] = &["step", "count", "failed", "last_at_ms", "example", "key"];
     const PUBLISHERS: &[&str] = &["client_identifier", "user_name", "protocol", "count", "last_at_ms"];
     const NEAR_MISSES: &[&str] = &["topic", "difference", "messages", "denied", "last_at_ms"];
@@ -49,12 +49,13 @@ pub(super) fn trace_text(trace: &Value) -> String {
     const TAKERS: &[&str] = &["name", "kind", "connected", "ready", "in_flight", "oldest_ms", "dropped"];
     const DENIALS: &[&str] = &["denied", "user_name", "client_identifier", "what", "count", "last_at_ms"];
     const LOSSES: &[&str] = &["queue", "reason", "messages", "last_received_at_ms"];
+    let trace = Value::Object(serde_json::from_slice(answer)?);
     let rows = |name: &str| trace.get(name).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
     let mut out = String::new();
     let text = |path: &str| trace.pointer(path).map_or_else(|| "-".to_owned(), |value| cell(path, value));
     out.push_str(&match trace.get("watched_ms").and_then(Value::as_u64) {
         Some(0) => format!("counted from now on: ask again, within {}\n", text("/watched_on_s")),
-        _ => format!("counted for {}, since {}\n", text("/watched_ms"), since(trace)),
+        _ => format!("counted for {}, since {}\n", text("/watched_ms"), since(&trace)),
     });
     let steps: Vec<Value> = rows("steps").iter().map(|step| step_row(step, &trace["topic"])).collect();
     render_table(&steps, STEPS, usize::MAX, &mut out);
@@ -82,5 +83,5 @@ pub(super) fn trace_text(trace: &Value) -> String {
     for advice in rows("advice") {
         out.push_str(&format!("! {}\n", cell("", advice)));
     }
-    out
+    Ok(out)
 }

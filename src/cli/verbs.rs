@@ -1,6 +1,6 @@
-//! The table of verbs: name, arguments and words of each, and the row of the table of HTTP routes that it
-//! asks. The parser, the help, the completions and the manual pages are made from it. The rows of each subject
-//! are in a file of their own.
+//! The table of verbs. The parser, the help, the completions and the manual pages are made from it. A verb
+//! that names a route takes its summary and its options from that route. The rows of each subject are in a
+//! file of their own.
 
 mod access;
 mod gateway;
@@ -11,36 +11,59 @@ mod readings;
 mod setup;
 mod state;
 
-use clap::builder::{Resettable, StyledStr};
-use clap::{Arg, ArgAction, Command, value_parser};
-
-use super::request::Show;
-use gatewayd_http::routes::Operation;
+use super::Command;
+use super::parser::Given;
+use super::printer::Layout;
+use gatewayd_http::routes::{self, Operation, Parameter, Route};
 
 /// A verb or, inside another, its second word.
 pub(super) struct Verb {
     pub name: &'static str,
-    pub summary: &'static str,
+    /// Empty for the summary of the route.
+    summary: &'static str,
     /// Whole command lines for `--help`, each beginning with `gatewayd`.
     pub examples: &'static [&'static str],
-    pub arguments: &'static [Argument],
-    pub verbs: &'static [Self],
-    /// What it asks of the running gateway; a method and a path of the table of routes.
-    pub asks: Option<Operation>,
-    /// How the answer is shown. A verb that says so needs no code: see [`super::Request::of_verb`].
-    pub show: Option<Show>,
+    operation: Option<Operation>,
+    arguments: Arguments,
+    pub action: Action,
+}
+
+/// What a verb does.
+#[derive(Clone, Copy)]
+pub(super) enum Action {
+    /// One of these verbs follows it.
+    Group(&'static [Verb]),
+    /// It sends its arguments to its route, and prints the answer in this layout.
+    Ask(Layout),
+    /// This function makes a command of its arguments.
+    Read(fn(Given<'_>) -> Command),
+}
+
+/// How a row states the arguments of its verb.
+#[derive(Clone, Copy)]
+enum Arguments {
+    /// All parameters of the route, `--json` if the answer is more than a count, and these. One of these that
+    /// has the name of a parameter takes its place.
+    With(&'static [Argument]),
+    /// These and no others.
+    Only(&'static [Argument]),
 }
 
 /// What may follow a verb.
+#[derive(Clone, Copy)]
 pub(super) struct Argument {
     /// Its long option, or the name of its place.
     pub name: &'static str,
     pub kind: Kind,
+    /// Empty for the summary of the route's parameter of this name.
     pub summary: &'static str,
 }
 
 /// What an argument takes.
+#[derive(Clone, Copy)]
 pub(super) enum Kind {
+    /// `--name`, which takes what the route's parameter of this name takes.
+    OfRoute,
     /// `--name`
     Flag,
     /// `--name PATH`
@@ -67,15 +90,144 @@ pub(super) enum Kind {
     OneOf(&'static [&'static str]),
 }
 
-/// What most verbs have in common.
-pub(super) const VERB: Verb =
-    Verb { name: "", summary: "", examples: &[], arguments: &[], verbs: &[], asks: None, show: None };
+/// A verb that only leads to others.
+pub(super) const fn group(name: &'static str, summary: &'static str, verbs: &'static [Verb]) -> Verb {
+    Verb::new(name, None, Action::Group(verbs)).summary(summary)
+}
+
+/// A verb that asks a route and prints the answer. It needs no other code.
+pub(super) const fn ask(name: &'static str, operation: Operation, layout: Layout) -> Verb {
+    Verb::new(name, Some(operation), Action::Ask(layout))
+}
+
+/// A verb that stands for a route, and has code of its own.
+pub(super) const fn routed(name: &'static str, operation: Operation, read: fn(Given<'_>) -> Command) -> Verb {
+    Verb::new(name, Some(operation), Action::Read(read))
+}
+
+/// A verb without a route.
+pub(super) const fn local(name: &'static str, summary: &'static str, read: fn(Given<'_>) -> Command) -> Verb {
+    Verb::new(name, None, Action::Read(read)).summary(summary)
+}
+
+impl Verb {
+    const fn new(name: &'static str, operation: Option<Operation>, action: Action) -> Self {
+        Self { name, summary: "", examples: &[], operation, arguments: Arguments::With(&[]), action }
+    }
+
+    pub const fn summary(self, summary: &'static str) -> Self {
+        Self { summary, ..self }
+    }
+
+    pub const fn examples(self, examples: &'static [&'static str]) -> Self {
+        Self { examples, ..self }
+    }
+
+    /// Adds arguments to those of the route.
+    pub const fn with(self, arguments: &'static [Argument]) -> Self {
+        Self { arguments: Arguments::With(arguments), ..self }
+    }
+
+    /// Names all arguments, for a verb that offers only some parameters of its route.
+    pub const fn only(self, arguments: &'static [Argument]) -> Self {
+        Self { arguments: Arguments::Only(arguments), ..self }
+    }
+
+    pub fn route(&self) -> Option<&'static Route> {
+        self.operation.map(Route::of)
+    }
+
+    /// The verbs that may follow this one.
+    pub const fn verbs(&self) -> &'static [Self] {
+        if let Action::Group(verbs) = self.action { verbs } else { &[] }
+    }
+
+    /// The sentence of the help.
+    pub fn about(&self) -> &'static str {
+        match self.route() {
+            Some(route) if self.summary.is_empty() => route.summary,
+            _ => self.summary,
+        }
+    }
+
+    /// All arguments in the order of the help, with what they take from the route filled in.
+    pub fn arguments(&self) -> Vec<Argument> {
+        let parameters = self.route().map(|route| route.parameters).unwrap_or_default();
+        let listed = match self.arguments {
+            Arguments::Only(own) => own.to_vec(),
+            Arguments::With(own) => {
+                let mut all: Vec<_> = parameters.iter().map(|one| parameter(option_name(one))).collect();
+                if matches!(self.action, Action::Ask(layout) if !matches!(layout, Layout::Count(..))) {
+                    all.push(JSON);
+                }
+                for argument in own {
+                    match all.iter_mut().find(|known| known.name.eq_ignore_ascii_case(argument.name)) {
+                        Some(known) => *known = *argument,
+                        None => all.push(*argument),
+                    }
+                }
+                all
+            }
+        };
+        listed.into_iter().map(|argument| argument.completed(parameters)).collect()
+    }
+}
+
+impl Argument {
+    /// The same argument, taking something else.
+    pub const fn of(self, kind: Kind) -> Self {
+        Self { kind, ..self }
+    }
+
+    /// The parameter that this argument fills, if there is one of its name.
+    pub fn parameter(&self, parameters: &'static [Parameter]) -> Option<&'static Parameter> {
+        let name = self.name.to_lowercase().replace('-', "_");
+        parameters.iter().find(|parameter| parameter.name == name)
+    }
+
+    fn completed(mut self, parameters: &'static [Parameter]) -> Self {
+        let Some(parameter) = self.parameter(parameters) else { return self };
+        if self.summary.is_empty() {
+            self.summary = parameter.summary;
+        }
+        if matches!(self.kind, Kind::OfRoute) {
+            let bound = |number: u64| u32::try_from(number).unwrap_or(u32::MAX).into();
+            self.kind = match parameter.kind {
+                routes::Kind::Flag => Kind::Flag,
+                routes::Kind::Integer { min, max } => Kind::Number { min: bound(min), max: bound(max) },
+                routes::Kind::OneOf(words) => Kind::Choice(words),
+                routes::Kind::Text | routes::Kind::Duration { .. } if parameter.required => Kind::Required,
+                routes::Kind::Text | routes::Kind::Duration { .. } => Kind::Text,
+            };
+        }
+        self
+    }
+}
+
+/// The argument for the route's parameter of this name.
+pub(super) const fn parameter(name: &'static str) -> Argument {
+    Argument { name, kind: Kind::OfRoute, summary: "" }
+}
+
+/// A word at its place, which must be there.
+pub(super) const fn word(name: &'static str, summary: &'static str) -> Argument {
+    Argument { name, kind: Kind::Word, summary }
+}
+
+pub(super) const fn option(name: &'static str, kind: Kind, summary: &'static str) -> Argument {
+    Argument { name, kind, summary }
+}
+
+/// An option has hyphens where its parameter has underscores. clap takes only names that live for ever.
+fn option_name(parameter: &Parameter) -> &'static str {
+    if parameter.name.contains('_') { parameter.name.replace('_', "-").leak() } else { parameter.name }
+}
 
 pub(super) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
 
-pub(super) const JSON: Argument = Argument { name: "json", kind: Kind::Flag, summary: "Print JSON" };
-pub(super) const SEARCH: Argument =
-    Argument { name: "search", kind: Kind::Text, summary: "Only names that contain these words" };
+pub(super) const JSON: Argument = option("json", Kind::Flag, "Print JSON");
+pub(super) const COLLECTION: Argument = word("COLLECTION", "Name of the collection");
+const WATCH: Argument = option("watch", Kind::Flag, "Show it again every two seconds");
 
 /// All verbs, in the order of the help.
 pub(super) static VERBS: &[Verb] = &[
@@ -111,172 +263,11 @@ pub(super) static VERBS: &[Verb] = &[
     state::RESTORE,
     readings::INGEST,
     access::ACL,
-    inventory::DENIAL,
+    access::DENIAL,
     import::IMPORT,
-    super::admission::BAN,
+    access::BAN,
     access::USER,
     gateway::MANUAL,
     gateway::OPENAPI,
     gateway::COMPLETIONS,
 ];
-
-/// The names of values, each with the options that take such a value. An option with a verb before it is an
-/// exception.
-const VALUE_NAMES: &[(&str, &[&str])] = &[
-    ("ADDRESS", &["address"]),
-    ("AGGREGATES", &["agg"]),
-    ("CHARACTER", &["separator", "decimal"]),
-    ("CLIENT_ID", &["client"]),
-    ("COLLECTION", &["collection"]),
-    ("CONDITION", &["where"]),
-    ("DURATION", &["for", "every", "timeout"]),
-    ("EXCHANGE", &["exchange"]),
-    ("FIELD", &["field"]),
-    ("FORMAT", &["format"]),
-    ("GROUPS", &["by"]),
-    ("KIND", &["kind"]),
-    ("N", &["newest"]),
-    ("NAME", &["name"]),
-    ("ORDER", &["order"]),
-    ("PAYLOAD", &["payload"]),
-    ("QUEUE", &["queue"]),
-    ("RULE", &["rule"]),
-    ("STATE", &["state"]),
-    ("TAGS", &["tags"]),
-    ("TIME", &["since", "until", "from", "to"]),
-    ("TOPIC", &["topic"]),
-    ("UPLINK", &["uplink", "move --to"]),
-    ("USER", &["user", "admin"]),
-    ("VHOST", &["vhost"]),
-    ("WORDS", &["search"]),
-    ("ZONE", &["zone"]),
-];
-
-const EXIT_CODES: &str = "Exit codes: 0 ok, 1 failed, 2 usage, 3 daemon unreachable, 78 bad configuration";
-
-/// The parser of the command line.
-pub(super) fn command() -> Command {
-    let config = Arg::new("config")
-        .long("config")
-        .value_name("FILE")
-        .value_parser(value_parser!(std::path::PathBuf))
-        .global(true)
-        .help("Configuration file [default: /etc/gateway.toml, which need not exist]");
-    let url = Arg::new("url")
-        .long("url")
-        .value_name("URL")
-        .action(ArgAction::Append)
-        .value_delimiter(',')
-        .help("Run the verb against the gateway at https://HOST:PORT; repeat it for several");
-    let remote = super::remote::OPTIONS.iter().map(|option| argument("", option).requires("url"));
-    Command::new("gatewayd")
-        .version(env!("CARGO_PKG_VERSION"))
-        .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
-        .after_help(EXIT_CODES)
-        .disable_help_subcommand(true)
-        .arg(config)
-        .args([url].into_iter().chain(remote).map(|arg| arg.help_heading("Other gateways (before the verb)")))
-        .subcommands(VERBS.iter().map(subcommand))
-}
-
-fn subcommand(verb: &Verb) -> Command {
-    let examples =
-        (!verb.examples.is_empty()).then(|| format!("Examples:\n  {}", verb.examples.join("\n  ")));
-    Command::new(verb.name)
-        .about(verb.summary)
-        .after_help(Resettable::from(examples.map(StyledStr::from)))
-        .disable_help_subcommand(true)
-        .subcommand_required(!verb.verbs.is_empty())
-        .arg_required_else_help(!verb.verbs.is_empty())
-        .args(verb.arguments.iter().map(|one| argument(verb.name, one)))
-        .subcommands(verb.verbs.iter().map(subcommand))
-}
-
-/// What the help calls the value of an option.
-fn value_name(verb: &str, option: &str) -> &'static str {
-    let find = |key: &str| VALUE_NAMES.iter().find(|(_, options)| options.contains(&key));
-    find(&format!("{verb} --{option}")).or_else(|| find(option)).map_or("TEXT", |(name, _)| name)
-}
-
-fn argument(verb: &str, argument: &Argument) -> Arg {
-    let arg = Arg::new(argument.name).help(argument.summary);
-    let named = || arg.clone().long(argument.name).value_name(value_name(verb, argument.name));
-    match argument.kind {
-        Kind::Flag => arg.long(argument.name).action(ArgAction::SetTrue),
-        Kind::Path => {
-            arg.long(argument.name).value_name("FILE").value_parser(value_parser!(std::path::PathBuf))
-        }
-        Kind::Folder => {
-            arg.long(argument.name).value_name("FOLDER").value_parser(value_parser!(std::path::PathBuf))
-        }
-        Kind::List => named().action(ArgAction::Append).value_delimiter(','),
-        Kind::Words => arg.required(true).num_args(1..),
-        Kind::Number { min, max } => {
-            arg.long(argument.name).value_name("N").value_parser(value_parser!(u32).range(min..=max))
-        }
-        Kind::Text => named().allow_hyphen_values(true),
-        Kind::Required => named().allow_hyphen_values(true).required(true),
-        Kind::Choice(words) => named().value_parser(words.to_vec()),
-        Kind::Word => arg.required(true),
-        Kind::OptionalWord => arg,
-        Kind::OneOf(words) => arg.required(true).value_parser(words.to_vec()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cli::{Invocation, parse};
-
-    #[test]
-    fn the_table_makes_a_sound_parser() {
-        command().debug_assert();
-    }
-
-    /// The verbs that do something, each with all its words.
-    fn leaves(before: &[&'static str], verbs: &'static [Verb]) -> Vec<(Vec<&'static str>, &'static Verb)> {
-        let below = |verb: &'static Verb| {
-            let words = [before, &[verb.name]].concat();
-            if verb.verbs.is_empty() { vec![(words, verb)] } else { leaves(&words, verb.verbs) }
-        };
-        verbs.iter().flat_map(below).collect()
-    }
-
-    /// The words that a shell would give to the first program of a line.
-    fn shell_words(line: &str) -> Vec<&str> {
-        let parts = line.split('\'').enumerate();
-        let words = parts
-            .flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
-        words.take_while(|word| !matches!(*word, "|" | "<" | ">")).collect()
-    }
-
-    #[test]
-    fn every_verb_has_an_example_that_works_and_names_its_values() {
-        let mut complaints = Vec::new();
-        for (words, verb) in leaves(&[], VERBS) {
-            let name = words.join(" ");
-            let asked = command().try_get_matches_from([&["gatewayd"], &words[..], &["--help"]].concat());
-            let help = asked.unwrap_err().to_string();
-            if verb.examples.is_empty() {
-                complaints.push(format!("give `{name}` an example"));
-            }
-            if help.contains("<TEXT>") {
-                complaints.push(format!("add the options of `{name}` to VALUE_NAMES"));
-            }
-            for example in verb.examples {
-                assert!(help.contains(example) && example.contains(&name), "{name}: {example}");
-                if let (Invocation::Usage(why), _) = parse(shell_words(example).into_iter().map(Into::into)) {
-                    complaints.push(format!("{example}: {why}"));
-                }
-            }
-        }
-        assert!(complaints.is_empty(), "{}", complaints.join("\n"));
-    }
-
-    #[test]
-    fn the_default_in_the_help_is_the_default() {
-        let shown = format!("[default: {}]", gatewayd_auth::ITERATIONS_DEFAULT);
-        assert!(access::ITERATIONS.summary.ends_with(&shown));
-        assert_eq!(gatewayd_config::DEFAULT_PATH, "/etc/gateway.toml");
-    }
-}

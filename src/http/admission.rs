@@ -5,8 +5,8 @@ pub use gatewayd_documents::{Ban, BanAdded, Lifted};
 
 const BANS: &str = "/api/v1/bans";
 const ADDRESS: Parameter =
-    text("address", "An address or a network such as 192.0.2.0/24; either this or name");
-const USER: Parameter = text("name", "A user name; either this or address");
+    text("address", "An address, or a network such as 192.0.2.0/24; either this or a user name");
+const USER: Parameter = text("name", "A user name; either this or an address");
 const NOT_SAVED: (u16, &str) = (503, "The change holds until the next start, but could not be saved");
 
 pub(super) static ROUTES: &[Route] = &[

@@ -10,13 +10,11 @@ use super::routes::{
 pub(super) const SEARCH: Parameter = text("search", "Only rows whose names contain all of these words");
 pub(super) const OFFSET: Parameter =
     text("offset", "Rows to skip").of(Kind::Integer { min: 0, max: u32::MAX as u64 });
-pub(super) const LIMIT: Parameter =
-    text("limit", "Rows at most; the header X-Total-Count says how many match")
-        .of(Kind::Integer { min: 1, max: 1000 });
+pub(super) const LIMIT: Parameter = text("limit", "Rows at most").of(Kind::Integer { min: 1, max: 1000 });
 
-const TOPIC: Parameter = Parameter { required: true, ..text("topic", "The topic") };
 const ITERATIONS: Parameter =
-    text("iterations", "PBKDF2 iterations").of(Kind::Integer { min: 1, max: 5_000_000 });
+    text("iterations", "PBKDF2 iterations: more make guessing and each login slower [default: 10000]")
+        .of(Kind::Integer { min: 1, max: 5_000_000 });
 const USER: &str = "/api/v1/users/{user}";
 
 /// A verb that the gateway runs on its own files.
@@ -98,7 +96,9 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[text("show_effective", "Print every setting").of(Kind::Flag)],
+        parameters: &[
+            text("show_effective", "Print every setting with the value that holds, as TOML").of(Kind::Flag)
+        ],
         ..verb(
             Operation::CheckConfig,
             "/api/v1/config/check",
@@ -107,12 +107,16 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[TOPIC, text("user", "The client's user"), text("client", "Its client identifier")],
+        parameters: &[
+            text("topic", "A topic, or a filter to subscribe with").required(),
+            text("user", "The client's user name [default: none]"),
+            text("client", "Its client identifier [default: empty]"),
+        ],
         ..verb(Operation::TestAcl, "/api/v1/acl/test", "testAcl", "Show what the ACL allows a client")
     },
     Route {
         method: "POST",
-        parameters: &[TOPIC],
+        parameters: &[text("topic", "Topic of the message").required()],
         body: Some("The payload"),
         ..verb(
             Operation::TestIngest,

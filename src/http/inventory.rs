@@ -28,10 +28,10 @@ pub enum InventoryOperation {
 /// The most rows of a page, which is also the default.
 pub const PAGE_ROWS_MAX: u16 = 1000;
 
-const LIMIT: Parameter =
-    text("limit", "Rows at most; the header X-Total-Count says how many match [default: 1000]")
-        .of(Kind::Integer { min: 1, max: PAGE_ROWS_MAX as u64 });
-const FILTER: Parameter = text("topic", "A topic, or an MQTT filter [default: all topics]");
+pub(super) const LIMIT: Parameter =
+    text("limit", "Rows at most [default: 1000]").of(Kind::Integer { min: 1, max: PAGE_ROWS_MAX as u64 });
+const FILTER: Parameter =
+    text("topic", "A topic, or an MQTT filter such as 'sensors/#' [default: all topics]");
 const CLIENT: Parameter = text("client", "Only those of this client identifier");
 const SESSION: &str = "/api/v1/sessions/{client}";
 const RETAINED: &str = "/api/v1/retained";
@@ -147,7 +147,7 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         method: "DELETE",
         access: Access::Operator,
-        parameters: &[Parameter { required: true, ..text("topic", "A topic, or an MQTT filter") }],
+        parameters: &[text("topic", "A topic, or an MQTT filter").required()],
         errors: &[BAD_PARAMETER, FLASH],
         ..route::<documents::Cleared>(
             InventoryOperation::ClearRetained,

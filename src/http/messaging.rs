@@ -4,8 +4,7 @@ use gatewayd_documents::{self as documents, Document};
 
 use super::console::{LIMIT, OFFSET, SEARCH};
 use super::routes::{
-    Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, Parameter, QUEUE_KIND, Route,
-    json, text,
+    Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, QUEUE_KIND, Route, json, text,
 };
 use super::workers::{DELAY, TIME_TO_LIVE};
 
@@ -20,7 +19,7 @@ pub(super) static ROUTES: &[Route] = &[
                 "session",
                 "collection",
                 "messages",
-"regular",
+                "regular",
             ])),
             text("order", "Sort order [default: fill]").of(Kind::OneOf(&["fill", "rate", "oldest", "name"])),
             SEARCH,
@@ -42,12 +41,7 @@ pub(super) static ROUTES: &[Route] = &[
         summary: "Show the oldest messages without consuming them",
         parameters: &[
             QUEUE_KIND,
-            Parameter {
-                name: "limit",
-                kind: Kind::Integer { min: 1, max: 1000 },
-                required: false,
-                summary: "Messages at most [default: 10]",
-            },
+            text("limit", "Messages at most [default: 10]").of(Kind::Integer { min: 1, max: 1000 }),
         ],
         answer: Answer::Json(Vec::<documents::QueuedMessage>::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, (503, "The backlog cannot be read now, or there are too many queries")],
@@ -115,12 +109,7 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::Operator,
         name: "trace",
         summary: "Show where a topic's messages go",
-        parameters: &[Parameter {
-            name: "topic",
-            kind: Kind::Text,
-            required: true,
-            summary: "A topic, or an MQTT filter",
-        }],
+        parameters: &[text("topic", "A topic, or an MQTT filter such as 'sensors/#'").required()],
         answer: Answer::Json(documents::Trace::SHAPE),
         ..PLAIN
     },
@@ -132,24 +121,9 @@ pub(super) static ROUTES: &[Route] = &[
         name: "publish",
         summary: "Publish the body; 200 is as durable as PUBACK",
         parameters: &[
-            Parameter {
-                name: "topic",
-                kind: Kind::Text,
-                required: true,
-                summary: "Topic name, without wildcards",
-            },
-            Parameter {
-                name: "qos",
-                kind: QUALITIES,
-                required: false,
-                summary: "Quality of service [default: 1]",
-            },
-            Parameter {
-                name: "retain",
-                kind: Kind::Flag,
-                required: false,
-                summary: "Keep it as the topic's last known value [default: false]",
-            },
+            text("topic", "Topic name, without wildcards").required(),
+            text("qos", "Quality of service [default: 1]").of(QUALITIES),
+            text("retain", "Keep it as the topic's last known value [default: false]").of(Kind::Flag),
             TIME_TO_LIVE,
             DELAY,
         ],

@@ -83,7 +83,8 @@ fn operation(route: &Route) -> Value {
     let in_path = names.map(|name| {
         json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string", "minLength": 1 } })
     });
-    let parameters: Vec<Value> = in_path.chain(route.parameters.iter().map(parameter)).collect();
+    let parameters: Vec<Value> =
+        in_path.chain(route.parameters.iter().map(|one| parameter(route, one))).collect();
     let mut responses = Map::new();
     responses.insert("200".to_owned(), json!({ "description": "Done", "content": content(route.answer) }));
     for (status, why) in route.errors {
@@ -144,7 +145,12 @@ fn content(answer: Answer) -> Value {
     }
 }
 
-fn parameter(parameter: &Parameter) -> Value {
+fn parameter(route: &Route, parameter: &Parameter) -> Value {
+    let is_paged = route.parameters.iter().any(|other| other.name == "offset");
+    let mut description = parameter.summary.to_owned();
+    if is_paged && parameter.name == "limit" {
+        description.push_str("; the header X-Total-Count says how many match");
+    }
     let schema = match parameter.kind {
         Kind::Text => json!({ "type": "string" }),
         Kind::Flag => json!({ "type": "boolean" }),
@@ -156,7 +162,7 @@ fn parameter(parameter: &Parameter) -> Value {
         "name": parameter.name,
         "in": "query",
         "required": parameter.required,
-        "description": parameter.summary,
+        "description": description,
         "schema": schema,
     })
 }

@@ -6,11 +6,15 @@ use super::routes::{
     Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, Parameter, Route, json, text,
 };
 
-const SINCE: Parameter = text("since", "From this moment on: 1h (ago), RFC 3339, or milliseconds since 1970");
+const SINCE: Parameter =
+    text("since", "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time");
 const UNTIL: Parameter = text("until", "Before this moment");
-const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter");
+const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter such as sensors/+/temp");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
-const WHERE: Parameter = text("where", "Condition such as value >= 25 and unit = 'C'");
+const WHERE: Parameter = text(
+    "where",
+    "Condition such as \"value >= 25 and unit = 'C'\"; and, or, not, exists(field), contains, + - * /",
+);
 
 pub(super) static ROUTES: &[Route] = &[
     json::<Vec<documents::Collection>>(
@@ -40,37 +44,27 @@ pub(super) static ROUTES: &[Route] = &[
             TOPIC,
             TAGS,
             WHERE,
-            text("every", "Aggregate for each stretch of this length: 1m, 1d, 1mo, 1y"),
+            text("every", "Aggregate for each window of this length: 1m, 1d, 1mo, 1y"),
             text(
                 "agg",
-                "Aggregates, between commas: count, avg, sum, min, max, first, last, increase, p1 to p99",
+                "Aggregates, between commas: count, avg, sum, min, max, first, last, increase, rate, p1 to p99; avg(field) for another field",
             ),
             text("by", "Aggregate by topic, tag or field, between commas"),
             text("field", "Field that is aggregated [default: value, else payload]"),
             text("newest", "Only so many of the newest readings, newest first"),
             text("zone", "Windows follow this zone's calendar: Europe/Berlin, local [default: UTC]"),
             text("timeout", "How long the query may work without output, up to 1h [default: 60s]"),
-            Parameter {
-                kind: Kind::OneOf(&[",", ";", "|", "tab"]),
-                ..text("separator", "Of CSV [default: ,]")
-            },
-            Parameter {
-                kind: Kind::OneOf(&[".", ","]),
-                ..text("decimal", "Decimal sign of CSV [default: .]")
-            },
-            Parameter { kind: Kind::Flag, ..text("bom", "CSV begins with a byte order mark, for Excel") },
-            Parameter {
-                name: "limit",
-                kind: Kind::Integer { min: 0, max: u32::MAX as u64 },
-                required: false,
-                summary: "Results at most",
-            },
-            Parameter {
-                name: "format",
-                kind: Kind::OneOf(&["json", "jsonl", "csv", "line-protocol", "prometheus"]),
-                required: false,
-                summary: "Form of the results [default: jsonl]",
-            },
+            text("separator", "Separator of CSV [default: ,]").of(Kind::OneOf(&[",", ";", "|", "tab"])),
+            text("decimal", "Decimal sign of CSV [default: .]").of(Kind::OneOf(&[".", ","])),
+            text("bom", "Begin CSV with a byte order mark, for Excel").of(Kind::Flag),
+            text("limit", "Results at most").of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
+            text("format", "Form of the results [default: jsonl]").of(Kind::OneOf(&[
+                "json",
+                "jsonl",
+                "csv",
+                "line-protocol",
+                "prometheus",
+            ])),
         ],
         answer: Answer::Readings,
         errors: &[BAD_PARAMETER, NOT_FOUND, (503, "Too many queries at once")],
@@ -93,12 +87,11 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::User,
         name: "tailTopic",
         summary: "Stream messages as JSON lines",
-        parameters: &[Parameter {
-            name: "topic",
-            kind: Kind::Text,
-            required: true,
-            summary: "Topics, as an MQTT filter; what the ACL does not let the user read is left out",
-        }],
+        parameters: &[text(
+            "topic",
+            "Topics, as an MQTT filter; what the ACL does not let the user read is left out",
+        )
+        .required()],
         answer: Answer::Readings,
         errors: &[BAD_PARAMETER, (503, "Too many queries at once")],
         ..PLAIN
@@ -110,13 +103,7 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::Admin,
         name: "deleteReadings",
         summary: "Delete readings by time, topic or tags",
-        parameters: &[
-            SINCE,
-            UNTIL,
-            TOPIC,
-            TAGS,
-            Parameter { name: "all", kind: Kind::Flag, required: false, summary: "All of them" },
-        ],
+        parameters: &[SINCE, UNTIL, TOPIC, TAGS, text("all", "All of them").of(Kind::Flag)],
         answer: Answer::Json(documents::Deleted::SHAPE),
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..PLAIN

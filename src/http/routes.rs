@@ -133,6 +133,10 @@ impl Parameter {
     pub const fn of(self, kind: Kind) -> Self {
         Self { kind, ..self }
     }
+
+    pub(super) const fn required(self) -> Self {
+        Self { required: true, ..self }
+    }
 }
 
 /// The content of a route's successful response.
@@ -171,12 +175,9 @@ pub(super) const fn text(name: &'static str, summary: &'static str) -> Parameter
     Parameter { name, kind: Kind::Text, required: false, summary }
 }
 
-pub(super) const QUEUE_KIND: Parameter = Parameter {
-    name: "kind",
-    kind: Kind::OneOf(&["queue", "stream", "session"]),
-    required: false,
-    summary: "Which, when a queue and a session have this name [default: the queue]",
-};
+pub(super) const QUEUE_KIND: Parameter =
+    text("kind", "Which, when a queue and a session have this name [default: the queue]")
+        .of(Kind::OneOf(&["queue", "stream", "session"]));
 pub(super) const NOT_FOUND: (u16, &str) = (404, "There is none of this name");
 pub(super) const BAD_PARAMETER: (u16, &str) =
     (400, "A parameter is unknown, missing or no value of its kind");
@@ -259,12 +260,8 @@ static ROUTES: &[Route] = &[
         path: "/metrics",
         name: "metrics",
         summary: "Prometheus metrics",
-        parameters: &[Parameter {
-            name: "per",
-            kind: Kind::OneOf(&["class", "queue"]),
-            required: false,
-            summary: "queue: depths of each queue too, not only of each kind of queue",
-        }],
+        parameters: &[text("per", "queue: depths of each queue too, not only of each kind of queue")
+            .of(Kind::OneOf(&["class", "queue"]))],
         answer: Answer::Text,
         ..PLAIN
     },

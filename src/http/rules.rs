@@ -2,7 +2,8 @@
 
 use gatewayd_documents::{Alarm, Document, Forgotten, RuleRun, RuleStatus};
 
-use super::console::{LIMIT, OFFSET, SEARCH};
+use super::console::{OFFSET, SEARCH};
+use super::inventory::LIMIT;
 use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
 
 /// The operation of a route under `/rules` or `/alarms`.
@@ -17,7 +18,7 @@ pub enum RuleOperation {
 }
 
 const RULE: Parameter = text("rule", "Only those of this rule");
-const STATE: &str = "Only those in this state";
+const STATE: &str = "Only those in this state, such as raised or silent";
 
 /// A route by which an operator makes a rule do something.
 const fn control<D: Document>(
@@ -34,13 +35,15 @@ const fn control<D: Document>(
 }
 
 pub(super) static ROUTES: &[Route] = &[
-    json::<Vec<RuleStatus>>(Operation::Rule(RuleOperation::List), "/api/v1/rules", "rules", "List the rules"),
+    json::<Vec<RuleStatus>>(
+        Operation::Rule(RuleOperation::List),
+        "/api/v1/rules",
+        "rules",
+        "List the rules with their readings, messages, lag and open alarms",
+    ),
     Route {
         parameters: &[
-            text(
-                "since",
-                "From this moment on: 7d (ago), RFC 3339, or milliseconds since 1970 [default: 1d]",
-            ),
+            text("since", "From this moment on: 7d (ago), 2026-11-29T10:00:00Z, or Unix time [default: 1d]"),
             text("until", "Before this moment [default: now]"),
             text("limit", "Messages to list at most [default: 50]").of(Kind::Integer { min: 0, max: 10_000 }),
         ],
@@ -54,10 +57,7 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         parameters: &[
-            Parameter {
-                required: true,
-                ..text("from", "From this moment on: 7d (ago), RFC 3339, or milliseconds since 1970")
-            },
+            text("from", "From this moment on: 7d (ago), 2026-11-29T10:00:00Z, or Unix time").required(),
             text("to", "Before this moment [default: now]"),
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The rule is an alarm, or waits for the clock"), FLASH],
@@ -69,10 +69,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[Parameter {
-            required: true,
-            ..text("topic", "The topics of the readings, as an MQTT filter")
-        }],
+        parameters: &[text("topic", "Topics of the readings, as an MQTT filter").required()],
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..control::<Forgotten>(
             RuleOperation::Forget,

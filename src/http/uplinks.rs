@@ -35,7 +35,7 @@ const fn control<D: Document>(
 }
 
 const fn flag(name: &'static str, summary: &'static str) -> Parameter {
-    Parameter { kind: Kind::Flag, ..text(name, summary) }
+    text(name, summary).of(Kind::Flag)
 }
 
 pub(super) static ROUTES: &[Route] = &[
@@ -62,10 +62,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[Parameter {
-            required: true,
-            ..text("to", "The uplink or bridge that takes the messages")
-        }],
+        parameters: &[text("to", "The uplink or bridge that takes the messages").required()],
         errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The uplink is still configured"), FLASH],
         ..control::<UplinkStatus>(
             Move,
@@ -85,8 +82,8 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         parameters: &[
-            Parameter { required: true, ..text("uplink", "The uplink or bridge that sends them") },
-            text("from", "From this moment on: 1h (ago), RFC 3339, or milliseconds since 1970"),
+            text("uplink", "The uplink or bridge that sends them").required(),
+            text("from", "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, or Unix time [default: all]"),
             text("to", "Before this moment [default: now]"),
             text("topic", "Topics, as an MQTT filter"),
             flag("cancel", "End the replay that runs; what it has spooled is still sent"),

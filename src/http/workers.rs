@@ -90,7 +90,7 @@ pub(super) static ROUTES: &[Route] = &[
     Route {
         method: "POST",
         access: Access::User,
-        parameters: &[Parameter { required: true, ..TOPIC }, LIMIT, WAIT, LEASE],
+        parameters: &[TOPIC.required(), LIMIT, WAIT, LEASE],
         errors: TAKE_ERRORS,
         ..json::<Vec<TakenMessage>>(
             Operation::TakeByTopic,

@@ -1,13 +1,17 @@
 //! The verbs that ask a running gateway, this machine's or another: each sends its request and shows the
 //! answer.
 
+mod compat;
+
 use std::io::{self, IsTerminal};
 use std::path::Path;
+
+use serde_json::{Map, Value};
 
 use super::client::{Client, refusal};
 use super::clock::Clock;
 use crate::cli::support::{Subject, support};
-use crate::cli::{self, Exit, Invocation, Io, Printer, Request, StorageCommand};
+use crate::cli::{self, ApiRequest, Command, Exit, Io, Printer, StorageCommand};
 use gatewayd_config::Config;
 use gatewayd_documents::{Finding, ReloadRefused, Report, Status};
 use gatewayd_http::routes::{Operation, Route};
@@ -31,25 +35,24 @@ impl Target {
     ///
     /// # Errors
     /// Writing to the terminal failed.
-    pub fn run(&self, invocation: &Invocation, io: &mut Io<'_>) -> io::Result<Exit> {
-        match invocation {
-            Invocation::Status { json, check, ignore_losses, .. } => {
+    #[doc(hidden)]
+    pub fn run_command(&self, command: &Command, io: &mut Io<'_>) -> io::Result<Exit> {
+        match command {
+            Command::Status { json, check, ignore_losses, .. } => {
                 let is_healthy =
                     |status: &Status| status.healthy && (*ignore_losses || status.lost.unacknowledged == 0);
                 self.status(*json, |status| !check || is_healthy(status), io)
             }
-            Invocation::Doctor { config } => self.doctor(config.as_deref(), cli::show_findings, io),
-            Invocation::DoctorJson { config } => {
-                self.doctor(config.as_deref(), cli::show_findings_as_json, io)
-            }
-            Invocation::Support { config, file } => {
+            Command::Doctor { config } => self.doctor(config.as_deref(), cli::show_findings, io),
+            Command::DoctorJson { config } => self.doctor(config.as_deref(), cli::show_findings_as_json, io),
+            Command::Support { config, file } => {
                 let subject =
                     self.client.socket().map_or(Subject::Remote, |_| Subject::Local(config.as_deref()));
                 support(&subject, file, Clock::start().now(), &|path| self.client.document(path), io)
             }
-            Invocation::Reload { .. } => self.reload(io),
-            Invocation::Ask { request, .. } => self.ask(request, io),
-            Invocation::Backup { file, .. } => {
+            Command::Reload { .. } => self.reload(io),
+            Command::Ask { request, .. } => self.ask(request, io),
+            Command::Backup { file, .. } => {
                 let target = path(Operation::Backup);
                 cli::backup(
                     self.config.as_ref(),
@@ -58,7 +61,7 @@ impl Target {
                     io,
                 )
             }
-            Invocation::Storage { command: StorageCommand::Verify, .. } => self.verify(io),
+            Command::Storage { command: StorageCommand::Verify, .. } => self.verify(io),
             _ => writeln!(io.err, "this verb asks no gateway: leave --url out").map(|()| Exit::Usage),
         }
     }
@@ -67,7 +70,8 @@ impl Target {
     ///
     /// # Errors
     /// Writing to the terminal failed.
-    pub fn report(&self, request: &Request, body: &[u8], io: &mut Io<'_>) -> io::Result<Exit> {
+    #[doc(hidden)]
+    pub fn run_on_files(&self, request: &ApiRequest, body: &[u8], io: &mut Io<'_>) -> io::Result<Exit> {
         let answer = self.send(request.method, &request.target, body);
         let Ok((200 | 422, body)) = &answer else { return self.failed(answer, io) };
         let Ok(report) = serde_json::from_str::<Report>(body) else { return self.failed(answer, io) };
@@ -98,11 +102,16 @@ impl Target {
 
     fn reload(&self, io: &mut Io<'_>) -> io::Result<Exit> {
         match self.send("POST", path(Operation::Reload), &[]) {
-            Ok((200, body)) => {
-                io.out.write_all(cli::render_reload(body.as_bytes()).as_bytes()).map(|()| Exit::Ok)
-            }
+            Ok((200, body)) => match serde_json::from_str::<Map<String, Value>>(&body) {
+                Ok(_) => io.out.write_all(cli::render_reload(body.as_bytes()).as_bytes()).map(|()| Exit::Ok),
+                Err(error) => writeln!(io.err, "{}", cli::unreadable_answer(&error)).map(|()| Exit::Failed),
+            },
             Ok((422, body)) => {
-                for line in serde_json::from_str::<ReloadRefused>(&body).unwrap_or_default().errors {
+                let errors = match serde_json::from_str::<ReloadRefused>(&body) {
+                    Ok(refused) => refused.errors,
+                    Err(error) => vec![cli::unreadable_answer(&error)],
+                };
+                for line in errors {
                     writeln!(io.err, "{line}")?;
                 }
                 writeln!(io.err, "nothing has changed").map(|()| Exit::BadConfiguration)
@@ -111,15 +120,15 @@ impl Target {
         }
     }
 
-    fn ask(&self, request: &Request, io: &mut Io<'_>) -> io::Result<Exit> {
+    fn ask(&self, request: &ApiRequest, io: &mut Io<'_>) -> io::Result<Exit> {
         let get = |target: &str| {
             self.client.get(target).ok().and_then(|(status, body)| (status == 200).then_some(body))
         };
-        if !cli::selection::announce(request, Clock::start().now().wall, &get, io)? {
+        if !cli::selection::print_notes(request, Clock::start().now().wall, &get, io)? {
             return Ok(Exit::Failed);
         }
         let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
-        let mut printer = Printer::new(request.show, io.out, io.err, terminals).with_colour(self.has_colour);
+        let mut printer = Printer::of(request.layout, io.out, io.err, terminals).with_colour(self.has_colour);
         let mut began = false;
         let mut piece = |bytes: &[u8]| {
             began = true;
@@ -127,11 +136,11 @@ impl Target {
         };
         match self.client.stream_page(request.method, &request.target, &mut piece) {
             Ok((200, _, total)) => {
-                printer.finish()?;
+                let exit = printer.end()?;
                 if let Some(note) = total.and_then(|total| request.note_on_rest(total)) {
                     writeln!(io.err, "{note}")?;
                 }
-                Ok(Exit::Ok)
+                Ok(exit)
             }
             Err(error) if began => writeln!(io.err, "the answer broke off: {error}").map(|()| Exit::Failed),
             answer => self.failed(answer.map(|(status, body, _)| (status, body)), io),

@@ -1,12 +1,10 @@
 //! The doctor's estimate of each uplink's traffic in a month, at the rate since the start.
 
-use serde::Deserialize;
-
-use super::{AskGateway, Findings, Level, RATE_SINCE_S};
+use super::{Findings, Level, RATE_SINCE_S};
 use gatewayd_base::units::DAY;
 use gatewayd_config::Config;
 use gatewayd_config::uplink::{Protocol, Uplink};
-use gatewayd_documents::UplinkStatus;
+use gatewayd_documents::Status;
 
 const MONTH_S: u64 = 30 * DAY.as_secs();
 /// IPv4 and TCP headers of a packet and of its acknowledgement.
@@ -18,18 +16,16 @@ const CONNECTION_BYTES: u64 = 600;
 /// A handshake with a usual chain of certificates.
 const TLS_HANDSHAKE_BYTES: u64 = 5000;
 
-pub(super) fn check(config: &Config, ask: &AskGateway<'_>, found: &mut Findings) {
+pub(super) fn check(config: &Config, gateway: &Status, found: &mut Findings) {
     for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
-        let gateway = ask("/api/v1/status").unwrap_or_default();
-        let all = Vec::<UplinkStatus>::deserialize(&gateway["uplinks"]).unwrap_or_default();
-        let Some(status) = all.iter().find(|status| status.name == uplink.name) else {
+        let Some(status) = gateway.uplinks.iter().find(|status| status.name == uplink.name) else {
             found.push((
                 Level::Note,
                 format!("uplink {}: not running; reload the configuration", uplink.name),
             ));
             continue;
         };
-        let uptime_s = gateway["uptime_s"].as_u64().unwrap_or(0);
+        let uptime_s = gateway.uptime_s;
         let traffic = if uptime_s < RATE_SINCE_S {
             "all traffic is estimated after 10 minutes".to_owned()
         } else {

@@ -6,12 +6,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use clap::ArgMatches;
-
 use super::files::{PRIVATE, PUBLIC, create_folder, read, write};
-use super::{Failure, base_folder, machine, print, words};
+use super::{Failure, base_folder, machine, print};
+use crate::cli::parser::Given;
 use crate::cli::service::Service;
-use crate::cli::{Exit, Io};
+use crate::cli::{Command, Exit, Io};
 use crate::tls::Validity;
 use crate::tls::authority::{Authority, checked_name, names_in};
 use gatewayd_auth::check_user_name;
@@ -49,20 +48,19 @@ pub struct CertificateCommand {
 }
 
 impl CertificateCommand {
-    pub(in crate::cli) fn of(config: Option<&Path>, action: &str, matches: &ArgMatches) -> Self {
-        let path = |name| matches.try_get_one::<PathBuf>(name).ok().flatten().cloned();
-        let (action, names) = match action {
+    pub(in crate::cli) fn read(given: Given<'_>) -> Command {
+        let (action, names) = match given.verb.name {
             "gateway" => (CertificateAction::Gateway, "name"),
             "device" => (CertificateAction::Device, "DEVICE"),
             _ => (CertificateAction::Revoke, "DEVICE"),
         };
-        Self {
+        Command::Certificate(Self {
             action,
-            folder: path("folder").map_or_else(|| Folder::beside(config), Folder),
-            names: words(matches, names),
-            days: matches.try_get_one::<u32>("days").ok().flatten().copied(),
-            output: path("output").unwrap_or_default(),
-        }
+            folder: given.value("folder").map_or_else(|| Folder::beside(given.config().as_deref()), Folder),
+            names: given.words(names),
+            days: given.value("days"),
+            output: given.value("output").unwrap_or_default(),
+        })
     }
 }
 

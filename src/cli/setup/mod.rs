@@ -8,12 +8,11 @@ mod machine;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use clap::ArgMatches;
-
 pub use certificates::{CertificateCommand, certificate};
 
+use super::parser::Given;
 use super::user::{self, UserAction, UserCommand};
-use super::{Exit, Io};
+use super::{Command, Exit, Io};
 use crate::settings::Settings;
 use certificates::Folder;
 use files::{PUBLIC, create_folder, write};
@@ -64,14 +63,13 @@ impl From<String> for Failure {
 }
 
 impl Setup {
-    pub(super) fn of(config: Option<PathBuf>, matches: &ArgMatches) -> Self {
-        let admin = super::word(matches, "admin");
-        Self {
-            config,
-            admin,
-            password_stdin: matches.get_flag("password-stdin"),
-            names: words(matches, "name"),
-        }
+    pub(super) fn read(given: Given<'_>) -> Command {
+        Command::Setup(Self {
+            config: given.config(),
+            admin: given.word("admin"),
+            password_stdin: given.flag("password-stdin"),
+            names: given.words("name"),
+        })
     }
 }
 
@@ -213,10 +211,6 @@ fn next_steps(config: Option<&Path>, names: &[String]) -> [String; 5] {
 /// The folder of the configuration file.
 fn base_folder(config: Option<&Path>) -> PathBuf {
     config.unwrap_or_else(|| Path::new(DEFAULT_PATH)).parent().map(Path::to_owned).unwrap_or_default()
-}
-
-fn words(matches: &ArgMatches, name: &str) -> Vec<String> {
-    matches.get_many::<String>(name).into_iter().flatten().cloned().collect()
 }
 
 /// Prints what was done, and why the rest was not.

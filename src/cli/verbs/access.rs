@@ -1,78 +1,90 @@
-//! The verbs about users and access rules.
+//! The verbs about users, bans and access rules.
 
-use super::{Argument, Kind, VERB, Verb};
+use super::{Argument, Kind, Verb, ask, group, option, parameter, routed, word};
+use crate::cli::parser::Given;
+use crate::cli::printer::Layout::{Columns, Count};
+use crate::cli::{AclTest, Command, UserAction, UserCommand};
+use gatewayd_http::routes::{InventoryOperation, Operation};
 
-const USER_NAME: Argument = Argument { name: "NAME", kind: Kind::Word, summary: "Name of the user" };
-const PASSWORD_FILE: Argument = Argument {
-    name: "password-file",
-    kind: Kind::Path,
-    summary: "File to change [default: auth.password_file of the configuration]",
-};
-pub(super) const PASSWORD_STDIN: Argument = Argument {
-    name: "password-stdin",
-    kind: Kind::Flag,
-    summary: "Read the password from standard input instead of asking twice",
-};
-pub(super) const ITERATIONS: Argument = Argument {
-    name: "iterations",
-    kind: Kind::Number { min: 1, max: 5_000_000 },
-    summary: "PBKDF2 iterations: more make guessing and each login slower [default: 10000]",
-};
+const USER_NAME: Argument = word("NAME", "Name of the user");
+const PASSWORD_FILE: Argument =
+    option("password-file", Kind::Path, "File to change [default: auth.password_file of the configuration]");
+pub(super) const PASSWORD_STDIN: Argument =
+    option("password-stdin", Kind::Flag, "Read the password from standard input instead of asking twice");
+const NEW_PASSWORD: &[Argument] = &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, parameter("iterations")];
+const USER_COLUMNS: &[&str] = &["name", "role", "has_password", "connections"];
+const DENIAL_COLUMNS: &[&str] = &["denied", "user_name", "client_identifier", "what", "count", "last_at_ms"];
 
-pub(super) const ACL: Verb = Verb {
-    name: "acl",
-    summary: "Try access rules",
-    verbs: &[Verb {
-        name: "test",
-        summary: "Show what the ACL allows a client",
-        examples: &["gatewayd acl test --user boiler --topic sensors/boiler/temp"],
-        arguments: &[
-            Argument { name: "user", kind: Kind::Text, summary: "Its user name [default: none]" },
-            Argument { name: "client", kind: Kind::Text, summary: "Its client identifier [default: empty]" },
-            Argument {
-                name: "topic",
-                kind: Kind::Required,
-                summary: "A topic, or a filter to subscribe with",
-            },
-            Argument {
-                name: "acl-file",
-                kind: Kind::Path,
-                summary: "File of rules [default: auth.acl_file of the configuration]",
-            },
-        ],
-        ..VERB
-    }],
-    ..VERB
-};
+pub(super) const ACL: Verb = group(
+    "acl",
+    "Try access rules",
+    &[routed("test", Operation::TestAcl, acl_test)
+        .only(&[
+            parameter("user"),
+            parameter("client"),
+            parameter("topic"),
+            option("acl-file", Kind::Path, "File of rules [default: auth.acl_file of the configuration]"),
+        ])
+        .examples(&["gatewayd acl test --user boiler --topic sensors/boiler/temp"])],
+);
 
-pub(super) const USER: Verb = Verb {
-    name: "user",
-    summary: "Manage users and passwords",
-    arguments: &[],
-    verbs: &[
-        super::inventory::USERS,
-        Verb {
-            name: "add",
-            summary: "Add a user; needs a reload",
-            examples: &["gatewayd user add meter", "gatewayd user add meter --password-stdin < password.txt"],
-            arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
-            ..VERB
-        },
-        Verb {
-            name: "passwd",
-            summary: "Change a password; needs a reload",
-            examples: &["gatewayd user passwd meter"],
-            arguments: &[USER_NAME, PASSWORD_FILE, PASSWORD_STDIN, ITERATIONS],
-            ..VERB
-        },
-        crate::cli::admission::UNLOCK,
-        Verb {
-            name: "rm",
-            summary: "Remove a user; needs a reload",
-            examples: &["gatewayd user rm meter"],
-            arguments: &[USER_NAME, PASSWORD_FILE],
-            ..VERB
-        },
+pub(super) const DENIAL: Verb = group(
+    "denial",
+    "List refused logins and actions",
+    &[ask("ls", Operation::Denials, Columns(DENIAL_COLUMNS)).examples(&["gatewayd denial ls"])],
+);
+
+pub(super) const BAN: Verb = group(
+    "ban",
+    "Keep users or addresses out for a time",
+    &[
+        ask("ls", Operation::Bans, Columns(&["address", "name", "remaining_s"]))
+            .examples(&["gatewayd ban ls"]),
+        ask("add", Operation::AddBan, Count("ended", "banned; ended # connections"))
+            .examples(&["gatewayd ban add --address 192.0.2.0/24 --for 2h", "gatewayd ban add --name meter"]),
+        ask("rm", Operation::LiftBan, Count("lifted", "lifted # ban"))
+            .examples(&["gatewayd ban rm --name meter"]),
     ],
-    ..VERB
-};
+);
+
+pub(super) const USER: Verb = group(
+    "user",
+    "Manage users and passwords",
+    &[
+        ask("ls", Operation::Inventory(InventoryOperation::Users), Columns(USER_COLUMNS))
+            .examples(&["gatewayd user ls"]),
+        routed("add", Operation::AddUser, |given| user(given, UserAction::Add)).only(NEW_PASSWORD).examples(
+            &["gatewayd user add meter", "gatewayd user add meter --password-stdin < password.txt"],
+        ),
+        routed("passwd", Operation::ChangePassword, |given| user(given, UserAction::ChangePassword))
+            .only(NEW_PASSWORD)
+            .examples(&["gatewayd user passwd meter"]),
+        ask("unlock", Operation::UnlockUser, Count("lifted", "lifted # lockouts"))
+            .with(&[USER_NAME])
+            .examples(&["gatewayd user unlock meter"]),
+        routed("rm", Operation::RemoveUser, |given| user(given, UserAction::Remove))
+            .with(&[USER_NAME, PASSWORD_FILE])
+            .examples(&["gatewayd user rm meter"]),
+    ],
+);
+
+fn acl_test(given: Given<'_>) -> Command {
+    Command::AclTest(AclTest {
+        config: given.config(),
+        acl_file: given.value("acl-file"),
+        user: given.value("user"),
+        client: given.word("client"),
+        topic: given.word("topic"),
+    })
+}
+
+fn user(given: Given<'_>, action: UserAction) -> Command {
+    let command = UserCommand {
+        action,
+        name: given.word("NAME"),
+        password_file: given.value("password-file"),
+        password_stdin: given.flag("password-stdin"),
+        iterations: given.value("iterations"),
+    };
+    Command::User { config: given.config(), command }
+}

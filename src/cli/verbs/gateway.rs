@@ -1,118 +1,102 @@
 //! The verbs about the gateway as a whole, and about the program itself.
 
-use super::{Argument, JSON, Kind, SHELLS, VERB, Verb};
+use super::{JSON, Kind, SHELLS, Verb, WATCH, local, option, routed, word};
+use crate::cli::Command;
+use crate::cli::parser::Given;
+use gatewayd_base::units::{DAY, SECOND, parse_duration};
+use gatewayd_http::openapi;
 use gatewayd_http::routes::Operation;
 
-pub(super) const RUN: Verb = Verb {
-    name: "run",
-    summary: "Run the gateway (the default)",
-    examples: &["gatewayd run", "gatewayd run --config plant.toml"],
-    arguments: &[],
-    ..VERB
-};
+pub(super) const RUN: Verb =
+    local("run", "Run the gateway (the default)", |given| Command::Run { config: given.config() })
+        .examples(&["gatewayd run", "gatewayd run --config plant.toml"]);
 
-pub(super) const DEMO: Verb = Verb {
-    name: "demo",
-    summary: "Try it out with a simulated plant, on a temporary folder",
-    examples: &["gatewayd demo", "gatewayd demo --for 30s"],
-    arguments: &[Argument {
-        name: "for",
-        kind: Kind::Text,
-        summary: "Run this long, such as 30s: cut the line, kill the gateway, and exit 1 if a reading is missing",
-    }],
-    ..VERB
-};
+pub(super) const DEMO: Verb = local("demo", "Try it out with a simulated plant, on a temporary folder", demo)
+    .with(&[option(
+        "for",
+        Kind::Text,
+        "Run this long, such as 30s: cut the line, kill the gateway, and exit 1 if a reading is missing",
+    )])
+    .examples(&["gatewayd demo", "gatewayd demo --for 30s"]);
 
-pub(super) const CHECK_CONFIG: Verb = Verb {
-    name: "check-config",
-    summary: "Check the configuration and its files",
-    examples: &["gatewayd check-config", "gatewayd check-config --config plant.toml --show-effective"],
-    arguments: &[Argument {
-        name: "show-effective",
-        kind: Kind::Flag,
-        summary: "Print every setting with the value that holds, as TOML",
-    }],
-    ..VERB
-};
+pub(super) const CHECK_CONFIG: Verb = routed("check-config", Operation::CheckConfig, check_config)
+    .examples(&["gatewayd check-config", "gatewayd check-config --config plant.toml --show-effective"]);
 
-pub(super) const STATUS: Verb = Verb {
-    name: "status",
-    summary: "Show health and counters",
-    examples: &[
-        "gatewayd status",
-        "gatewayd status --check",
-        "gatewayd --url https://plant-7:8443 --ca ca.pem --user ann status",
-    ],
-    arguments: &[
+pub(super) const STATUS: Verb = routed("status", Operation::Status, status)
+    .with(&[
         JSON,
-        Argument {
-            name: "check",
-            kind: Kind::Flag,
-            summary: "For monitoring: exit 0 when healthy, 1 when not or while a loss is unacknowledged, 3 when unreachable",
-        },
-        Argument {
-            name: "ignore-losses",
-            kind: Kind::Flag,
-            summary: "With --check, for a probe that restarts the gateway: losses do not count",
-        },
-        Argument { name: "watch", kind: Kind::Flag, summary: "Show it again every two seconds" },
-    ],
-    asks: Some(Operation::Status),
-    ..VERB
-};
+        option("check", Kind::Flag, "For monitoring: exit 0 when healthy, 1 when not or while a loss is unacknowledged, 3 when unreachable"),
+        option("ignore-losses", Kind::Flag, "With --check, for a probe that restarts the gateway: losses do not count"),
+        WATCH,
+    ])
+    .examples(&["gatewayd status", "gatewayd status --check", "gatewayd --url https://plant-7:8443 --ca ca.pem --user ann status"]);
 
-pub(super) const DOCTOR: Verb = Verb {
-    name: "doctor",
-    summary: "Diagnose problems and suggest fixes",
-    examples: &["gatewayd doctor", "gatewayd doctor --json"],
-    arguments: &[JSON],
-    asks: Some(Operation::Status),
-    ..VERB
-};
+pub(super) const DOCTOR: Verb = routed("doctor", Operation::Doctor, doctor)
+    .with(&[JSON])
+    .examples(&["gatewayd doctor", "gatewayd doctor --json"]);
 
-pub(super) const SUPPORT: Verb = Verb {
-    name: "support",
-    summary: "Write versions, configuration, findings and log into one file, without secrets",
-    examples: &["gatewayd support plant-7.txt"],
-    arguments: &[Argument {
-        name: "FILE",
-        kind: Kind::Word,
-        summary: "File to write; - for standard output",
-    }],
-    ..VERB
-};
+pub(super) const SUPPORT: Verb = local(
+    "support",
+    "Write versions, configuration, findings and log into one file, without secrets",
+    support,
+)
+.with(&[word("FILE", "File to write; - for standard output")])
+.examples(&["gatewayd support plant-7.txt"]);
 
-pub(super) const RELOAD: Verb = Verb {
-    name: "reload",
-    summary: "Reload the configuration, all or nothing",
-    examples: &["gatewayd reload"],
-    asks: Some(Operation::Reload),
-    ..VERB
-};
+pub(super) const RELOAD: Verb =
+    routed("reload", Operation::Reload, |given| Command::Reload { config: given.config() })
+        .examples(&["gatewayd reload"]);
 
-pub(super) const MANUAL: Verb = Verb {
-    name: "manual",
-    summary: "Write the manual pages",
-    examples: &["gatewayd manual /usr/local/share/man/man8"],
-    arguments: &[Argument {
-        name: "FOLDER",
-        kind: Kind::Word,
-        summary: "Where, such as /usr/share/man/man8",
-    }],
-    ..VERB
-};
+pub(super) const MANUAL: Verb = local("manual", "Write the manual pages", |given| Command::Manual {
+    folder: given.word("FOLDER").into(),
+})
+.with(&[word("FOLDER", "Where, such as /usr/share/man/man8")])
+.examples(&["gatewayd manual /usr/local/share/man/man8"]);
 
-pub(super) const OPENAPI: Verb = Verb {
-    name: "openapi",
-    summary: "Describe the HTTP API",
-    examples: &["gatewayd openapi > openapi.json"],
-    ..VERB
-};
+pub(super) const OPENAPI: Verb =
+    routed("openapi", Operation::Description, |_| Command::Help(format!("{:#}\n", openapi::description())))
+        .examples(&["gatewayd openapi > openapi.json"]);
 
-pub(super) const COMPLETIONS: Verb = Verb {
-    name: "completions",
-    summary: "Print shell completions",
-    examples: &["gatewayd completions bash > /etc/bash_completion.d/gatewayd"],
-    arguments: &[Argument { name: "SHELL", kind: Kind::OneOf(&SHELLS), summary: "Which shell" }],
-    ..VERB
-};
+pub(super) const COMPLETIONS: Verb = local("completions", "Print shell completions", |given| {
+    Command::Completions { shell: given.word("SHELL") }
+})
+.with(&[word("SHELL", "Which shell").of(Kind::OneOf(&SHELLS))])
+.examples(&["gatewayd completions bash > /etc/bash_completion.d/gatewayd"]);
+
+fn demo(given: Given<'_>) -> Command {
+    if given.config().is_some() {
+        return Command::misuse("the demo writes its own configuration: leave --config out");
+    }
+    let Some(text) = given.text("for") else { return Command::Demo { duration: None } };
+    let why = match parse_duration(text) {
+        Ok(duration) if (SECOND..=DAY).contains(&duration) => {
+            return Command::Demo { duration: Some(duration) };
+        }
+        Ok(_) => "is not between 1s and 1d: write a duration such as \"30s\"".to_owned(),
+        Err(why) => why,
+    };
+    Command::misuse(&format!("--for: `{text}` {why}"))
+}
+
+fn check_config(given: Given<'_>) -> Command {
+    Command::CheckConfig { config: given.config(), show_effective: given.flag("show-effective") }
+}
+
+fn status(given: Given<'_>) -> Command {
+    Command::Status {
+        config: given.config(),
+        json: given.flag("json"),
+        check: given.flag("check"),
+        ignore_losses: given.flag("ignore-losses"),
+        watch: given.flag("watch"),
+    }
+}
+
+fn doctor(given: Given<'_>) -> Command {
+    let config = given.config();
+    if given.flag("json") { Command::DoctorJson { config } } else { Command::Doctor { config } }
+}
+
+fn support(given: Given<'_>) -> Command {
+    Command::Support { config: given.config(), file: given.word("FILE") }
+}

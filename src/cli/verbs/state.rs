@@ -1,71 +1,55 @@
 //! The verbs about the state folder.
 
-use super::{Argument, JSON, Kind, VERB, Verb};
+use super::{JSON, Kind, Verb, group, local, option, routed, word};
+use crate::cli::parser::Given;
+use crate::cli::{Command, Restore, StorageCommand, collection};
 use gatewayd_http::routes::Operation;
 
-pub(super) const STORAGE: Verb = Verb {
-    name: "storage",
-    summary: "Inspect, verify and repair the state folder",
-    arguments: &[],
-    verbs: &[
-        Verb {
-            name: "usage",
-            summary: "List collections and their sizes",
-            examples: &["gatewayd storage usage", "gatewayd storage usage --collection readings"],
-            arguments: &[
-                Argument { name: "collection", kind: Kind::Text, summary: "Series by series of this one" },
-                JSON,
-            ],
-            asks: Some(Operation::Collections),
-            ..VERB
-        },
-        Verb {
-            name: "verify",
-            summary: "Verify all checksums, changing nothing",
-            examples: &["gatewayd storage verify"],
-            ..VERB
-        },
-        Verb {
-            name: "repair",
-            summary: "Salvage a stopped gateway's damaged files",
-            examples: &["gatewayd storage repair"],
-            ..VERB
-        },
-        Verb {
-            name: "compact",
-            summary: "Shrink a stopped gateway's files",
-            examples: &["gatewayd storage compact"],
-            ..VERB
-        },
+pub(super) const STORAGE: Verb = group(
+    "storage",
+    "Inspect, verify and repair the state folder",
+    &[
+        routed("usage", Operation::Collections, collection::usage)
+            .with(&[option("collection", Kind::Text, "Series by series of this one"), JSON])
+            .examples(&["gatewayd storage usage", "gatewayd storage usage --collection readings"]),
+        local("verify", "Verify all checksums, changing nothing", storage)
+            .examples(&["gatewayd storage verify"]),
+        local("repair", "Salvage a stopped gateway's damaged files", storage)
+            .examples(&["gatewayd storage repair"]),
+        local("compact", "Shrink a stopped gateway's files", storage).examples(&["gatewayd storage compact"]),
     ],
-    ..VERB
-};
+);
 
-pub(super) const BACKUP: Verb = Verb {
-    name: "backup",
-    summary: "Back up the state into one file",
-    examples: &["gatewayd backup plant.backup", "gatewayd backup - | gzip > plant.backup.gz"],
-    arguments: &[Argument {
-        name: "FILE",
-        kind: Kind::Word,
-        summary: "File to write, in place of one of this name; - for standard output",
-    }],
-    asks: Some(Operation::Backup),
-    ..VERB
-};
+pub(super) const BACKUP: Verb = routed("backup", Operation::Backup, backup)
+    .with(&[word("FILE", "File to write, in place of one of this name; - for standard output")])
+    .examples(&["gatewayd backup plant.backup", "gatewayd backup - | gzip > plant.backup.gz"]);
 
-pub(super) const RESTORE: Verb = Verb {
-    name: "restore",
-    summary: "Restore a stopped gateway from a backup",
-    examples: &["gatewayd restore --check plant.backup", "gatewayd restore --force plant.backup"],
-    arguments: &[
-        Argument { name: "FILE", kind: Kind::Word, summary: "The backup; - for standard input" },
-        Argument {
-            name: "force",
-            kind: Kind::Flag,
-            summary: "When the state folder is not empty, set it aside under another name",
-        },
-        Argument { name: "check", kind: Kind::Flag, summary: "Only check the backup; change nothing" },
-    ],
-    ..VERB
-};
+pub(super) const RESTORE: Verb = local("restore", "Restore a stopped gateway from a backup", restore)
+    .with(&[
+        word("FILE", "The backup; - for standard input"),
+        option("force", Kind::Flag, "When the state folder is not empty, set it aside under another name"),
+        option("check", Kind::Flag, "Only check the backup; change nothing"),
+    ])
+    .examples(&["gatewayd restore --check plant.backup", "gatewayd restore --force plant.backup"]);
+
+fn storage(given: Given<'_>) -> Command {
+    let command = match given.verb.name {
+        "repair" => StorageCommand::Repair,
+        "compact" => StorageCommand::Compact,
+        _ => StorageCommand::Verify,
+    };
+    Command::Storage { config: given.config(), command }
+}
+
+fn backup(given: Given<'_>) -> Command {
+    Command::Backup { config: given.config(), file: given.word("FILE") }
+}
+
+fn restore(given: Given<'_>) -> Command {
+    Command::Restore(Restore {
+        config: given.config(),
+        file: given.word("FILE"),
+        force: given.flag("force"),
+        check: given.flag("check"),
+    })
+}

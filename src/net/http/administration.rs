@@ -45,13 +45,13 @@ pub(super) async fn verb(
 ) -> Result<Response, ApiError> {
     let (source, _) = state.reloader()?.loaded();
     let (body, _permit) = read_body(state, caller, request).await?;
-    let invocation = cli::remote::invocation(call, source.path.clone(), &body);
+    let command = cli::remote::command_on_files(call, source.path.clone(), &body);
     run_exclusively(move || {
         let mut out = Vec::new();
         let mut err = Vec::new();
         let mut io =
             Io { out: &mut out, err: &mut err, input: &mut &body[..], ask: None, files: &source.files };
-        let exit = cli::run_local(&invocation, &mut io).ok().flatten().unwrap_or(Exit::Failed);
+        let exit = command.run_local(&mut io).ok().flatten().unwrap_or(Exit::Failed);
         let [output, error] = [out, err].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         Response::json(if exit == Exit::Ok { 200 } else { 422 }, &Report { exit: exit as u8, output, error })
     })

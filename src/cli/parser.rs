@@ -1,0 +1,229 @@
+//! The parser of the command line, which is made from the table of verbs.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::builder::{Resettable, StyledStr};
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgMatches, value_parser};
+
+use super::Command;
+use super::remote::Remote;
+use super::verbs::{Action, Argument, Kind, VERBS, Verb};
+use gatewayd_base::invariant::Sure;
+
+/// A verb with the arguments that it was given. An argument that the verb does not have reads as left out.
+#[derive(Clone, Copy)]
+pub(super) struct Given<'a> {
+    pub verb: &'static Verb,
+    matches: &'a ArgMatches,
+}
+
+impl<'a> Given<'a> {
+    pub fn value<T: Clone + Send + Sync + 'static>(self, name: &str) -> Option<T> {
+        self.matches.try_get_one::<T>(name).ok()?.cloned()
+    }
+
+    pub fn config(self) -> Option<PathBuf> {
+        self.value("config")
+    }
+
+    pub fn flag(self, name: &str) -> bool {
+        self.value(name) == Some(true)
+    }
+
+    /// An argument of any kind as it was written.
+    pub fn text(self, name: &str) -> Option<&'a str> {
+        self.matches.try_get_raw(name).ok()??.next()?.to_str()
+    }
+
+    /// The text of an argument, which is empty when it was left out.
+    pub fn word(self, name: &str) -> String {
+        self.value(name).unwrap_or_default()
+    }
+
+    pub fn words(self, name: &str) -> Vec<String> {
+        self.matches.get_many::<String>(name).into_iter().flatten().cloned().collect()
+    }
+}
+
+/// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
+#[doc(hidden)]
+pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Option<Remote>) {
+    match command().try_get_matches_from(args) {
+        Ok(matches) => (read_verb(VERBS, &matches), Remote::of(&matches)),
+        Err(error) => {
+            let text = error.render().to_string();
+            match error.kind() {
+                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => (Command::Help(text), None),
+                _ => (Command::Usage(text), None),
+            }
+        }
+    }
+}
+
+/// The command of the verb that follows. The parser lets only the program's name stand without one.
+fn read_verb(verbs: &'static [Verb], before: &ArgMatches) -> Command {
+    let Some((name, matches)) = before.subcommand() else {
+        return Command::Run { config: before.get_one("config").cloned() };
+    };
+    let Some(verb) = verbs.iter().find(|verb| verb.name == name).sure("the parser is made of this table")
+    else {
+        return Command::misuse(&format!("unknown verb {name}"));
+    };
+    let given = Given { verb, matches };
+    match verb.action {
+        Action::Group(verbs) => read_verb(verbs, matches),
+        Action::Ask(layout) => given.ask(given.parameters(), layout),
+        Action::Read(read) => read(given),
+    }
+}
+
+/// The names of values, each with the options that take such a value. An option with a verb before it is an
+/// exception. The value of any other option has the option's name.
+const VALUE_NAMES: &[(&str, &[&str])] = &[
+    ("AGGREGATES", &["agg"]),
+    ("CHARACTER", &["separator", "decimal"]),
+    ("CLIENT_ID", &["client"]),
+    ("CONDITION", &["where"]),
+    ("DURATION", &["for", "every", "timeout"]),
+    ("GROUPS", &["by"]),
+    ("N", &["newest"]),
+    ("TIME", &["since", "until", "from", "to"]),
+    ("UPLINK", &["move --to"]),
+    ("USER", &["admin"]),
+    ("WORDS", &["search"]),
+];
+
+const EXIT_CODES: &str = "Exit codes: 0 ok, 1 failed, 2 usage, 3 daemon unreachable, 78 bad configuration";
+
+/// The parser of the command line.
+pub(super) fn command() -> clap::Command {
+    let config = Arg::new("config")
+        .long("config")
+        .value_name("FILE")
+        .value_parser(value_parser!(PathBuf))
+        .global(true)
+        .help("Configuration file [default: /etc/gateway.toml, which need not exist]");
+    let url = Arg::new("url")
+        .long("url")
+        .value_name("URL")
+        .action(ArgAction::Append)
+        .value_delimiter(',')
+        .help("Run the verb against the gateway at https://HOST:PORT; repeat it for several");
+    let remote = super::remote::OPTIONS.iter().map(|option| argument("", option).requires("url"));
+    clap::Command::new("gatewayd")
+        .version(env!("CARGO_PKG_VERSION"))
+        .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
+        .after_help(EXIT_CODES)
+        .disable_help_subcommand(true)
+        .arg(config)
+        .args([url].into_iter().chain(remote).map(|arg| arg.help_heading("Other gateways (before the verb)")))
+        .subcommands(VERBS.iter().map(subcommand))
+}
+
+fn subcommand(verb: &Verb) -> clap::Command {
+    let examples =
+        (!verb.examples.is_empty()).then(|| format!("Examples:\n  {}", verb.examples.join("\n  ")));
+    clap::Command::new(verb.name)
+        .about(verb.about())
+        .after_help(Resettable::from(examples.map(StyledStr::from)))
+        .disable_help_subcommand(true)
+        .subcommand_required(!verb.verbs().is_empty())
+        .arg_required_else_help(!verb.verbs().is_empty())
+        .args(verb.arguments().iter().map(|one| argument(verb.name, one)))
+        .subcommands(verb.verbs().iter().map(subcommand))
+}
+
+/// What the help calls the value of an option.
+fn value_name(verb: &str, option: &str) -> &'static str {
+    let find = |key: &str| VALUE_NAMES.iter().find(|(_, options)| options.contains(&key));
+    find(&format!("{verb} --{option}"))
+        .or_else(|| find(option))
+        .map_or_else(|| &*option.to_uppercase().leak(), |(name, _)| *name)
+}
+
+fn argument(verb: &str, argument: &Argument) -> Arg {
+    let arg = Arg::new(argument.name).help(argument.summary);
+    let named = || arg.clone().long(argument.name).value_name(value_name(verb, argument.name));
+    match argument.kind {
+        Kind::Flag => arg.long(argument.name).action(ArgAction::SetTrue),
+        Kind::Path => arg.long(argument.name).value_name("FILE").value_parser(value_parser!(PathBuf)),
+        Kind::Folder => arg.long(argument.name).value_name("FOLDER").value_parser(value_parser!(PathBuf)),
+        Kind::List => named().action(ArgAction::Append).value_delimiter(','),
+        Kind::Words => arg.required(true).num_args(1..),
+        Kind::Number { min, max } => {
+            arg.long(argument.name).value_name("N").value_parser(value_parser!(u32).range(min..=max))
+        }
+        Kind::Text | Kind::OfRoute => named().allow_hyphen_values(true),
+        Kind::Required => named().allow_hyphen_values(true).required(true),
+        Kind::Choice(words) => named().value_parser(words.to_vec()),
+        Kind::Word => arg.required(true),
+        Kind::OptionalWord => arg,
+        Kind::OneOf(words) => arg.required(true).value_parser(words.to_vec()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatewayd_http::routes::{Operation, Route};
+
+    #[test]
+    fn the_table_makes_a_sound_parser() {
+        command().debug_assert();
+    }
+
+    /// The verbs that do something, each with all its words.
+    fn leaves(before: &[&'static str], verbs: &'static [Verb]) -> Vec<(Vec<&'static str>, &'static Verb)> {
+        let below = |verb: &'static Verb| {
+            let words = [before, &[verb.name]].concat();
+            if verb.verbs().is_empty() { vec![(words, verb)] } else { leaves(&words, verb.verbs()) }
+        };
+        verbs.iter().flat_map(below).collect()
+    }
+
+    /// The words that a shell would give to the first program of a line.
+    fn shell_words(line: &str) -> Vec<&str> {
+        let parts = line.split('\'').enumerate();
+        let words = parts
+            .flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
+        words.take_while(|word| !matches!(*word, "|" | "<" | ">")).collect()
+    }
+
+    #[test]
+    fn every_verb_has_an_example_that_works_and_names_its_values() {
+        let mut complaints = Vec::new();
+        for (words, verb) in leaves(&[], VERBS) {
+            let name = words.join(" ");
+            let asked = command().try_get_matches_from([&["gatewayd"], &words[..], &["--help"]].concat());
+            let help = asked.unwrap_err().to_string();
+            if verb.examples.is_empty() {
+                complaints.push(format!("give `{name}` an example"));
+            }
+            for argument in verb.arguments() {
+                if argument.summary.is_empty() || matches!(argument.kind, Kind::OfRoute) {
+                    complaints.push(format!("the route of `{name}` has no parameter {}", argument.name));
+                }
+            }
+            assert!(!help.contains("<TEXT>"), "{help}");
+            for example in verb.examples {
+                assert!(help.contains(example) && example.contains(&name), "{name}: {example}");
+                if let (Command::Usage(why), _) =
+                    read_command(shell_words(example).into_iter().map(Into::into))
+                {
+                    complaints.push(format!("{example}: {why}"));
+                }
+            }
+        }
+        assert!(complaints.is_empty(), "{}", complaints.join("\n"));
+    }
+
+    #[test]
+    fn the_default_in_the_help_is_the_default() {
+        let shown = format!("[default: {}]", gatewayd_auth::ITERATIONS_DEFAULT);
+        let iterations = Route::of(Operation::AddUser).parameters[0];
+        assert!(iterations.summary.ends_with(&shown));
+        assert_eq!(gatewayd_config::DEFAULT_PATH, "/etc/gateway.toml");
+    }
+}
