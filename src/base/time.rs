@@ -2,6 +2,7 @@
 //! only `net` reads a real clock.
 
 pub mod calendar;
+pub mod date;
 pub mod moment;
 pub mod zone;
 

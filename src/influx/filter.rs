@@ -2,10 +2,9 @@
 //!
 //! As in InfluxDB a comparison of `time` narrows the span wherever it stands, also under `OR`.
 
+use gatewayd_base::time::date::{self, WrittenDate};
 use gatewayd_series::condition::{Arithmetic, Node, Operand, Operator};
 use gatewayd_series::{Condition, FieldRef, Query};
-use jiff::Timestamp;
-use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use super::catalogue::field_ref_of;
@@ -142,11 +141,13 @@ impl Filter<'_> {
             }
             Expression::Text(text) => {
                 let zone = self.zone.cloned().unwrap_or(TimeZone::UTC);
-                let moment =
-                    text.parse::<Timestamp>().or_else(|_| zone.to_timestamp(text.parse::<DateTime>()?));
-                moment
-                    .map(Timestamp::as_nanosecond)
-                    .or_else(|_| refuse(format!("'{text}' is no time such as '2026-01-31T10:00:00Z'")))
+                let moment = date::read(text, &zone).ok().and_then(|WrittenDate { local, offset }| {
+                    offset.map_or(zone, TimeZone::fixed).to_timestamp(local).ok()
+                });
+                match moment {
+                    Some(moment) => Ok(moment.as_nanosecond()),
+                    None => refuse(format!("'{text}' is no time such as '2026-01-31T10:00:00Z'")),
+                }
             }
             _ => refuse("time is compared with now(), a number or a date in single quotes"),
         }

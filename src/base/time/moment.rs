@@ -3,7 +3,7 @@
 //! | form | examples |
 //! |---|---|
 //! | back from now | `now`, `90m`, `1 hour ago`, `-5min`, `now-6h` |
-//! | a day, with a time or at its beginning | `2026-12-24T10:00:00+01:00`, `24.12.2026 10:00`, `20261224`, `yesterday` |
+//! | a day, with a time or at its beginning | all that `date` reads, `2026-12`, `20261224`, `yesterday` |
 //! | since 1970, the unit told by the size | 10 digits are seconds, 13 milliseconds, 16 microseconds, 19 nanoseconds |
 //! | since 1970, the unit written | `@86400s`, `@12345ms` |
 //!
@@ -11,13 +11,16 @@
 //! error ends a sentence about the text and names a form that works.
 
 use jiff::Timestamp;
-use jiff::civil::{Date, Time};
-use jiff::fmt::temporal::Pieces;
-use jiff::tz::TimeZone;
+use jiff::civil::Date;
+use jiff::tz::{AmbiguousOffset, TimeZone};
 
+use super::date::{self, Unread, WrittenDate};
 use crate::units::parse_duration;
 
 const FORMS: &str = "write 2026-12-24T10:00:00Z, 2026-12-24, yesterday, or 90m for 90 minutes ago";
+
+/// The signs that end a day of digits, in lower case.
+const AFTER_DAY: [char; 3] = [' ', 't', ','];
 
 /// September 2001: from then to the year 2286, milliseconds have 13 digits.
 const THIRTEEN_DIGITS_MS: i64 = 1_000_000_000_000;
@@ -113,7 +116,7 @@ fn number(digits: &str, fraction: &str, now_ms: i64, zone: &TimeZone) -> Result<
     let as_ms = Moment::exact(count);
     // A board without a clock stamps its readings in 1970, and programs ask with the stamps that they got.
     let is_clock_unset = now_ms < THIRTEEN_DIGITS_MS;
-    let date = compact_date(digits, zone).filter(|_| fraction == "0");
+    let date = if fraction == "0" { compact_date(digits, zone) } else { None };
     Ok(match (digits.len(), date) {
         _ if count == 0 && fraction == "0" => as_ms,
         _ if count < 0 => as_ms.guessed(),
@@ -143,30 +146,62 @@ fn number(digits: &str, fraction: &str, now_ms: i64, zone: &TimeZone) -> Result<
 
 /// `2026`, `20261224`, `202612241000`: digits that are a date of this century.
 fn compact_date(digits: &str, zone: &TimeZone) -> Option<Moment> {
-    let iso = match digits.split_at_checked(8) {
-        _ if !digits.starts_with("20") => return None,
-        None if digits.len() == 4 => format!("{digits}0101"),
-        None => return None,
-        Some((day, "")) => day.to_owned(),
-        Some((day, time)) => format!("{day}T{time}"),
+    let local = match digits.len() {
+        4 => date::compact(&format!("{digits}0101")),
+        ..=14 => date::compact(digits),
+        _ => None,
     };
-    resolve(&iso, zone).ok()
+    resolve(WrittenDate { local: local?, offset: None }, zone).ok()
 }
 
-/// Reads a day with an optional time. `None` for a text that does not begin with a day.
+/// Reads a day with an optional time. `None` for a text that is no attempt at one.
 fn calendar(lower: &str, now_ms: i64, zone: &TimeZone) -> Option<Result<Moment, String>> {
-    let today = || Some(zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date());
-    let (day, time) = if let Some(time) = lower.strip_prefix("today") {
-        (today()?, time)
-    } else if let Some(time) = lower.strip_prefix("yesterday") {
-        (today()?.yesterday().ok()?, time)
-    } else {
-        let (day, time) = lower.split_once([' ', 't', ',']).unwrap_or((lower, ""));
-        match written_day(day, time)? {
-            Ok(day) => (day, time),
-            Err(why) => return Some(Err(why)),
+    let text = with_whole_day(lower, now_ms, zone)?;
+    let (day, time) = text.split_once(AFTER_DAY).unwrap_or((&text, ""));
+    let written = match (date::read(&text, zone), date::day(day)) {
+        (Ok(written), _) => Ok(written),
+        (Err(_), Ok(day)) => with_iso_time(day, time, &text),
+        (Err(Unread::Ambiguous), _) | (_, Err(Unread::Ambiguous)) => {
+            Err("may have day, month and year in several orders: write the year first, as in 2026-12-24"
+                .to_owned())
         }
+        (Err(Unread::NoDay), _) | (_, Err(Unread::NoDay)) => {
+            Err("is no day of the calendar: write year, month and day, as in 2026-12-24".to_owned())
+        }
+        (Err(Unread::UnknownZone), _) => {
+            Err("has a word for its zone that is unknown or names several: write an offset, such as +01:00"
+                .to_owned())
+        }
+        (Err(Unread::NoTime), _) => return None,
     };
+    Some(match written {
+        // A zone in brackets is not looked up, so it cannot stand for an offset.
+        Ok(WrittenDate { offset: None, .. }) if text.contains('[') => Err(no_time_of_day()),
+        written => written.and_then(|written| resolve(written, zone)),
+    })
+}
+
+/// Writes out the day that `today`, `yesterday` or a month such as `2026-12` begins with.
+fn with_whole_day(lower: &str, now_ms: i64, zone: &TimeZone) -> Option<String> {
+    let today = || Some(zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date());
+    let (first, rest) = lower.split_at(lower.find(AFTER_DAY).unwrap_or(lower.len()));
+    let is_month = first
+        .split_once('-')
+        .is_some_and(|(year, month)| year.len() == 4 && is_digits(year) && is_digits(month));
+    Some(if let Some(time) = lower.strip_prefix("today") {
+        format!("{} {time}", today()?)
+    } else if let Some(time) = lower.strip_prefix("yesterday") {
+        format!("{} {time}", today()?.yesterday().ok()?)
+    } else if is_month {
+        format!("{first}-01{rest}")
+    } else {
+        lower.to_owned()
+    })
+}
+
+/// Reads the times of ISO 8601, such as `10` or `1000`, after a day in any form. In a payload such a number
+/// may be a value.
+fn with_iso_time(day: Date, time: &str, text: &str) -> Result<WrittenDate, String> {
     let iso = match time.split_whitespace().collect::<Vec<_>>()[..] {
         [] => day.to_string(),
         ["utc" | "gmt" | "z"] => format!("{day}T00:00Z"),
@@ -174,66 +209,40 @@ fn calendar(lower: &str, now_ms: i64, zone: &TimeZone) -> Option<Result<Moment, 
         [time, "utc" | "gmt" | "z"] => format!("{day}T{}Z", padded(time)),
         [time, offset] if offset.starts_with(['+', '-']) => format!("{day}T{}{offset}", padded(time)),
         // The + of an offset becomes a space in a URL that was not escaped.
-        [time, offset] if lower.contains(&format!("t{time}")) && offset.contains(':') => {
+        [time, offset] if text.contains(&format!("t{time}")) && offset.contains(':') => {
             format!("{day}T{time}+{offset}")
         }
         _ => {
-            return Some(Err(format!(
+            return Err(format!(
                 "has a time that is not understood: write {day}T22:00+01:00, with 24 hours and an offset"
-            )));
+            ));
         }
     };
-    Some(resolve(&iso, zone))
+    date::iso_8601(&iso).ok_or_else(no_time_of_day)
 }
 
 fn padded(time: &str) -> String {
     if time.find(':') == Some(1) { format!("0{time}") } else { time.to_owned() }
 }
 
-fn written_day(text: &str, time: &str) -> Option<Result<Date, String>> {
-    let parts: Vec<&str> = text.split(['-', '.', '/']).collect();
-    let (year, month, day) = match parts[..] {
-        _ if !parts.iter().all(|part| is_digits(part)) => return None,
-        [all] if all.len() == 8 && time.starts_with(|c: char| c.is_ascii_digit()) => {
-            (all.get(..4)?, all.get(4..6)?, all.get(6..)?)
-        }
-        [year, month] if year.len() == 4 && text.contains('-') => (year, month, "1"),
-        [year, month, day] if year.len() == 4 => (year, month, day),
-        [day, month, year] if year.len() == 4 && text.contains('.') => (year, month, day),
-        [_, _, _] => {
-            return Some(Err(
-                "may have day, month and year in several orders: write the year first, as in 2026-12-24"
-                    .to_owned(),
-            ));
-        }
-        _ => return None,
-    };
-    let date = Date::new(year.parse().ok()?, month.parse().ok()?, day.parse().ok()?);
-    Some(
-        date.map_err(|_| "is no day of the calendar: write year, month and day, as in 2026-12-24".to_owned()),
-    )
+fn no_time_of_day() -> String {
+    format!("has no valid time of day: {FORMS}")
 }
 
-/// An ISO 8601 date, with or without a time and an offset.
-fn resolve(iso: &str, zone: &TimeZone) -> Result<Moment, String> {
-    let wrong = || format!("has no valid time of day: {FORMS}");
-    let pieces = Pieces::parse(iso).map_err(|_| wrong())?;
-    let civil = pieces.date().to_datetime(pieces.time().unwrap_or(Time::MIN));
-    let (offset, assumption) =
-        match (pieces.to_numeric_offset(), zone.to_ambiguous_timestamp(civil).offset()) {
-            (Some(offset), _) => (offset, Assumption::None),
-            _ if pieces.time_zone_annotation().is_some() => return Err(wrong()),
-            (None, jiff::tz::AmbiguousOffset::Unambiguous { offset }) => (offset, Assumption::Zone),
-            (None, _) => {
-                return Err("is skipped or repeated when the clocks change: add its offset, such as +01:00"
-                    .to_owned());
-            }
-        };
-    let local_ms = civil.duration_since(jiff::civil::date(1970, 1, 1).into()).as_millis();
-    Ok(Moment {
-        ms: i64::try_from(local_ms).map_err(|_| wrong())? - i64::from(offset.seconds()) * 1000,
-        assumption,
-    })
+/// The moment of a date, which is in `zone` unless it has an offset.
+fn resolve(WrittenDate { local, offset }: WrittenDate, zone: &TimeZone) -> Result<Moment, String> {
+    let (offset, assumption) = match (offset, zone.to_ambiguous_timestamp(local).offset()) {
+        (Some(offset), _) => (offset, Assumption::None),
+        (None, AmbiguousOffset::Unambiguous { offset }) => (offset, Assumption::Zone),
+        (None, _) => {
+            return Err(
+                "is skipped or repeated when the clocks change: add its offset, such as +01:00".to_owned()
+            );
+        }
+    };
+    let local_ms = local.duration_since(jiff::civil::date(1970, 1, 1).into()).as_millis();
+    let local_ms = i64::try_from(local_ms).map_err(|_| no_time_of_day())?;
+    Ok(Moment { ms: local_ms - i64::from(offset.seconds()) * 1000, assumption })
 }
 
 fn is_digits(text: &str) -> bool {
@@ -283,6 +292,31 @@ mod tests {
     }
 
     #[test]
+    fn the_dates_of_payloads_are_moments_too() {
+        let texts = "24 Dec 2026 22:00|Thu, 24 Dec 2026 23:00:00 +0100|December 24, 2026 10:00 PM|12/24/2026 22:00|\
+                     24/12/2026 22:00|Thu Dec 24 22:00:00 2026|2026-12-24 10:00 pm|today 10:00 pm|24.12.2026 2200 UTC";
+        for text in texts.split('|') {
+            assert_eq!(
+                utc(text).map(|moment| show(moment.ms)).as_deref(),
+                Ok("2026-12-24T22:00:00.000Z"),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_its_cause_and_a_form_that_works() {
+        for (text, cause) in [
+            ("01/02/2026 10:00", "may have day, month and year in several orders: write the year first"),
+            ("24 Dec 26", "may have day, month and year in several orders: write the year first"),
+            ("30 Feb 2026", "is no day of the calendar: write "),
+            ("24 Dec 2026 10:00 CST", "has a word for its zone that is unknown or names several: write "),
+        ] {
+            assert!(utc(text).is_err_and(|why| why.starts_with(cause)), "{text}: {:?}", utc(text));
+        }
+    }
+
+    #[test]
     fn the_present_reads_the_same_in_every_unit() {
         for ms in (THIRTEEN_DIGITS_MS..4_200_000_000_000).step_by(1_234_567_000) {
             for text in [ms / 1000, ms, ms * 1000, ms * 1_000_000]
@@ -301,7 +335,7 @@ mod tests {
             assert!(utc(text).unwrap().for_deletion().is_err(), "{text}");
         }
         let refused = "|-|3600|24.12|01/02/2026|24.12.26|1M|1y|1798106400s|2026-02-29|2026-12-24T25:00|10:00|now 1h|\
-                       2026-12-24 10:00 CET|2026-12-24 10:00 pm|2026-12-24T10:00[Europe/Berlin]|é";
+                       2026-12-24 10:00 CET|2026-12-24T10:00[Europe/Berlin]|é";
         for text in refused.split('|') {
             assert!(utc(text).is_err_and(|why| why.contains("write ")), "{text}");
         }
@@ -314,6 +348,7 @@ mod tests {
         let read = |text| parse(text, NOW_MS, &berlin);
         assert_eq!(read("2026-12-24 11:00"), Ok(Moment { ms: NOW_MS, assumption: Assumption::Zone }));
         assert_eq!(read("2026-12-24 10:00Z"), Ok(Moment::exact(NOW_MS)));
+        assert_eq!(read("24 Dec 2026 11:00 CET"), Ok(Moment::exact(NOW_MS)));
         assert!(read("2026-10-25 02:30").is_err());
     }
 }

@@ -1,11 +1,12 @@
 //! Times in payloads: numbers since 1970 in any unit, and dates with or without an offset.
 
-mod date;
 mod fold;
 mod pattern;
 
+use gatewayd_base::time::date::{self, Unread, WrittenDate};
 use gatewayd_series::members;
-use jiff::tz::TimeZone;
+use jiff::civil::DateTime;
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
 pub(super) use fold::settle;
 pub use pattern::TimePattern;
@@ -29,14 +30,6 @@ pub(crate) enum Moment {
     },
     /// A local time of the hour that is left out when clocks go forward, read as if they had not.
     Skipped(i64),
-}
-
-/// Why a text gives no time.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Unread {
-    NoTime,
-    /// Day, month and year can be told apart in more than one way.
-    Ambiguous,
 }
 
 /// The time of a reading, from the fields that its route names. What is wrong with it goes to `faults`.
@@ -70,7 +63,7 @@ pub(super) fn of_reading(json: &str, route: &Route, faults: &mut Faults) -> Opti
                  \"%d/%m/%Y %H:%M\" or \"%m/%d/%y %I:%M %p\""
             )
         }),
-        Err(Unread::NoTime) => faults.note("bad_time", json, || {
+        Err(_) => faults.note("bad_time", json, || {
             format!("{text:.40} is no time of the route's time_format, which may be a pattern such as \"%d.%m.%Y %H:%M\"")
         }),
     }
@@ -108,7 +101,8 @@ pub(super) fn fraction_ns(json: &str, route: &Route) -> Option<u32> {
 pub(super) fn looks_like_one(text: &str) -> bool {
     text.len() <= TEXT_BYTES_MAX
         && text.bytes().any(|byte| byte.is_ascii_digit())
-        && (date::is_time_of_day(text) || date::read(text, &TimeZone::UTC) != Err(Unread::NoTime))
+        && (date::is_time_of_day(text)
+            || matches!(read_date(text, &TimeZone::UTC), Ok(_) | Err(Unread::Ambiguous)))
 }
 
 fn unquoted(json: &str) -> String {
@@ -161,14 +155,42 @@ fn read(text: &str, format: TimeFormat, zone: &TimeZone) -> Result<Moment, Unrea
         return Err(Unread::NoTime);
     }
     match format {
-        TimeFormat::Auto => match date::compact(text, zone) {
+        TimeFormat::Auto => match compact_date(text, zone) {
             Some(moment) => Ok(moment),
-            None => number(text, None).or_else(|| dot_net(text)).map_or_else(|| date::read(text, zone), Ok),
+            None => number(text, None).or_else(|| dot_net(text)).map_or_else(|| read_date(text, zone), Ok),
         },
-        TimeFormat::Rfc3339 => date::read(text, zone),
+        TimeFormat::Rfc3339 => read_date(text, zone),
         TimeFormat::Unix { unit_ns } => number(text, Some(unit_ns)).ok_or(Unread::NoTime),
         TimeFormat::Pattern(pattern) => pattern.read(text, zone).ok_or(Unread::NoTime),
     }
+}
+
+fn read_date(text: &str, zone: &TimeZone) -> Result<Moment, Unread> {
+    let moment = match date::read(text, zone)? {
+        WrittenDate { local, offset: Some(offset) } => at_offset(local, offset).map(Moment::At),
+        WrittenDate { local, offset: None } => in_zone(local, zone),
+    };
+    moment.ok_or(Unread::NoTime)
+}
+
+/// Ten digits are today's Unix seconds. As Unix times, the other compact dates lie before 1977 or after 2600.
+fn compact_date(text: &str, zone: &TimeZone) -> Option<Moment> {
+    if text.len() == 10 { None } else { in_zone(date::compact(text)?, zone) }
+}
+
+/// The moment, or the two, at which the clocks of `zone` show `local`.
+fn in_zone(local: DateTime, zone: &TimeZone) -> Option<Moment> {
+    Some(match zone.to_ambiguous_timestamp(local).offset() {
+        AmbiguousOffset::Unambiguous { offset } => Moment::At(at_offset(local, offset)?),
+        AmbiguousOffset::Gap { before, .. } => Moment::Skipped(at_offset(local, before)?),
+        AmbiguousOffset::Fold { before, after } => {
+            Moment::Twice { first: at_offset(local, before)?, second: at_offset(local, after)? }
+        }
+    })
+}
+
+fn at_offset(local: DateTime, offset: Offset) -> Option<i64> {
+    Some(offset.to_timestamp(local).ok()?.as_millisecond())
 }
 
 /// Reads `/Date(1764000000000+0100)/`, as .NET and Windows PowerShell write JSON. The number is in UTC.

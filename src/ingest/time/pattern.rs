@@ -7,7 +7,7 @@ use jiff::civil::Time;
 use jiff::fmt::strtime;
 use jiff::tz::TimeZone;
 
-use super::{Moment, date};
+use super::{Moment, in_zone};
 
 const BYTES_MAX: usize = 48;
 /// 2026-12-26T14:51:53Z. A pattern must read back the day of what it writes for this time.
@@ -58,7 +58,7 @@ impl TimePattern {
             return Some(Moment::At(parts.to_timestamp().ok()?.as_millisecond()));
         }
         let time = if parts.hour().is_some() { parts.to_time().ok()? } else { Time::MIN };
-        date::in_zone(parts.to_date().ok()?.to_datetime(time), zone)
+        in_zone(parts.to_date().ok()?.to_datetime(time), zone)
     }
 }
 

@@ -1,11 +1,9 @@
-//! Dates as standards, firmware and spreadsheets write them. A date is read only where its parts can be told
-//! apart in one way.
+//! The reader of dates, for payloads, the command line and queries. It knows them as standards, firmware and
+//! spreadsheets write them, and reads a date only where its parts can be told apart in one way.
 
-use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
-use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-
-use super::{Moment, Unread};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{Offset, TimeZone};
 
 const MONTHS: [&str; 12] = [
     "january",
@@ -23,75 +21,86 @@ const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-/// Reads a date with or without a time of day. `zone` is for one without an offset.
-pub(super) fn read(text: &str, zone: &TimeZone) -> Result<Moment, Unread> {
-    if let Ok(time) = text.parse::<Timestamp>() {
-        return Ok(Moment::At(time.as_millisecond()));
-    }
-    if let Ok(local) = text.parse::<DateTime>() {
-        return in_zone(local, zone).ok_or(Unread::NoTime);
+/// A date and a time of day as a text states them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct WrittenDate {
+    pub local: DateTime,
+    /// `None` when the text leaves the zone open.
+    pub offset: Option<Offset>,
+}
+
+/// Why a text gives no date.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Unread {
+    NoTime,
+    /// The calendar has no such day.
+    NoDay,
+    /// Day, month and year can be told apart in more than one way.
+    Ambiguous,
+    /// The word after the time of day is no offset, and no abbreviation of the reader's zone.
+    UnknownZone,
+}
+
+/// Reads a date with or without a time of day. `zone` gives the abbreviations that are known.
+///
+/// # Errors
+/// The text is no date, or could be several.
+pub fn read(text: &str, zone: &TimeZone) -> Result<WrittenDate, Unread> {
+    if let Some(date) = iso_8601(text) {
+        return Ok(date);
     }
     let text = text.to_ascii_lowercase();
     let Some((before, time, after)) = around_time_of_day(&text) else {
-        return in_zone(day(&text)?.to_datetime(Time::MIN), zone).ok_or(Unread::NoTime);
+        return Ok(WrittenDate { local: day(&text)?.into(), offset: None });
     };
     let (word, rest) = zone_word(after);
     // The year follows the time in C's `asctime`, and the whole day does in some locales.
     let local = day(&format!("{} {rest}", before.strip_suffix('t').unwrap_or(before)))?.to_datetime(time);
-    let moment = match offset(word) {
-        _ if word.is_empty() => in_zone(local, zone),
-        Some(offset) => at_offset(local, offset).map(Moment::At),
-        None => by_abbreviation(local, word, zone),
-    };
-    moment.ok_or(Unread::NoTime)
+    match offset(word) {
+        None if !word.is_empty() => by_abbreviation(local, word, zone).ok_or(Unread::UnknownZone),
+        offset => Ok(WrittenDate { local, offset }),
+    }
 }
 
-/// Reads `20261226025153` and its kin: a day, then perhaps minutes, seconds and milliseconds. As Unix times,
-/// numbers of these lengths that begin with 20 lie before 1977 or after 2600.
-pub(super) fn compact(text: &str, zone: &TimeZone) -> Option<Moment> {
-    let is_compact = text.starts_with("20") && matches!(text.len(), 8 | 12 | 14 | 17);
+pub(super) fn iso_8601(text: &str) -> Option<WrittenDate> {
+    let pieces = Pieces::parse(text).ok()?;
+    let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::MIN));
+    Some(WrittenDate { local, offset: pieces.to_numeric_offset() })
+}
+
+/// Reads `20261226025153` and its kin: a day of this century, then perhaps hours, minutes, seconds and
+/// milliseconds. The caller decides at which lengths such a number is a Unix time instead.
+#[must_use]
+pub fn compact(text: &str) -> Option<DateTime> {
+    let is_compact = text.starts_with("20") && matches!(text.len(), 8 | 10 | 12 | 14 | 17);
     if !is_compact || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
     let padded = format!("{text:0<17}");
-    let iso = format!("{}T{}.{}", padded.get(..8)?, padded.get(8..14)?, padded.get(14..)?);
-    in_zone(iso.parse().ok()?, zone)
-}
-
-/// The moment, or the two, at which the clocks of `zone` show `local`.
-pub(super) fn in_zone(local: DateTime, zone: &TimeZone) -> Option<Moment> {
-    Some(match zone.to_ambiguous_timestamp(local).offset() {
-        AmbiguousOffset::Unambiguous { offset } => Moment::At(at_offset(local, offset)?),
-        AmbiguousOffset::Gap { before, .. } => Moment::Skipped(at_offset(local, before)?),
-        AmbiguousOffset::Fold { before, after } => {
-            Moment::Twice { first: at_offset(local, before)?, second: at_offset(local, after)? }
-        }
-    })
+    format!("{}T{}.{}", padded.get(..8)?, padded.get(8..14)?, padded.get(14..)?).parse().ok()
 }
 
 /// Whether a text is a time of day without a day, such as `10:00` or `2:51:53 PM`.
-pub(super) fn is_time_of_day(text: &str) -> bool {
+#[must_use]
+pub fn is_time_of_day(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     around_time_of_day(&text)
         .is_some_and(|(before, _, after)| before.is_empty() && zone_word(after).1.is_empty())
 }
 
 /// Whether a text that was read as a time names only a day.
-pub(super) fn is_day_alone(text: &str) -> bool {
+#[must_use]
+pub fn is_day_alone(text: &str) -> bool {
     !text.contains(':') && (text.len() == 8 || day(&text.to_ascii_lowercase()).is_ok())
 }
 
-fn at_offset(local: DateTime, offset: Offset) -> Option<i64> {
-    Some(offset.to_timestamp(local).ok()?.as_millisecond())
-}
-
-/// Abbreviations such as CST name several zones, so only those of the route's own zone are known.
-fn by_abbreviation(local: DateTime, word: &str, zone: &TimeZone) -> Option<Moment> {
+/// Abbreviations such as CST name several zones, so only those of `zone` are known.
+fn by_abbreviation(local: DateTime, word: &str, zone: &TimeZone) -> Option<WrittenDate> {
     let candidates = zone.to_ambiguous_timestamp(local);
     let mut candidates = [candidates.earlier(), candidates.later()].into_iter().flatten();
     let time =
         candidates.find(|time| zone.to_offset_info(*time).abbreviation().eq_ignore_ascii_case(word))?;
-    Some(Moment::At(time.as_millisecond()))
+    Some(WrittenDate { local: Offset::UTC.to_datetime(time), offset: Some(Offset::UTC) })
 }
 
 /// Finds the time of day in a text of lower case. Returns it with what stands before and after it.
@@ -151,11 +160,11 @@ fn offset(word: &str) -> Option<Offset> {
 
 /// Reads a day. A year has four digits. Numbers between points begin with the day, as wherever points are
 /// used; between other signs the day must be above 12 to be told from the month.
-fn day(text: &str) -> Result<Date, Unread> {
+pub(super) fn day(text: &str) -> Result<Date, Unread> {
     let words = text.split([' ', ',', '.', '/', '-', '_']).filter(|word| !word.is_empty());
     let words: Vec<&str> = words.filter(|word| !WEEKDAYS.iter().any(|day| abbreviates(word, day))).collect();
     let number = |word: &str| word.parse::<i8>().map_err(|_| Unread::NoTime);
-    let is_year = |word: &str| word.len() == 4 && month(word).is_none();
+    let is_year = |word: &str| word.len() == 4 && word.parse::<i16>().is_ok();
     let (year, month, day) = match *words.as_slice() {
         [whole] if whole.len() == 8 => return whole.parse().map_err(|_| Unread::NoTime),
         [year, name, day] if is_year(year) => {
@@ -178,7 +187,7 @@ fn day(text: &str) -> Result<Date, Unread> {
         }
         _ => return Err(Unread::NoTime),
     };
-    Date::new(year.parse().map_err(|_| Unread::NoTime)?, month, day).map_err(|_| Unread::NoTime)
+    Date::new(year.parse().map_err(|_| Unread::NoTime)?, month, day).map_err(|_| Unread::NoDay)
 }
 
 fn month(word: &str) -> Option<i8> {
