@@ -115,7 +115,14 @@ const PROTOCOLS: Layers = Layers {
 const CODECS: Layers = Layers {
     folder: "src/codec/",
     shared: &[],
-    rows: &[("mqtt", &[]), ("amqp091", &[]), ("amqp10", &[]), ("batch", &[]), ("websocket", &[])],
+    rows: &[
+        ("mqtt", &[]),
+        ("amqp091", &[]),
+        ("amqp10", &[]),
+        ("batch", &[]),
+        ("http", &[]),
+        ("websocket", &["http"]),
+    ],
 };
 
 const SERIES: Layers = Layers {

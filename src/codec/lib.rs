@@ -1,4 +1,5 @@
-//! The wire forms of MQTT, AMQP 0-9-1, AMQP 1.0, WebSocket and an uplink's batches, for servers and clients alike.
+//! The wire forms of MQTT, AMQP 0-9-1, AMQP 1.0, WebSocket, HTTP's response heads and an uplink's batches, for
+//! servers and clients alike.
 //!
 //! A codec turns bytes into packets and back. What a packet causes is decided by the endpoints in
 //! `gatewayd_protocols` and by the links in `gatewayd_uplink`.
@@ -6,5 +7,6 @@
 pub mod amqp091;
 pub mod amqp10;
 pub mod batch;
+pub mod http;
 pub mod mqtt;
 pub mod websocket;

@@ -5,7 +5,8 @@ use base64::prelude::BASE64_STANDARD;
 use gatewayd_base::random::Random;
 
 use super::frames::{self, CloseCode, Frames};
-use super::handshake::{HEAD_BYTES_MAX, HEADERS_MAX, accept_value};
+use super::handshake::accept_value;
+use crate::http::{MalformedLines, ResponseHead};
 
 /// The client's side of one WebSocket with the sub-protocol `mqtt`.
 #[derive(Debug)]
@@ -40,22 +41,16 @@ impl Client {
     /// # Errors
     /// What the server did instead of the upgrade.
     pub fn read_answer(&self, input: &[u8]) -> Result<Option<usize>, String> {
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let mut answer = httparse::Response::new(&mut headers);
-        let length = match answer.parse(input) {
-            Ok(httparse::Status::Complete(length)) => length,
-            Ok(httparse::Status::Partial) if input.len() < HEAD_BYTES_MAX => return Ok(None),
-            _ => return Err("does not answer in HTTP".to_owned()),
-        };
-        let code = answer.code.unwrap_or_default();
-        if code != 101 {
-            return Err(format!("answers {code} {}", answer.reason.unwrap_or_default()));
+        let head =
+            ResponseHead::read(input, MalformedLines::Refuse).map_err(|_| "does not answer in HTTP")?;
+        let Some(head) = head else { return Ok(None) };
+        if head.status != 101 {
+            return Err(format!("answers {}", head.status_text()));
         }
-        let accept = answer.headers.iter().find(|one| one.name.eq_ignore_ascii_case("sec-websocket-accept"));
-        if accept.is_none_or(|header| header.value.trim_ascii() != accept_value(&self.key).as_bytes()) {
+        if head.header("sec-websocket-accept") != Some(&accept_value(&self.key)) {
             return Err("answers with a wrong Sec-WebSocket-Accept".to_owned());
         }
-        Ok(Some(length))
+        Ok(Some(head.length))
     }
 
     /// Appends the payloads of the server's frames to `data`, and pongs or the answer to a close to `out`.

@@ -10,7 +10,7 @@ use super::Site;
 /// Bytes of a request's head; a longer one is refused.
 pub const HEAD_BYTES_MAX: usize = 8192;
 
-pub(super) const HEADERS_MAX: usize = 48;
+const HEADERS_MAX: usize = 48;
 
 /// The constant that is hashed with the client's key. Section 1.3.
 const GUID: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";

@@ -6,10 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::dial::describe;
+use gatewayd_codec::http::{HEAD_BYTES_MAX, MalformedLines, ResponseHead};
 use gatewayd_config::uplink::{Uplink, Url};
-
-/// The longest head of a proxy's answer that is read.
-const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 /// The proxy of an uplink.
 #[derive(Clone)]
@@ -35,26 +33,26 @@ impl Proxy {
         let target = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
         tcp.write_all(request.as_bytes()).await.map_err(|error| describe(&error))?;
-        let head = read_head(tcp).await?;
-        let line = head.lines().next().unwrap_or_default();
-        let status = line.split_once(' ').map_or("", |(_, status)| status.trim());
-        match status.split(' ').next().and_then(|code| code.parse::<u16>().ok()) {
-            Some(200..300) => Ok(()),
-            Some(401 | 407) => Err(format!("it answers {status}; check proxy_user and proxy_password")),
-            _ => Err(format!("it answers {status} when asked for {target}")),
+        match read_status(tcp).await? {
+            (200..300, _) => Ok(()),
+            (401 | 407, status) => Err(format!("it answers {status}; check proxy_user and proxy_password")),
+            (_, status) => Err(format!("it answers {status} when asked for {target}")),
         }
     }
 }
 
-/// Reads byte by byte, because whatever follows the head belongs to the tunnel.
-async fn read_head(tcp: &mut TcpStream) -> Result<String, String> {
-    let mut head = Vec::new();
-    while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
-        head.push(tcp.read_u8().await.map_err(|error| describe(&error))?);
-        let is_http = head.iter().zip(b"HTTP/").all(|(found, expected)| found == expected);
-        if !is_http || head.len() > HEAD_BYTES_MAX {
-            return Err("it does not answer as an HTTP proxy".to_owned());
+/// The status of the answer, as a number and with its reason. The head is read byte by byte, because whatever
+/// follows it belongs to the tunnel.
+async fn read_status(tcp: &mut TcpStream) -> Result<(u16, String), String> {
+    let mut input = Vec::new();
+    loop {
+        input.push(tcp.read_u8().await.map_err(|error| describe(&error))?);
+        // The first bytes show another protocol, and only the end of a line can end the head.
+        if input.len() <= "HTTP/".len() || input.ends_with(b"\n") || input.len() >= HEAD_BYTES_MAX {
+            let head = ResponseHead::read(&input, MalformedLines::Tolerate);
+            if let Some(head) = head.map_err(|_| "it does not answer as an HTTP proxy")? {
+                return Ok((head.status, head.status_text()));
+            }
         }
     }
-    Ok(String::from_utf8_lossy(&head).into_owned())
 }

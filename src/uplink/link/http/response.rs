@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use gatewayd_base::time::Wall;
+use gatewayd_codec::http::{HEAD_BYTES_MAX, HeadError, MalformedLines, ResponseHead};
 use jiff::fmt::rfc2822::DateTimeParser;
 
-const HEAD_BYTES_MAX: usize = 16 * 1024;
-const HEADERS_MAX: usize = 128;
 /// A connection is given up rather than reading more of a body than this.
 const BODY_BYTES_MAX: u64 = 64 * 1024;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
@@ -47,30 +46,23 @@ enum Part {
 impl Head {
     /// Reads the head at the front of `input`; `None` until all of it has come.
     pub fn read(input: &[u8], now: Wall) -> Result<Option<Self>, &'static str> {
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let mut response = httparse::Response::new(&mut headers);
-        let length = match response.parse(&input[..input.len().min(HEAD_BYTES_MAX)]) {
-            Ok(httparse::Status::Complete(length)) => length,
-            Ok(httparse::Status::Partial) if input.len() < HEAD_BYTES_MAX => return Ok(None),
-            Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
-                return Err("the head of the far end's answer is too long");
-            }
-            Err(_) => return Err("the far end does not speak HTTP here; check scheme and port"),
-        };
-        let header = |name: &str| {
-            let found = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-            Some(str::from_utf8(found.value).ok()?.trim())
-        };
-        let status = response.code.unwrap_or_default();
-        let mut text = format!("{status} {}", response.reason.unwrap_or_default()).trim_end().to_owned();
+        let head = ResponseHead::read(input, MalformedLines::Refuse).map_err(|error| match error {
+            HeadError::TooLong => "the head of the far end's answer is too long",
+            HeadError::NotHttp => "the far end does not speak HTTP here; check scheme and port",
+        })?;
+        let Some(head) = head else { return Ok(None) };
+        let header = |name| head.header(name);
+        let mut text = head.status_text();
         text.extend(REASON_HEADERS.into_iter().find_map(header).map(|reason| format!(" ({reason})")));
         let is_close = |token: &str| token.trim().eq_ignore_ascii_case("close");
-        let closes =
-            response.version != Some(1) || header("connection").unwrap_or("").split(',').any(is_close);
-        let body =
-            Body::of(status, header("transfer-encoding"), header("content-length")).filter(|_| !closes);
+        let closes = !head.is_version_1_1 || header("connection").unwrap_or("").split(',').any(is_close);
+        let body = if closes {
+            None
+        } else {
+            Body::of(head.status, header("transfer-encoding"), header("content-length"))
+        };
         let retry_after = header("retry-after").and_then(|value| retry_after(value, header("date"), now));
-        Ok(Some(Self { length, status, text, retry_after, body }))
+        Ok(Some(Self { length: head.length, status: head.status, text, retry_after, body }))
     }
 }
 
