@@ -109,9 +109,10 @@ impl LoginHistory {
 
     /// Counts a wrong password. True when that locks the login out.
     pub fn failed(&mut self, now: Mono, login: Login<'_>, password: &[u8]) -> bool {
-        let Some(key) = self.open_counter(now, login).filter(|_| self.lockout.failures > 0) else {
+        let Some(key) = self.open_counter(now, login) else { return false };
+        if self.lockout.failures == 0 {
             return false;
-        };
+        }
         let is_lenient = key == self.address_key(login) && self.familiar.contains_key(&key);
         let limit = self.lockout.failures.saturating_mul(if is_lenient { FAMILIAR_FACTOR } else { 1 });
         let password = self.password_key(login.user, password);

@@ -92,7 +92,9 @@ pub fn replace_private(path: &Path, text: &str, owner: Option<(u32, u32)>) -> io
                 fchown(&file, Some(old.uid()), Some(old.gid()))?;
             }
             file.set_permissions(fs::Permissions::from_mode(old.mode() & 0o640 | 0o600))?;
-        } else if let Some((user, group)) = owner.filter(|_| new.uid() == 0) {
+        } else if let Some((user, group)) = owner
+            && new.uid() == 0
+        {
             fchown(&file, Some(user), Some(group))?;
         }
         file.write_all(text.as_bytes())?;

@@ -34,7 +34,7 @@ impl Document<'_> {
                 None => {
                     let what = if is_table { "table" } else { "key" };
                     let nearest = nearest(name, &known).map(|name| format!("[{name}]"));
-                    let belongs_in = section_of_key(name).filter(|_| !is_table);
+                    let belongs_in = if is_table { None } else { section_of_key(name) };
                     written.report_key(key, Problem::Unknown { what, nearest, belongs_in });
                 }
             }
@@ -242,7 +242,7 @@ impl<'a> Written<'a> {
         let name = key.get_ref().as_ref();
         let meant = nearest(name, known);
         self.findings.unsound.extend(meant.map(|meant| join(&self.path, meant)));
-        let belongs_in = section_of_key(name).filter(|_| meant.is_none());
+        let belongs_in = if meant.is_none() { section_of_key(name) } else { None };
         let problem = Problem::Unknown { what: "key", nearest: meant.map(str::to_owned), belongs_in };
         self.findings.report(self.file.location(key.span().start), &join(&self.path, name), problem);
     }

@@ -27,7 +27,9 @@ pub fn warnings(
     super::rules::warnings(config, &mut warn);
     origins(config, &mut warn);
     for name in config.queues.named.keys() {
-        if let Some(meant) = nearest(name, &["default", "session"]).filter(|_| !name.contains('*')) {
+        if let Some(meant) = nearest(name, &["default", "session"])
+            && !name.contains('*')
+        {
             warn(
                 &join("queue", name),
                 format!("is for one queue of this name; did you mean [queue.{meant}]?"),
@@ -98,7 +100,9 @@ fn routes(config: &Config, warn: &mut dyn FnMut(&str, String)) {
             }
         }
     }
-    if let Some(first) = config.routes.first().filter(|_| !keeps_built_in) {
+    if let Some(first) = config.routes.first()
+        && !keeps_built_in
+    {
         let text = format!(
             "switches off the built-in route for {BUILT_IN_FILTER}: add the line [ingest.{BUILT_IN_ROUTE}] to keep it, \
              or give one of your routes that name"
@@ -111,7 +115,9 @@ fn collections(config: &Config, warn: &mut dyn FnMut(&str, String)) {
     let fed: Vec<&str> = config.routes.iter().map(|route| route.collection.as_str()).collect();
     for (name, collection) in &config.collections {
         let path = join("collection", name);
-        if let Some(meant) = nearest(name, &fed).filter(|_| !fed.contains(&name.as_str())) {
+        if let Some(meant) = nearest(name, &fed)
+            && !fed.contains(&name.as_str())
+        {
             warn(&path, format!("no route stores readings here; did you mean [collection.{meant}]?"));
         }
         let file_bytes = readings_bytes_max(config);

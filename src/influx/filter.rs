@@ -58,11 +58,10 @@ impl Filter<'_> {
                     self.side(left, *operator, right, field_refs)?,
                     self.side(right, *operator, left, field_refs)?,
                 );
-                let mut all: Vec<Node> = [&left, &right]
-                    .into_iter()
-                    .filter(|_| *operator == Operator::Unequal)
-                    .map(has_value)
-                    .collect();
+                let mut all = Vec::new();
+                if *operator == Operator::Unequal {
+                    all.extend([has_value(&left), has_value(&right)]);
+                }
                 all.push(Node::Compare(left, *operator, right));
                 Some(Node::All(all))
             }
@@ -91,7 +90,9 @@ impl Filter<'_> {
             return refuse("_name is not supported: name the measurement after FROM");
         }
         let may_be_text = matches!(other, Expression::Text(_) | Expression::Key(..));
-        if let Some(tag) = self.keys.tag(expression).filter(|_| may_be_text) {
+        if let Some(tag) = self.keys.tag(expression)
+            && may_be_text
+        {
             field_refs.push(FieldRef::Tag(tag.into()));
             return Ok(Operand::Place(field_refs.len() - 1));
         }

@@ -321,12 +321,12 @@ impl Schema {
             .fields
             .iter()
             .filter(|(_, found)| cast != Some(Cast::Tag) && call.is_none_or(|call| takes(call, **found)));
-        let tags = self
-            .tags
-            .difference(&self.grouped)
-            .filter(|_| call.is_none() && cast.is_none_or(|cast| cast == Cast::Tag));
-        let mut keys: Vec<_> =
-            fields.map(|(key, _)| (key, Cast::Field)).chain(tags.map(|key| (key, Cast::Tag))).collect();
+        let takes_tags = call.is_none() && cast.is_none_or(|cast| cast == Cast::Tag);
+        let tags = if takes_tags { self.tags.difference(&self.grouped).collect() } else { Vec::new() };
+        let mut keys: Vec<_> = fields
+            .map(|(key, _)| (key, Cast::Field))
+            .chain(tags.into_iter().map(|key| (key, Cast::Tag)))
+            .collect();
         keys.sort_by_key(|(key, _)| *key);
         let column = |(key, cast): (&String, Cast)| {
             let name = if call.is_some() { format!("{name}_{key}") } else { key.clone() };

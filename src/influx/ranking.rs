@@ -61,7 +61,9 @@ pub(super) fn rows(
     let mut position = 0;
     let forward = Query { newest_first: false, ..query.clone() };
     scan.fields(members, &forward, &plan.field_refs(), &mut |item, values| {
-        if let Some(every_ms) = query.every_ms.filter(|_| item.time >= window_end) {
+        if let Some(every_ms) = query.every_ms
+            && item.time >= window_end
+        {
             ranker.end_window();
             window_end = query.alignment.window(every_ms, item.time).end;
         }

@@ -88,10 +88,8 @@ fn aggregate(input: &Input) -> Option<Aggregate> {
 /// and their first window counts although it may begin before it.
 pub(super) fn to_read(plan: &Plan<'_>, query: &Query, lead: usize) -> Query {
     let has_longest_lead = query.every_ms.is_none() || plan.inputs.iter().all(|input| input.lead <= lead);
-    Query {
-        since: query.since.filter(|_| plan.select.subqueries.is_empty() || !has_longest_lead),
-        ..query.clone()
-    }
+    let keeps_since = plan.select.subqueries.is_empty() || !has_longest_lead;
+    Query { since: if keeps_since { query.since } else { None }, ..query.clone() }
 }
 
 /// The query with `lead` more windows before its first, so that a transform has a result there.
@@ -212,7 +210,7 @@ impl Table<'_> {
         let aggregates = columns.iter().filter_map(|at| aggregate(&self.plan.inputs[*at])).collect();
         let asked = Query { aggregates, ..to_read(self.plan, query, self.plan.inputs[columns[0]].lead) };
         scan.buckets(self.members, &asked, &mut |bucket| {
-            let picked_at = bucket.picked_at.filter(|_| is_lone_selector);
+            let picked_at = if is_lone_selector { bucket.picked_at } else { None };
             let time = bucket.start.or(picked_at).or(query.since).unwrap_or(0);
             for (column, value) in columns.iter().zip(bucket.values) {
                 let input = &self.plan.inputs[*column];
@@ -220,7 +218,8 @@ impl Table<'_> {
                 // a number.
                 let point =
                     if *value == Value::Null { Some(Value::Missing) } else { input.typed(value.clone()) };
-                if let Some(point) = point.filter(|_| !(is_count(input) && *value == Value::Number(0.0))) {
+                let is_empty_count = is_count(input) && *value == Value::Number(0.0);
+                if !is_empty_count && let Some(point) = point {
                     self.push(time, *column, point);
                     self.picked.extend(picked_at);
                 }
@@ -315,7 +314,9 @@ impl Table<'_> {
                 found.is_none()
             })?;
             for (column, value) in found.into_iter().flatten().enumerate() {
-                if let Some(value) = value.filter(|_| column != selector) {
+                if let Some(value) = value
+                    && column != selector
+                {
                     self.push(time, column, value);
                 }
             }

@@ -79,8 +79,10 @@ impl Reader<'_> {
     }
 
     fn item(&mut self, depth: usize) -> Option<()> {
-        let Head { major, information, argument } =
-            self.head().filter(|_| depth < DEPTH_MAX && self.json.len() < DOCUMENT_BYTES_MAX)?;
+        if depth >= DEPTH_MAX || self.json.len() >= DOCUMENT_BYTES_MAX {
+            return None;
+        }
+        let Head { major, information, argument } = self.head()?;
         let length = (information != INDEFINITE).then_some(argument);
         let text = match (major, information) {
             (major::UNSIGNED, _) => argument.to_string(),

@@ -103,7 +103,7 @@ impl<'d> Decoder<'d> {
         };
         Self {
             taken,
-            route: route.filter(|_| !is_write),
+            route: if is_write { None } else { route },
             origin,
             is_write,
             readings: Vec::new(),

@@ -68,8 +68,8 @@ pub(super) fn strings_with_comma(
     let has_candidate = json.as_bytes().windows(3).any(is_candidate);
     strings(if has_candidate { json } else { "" }).filter_map(move |range| {
         let is_name = json.get(range.end..)?.trim_start().starts_with(':');
-        let inside = json.get(range.start + 1..range.end - 1).filter(|_| !is_name)?;
-        Some((range, number_with_comma(inside, decimal)?))
+        let inside = json.get(range.start + 1..range.end - 1)?;
+        if is_name { None } else { Some((range, number_with_comma(inside, decimal)?)) }
     })
 }
 

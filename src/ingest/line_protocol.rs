@@ -181,7 +181,8 @@ impl<'t> Reader<'t> {
     }
 
     fn key(&mut self) -> Option<Cow<'t, str>> {
-        self.name(|byte| ends_name(byte) || byte == b'=').filter(|_| self.take(b'='))
+        let name = self.name(|byte| ends_name(byte) || byte == b'=')?;
+        self.take(b'=').then_some(name)
     }
 
     fn name(&mut self, ends: impl Fn(u8) -> bool) -> Option<Cow<'t, str>> {

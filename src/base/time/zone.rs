@@ -24,7 +24,8 @@ pub fn named(name: &str) -> Result<TimeZone, String> {
     let is_rule = !name.starts_with("UTC") && !name.starts_with("GMT");
     let is_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_+-".contains(&byte));
     let found = is_name.then(|| from_file(name, &format!("/usr/share/zoneinfo/{name}"))).flatten();
-    let found = found.or_else(|| built_in(name)).or_else(|| TimeZone::posix(name).ok().filter(|_| is_rule));
+    let found =
+        found.or_else(|| built_in(name)).or_else(|| if is_rule { TimeZone::posix(name).ok() } else { None });
     found.ok_or_else(|| "is no time zone such as Europe/Berlin, UTC or local".to_owned())
 }
 

@@ -60,7 +60,7 @@ pub(super) fn check(config: &Config, used: Option<&Value>, files: &dyn ConfigSou
     }
     let same_file =
         used.and_then(|used| used.get("lines")).and_then(Value::as_u64) == Some(lines.len() as u64);
-    let unmet = used.and_then(|used| used.get("unmet")).and_then(Value::as_array).filter(|_| same_file);
+    let unmet = if same_file { used.and_then(|used| used["unmet"].as_array()) } else { None };
     let unmet: Vec<usize> = unmet
         .into_iter()
         .flatten()

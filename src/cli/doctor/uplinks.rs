@@ -61,7 +61,8 @@ fn wire_bytes(uplink: &Uplink, bytes: u64, transfers: u64, connections: u64) -> 
 fn idle_month_bytes(uplink: &Uplink) -> u64 {
     let has_heartbeats = uplink.protocol != Protocol::Http && uplink.connect_interval.is_none();
     let stays_open = has_heartbeats && (uplink.idle_close.is_zero() || uplink.receives());
-    let intervals = MONTH_S.checked_div(uplink.heartbeat_s().into()).filter(|_| stays_open).unwrap_or(0);
+    let intervals =
+        if stays_open { MONTH_S.checked_div(uplink.heartbeat_s().into()).unwrap_or(0) } else { 0 };
     let (frames, frame_bytes) = if uplink.protocol.is_mqtt() { (2, 2) } else { (4, 8) };
     intervals * wire_bytes(uplink, frames * frame_bytes, frames, 0)
 }

@@ -50,7 +50,8 @@ impl Account {
         groups.extend(text("/etc/group").lines().filter_map(|line| {
             let [group, _, number, members] = line.split(':').collect::<Vec<_>>()[..] else { return None };
             let is_named = more_groups.contains(&group) || more_groups.contains(&number);
-            number.parse::<u32>().ok().filter(|_| is_named || members.split(',').any(|member| member == name))
+            let is_member = members.split(',').any(|member| member == name);
+            if is_named || is_member { number.parse::<u32>().ok() } else { None }
         }));
         Some(Self { name, user, groups })
     }
@@ -118,7 +119,8 @@ impl<'a> Service<'a> {
         errors.retain(|error| !self.is_about_unchecked(error));
         // Other users have another state folder by default.
         let state = settings.as_ref().map(|settings| &settings.config.storage.path);
-        if let Some(path) = state.filter(|_| rustix::process::geteuid().is_root())
+        if let Some(path) = state
+            && rustix::process::geteuid().is_root()
             && !path.starts_with(gatewayd_config::STATE_PATH)
             && let Err(error) = self.require(READ | WRITE | ENTER, path)
             && error.kind() != io::ErrorKind::NotFound
@@ -128,7 +130,7 @@ impl<'a> Service<'a> {
         let note =
             |path: &PathBuf| format!("{} is not checked: systemd hands it over at the start", path.display());
         let notes = self.unchecked.borrow().iter().map(note).collect();
-        Verdict { settings: settings.filter(|_| errors.is_empty()), errors, notes }
+        Verdict { settings: if errors.is_empty() { settings } else { None }, errors, notes }
     }
 
     /// Whether a message is about a credential that could not be looked at.

@@ -20,7 +20,9 @@ pub(super) fn write(path: &Path, text: &str, mode: u32, owner: Option<Owner>) ->
         // A leftover is removed, not reused: it may be a link, or open in another process.
         drop(fs::remove_file(&temporary));
         let mut file = OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(&temporary)?;
-        if let Some((user, group)) = owner.filter(|_| is_root()) {
+        if let Some((user, group)) = owner
+            && is_root()
+        {
             fchown(&file, Some(user), Some(group))?;
         }
         file.set_permissions(Permissions::from_mode(mode))?;
@@ -51,7 +53,10 @@ pub(super) fn create_folder(path: &Path) -> Result<Owner, String> {
     if let Ok(found) = fs::metadata(path) {
         return Ok((found.uid(), found.gid()));
     }
-    let (user, group) = path.parent().filter(|_| path != Path::new(".")).map_or(Ok((0, 0)), create_folder)?;
+    let (user, group) = match path.parent() {
+        Some(parent) if path != Path::new(".") => create_folder(parent)?,
+        _ => (0, 0),
+    };
     let created = (|| {
         fs::create_dir(path)?;
         if is_root() {

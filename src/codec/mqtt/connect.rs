@@ -228,8 +228,8 @@ pub fn encode_connect(out: &mut Vec<u8>, connect: &Connect<'_>) -> Result<(), En
         connect.password,
     ];
     let name = connect.version.name().as_bytes();
-    let properties = Some(connect.properties).filter(|_| with_properties);
-    let will_properties = connect.will.map(|will| will.properties).filter(|_| with_properties);
+    let properties = with_properties.then_some(connect.properties);
+    let will_properties = if with_properties { connect.will.map(|will| will.properties) } else { None };
     // Protocol name, level, flags, keep alive.
     let mut remaining_length = field_bytes(name)
         .saturating_add(4)

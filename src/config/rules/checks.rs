@@ -334,7 +334,9 @@ pub(crate) fn warnings(config: &Config, warn: &mut dyn FnMut(&str, String)) {
         {
             let field_refs = condition.iter().flat_map(|condition| condition.value.field_refs());
             let found = field_refs.map(FieldRef::to_string).find(|field| own.contains(field));
-            if let Some(field) = found.filter(|_| !has_any_tags) {
+            if let Some(field) = found
+                && !has_any_tags
+            {
                 let text = format!(
                     "sees fields and tags, but +{field} names a level only for publish: name it in the route too"
                 );

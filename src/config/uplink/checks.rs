@@ -75,10 +75,12 @@ pub(super) fn is_header(name: &str, value: &str) -> bool {
 }
 
 fn check_protocol(uplink: &mut Uplink, is_bridge: bool, report: &mut Report<'_>) {
-    match uplink.urls.first().filter(|_| !is_bridge && !report.is_written("protocol")) {
-        Some(url) if url.is_http() => uplink.protocol = Protocol::Http,
-        Some(url) if url.is_azure() => uplink.protocol = Protocol::Amqp10,
-        _ => {}
+    if !is_bridge && !report.is_written("protocol") {
+        match uplink.urls.first() {
+            Some(url) if url.is_http() => uplink.protocol = Protocol::Http,
+            Some(url) if url.is_azure() => uplink.protocol = Protocol::Amqp10,
+            _ => {}
+        }
     }
     let elsewhere =
         if is_bridge { "AMQP or HTTP belongs in [uplink.NAME]" } else { "MQTT belongs in [bridge.NAME]" };
@@ -229,9 +231,9 @@ fn check_topics(uplink: &Uplink, report: &mut Report<'_>) {
     }
     let prefix = &downlink.topic_prefix;
     let all = format!("{prefix}#");
-    let Some(commands) =
-        TopicFilter::parse(&all).ok().filter(|_| !prefix.starts_with('$') && !prefix.contains('+'))
-    else {
+    let is_plain = !prefix.starts_with('$') && !prefix.contains('+');
+    let commands = if is_plain { TopicFilter::parse(&all).ok() } else { None };
+    let Some(commands) = commands else {
         report.refuse(
             "downlink.topic_prefix",
             "must end with / and hold no wildcard or leading $, as \"cmd/\"",

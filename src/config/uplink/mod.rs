@@ -373,11 +373,10 @@ impl Uplink {
     /// It is malformed, or for another host than the URL's.
     pub fn apply_connection_string(&mut self) -> Result<(), String> {
         let text = self.password.as_ref().and_then(|credential| str::from_utf8(&credential.password.0).ok());
-        let Some(fields) =
-            text.and_then(azure::ConnectionString::of).filter(|_| self.protocol == Protocol::Amqp10)
-        else {
+        let Some(fields) = text.and_then(azure::ConnectionString::of) else { return Ok(()) };
+        if self.protocol != Protocol::Amqp10 {
             return Ok(());
-        };
+        }
         let given = fields.to_url().map_err(|why| format!("password: {why}"))?;
         if self.urls.iter().any(|url| url.host != given.host) {
             return Err(format!("the connection string is for {}; write that host in url", given.host));

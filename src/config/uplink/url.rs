@@ -49,7 +49,9 @@ impl Url {
     /// one.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let begins_with_field = text.split(':').next().is_some_and(|front| front.contains('='));
-        if let Some(fields) = ConnectionString::of(text).filter(|_| begins_with_field) {
+        if let Some(fields) = ConnectionString::of(text)
+            && begins_with_field
+        {
             return fields.to_url();
         }
         let (scheme, rest) =

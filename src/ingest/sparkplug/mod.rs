@@ -114,8 +114,8 @@ impl Births {
         for metric in payload.metrics.iter().filter(|metric| !metric.is_definition) {
             let name = writer.name(metric, "").ok_or_else(not_sparkplug)?;
             if !is_control(&name) {
-                let fields =
-                    readings.entry(metric.time.filter(|_| !is_birth).or(payload.sent_at)).or_default();
+                let time = if is_birth { payload.sent_at } else { metric.time.or(payload.sent_at) };
+                let fields = readings.entry(time).or_default();
                 let json = writer.json(metric, &name, fields).ok_or_else(not_sparkplug)?;
                 fields.values.raw(&name, &json);
             }
@@ -240,7 +240,10 @@ impl Writer<'_> {
         if let Some(quality) = metric.quality.filter(|quality| !GOOD.contains(quality)) {
             fields.quality.get_or_insert_default().integer(name, quality);
         }
-        if let Some(members) = metric.members.as_ref().filter(|_| !metric.is_null) {
+        if metric.is_null {
+            return Some("null".to_owned());
+        }
+        if let Some(members) = &metric.members {
             let prefix = format!("{name}.");
             let mut object = Object::default();
             for member in members {
@@ -249,7 +252,7 @@ impl Writer<'_> {
             }
             return Some(object.into_string());
         }
-        let Some(value) = metric.value.filter(|_| !metric.is_null) else { return Some("null".to_owned()) };
+        let Some(value) = metric.value else { return Some("null".to_owned()) };
         let data_type = match metric.data_type {
             datatype::UNKNOWN => self.birth.types.get(name).copied().unwrap_or(datatype::UNKNOWN),
             data_type => data_type,

@@ -98,14 +98,17 @@ impl<'b> Payload<'b> {
 
 impl<'b> Metric<'b> {
     fn read(bytes: &'b [u8], depth: usize, metrics_left: &mut usize) -> Option<Self> {
-        *metrics_left = metrics_left.checked_sub(1).filter(|_| depth <= DEPTH_MAX)?;
+        if depth > DEPTH_MAX {
+            return None;
+        }
+        *metrics_left = metrics_left.checked_sub(1)?;
         let mut metric = Self::default();
         for field in fields(bytes) {
             match field? {
                 (metric_field::NAME, Wire::Bytes([])) => {}
+                (metric_field::NAME, Wire::Bytes(name)) if name.len() > NAME_BYTES_MAX => return None,
                 (metric_field::NAME, Wire::Bytes(name)) => {
-                    metric.name =
-                        Some(std::str::from_utf8(name).ok().filter(|_| name.len() <= NAME_BYTES_MAX)?)
+                    metric.name = Some(std::str::from_utf8(name).ok()?)
                 }
                 (metric_field::ALIAS, Wire::Integer(alias)) => metric.alias = Some(alias),
                 (metric_field::TIMESTAMP, Wire::Integer(time)) => metric.time = Some(time),

@@ -74,7 +74,9 @@ fn second_pass_at(run: &[Pair], before: Option<i64>, after: Option<i64>, arrival
     let largest = steps_back.zip(1..).max().filter(|(step_ms, _)| *step_ms >= STEP_BACK_MS_MIN);
     // An arrival before the first pass is that of a gateway whose own clock is not set.
     let would_be_ahead = (start.0..end.1 - AHEAD_MS_MAX).contains(&arrival_ms);
-    if let Some((_, at)) = largest.filter(|_| !would_be_ahead) {
+    if let Some((_, at)) = largest
+        && !would_be_ahead
+    {
         return at;
     }
     // A neighbour tells only if it is near.

@@ -205,7 +205,10 @@ fn number(text: &str, unit_ns: Option<i64>) -> Option<Moment> {
     let plain =
         if text.contains(['e', 'E']) { text.parse::<f64>().ok()?.to_string() } else { text.to_owned() };
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
-    let whole = whole.parse::<u64>().ok().filter(|_| fraction.bytes().all(|byte| byte.is_ascii_digit()))?;
+    let whole = whole.parse::<u64>().ok()?;
+    if !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
     let thousandths = format!("{fraction:0<3.3}").parse::<u16>().ok()?;
     let unit_ns = unit_ns.unwrap_or_else(|| unit_ns_of(whole));
     let time_ms = (i128::from(whole) * 1000 + i128::from(thousandths)) * i128::from(unit_ns) / 1_000_000_000;

@@ -53,8 +53,8 @@ pub(super) async fn test(core: &Rc<Core>, name: &str, transport: &Transport) -> 
         all.steps.extend(one.steps);
     }
     // Only messages show whether the far end takes them, so this step is the uplink's own experience.
-    if let Some((why, advice)) =
-        core.gateway().uplinks().objection(core.now(), name).filter(|_| all.error.is_none())
+    if let Some((why, advice)) = core.gateway().uplinks().objection(core.now(), name)
+        && all.error.is_none()
     {
         let url = all.steps.last().map(|last| last.url.clone()).unwrap_or_default();
         let step = Step::Transfer.name().to_owned();

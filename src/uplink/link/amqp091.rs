@@ -247,7 +247,10 @@ impl Amqp091Link {
     /// A message above the far end's limit closes the channel. The largest one in flight is surely above it.
     fn refuse_largest_if_too_large(&self, text: &str, wire: &mut Wire) {
         let largest = self.unconfirmed.values().max_by_key(|sent| sent.body_bytes);
-        if let Some(largest) = largest.filter(|_| text.contains("size") && text.contains("larger than")) {
+        if let Some(largest) = largest
+            && text.contains("size")
+            && text.contains("larger than")
+        {
             wire.tell(LinkEvent::Answered(largest.token, Outcome::Refused(text.to_owned())));
         }
     }
@@ -394,7 +397,7 @@ impl Amqp091Link {
         let waited = redelivered || self.commands_waiting > 0;
         self.commands_waiting = self.commands_waiting.saturating_sub(1);
         // Without an address a command is rejected as invalid.
-        let key = std::str::from_utf8(&content.key).ok().filter(|_| content.body.is_some());
+        let key = if content.body.is_some() { std::str::from_utf8(&content.key).ok() } else { None };
         let message = Message {
             assurance: Assurance::AtLeastOnce,
             time_to_live_ms: properties.expiration.and_then(|text| text.as_str()?.parse().ok()),
@@ -421,8 +424,9 @@ impl Amqp091Link {
     fn encode_publish(&self, outgoing: &Outgoing<'_>, out: &mut Vec<u8>) -> Result<u32, EncodeError> {
         let converted = (self.convert)(outgoing.message);
         let own = BasicProperties::decode(&converted).unwrap_or_default();
-        let kept_id = own.message_id.filter(|_| self.uplink.keeps_publisher_id);
-        let headers = headers(outgoing, own.headers, own.message_id.filter(|_| kept_id.is_none()))?;
+        let (kept_id, displaced_id) =
+            if self.uplink.keeps_publisher_id { (own.message_id, None) } else { (None, own.message_id) };
+        let headers = headers(outgoing, own.headers, displaced_id)?;
         let expiration = outgoing.time_to_live_ms.map(|ms| ms.min(u32::MAX.into()).to_string());
         let properties = BasicProperties {
             content_type: choose(
@@ -553,7 +557,9 @@ fn headers(
             table.push(name, value)?;
         }
     }
-    if let Some(id) = displaced_id.filter(|_| table.table().find("x-message-id").is_none()) {
+    if let Some(id) = displaced_id
+        && table.table().find("x-message-id").is_none()
+    {
         table.push("x-message-id", FieldValue::LongString(id.as_bytes()))?;
     }
     for (name, value) in &outgoing.headers {

@@ -206,7 +206,9 @@ impl MqttLink {
             (_, ServerPacket::Disconnect(end)) => {
                 let failure = failure(end.reason, end.properties);
                 let largest = self.unconfirmed.values().max_by_key(|(_, bytes)| bytes);
-                if let Some((token, _)) = largest.filter(|_| end.reason == ReasonCode::PacketTooLarge) {
+                if let Some((token, _)) = largest
+                    && end.reason == ReasonCode::PacketTooLarge
+                {
                     wire.tell(LinkEvent::Answered(*token, Outcome::Refused(failure.reason.clone())));
                 }
                 return Err(failure);
@@ -254,7 +256,7 @@ impl MqttLink {
 
     /// The far end's topic for the link's state. A probe must not change it.
     fn state_topic(&self) -> Option<TopicName<'_>> {
-        TopicName::parse(self.uplink.state_topic.as_deref().filter(|_| !self.is_probe)?).ok()
+        if self.is_probe { None } else { TopicName::parse(self.uplink.state_topic.as_deref()?).ok() }
     }
 
     /// The state needs no PUBACK: if it is lost, so is the connection, and the will tells that.

@@ -59,10 +59,11 @@ pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft)
 
 /// Why the bridge must be written as switched off, if it must.
 fn obstacle(options: &Options) -> Option<&'static str> {
-    let capath = options.word("bridge_capath").filter(|_| options.all("bridge_cafile").next().is_none());
+    let capath = options.word("bridge_capath");
+    let lacks_cafile = options.all("bridge_cafile").next().is_none();
     if options.word("bridge_psk").is_some() {
         Some("pre-shared keys are not supported: give it a certificate or a password")
-    } else if capath.is_some_and(|folder| Path::new(folder) != Path::new("/etc/ssl/certs")) {
+    } else if lacks_cafile && capath.is_some_and(|folder| Path::new(folder) != Path::new("/etc/ssl/certs")) {
         Some("join the authorities of bridge_capath into one file and name it as ca in a [tls.NAME] table")
     } else {
         None

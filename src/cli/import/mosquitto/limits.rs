@@ -89,8 +89,8 @@ fn connections(conf: &Conf) -> Option<u64> {
     for options in written {
         let is_unbounded =
             options.get("max_connections", |value| value.starts_with('-').then_some(())).is_some();
-        bounded
-            .push(Some(options).filter(|_| !is_unbounded && options.all("max_connections").next().is_some()));
+        let is_bounded = !is_unbounded && options.all("max_connections").next().is_some();
+        bounded.push(is_bounded.then_some(options));
     }
     let bounded: Vec<&Options> = bounded.into_iter().collect::<Option<_>>()?;
     let sum =

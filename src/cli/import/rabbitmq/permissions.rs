@@ -185,7 +185,7 @@ pub(super) fn filter_of_binding(key: &str) -> Option<String> {
     // MQTT has `#` only at the end, so elsewhere it stands for no word.
     let levels = others.iter().filter(|word| **word != "#").chain([last]);
     let filter: Vec<_> = levels.map(|word| if *word == "*" { "+" } else { word }).collect();
-    valid(filter.join("/")).filter(|_| !key.contains('+'))
+    if key.contains('+') { None } else { valid(filter.join("/")) }
 }
 
 fn valid(filter: String) -> Option<String> {

@@ -334,7 +334,9 @@ impl Amqp10Link {
             self.state = State::Attaching;
             wire.tell(LinkEvent::LoggedIn);
         }
-        if let Some(source) = self.plan.source.as_deref().filter(|_| self.state >= State::Attaching) {
+        if let Some(source) = self.plan.source.as_deref()
+            && self.state >= State::Attaching
+        {
             self.session.attach(wire, Purpose::Commands, &self.plan.container_id, Some(source));
         }
         let has_source = self.plan.source.is_none() || self.session.link(Purpose::Commands).is_attached;
@@ -420,7 +422,7 @@ impl Amqp10Link {
     }
 
     fn silence_ends_at(&self) -> Option<Mono> {
-        self.idle_time_out.filter(|_| self.state > State::Opening).map(|time| self.last_received + time * 2)
+        if self.state > State::Opening { Some(self.last_received + self.idle_time_out? * 2) } else { None }
     }
 
     fn heartbeat_at(&self) -> Option<Mono> {

@@ -210,8 +210,9 @@ impl Session {
         let link = &mut self.links[purpose as usize];
         let first =
             transfer.delivery_id.map(|id| Incoming { id, is_settled: false, bytes: Some(Vec::new()) });
-        let incoming =
-            link.partial.take().or(first).filter(|_| link.credit > 0 && purpose.role() == Role::Receiver);
+        let incoming = link.partial.take().or(first);
+        let may_receive = link.credit > 0 && purpose.role() == Role::Receiver;
+        let incoming = if may_receive { incoming } else { None };
         let mut incoming = incoming
             .ok_or_else(|| Failure::broken("the far end sent a transfer without credit or delivery-id"))?;
         incoming.is_settled |= transfer.settled;
@@ -245,7 +246,9 @@ impl Session {
     }
 
     fn flush(&mut self, wire: &mut Wire) {
-        while let Some(unsent) = self.unsent.front_mut().filter(|_| self.remote_incoming > 0) {
+        while self.remote_incoming > 0
+            && let Some(unsent) = self.unsent.front_mut()
+        {
             let transfer = Transfer {
                 handle: unsent.purpose as u32,
                 delivery_id: Some(unsent.id),

@@ -67,7 +67,8 @@ impl HttpLink {
             .content_encoding()
             .or_else(|| own.content_encoding?.as_str())
             .or(self.uplink.content_encoding.as_deref());
-        let kept_id = own.message_id.filter(|_| self.uplink.keeps_publisher_id).map(ShortString::as_bytes);
+        let kept_id =
+            if self.uplink.keeps_publisher_id { own.message_id.map(ShortString::as_bytes) } else { None };
         out.extend_from_slice(&self.start.0);
         put_header(out, "Idempotency-Key", kept_id.unwrap_or(outgoing.id.as_bytes()));
         put_header(out, "Content-Type", content_type.as_bytes());
