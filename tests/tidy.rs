@@ -517,10 +517,10 @@ fn the_checks_see_what_they_look_for() {
             && !has_word("my_tokio", "tokio")
             && !has_word("tokios", "tokio")
     );
-    let line = "`src/broker/mod.rs`, [x](docs/durability.md#a) and `tests/no-such` but not `/src/` or https://a/src/b";
+    let line = "`src/broker/mod.rs`, [x](docs/reference/durability.md#a) and `tests/no-such` but not `/src/` or https://a/src/b";
     assert_eq!(
         paths_in(line).collect::<Vec<_>>(),
-        ["src/broker/mod.rs", "tests/no-such", "docs/durability.md"]
+        ["src/broker/mod.rs", "tests/no-such", "docs/reference/durability.md"]
     );
 }
 
