@@ -49,19 +49,19 @@ struct Head {
 }
 
 pub(super) fn to_json(bytes: &[u8]) -> Result<String, String> {
-    let mut reader = Reader { rest: bytes, json: String::new() };
+    let mut reader = CborReader { rest: bytes, json: String::new() };
     match reader.item(0) {
         Some(()) if reader.rest.is_empty() => Ok(reader.json),
         _ => Err(format!("not CBOR, or too large or deep, at byte {}", bytes.len() - reader.rest.len())),
     }
 }
 
-struct Reader<'b> {
+struct CborReader<'b> {
     rest: &'b [u8],
     json: String,
 }
 
-impl Reader<'_> {
+impl CborReader<'_> {
     fn head(&mut self) -> Option<Head> {
         let first = *self.rest.split_off_first()?;
         let (major, information) = (first >> 5, first & 31);

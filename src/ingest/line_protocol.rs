@@ -84,7 +84,7 @@ impl<'t> Lines<'t> {
                 continue;
             }
             // A text field may hold line feeds, so a good point may end later than its first line.
-            let mut reader = Reader(rest);
+            let mut reader = LineReader(rest);
             let parsed = reader.point(&mut self.line);
             if parsed.is_ok() {
                 self.rest = reader.0;
@@ -124,9 +124,9 @@ impl<'t> Line<'t> {
 }
 
 /// A parser of one point, which holds the text that is not read yet.
-struct Reader<'t>(&'t str);
+struct LineReader<'t>(&'t str);
 
-impl<'t> Reader<'t> {
+impl<'t> LineReader<'t> {
     fn point(&mut self, line: &mut Line<'t>) -> Result<(), Mistake> {
         let whole = self.0;
         line.measurement = self.name(ends_name).ok_or("missing measurement")?;

@@ -15,7 +15,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::field_table::FieldTable;
 use super::frame::{FRAME_OVERHEAD_BYTES, FrameType, encode_body_frame, put_frame};
 use super::method::basic;
-use super::wire::{Reader, ShortString, Writer};
+use super::wire::{Amqp091Reader, ShortString, Writer};
 
 /// The frame between a basic.publish, deliver, return or get-ok and its body.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -70,7 +70,7 @@ const UNDEFINED: u16 = 0b11;
 impl<'a> ContentHeader<'a> {
     /// Reads the payload of a content header frame.
     pub fn decode(payload: &'a [u8]) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(payload);
+        let mut reader = Amqp091Reader::new(payload);
         let class_id = u16::from_be_bytes(reader.array()?);
         let weight = u16::from_be_bytes(reader.array()?);
         let body_bytes = u64::from_be_bytes(reader.array()?);
@@ -89,7 +89,7 @@ impl<'a> ContentHeader<'a> {
 impl<'a> BasicProperties<'a> {
     /// Reads flags and properties, from a content header or from where they were stored.
     pub fn decode(encoded: &'a [u8]) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(encoded);
+        let mut reader = Amqp091Reader::new(encoded);
         let flags = u16::from_be_bytes(reader.array()?);
         if flags & UNDEFINED != 0 {
             return Err(ProtocolError::frame("property flags beyond those of class basic"));
@@ -100,8 +100,8 @@ impl<'a> BasicProperties<'a> {
         Ok(properties)
     }
 
-    fn read(&mut self, flags: u16, reader: &mut Reader<'a>) -> Result<(), ProtocolError> {
-        let text = |flag: u16, reader: &mut Reader<'a>| {
+    fn read(&mut self, flags: u16, reader: &mut Amqp091Reader<'a>) -> Result<(), ProtocolError> {
+        let text = |flag: u16, reader: &mut Amqp091Reader<'a>| {
             if flags & flag == 0 { Ok(None) } else { reader.short_string().map(Some) }
         };
         self.content_type = text(CONTENT_TYPE, reader)?;

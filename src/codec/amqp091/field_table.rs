@@ -18,7 +18,7 @@ use std::fmt;
 use gatewayd_base::limits::FIELD_TABLE_DEPTH_MAX;
 
 use super::error::{EncodeError, ProtocolError};
-use super::wire::{Reader, ShortString, Writer};
+use super::wire::{Amqp091Reader, ShortString, Writer};
 
 /// Names and values in the order of the wire. Names may repeat.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
@@ -85,7 +85,7 @@ impl<'a> FieldTable<'a> {
 
     /// Its entries in order.
     pub fn iter(self) -> impl Iterator<Item = (ShortString<'a>, FieldValue<'a>)> + Clone {
-        let mut reader = Reader::new(self.entries);
+        let mut reader = Amqp091Reader::new(self.entries);
         // Only the end of the bytes gives an error here, since decoding the table has checked them.
         std::iter::from_fn(move || entry(&mut reader).ok())
     }
@@ -97,7 +97,7 @@ impl<'a> FieldTable<'a> {
     }
 
     fn check(self, depth_left: usize) -> Result<(), ProtocolError> {
-        let mut reader = Reader::new(self.entries);
+        let mut reader = Amqp091Reader::new(self.entries);
         while !reader.is_empty() {
             let (_, value) = entry(&mut reader)?;
             value.check(depth_left)?;
@@ -115,13 +115,13 @@ impl<'a> FieldArray<'a> {
 
     /// Its values in order.
     pub fn iter(self) -> impl Iterator<Item = FieldValue<'a>> + Clone {
-        let mut reader = Reader::new(self.values);
+        let mut reader = Amqp091Reader::new(self.values);
         // Only the end of the bytes gives an error here, since decoding the array has checked them.
         std::iter::from_fn(move || value(&mut reader).ok())
     }
 
     fn check(self, depth_left: usize) -> Result<(), ProtocolError> {
-        let mut reader = Reader::new(self.values);
+        let mut reader = Amqp091Reader::new(self.values);
         while !reader.is_empty() {
             value(&mut reader)?.check(depth_left)?;
         }
@@ -236,12 +236,12 @@ fn long(writer: &mut Writer<'_>, tag: u8, bytes: &[u8]) -> Result<(), EncodeErro
     writer.long(bytes)
 }
 
-fn entry<'a>(reader: &mut Reader<'a>) -> Result<(ShortString<'a>, FieldValue<'a>), ProtocolError> {
+fn entry<'a>(reader: &mut Amqp091Reader<'a>) -> Result<(ShortString<'a>, FieldValue<'a>), ProtocolError> {
     Ok((reader.short_string()?, value(reader)?))
 }
 
 /// Reads one value; what is nested in it is not looked at.
-fn value<'a>(reader: &mut Reader<'a>) -> Result<FieldValue<'a>, ProtocolError> {
+fn value<'a>(reader: &mut Amqp091Reader<'a>) -> Result<FieldValue<'a>, ProtocolError> {
     Ok(match reader.octet()? {
         b't' => FieldValue::Boolean(reader.octet()? != 0),
         b'b' => FieldValue::ShortShortInt(i8::from_be_bytes(reader.array()?)),

@@ -65,14 +65,14 @@ impl fmt::Debug for LongString<'_> {
 
 /// Takes fields from the front of a payload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reader<'a> {
+pub(super) struct Amqp091Reader<'a> {
     rest: &'a [u8],
     /// Bits of the octet that is being taken apart, low bit first, and how many are left.
     bits: u8,
     bits_left: u8,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> Amqp091Reader<'a> {
     pub(super) const fn new(payload: &'a [u8]) -> Self {
         Self { rest: payload, bits: 0, bits_left: 0 }
     }
@@ -194,7 +194,7 @@ mod tests {
         writer.bit(true);
         assert_eq!(out, [0b1100_1101, 1, 0xaa, 1]);
 
-        let mut reader = Reader::new(&out);
+        let mut reader = Amqp091Reader::new(&out);
         assert!(bits.iter().all(|&bit| reader.bit() == Ok(bit)));
         assert_eq!((reader.octet(), reader.bit()), (Ok(0xaa), Ok(true)));
         assert_eq!(reader.finish(), Ok(()));

@@ -11,7 +11,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::properties::{Properties, PropertyOwner};
 use super::reason::ReasonCode;
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion};
-use super::wire::{Reader, properties_bytes, put_fixed_header, put_properties};
+use super::wire::{MqttReader, properties_bytes, put_fixed_header, put_properties};
 
 /// The content of a PUBACK, PUBREC, PUBREL or PUBCOMP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,7 +34,7 @@ impl<'a> Acknowledgement<'a> {
         packet_type: PacketType,
         version: ProtocolVersion,
     ) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let mut acknowledgement = Self::success(reader.packet_identifier()?);
         if version == ProtocolVersion::V5 {
             let (reason, properties) = outcome(&mut reader, packet_type)?;
@@ -51,7 +51,7 @@ impl<'a> Acknowledgement<'a> {
 
 /// A reason code and properties that may both be missing.
 pub(super) fn outcome<'a>(
-    reader: &mut Reader<'a>,
+    reader: &mut MqttReader<'a>,
     packet_type: PacketType,
 ) -> Result<(ReasonCode, Properties<'a>), ProtocolError> {
     if reader.is_empty() {
@@ -66,7 +66,7 @@ pub(super) fn outcome<'a>(
 
 /// Reads a body that is empty.
 pub(super) const fn decode_empty(body: &[u8]) -> Result<(), ProtocolError> {
-    Reader::new(body).finish()
+    MqttReader::new(body).finish()
 }
 
 /// Appends a PUBACK: the receiver owns the QoS 1 message.

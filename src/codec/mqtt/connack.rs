@@ -12,7 +12,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::properties::{Properties, PropertyOwner};
 use super::reason::ReasonCode;
 use super::value::{PacketType, ProtocolVersion};
-use super::wire::{Reader, properties_bytes, put_fixed_header, put_properties};
+use super::wire::{MqttReader, properties_bytes, put_fixed_header, put_properties};
 
 /// The server's answer to CONNECT.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,7 +35,7 @@ pub enum ConnectReturnCode {
 
 impl ConnAck {
     pub(super) fn decode(body: &[u8], version: ProtocolVersion) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let flags = reader.byte()?;
         let return_code = ConnectReturnCode::try_from(reader.byte()?)?;
         reader.finish()?;
@@ -65,7 +65,7 @@ pub struct ConnAck5<'a> {
 
 impl<'a> ConnAck5<'a> {
     pub(super) fn decode(body: &'a [u8]) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let flags = reader.byte()?;
         if flags & !1 != 0 {
             return Err(ProtocolError::malformed("reserved CONNACK flags are set", "MQTT-3.2.2-1"));

@@ -21,7 +21,7 @@ use gatewayd_base::topic::TopicName;
 use super::error::{EncodeError, Fault, ProtocolError};
 use super::properties::{Properties, PropertyId, PropertyOwner};
 use super::value::{PacketType, ProtocolVersion, QualityOfService};
-use super::wire::{Reader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
+use super::wire::{MqttReader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
 
 /// A client's request for a session. Whether its client identifier is acceptable is for the endpoint to say.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ const BRIDGE: u8 = 0b1000_0000;
 impl<'a> Connect<'a> {
     /// Reads the body of a CONNECT. Of an unknown protocol level nothing further is read.
     pub(super) fn decode(body: &'a [u8]) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let (version, bridge) = protocol(&mut reader)?;
         let flags = reader.byte()?;
         check_flags(flags, version)?;
@@ -79,7 +79,7 @@ impl<'a> Connect<'a> {
         let client_identifier = reader.string()?;
         let will = if flags & WILL == 0 { None } else { Some(Will::decode(&mut reader, flags, version)?) };
         // MQTT 3.1 lets the remaining length overrule the two flags: the strings may be missing.
-        let absent = |reader: &Reader<'_>| version == ProtocolVersion::V31 && reader.is_empty();
+        let absent = |reader: &MqttReader<'_>| version == ProtocolVersion::V31 && reader.is_empty();
         let user_name = if flags & USER_NAME == 0 || absent(&reader) { None } else { Some(reader.string()?) };
         let password = if flags & PASSWORD == 0 || absent(&reader) { None } else { Some(reader.binary()?) };
         reader.finish()?;
@@ -118,7 +118,11 @@ impl<'a> Connect<'a> {
 }
 
 impl<'a> Will<'a> {
-    fn decode(reader: &mut Reader<'a>, flags: u8, version: ProtocolVersion) -> Result<Self, ProtocolError> {
+    fn decode(
+        reader: &mut MqttReader<'a>,
+        flags: u8,
+        version: ProtocolVersion,
+    ) -> Result<Self, ProtocolError> {
         let properties = match version {
             ProtocolVersion::V5 => Properties::decode(reader, PropertyOwner::Will)?,
             ProtocolVersion::V31 | ProtocolVersion::V311 => Properties::NONE,
@@ -149,7 +153,7 @@ impl fmt::Debug for Connect<'_> {
 /// Reads the protocol name and level, and returns the version and the bridge bit. An unknown name is a
 /// protocol violation. An unknown level of a known name is an unsupported version, which gets a CONNACK.
 /// [MQTT-3.1.2-1], [MQTT-3.1.2-2]
-fn protocol(reader: &mut Reader<'_>) -> Result<(ProtocolVersion, bool), ProtocolError> {
+fn protocol(reader: &mut MqttReader<'_>) -> Result<(ProtocolVersion, bool), ProtocolError> {
     let name = reader.binary()?;
     let spoken: &[ProtocolVersion] = match name {
         b"MQTT" => &[ProtocolVersion::V311, ProtocolVersion::V5],

@@ -10,7 +10,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::properties::Properties;
 use super::reason::ReasonCode;
 use super::value::{PacketType, ProtocolVersion};
-use super::wire::{Reader, properties_bytes, put_fixed_header, put_properties};
+use super::wire::{MqttReader, properties_bytes, put_fixed_header, put_properties};
 
 /// The last packet of a connection; in version 5 the server sends it too.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,7 +32,7 @@ impl<'a> Disconnect<'a> {
     pub const NORMAL: Self = Self { reason: ReasonCode::Success, properties: Properties::NONE };
 
     pub(super) fn decode(body: &'a [u8], version: ProtocolVersion) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let mut disconnect = Self::NORMAL;
         if version == ProtocolVersion::V5 {
             let (reason, properties) = outcome(&mut reader, PacketType::Disconnect)?;
@@ -45,7 +45,7 @@ impl<'a> Disconnect<'a> {
 
 impl<'a> Auth<'a> {
     pub(super) fn decode(body: &'a [u8]) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let (reason, properties) = outcome(&mut reader, PacketType::Auth)?;
         reader.finish()?;
         Ok(Self { reason, properties })

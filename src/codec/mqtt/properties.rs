@@ -13,7 +13,7 @@ use gatewayd_base::topic::TopicName;
 
 use super::error::{Fault, ProtocolError};
 use super::value::PacketType;
-use super::wire::Reader;
+use super::wire::MqttReader;
 
 /// Names a property. Table 2-4.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -206,10 +206,10 @@ impl<'a> Properties<'a> {
 
     /// Reads the length and the properties behind it. Each must be allowed for `owner`, and must not repeat
     /// unless its rule permits that.
-    pub(super) fn decode(reader: &mut Reader<'a>, owner: PropertyOwner) -> Result<Self, ProtocolError> {
+    pub(super) fn decode(reader: &mut MqttReader<'a>, owner: PropertyOwner) -> Result<Self, ProtocolError> {
         let length = reader.variable_byte_integer()? as usize;
         let bytes = reader.take(length)?;
-        let mut rest = Reader::new(bytes);
+        let mut rest = MqttReader::new(bytes);
         // Bit n: the property with identifier n was there. Identifiers end at 0x2a.
         let mut seen = 0_u64;
         while !rest.is_empty() {
@@ -243,7 +243,7 @@ impl<'a> Properties<'a> {
 
     /// All of them, in the order of the packet.
     pub fn iter(self) -> impl Iterator<Item = (PropertyId, PropertyValue<'a>)> + Clone {
-        let mut rest = Reader::new(self.bytes);
+        let mut rest = MqttReader::new(self.bytes);
         std::iter::from_fn(move || {
             if rest.is_empty() {
                 return None;
@@ -302,7 +302,7 @@ impl<'a> Properties<'a> {
 }
 
 /// Reads one property, whatever packet it stands in.
-fn property<'a>(reader: &mut Reader<'a>) -> Result<(&'static Rule, PropertyValue<'a>), ProtocolError> {
+fn property<'a>(reader: &mut MqttReader<'a>) -> Result<(&'static Rule, PropertyValue<'a>), ProtocolError> {
     let identifier = reader.variable_byte_integer()?;
     let rule = Rule::find(identifier)
         .ok_or(ProtocolError::malformed("property identifier is unknown", "section 2.2.2.2"))?;

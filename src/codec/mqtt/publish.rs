@@ -16,7 +16,9 @@ use super::error::{EncodeError, ProtocolError};
 use super::fixed_header::FixedHeader;
 use super::properties::{Properties, PropertyId, PropertyOwner};
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion, QualityOfService};
-use super::wire::{Reader, field_bytes, properties_bytes, put_fixed_header, put_properties, variable_bytes};
+use super::wire::{
+    MqttReader, field_bytes, properties_bytes, put_fixed_header, put_properties, variable_bytes,
+};
 
 /// An application message on its way, in either direction.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,7 +46,7 @@ impl<'a> Publish<'a> {
         body: &'a [u8],
         version: ProtocolVersion,
     ) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let topic = reader.topic_string()?;
         let topic = if version == ProtocolVersion::V5 && topic.is_empty() {
             TopicName::ALIASED

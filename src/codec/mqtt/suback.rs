@@ -10,7 +10,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::properties::{Properties, PropertyOwner};
 use super::reason::ReasonCode;
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion, QualityOfService};
-use super::wire::{Reader, properties_bytes, put_fixed_header, put_properties};
+use super::wire::{MqttReader, properties_bytes, put_fixed_header, put_properties};
 
 /// The server's answer to SUBSCRIBE.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,7 +53,7 @@ const FAILURE: u8 = 0x80;
 
 impl<'a> SubAck<'a> {
     pub(super) fn decode(body: &'a [u8], version: ProtocolVersion) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let packet_identifier = reader.packet_identifier()?;
         let properties = properties(&mut reader, PacketType::SubAck, version)?;
         let codes = reader.remainder();
@@ -72,7 +72,7 @@ impl<'a> SubAck<'a> {
 
 impl<'a> UnsubAck<'a> {
     pub(super) fn decode(body: &'a [u8], version: ProtocolVersion) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let packet_identifier = reader.packet_identifier()?;
         let properties = properties(&mut reader, PacketType::UnsubAck, version)?;
         if properties.is_none() {
@@ -91,7 +91,7 @@ impl<'a> UnsubAck<'a> {
 }
 
 fn properties<'a>(
-    reader: &mut Reader<'a>,
+    reader: &mut MqttReader<'a>,
     packet_type: PacketType,
     version: ProtocolVersion,
 ) -> Result<Option<Properties<'a>>, ProtocolError> {

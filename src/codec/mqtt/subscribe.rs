@@ -15,7 +15,7 @@ use gatewayd_base::topic::TopicFilter;
 use super::error::{EncodeError, ProtocolError};
 use super::properties::{Properties, PropertyOwner};
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion, QualityOfService};
-use super::wire::{Reader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
+use super::wire::{MqttReader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
 
 /// A request for subscriptions, all of its filters checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -83,14 +83,14 @@ const RESERVED: u8 = 0b1100_0000;
 /// The filters in the order of the packet, read from its bytes as they are asked for. Knows its length.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Subscriptions<'a> {
-    reader: Reader<'a>,
+    reader: MqttReader<'a>,
     left: usize,
     version: ProtocolVersion,
 }
 
 impl<'a> Subscribe<'a> {
     pub(super) fn decode(body: &'a [u8], version: ProtocolVersion) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let packet_identifier = reader.packet_identifier()?;
         let properties = match version {
             ProtocolVersion::V5 => {
@@ -127,7 +127,7 @@ impl<'a> Iterator for Subscriptions<'a> {
 impl ExactSizeIterator for Subscriptions<'_> {}
 
 fn entry<'a>(
-    reader: &mut Reader<'a>,
+    reader: &mut MqttReader<'a>,
     version: ProtocolVersion,
 ) -> Result<SubscriptionRequest<'a>, ProtocolError> {
     let filter = TopicFilter::parse(reader.topic_string()?).map_err(ProtocolError::topic_filter)?;

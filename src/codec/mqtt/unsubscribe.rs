@@ -11,7 +11,7 @@ use gatewayd_base::topic::TopicFilter;
 use super::error::{EncodeError, ProtocolError};
 use super::properties::{Properties, PropertyOwner};
 use super::value::{PacketIdentifier, PacketType, ProtocolVersion};
-use super::wire::{Reader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
+use super::wire::{MqttReader, field_bytes, properties_bytes, put_binary, put_fixed_header, put_properties};
 
 /// A request to end subscriptions, all of its filters checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,13 +25,13 @@ pub struct Unsubscribe<'a> {
 /// The filters in the order of the packet, read from its bytes as they are asked for. Knows its length.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TopicFilters<'a> {
-    reader: Reader<'a>,
+    reader: MqttReader<'a>,
     left: usize,
 }
 
 impl<'a> Unsubscribe<'a> {
     pub(super) fn decode(body: &'a [u8], version: ProtocolVersion) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(body);
+        let mut reader = MqttReader::new(body);
         let packet_identifier = reader.packet_identifier()?;
         let properties = match version {
             ProtocolVersion::V5 => {
@@ -67,7 +67,7 @@ impl<'a> Iterator for TopicFilters<'a> {
 
 impl ExactSizeIterator for TopicFilters<'_> {}
 
-fn entry<'a>(reader: &mut Reader<'a>) -> Result<TopicFilter<'a>, ProtocolError> {
+fn entry<'a>(reader: &mut MqttReader<'a>) -> Result<TopicFilter<'a>, ProtocolError> {
     TopicFilter::parse(reader.topic_string()?).map_err(ProtocolError::topic_filter)
 }
 

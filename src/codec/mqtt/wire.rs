@@ -18,11 +18,11 @@ pub(super) const LONG: ProtocolError =
 
 /// Takes fields from the front of a packet's body.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Reader<'a> {
+pub(super) struct MqttReader<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
+impl<'a> MqttReader<'a> {
     pub(super) const fn new(body: &'a [u8]) -> Self {
         Self { rest: body }
     }

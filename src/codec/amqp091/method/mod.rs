@@ -16,7 +16,7 @@ use super::error::{EncodeError, ProtocolError};
 use super::field_table::FieldTable;
 use super::frame::{FrameType, put_frame};
 use super::reply_code::ReplyCode;
-use super::wire::{LongString, Reader, ShortString, Writer};
+use super::wire::{Amqp091Reader, LongString, ShortString, Writer};
 
 /// Class and method number.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -51,12 +51,12 @@ pub fn encode_method(out: &mut Vec<u8>, channel: u16, arguments: &impl Arguments
 
 /// Type of one argument.
 trait Argument<'a>: Sized {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, ProtocolError>;
+    fn read(reader: &mut Amqp091Reader<'a>) -> Result<Self, ProtocolError>;
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError>;
 }
 
 impl Argument<'_> for bool {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, ProtocolError> {
+    fn read(reader: &mut Amqp091Reader<'_>) -> Result<Self, ProtocolError> {
         reader.bit()
     }
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError> {
@@ -68,7 +68,7 @@ impl Argument<'_> for bool {
 macro_rules! integer_arguments {
     ($($type:ty),*) => {$(
         impl Argument<'_> for $type {
-            fn read(reader: &mut Reader<'_>) -> Result<Self, ProtocolError> {
+            fn read(reader: &mut Amqp091Reader<'_>) -> Result<Self, ProtocolError> {
                 reader.array().map(Self::from_be_bytes)
             }
             fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError> {
@@ -82,7 +82,7 @@ integer_arguments!(u8, u16, u32, u64);
 
 /// A short string that must be UTF-8: names, which end up in logs and replies.
 impl<'a> Argument<'a> for &'a str {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, ProtocolError> {
+    fn read(reader: &mut Amqp091Reader<'a>) -> Result<Self, ProtocolError> {
         reader.text()
     }
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError> {
@@ -92,7 +92,7 @@ impl<'a> Argument<'a> for &'a str {
 
 /// A short string of any bytes, for arguments that are passed on with a message.
 impl<'a> Argument<'a> for ShortString<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, ProtocolError> {
+    fn read(reader: &mut Amqp091Reader<'a>) -> Result<Self, ProtocolError> {
         reader.short_string()
     }
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError> {
@@ -101,7 +101,7 @@ impl<'a> Argument<'a> for ShortString<'a> {
 }
 
 impl<'a> Argument<'a> for LongString<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, ProtocolError> {
+    fn read(reader: &mut Amqp091Reader<'a>) -> Result<Self, ProtocolError> {
         reader.long().map(LongString)
     }
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError> {
@@ -110,7 +110,7 @@ impl<'a> Argument<'a> for LongString<'a> {
 }
 
 impl<'a> Argument<'a> for FieldTable<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Self, ProtocolError> {
+    fn read(reader: &mut Amqp091Reader<'a>) -> Result<Self, ProtocolError> {
         FieldTable::decode(reader.long()?)
     }
     fn write(&self, writer: &mut Writer<'_>) -> Result<(), EncodeError> {
@@ -200,8 +200,8 @@ macro_rules! methods {
             }
         )+
     };
-    (@reader $lifetime:lifetime) => { Reader<$lifetime> };
-    (@reader) => { Reader<'_> };
+    (@reader $lifetime:lifetime) => { Amqp091Reader<$lifetime> };
+    (@reader) => { Amqp091Reader<'_> };
 }
 
 pub mod access;
@@ -230,7 +230,7 @@ impl<'a> Method<'a> {
     /// Reads the payload of a method frame. An unknown method is 503; arguments that cannot be read, or bytes
     /// behind them, are 501 with the method's number.
     pub fn decode(payload: &'a [u8]) -> Result<Self, ProtocolError> {
-        let mut reader = Reader::new(payload);
+        let mut reader = Amqp091Reader::new(payload);
         let class_id = u16::from_be_bytes(reader.array()?);
         let method_id = u16::from_be_bytes(reader.array()?);
         let id = MethodId { class_id, method_id };
@@ -239,7 +239,7 @@ impl<'a> Method<'a> {
             .map_err(|error| error.at(id))
     }
 
-    fn read(id: MethodId, reader: &mut Reader<'a>) -> Result<Self, ProtocolError> {
+    fn read(id: MethodId, reader: &mut Amqp091Reader<'a>) -> Result<Self, ProtocolError> {
         let method_id = id.method_id;
         let method = match id.class_id {
             connection::CLASS_ID => connection::Method::read(method_id, reader)?.map(Self::Connection),
