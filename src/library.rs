@@ -255,10 +255,11 @@ pub mod http {
         pub use gatewayd_http::admission::{Ban, BanAdded, Lifted};
     }
     pub mod collections {
-        pub use gatewayd_http::collections::query;
+        pub use gatewayd_http::compat::collection_query as query;
     }
     pub mod influx {
-        pub use gatewayd_http::influx::{error_of_2, health, is_influx, query, write};
+        pub use gatewayd_http::compat::{influx_query as query, influx_write as write};
+        pub use gatewayd_http::influx::{error_of_2, health, is_influx};
     }
     pub mod metrics {
         pub use gatewayd_http::metrics::{
@@ -275,16 +276,14 @@ pub mod http {
         pub use gatewayd_http::query_string::pairs;
     }
     pub mod routes {
-        pub use gatewayd_http::routes::{
-            Access, Answer, Call, InventoryOperation, Kind, Operation, PAGE_ROWS_MAX, Parameter, Route, call,
-            find, routes,
-        };
+        pub use gatewayd_http::compat::{Call, InventoryOperation, Operation, Route, call, find, routes};
+        pub use gatewayd_http::routes::{Access, Answer, Kind, PAGE_ROWS_MAX, Parameter};
     }
     pub mod rules {
-        pub use gatewayd_http::rules::RuleOperation;
+        pub use gatewayd_http::compat::RuleOperation;
     }
     pub mod uplinks {
-        pub use gatewayd_http::uplinks::UplinkOperation;
+        pub use gatewayd_http::compat::UplinkOperation;
     }
 }
 

@@ -54,6 +54,7 @@ const SHELL: Layers = Layers {
                 "gateway::LogState",
                 "gateway::check_series_transaction",
                 "gateway::check_topology",
+                "http::compat",
                 "http::openapi",
                 "http::routes",
                 "http::rules",

@@ -16,8 +16,7 @@ use super::{
 };
 use gatewayd_base::time::Wall;
 use gatewayd_documents::Shape;
-use gatewayd_http::routes::{self, Call, Operation};
-use gatewayd_http::rules::RuleOperation;
+use gatewayd_http::compat::{Call, Operation, RuleOperation, current_call, current_operation, find};
 
 /// What the command line asks for.
 #[derive(Debug, PartialEq, Eq)]
@@ -194,7 +193,10 @@ impl Request {
     /// Builds the request of an operation from the table of routes.
     #[must_use]
     pub fn new(operation: Operation, names: &[&str], parameters: &[(&str, String)], show: Show) -> Self {
-        Self { show, ..Self::of(ApiRequest::new(operation, names, parameters, Layout::Raw)) }
+        Self {
+            show,
+            ..Self::of(ApiRequest::new(current_operation(operation), names, parameters, Layout::Raw))
+        }
     }
 
     fn of(request: ApiRequest) -> Self {
@@ -223,7 +225,7 @@ impl Show {
             Layout::Count(member, words) => Self::Count(member, words),
             Layout::Text(_) => {
                 let path = request.target.split('?').next().unwrap_or_default();
-                match routes::find(request.method, path).map(|(route, _)| route.operation) {
+                match find(request.method, path).map(|(route, _)| route.operation) {
                     Ok(Operation::Collections | Operation::Collection) => Self::Usage,
                     Ok(Operation::Trace) => Self::Trace,
                     Ok(Operation::Uplink(_)) => Self::Uplinks,
@@ -307,7 +309,7 @@ pub fn request(invocation: &Invocation, io: &mut Io<'_>) -> Result<Option<(Reque
 /// standard input.
 #[must_use]
 pub fn invocation(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Invocation {
-    Invocation::of(command_on_files(call, config, body))
+    Invocation::of(command_on_files(&current_call(call), config, body))
 }
 
 /// Prints the notes on standard error, and asks before a deletion. Returns false when the user declines it.

@@ -3,6 +3,7 @@
 
 pub mod admission;
 pub mod collections;
+pub mod compat;
 mod console;
 pub mod influx;
 mod inventory;

@@ -80,6 +80,10 @@ pub fn find(method: &str, path: &str) -> Result<(&'static Route, Vec<String>), R
 /// # Errors
 /// A response of status 400 that names the mistake.
 pub fn call(route: &'static Route, names: Vec<String>, parameters: &str) -> Result<Call, Response> {
+    Ok(Call { route, names, parameters: read_parameters(route, parameters)? })
+}
+
+pub(super) fn read_parameters(route: &Route, parameters: &str) -> Result<Vec<(String, String)>, Response> {
     let mut read: Vec<(String, String)> = Vec::new();
     for pair in pairs(parameters) {
         let (key, value) = pair.map_err(|why| Response::error(400, &why))?;
@@ -100,7 +104,7 @@ pub fn call(route: &'static Route, names: Vec<String>, parameters: &str) -> Resu
             return Err(Response::error(400, &format!("the parameter {} is missing", parameter.name)));
         }
     }
-    Ok(Call { route, names, parameters: read })
+    Ok(read)
 }
 
 fn check(parameter: &Parameter, value: &str) -> Result<(), String> {

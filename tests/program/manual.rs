@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use gatewayd::http::routes::routes;
+use gatewayd_http::routes::routes;
 
 use crate::daemon::{Daemon, program};
 use crate::tool::Tool;

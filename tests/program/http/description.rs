@@ -17,7 +17,7 @@ fn the_description_names_every_route_once() {
         }
     }
     names.sort();
-    let mut routes: Vec<_> = gatewayd::http::routes::routes().map(|route| route.name.to_owned()).collect();
+    let mut routes: Vec<_> = gatewayd_http::routes::routes().map(|route| route.name.to_owned()).collect();
     routes.sort();
     assert_eq!(names, routes);
     assert_eq!(description["openapi"], Value::from("3.0.3"));

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use gatewayd::http::routes::{Route, routes};
+use gatewayd_http::routes::{Route, routes};
 
 use crate::daemon::{Daemon, program};
 use crate::support::verbs::run;
