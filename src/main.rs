@@ -44,15 +44,7 @@ fn run(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> ExitCode {
         return Exit::Failed.into();
     }
     let source = SettingsSource { path: config.map(Path::to_owned), files: files.clone() };
-    let settings = match source.load() {
-        Ok(settings) => settings,
-        Err(errors) => {
-            for error in errors {
-                drop(writeln!(io.err, "{error}"));
-            }
-            return Exit::BadConfiguration.into();
-        }
-    };
+    let Ok(Some(settings)) = io.loaded(source.load()) else { return Exit::BadConfiguration.into() };
     let journal_stream = env::var_os("JOURNAL_STREAM").and_then(|stream| stream.into_string().ok());
     log::start(settings.config.log, journal_stream.as_deref());
     match net::run(source, settings) {
@@ -74,7 +66,9 @@ fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit
         Command::Setup(setup) => return cli::setup(setup, Clock::start().now().wall, io),
         Command::Certificate(asked) => return cli::certificate(asked, Clock::start().now().wall, io),
         Command::IngestTest(test) => {
-            let Some(config) = load(test.config.as_deref(), io)? else { return Ok(Exit::BadConfiguration) };
+            let Some(config) = io.load_config(test.config.as_deref())? else {
+                return Ok(Exit::BadConfiguration);
+            };
             let is_taken = test.run(&config, Clock::start().now().wall, io.out)?;
             return Ok(if is_taken { Exit::Ok } else { Exit::Failed });
         }
@@ -97,7 +91,7 @@ fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit
         | Command::Storage { config, .. } => config.as_deref(),
         _ => return command.run_local(io).map(|exit| exit.unwrap_or(Exit::Usage)),
     };
-    let Some(config) = load(named, io)? else {
+    let Some(config) = io.load_config(named)? else {
         if matches!(command, Command::Reload { .. }) {
             writeln!(io.err, "nothing has changed")?;
         }
@@ -179,15 +173,7 @@ fn targets(command: &Command, remote: &Remote, io: &mut Io<'_>) -> Result<Vec<Ta
 
 fn repair(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> io::Result<Exit> {
     let source = SettingsSource { path: config.map(Path::to_owned), files: files.clone() };
-    let settings = match source.load() {
-        Ok(settings) => settings,
-        Err(errors) => {
-            for error in errors {
-                writeln!(io.err, "{error}")?;
-            }
-            return Ok(Exit::BadConfiguration);
-        }
-    };
+    let Some(settings) = io.loaded(source.load())? else { return Ok(Exit::BadConfiguration) };
     if let Some(exit) = cli::refuse_repair(&settings.config, io)? {
         return Ok(exit);
     }
@@ -211,20 +197,6 @@ fn repair(config: Option<&Path>, files: &Files, io: &mut Io<'_>) -> io::Result<E
         Err(error) => {
             writeln!(io.err, "{error}")?;
             Ok(if error.exit_status() == 78 { Exit::BadConfiguration } else { Exit::Failed })
-        }
-    }
-}
-
-/// The configuration; `None` when it is wrong, which was said. The password file is not read: who may ask the
-/// gateway need not be able to read it.
-fn load(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Option<Config>> {
-    match Config::load(config, io.files) {
-        Ok(loaded) => Ok(Some(loaded)),
-        Err(errors) => {
-            for error in errors {
-                writeln!(io.err, "{error}")?;
-            }
-            Ok(None)
         }
     }
 }

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use super::{Exit, Io};
 use gatewayd_auth::{Acl, Identity};
-use gatewayd_config::Config;
 
 /// The arguments of `acl test`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,14 +26,9 @@ pub struct AclTest {
 pub fn acl_test(test: &AclTest, io: &mut Io<'_>) -> io::Result<Exit> {
     let file = match &test.acl_file {
         Some(file) => Some(file.clone()),
-        None => match Config::load(test.config.as_deref(), io.files) {
-            Ok(config) => config.auth.acl_file,
-            Err(errors) => {
-                for error in errors {
-                    writeln!(io.err, "{error}")?;
-                }
-                return Ok(Exit::BadConfiguration);
-            }
+        None => match io.load_config(test.config.as_deref())? {
+            Some(config) => config.auth.acl_file,
+            None => return Ok(Exit::BadConfiguration),
         },
     };
     let Some(file) = file else {

@@ -37,8 +37,9 @@ mod uplink;
 mod user;
 mod verbs;
 
+use std::fmt::Display;
 use std::io::{self, Read, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -183,6 +184,30 @@ pub struct Io<'a> {
     pub files: &'a dyn ConfigSource,
 }
 
+impl Io<'_> {
+    /// What was loaded; `None` after its errors were printed.
+    ///
+    /// # Errors
+    /// Writing failed.
+    #[doc(hidden)]
+    pub fn loaded<T>(&mut self, result: Result<T, Vec<impl Display>>) -> io::Result<Option<T>> {
+        for error in result.as_ref().err().into_iter().flatten() {
+            writeln!(self.err, "{error}")?;
+        }
+        Ok(result.ok())
+    }
+
+    /// The configuration; `None` after its errors were printed. The password file is not read: who may ask the
+    /// gateway need not be able to read it.
+    ///
+    /// # Errors
+    /// Writing failed.
+    #[doc(hidden)]
+    pub fn load_config(&mut self, named: Option<&Path>) -> io::Result<Option<Config>> {
+        self.loaded(Config::load(named, self.files))
+    }
+}
+
 impl Command {
     /// A command line that the parser lets through, and that makes no sense for this reason.
     fn misuse(why: &str) -> Self {
@@ -233,17 +258,10 @@ impl Command {
                 return Ok(None);
             }
             Self::Restore(command) => restore(command, io)?,
-            Self::IngestTest(test) => match Config::load(test.config.as_deref(), io.files) {
-                Ok(config) => {
-                    let taken = ingest_test(&config, test, io.out)?;
-                    if taken { Exit::Ok } else { Exit::Failed }
-                }
-                Err(errors) => {
-                    for error in errors {
-                        writeln!(io.err, "{error}")?;
-                    }
-                    Exit::BadConfiguration
-                }
+            Self::IngestTest(test) => match io.load_config(test.config.as_deref())? {
+                Some(config) if ingest_test(&config, test, io.out)? => Exit::Ok,
+                Some(_) => Exit::Failed,
+                None => Exit::BadConfiguration,
             },
             Self::AclTest(test) => acl_test(test, io)?,
             Self::ImportMosquitto(command) => import_mosquitto(command, io)?,

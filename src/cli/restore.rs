@@ -51,15 +51,7 @@ enum OldFolder {
 /// # Errors
 /// Writing to the terminal failed.
 pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
-    let config = match Config::load(command.config.as_deref(), io.files) {
-        Ok(config) => config,
-        Err(errors) => {
-            for error in errors {
-                writeln!(io.err, "{error}")?;
-            }
-            return Ok(Exit::BadConfiguration);
-        }
-    };
+    let Some(config) = io.load_config(command.config.as_deref())? else { return Ok(Exit::BadConfiguration) };
     let file = &command.file;
     if command.check || file != "-" {
         // The archive is checked before anything is changed. Standard input can be read only once, so it is
