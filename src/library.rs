@@ -9,8 +9,9 @@ pub mod amqp {
     };
     pub mod rights {
         pub use gatewayd_protocols::amqp::rights::{
-            Refused, may_bind, may_dead_letter, may_publish, may_receive, may_use,
+            Refused, may_bind, may_dead_letter, may_publish, may_use,
         };
+        pub use gatewayd_protocols::compat::may_receive;
     }
 }
 
@@ -227,14 +228,15 @@ pub mod endpoint {
 pub mod gateway {
     #[doc(hidden)]
     pub use gatewayd_gateway::ConnectionInfo as Entrance;
+    pub use gatewayd_gateway::compat::{Figures, ProtocolFamily, Tally};
     pub use gatewayd_gateway::{
         Accept, CertificateFacts, ClassFigures, ConnectionInfo, Declaration, DirectPublish, End, Facts,
-        Figures, Gateway, GatewayCounters, GatewayPolicy, Inspector, ListenerFacts, Listing, LogState,
-        LoginCheck, LoginPolicy, LossReport, Output, PendingPeek, Protocol, ProtocolFamily, PublishRefused,
-        RecoveredBroker, Refusal, SeriesRequest, ServiceEvent, StoreCondition, StoreFigures, TakeId, Tally,
-        Ticket, Undeclared, Verdict, WorkRefused, WorkSource, add_series, age_ms, broker_policy,
-        check_series_transaction, check_topology, collection_rules, default_limits, fill, followed_json,
-        full_in_s, reconcile_series, reconcile_series_age, recover_broker, series_options,
+        Gateway, GatewayCounters, GatewayPolicy, Inspector, ListenerFacts, Listing, LogState, LoginCheck,
+        LoginPolicy, LossReport, Output, PendingPeek, Protocol, PublishRefused, RecoveredBroker, Refusal,
+        SeriesRequest, ServiceEvent, StoreCondition, StoreFigures, TakeId, Ticket, Undeclared, Verdict,
+        WorkRefused, WorkSource, add_series, age_ms, broker_policy, check_series_transaction, check_topology,
+        collection_rules, default_limits, fill, followed_json, full_in_s, reconcile_series,
+        reconcile_series_age, recover_broker, series_options,
     };
     pub mod mosquitto_db {
         pub use gatewayd_gateway::mosquitto_db::read;

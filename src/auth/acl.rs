@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::message::Message;
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
 
+use super::Shown;
 use super::identity::Identity;
 use super::measurements;
 use super::resource::{Resource, ResourceRules, Right};
@@ -136,29 +137,32 @@ impl Acl {
                 && self.patterns.gives_everything(client, Access::WRITE)
     }
 
-    /// Whether `client` may be given a message of `topic`: asked at each delivery, since rules may have
-    /// changed since it subscribed (CVE-2021-34434, CVE-2018-12546). The topic of an InfluxDB database is
-    /// refused to a client that is denied one of its measurements.
+    /// Whether `client` may see something. Every way of showing a message asks this, and asks it each time,
+    /// since the rules may have changed after the client subscribed (CVE-2021-34434, CVE-2018-12546).
+    #[doc(hidden)]
     #[must_use]
-    pub fn may_read(&self, client: Identity<'_>, topic: &str) -> bool {
-        self.gives_read(client, topic) && !self.denies_some_measurement(client, topic)
+    pub fn may_see(&self, client: Identity<'_>, shown: Shown<'_>) -> bool {
+        let reads = |topic: &str, message: &Message| self.reads_body(client, topic, &message.body);
+        let reads_shared = |message: &Message| message.shared_addresses().all(|topic| reads(topic, message));
+        match shown {
+            Shown::Topic(topic) => {
+                self.gives_read(client, topic) && !self.denies_some_measurement(client, topic)
+            }
+            Shown::Subscribed(message) => reads(&message.address, message) && reads_shared(message),
+            Shown::Consumed(message) => reads_shared(message),
+            Shown::Queued { queue, message } => {
+                self.may_use(client, Resource::Queue, Right::Read, queue) && reads_shared(message)
+            }
+        }
     }
 
-    /// [`Acl::may_read`] for a message whose body is known: lines are refused only if one of them is of a
-    /// denied measurement.
-    #[must_use]
-    pub fn may_read_body(&self, client: Identity<'_>, topic: &str, body: &[u8]) -> bool {
+    /// Lines for an InfluxDB database are refused only if one of them is of a denied measurement.
+    pub(crate) fn reads_body(&self, client: Identity<'_>, topic: &str, body: &[u8]) -> bool {
         let has_denied_line = || {
             let lines = String::from_utf8_lossy(body);
             measurements::topics(topic, &lines).any(|measurement| self.is_denied(client, &measurement))
         };
         self.gives_read(client, topic) && !(self.denies_some_measurement(client, topic) && has_denied_line())
-    }
-
-    /// Whether `client` may read a message under every topic with which it passed the shared exchange.
-    #[must_use]
-    pub fn may_receive(&self, client: Identity<'_>, message: &Message) -> bool {
-        message.shared_addresses().all(|topic| self.may_read_body(client, topic, &message.body))
     }
 
     fn gives_read(&self, client: Identity<'_>, topic: &str) -> bool {

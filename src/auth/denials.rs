@@ -79,11 +79,11 @@ pub struct Report {
 /// through a shared reference, so that a check of a right needs no mutable access.
 #[derive(Debug, Default)]
 pub struct Denials {
-    counts: [Cell<u64>; 4],
-    remembered: RefCell<VecDeque<Denial>>,
-    reports: RefCell<Vec<Report>>,
+    pub(crate) counts: [Cell<u64>; 4],
+    pub(crate) remembered: RefCell<VecDeque<Denial>>,
+    pub(crate) reports: RefCell<Vec<Report>>,
     /// Refusals since the reports were last taken, with those that found no room.
-    reported: Cell<u64>,
+    pub(crate) reported: Cell<u64>,
 }
 
 impl Denials {

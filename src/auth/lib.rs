@@ -8,6 +8,7 @@
 mod acl;
 mod address;
 mod bans;
+pub mod compat;
 mod denials;
 mod history;
 mod identity;
@@ -18,6 +19,7 @@ mod resource;
 mod rights;
 mod role;
 mod rule;
+mod shown;
 mod users;
 mod words;
 
@@ -34,6 +36,7 @@ pub use password_hash::{ITERATIONS_DEFAULT, PasswordHash, SALT_BYTES, hash_passw
 pub use resource::{Resource, Right};
 pub use rights::{DEFAULT_EXCHANGE, DELAY_EXCHANGE, Rights};
 pub use role::Role;
+pub use shown::Shown;
 pub use users::{Challenge, Users};
 
 /// A line of a password or ACL file that is wrong. Lines and columns (characters) count from 1.

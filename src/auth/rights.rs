@@ -1,10 +1,10 @@
 //! The questions that every protocol asks before it acts for a client. Each refusal is noted for the audit
 //! log.
 
-use gatewayd_base::message::Message;
+use gatewayd_base::message::is_reserved;
 use gatewayd_base::time::Wall;
 
-use super::{Acl, Denials, Denied, Identity, Resource, Right};
+use super::{Acl, Denials, Denied, Identity, Resource, Right, Shown};
 
 /// RabbitMQ's name for the default exchange in permissions. The right to write it opens every queue.
 pub const DEFAULT_EXCHANGE: &str = "amq.default";
@@ -23,28 +23,29 @@ pub struct Rights<'a> {
 }
 
 impl Rights<'_> {
-    /// Whether the client may publish to `topic`. The caller keeps clients out of `$SYS`.
+    /// Whether the client may publish to `topic`. Nobody may publish to the gateway's own topics under `$SYS`.
+    #[doc(hidden)]
     #[must_use]
-    pub fn publish(&self, topic: &str) -> bool {
-        self.on_topic(Denied::Publish, topic, Acl::may_publish)
+    #[inline]
+    pub fn may_publish(&self, topic: &str) -> bool {
+        let allowed = !is_reserved(topic) && self.acl.is_none_or(|acl| acl.may_publish(self.client, topic));
+        self.noted(allowed, Denied::Publish, topic)
+    }
+
+    /// Whether the client may be given a message. See [`Acl::may_see`].
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn may_see(&self, shown: Shown<'_>) -> bool {
+        let allowed = self.acl.is_none_or(|acl| acl.may_see(self.client, shown));
+        self.noted(allowed, Denied::Deliver, shown.topic())
     }
 
     /// Whether the client may subscribe with an MQTT filter.
     #[must_use]
     pub fn subscribe(&self, filter: &str) -> bool {
-        self.on_topic(Denied::Subscribe, filter, Acl::may_subscribe)
-    }
-
-    /// Whether the client may have a message that has passed under these topics.
-    #[must_use]
-    pub fn receive<'t>(&self, mut topics: impl Iterator<Item = &'t str>) -> bool {
-        self.acl.is_none() || topics.all(|topic| self.on_topic(Denied::Deliver, topic, Acl::may_read))
-    }
-
-    /// Whether the client may have this message from a named queue.
-    #[must_use]
-    pub fn receive_message(&self, message: &Message) -> bool {
-        self.on_topic(Denied::Deliver, &message.address, |acl, client, _| acl.may_receive(client, message))
+        let allowed = self.acl.is_none_or(|acl| acl.may_subscribe(self.client, filter));
+        self.noted(allowed, Denied::Subscribe, filter)
     }
 
     /// Whether the client may put a message straight into the queue `name`.
@@ -79,8 +80,9 @@ impl Rights<'_> {
         self.acl.is_none_or(|acl| acl.may_use(self.client, resource, right, name))
     }
 
-    fn on_topic(&self, denied: Denied, topic: &str, may: impl Fn(&Acl, Identity<'_>, &str) -> bool) -> bool {
-        let allowed = self.acl.is_none_or(|acl| may(acl, self.client, topic));
+    /// Returns `allowed`, and notes a denial if it is false.
+    #[inline]
+    pub(crate) fn noted(&self, allowed: bool, denied: Denied, topic: &str) -> bool {
         if !allowed {
             self.denials.note(self.at, denied, self.client, topic);
         }

@@ -5,6 +5,7 @@ pub mod glob;
 pub mod greeting;
 pub mod hash_map;
 pub mod ids;
+pub mod interface;
 pub mod invariant;
 pub mod limits;
 pub mod message;

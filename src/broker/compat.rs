@@ -3,10 +3,16 @@
 //! A type here has its released shape, and `crate::` names today's type of the same name. The methods only convert
 //! and forward.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use gatewayd_base::interface::Interface;
+use gatewayd_base::message::{Assurance, Message, PROPERTIES_AMQP10, PROPERTIES_AMQP091};
 use gatewayd_base::time::Now;
 
-use crate::{Broker, ExchangeIndex, Gate, HashOn, TopologyRefused};
+use crate::{
+    Broker, Client, Envelope, ExchangeIndex, Gate, HashOn, Held, QueueIndex, Routed, Source, TopologyRefused,
+};
 
 /// A fanout exchange that hashes on this property is a random exchange.
 const RANDOM_MARK: &str = "x-local-random";
@@ -145,6 +151,51 @@ pub struct ExchangeView<'a> {
 }
 
 impl Broker {
+    /// Takes a message from a publisher and routes it. The acknowledgement leaves with the gate.
+    pub fn publish(&mut self, now: Now, message: Message, envelope: Envelope<'_>) -> Routed {
+        let is_amqp = matches!(message.properties.first(), Some(&(PROPERTIES_AMQP091 | PROPERTIES_AMQP10)));
+        let is_never_acknowledged = message.assurance == Assurance::AtMostOnce && !is_amqp;
+        let held = Held::new(message, &self.memory);
+        held.is_never_acknowledged.set(is_never_acknowledged);
+        self.take_in(now, held, envelope)
+    }
+
+    /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.
+    pub fn publish_once(
+        &mut self,
+        now: Now,
+        session: QueueIndex,
+        identifier: u16,
+        message: Message,
+        waiter: Client,
+    ) -> Routed {
+        let name = self.queue(session).map(|queue| queue.name.clone()).unwrap_or_default();
+        let source = Source::own(Interface::Mqtt, &name);
+        self.publish_once_from(now, source, (session, identifier), message, waiter).routed
+    }
+
+    /// Names the publisher of the messages that [`Broker::publish`] has just received.
+    pub fn name_publisher(
+        &mut self,
+        now: Now,
+        protocol: &'static str,
+        user_name: Option<&str>,
+        client_identifier: &str,
+    ) {
+        self.insight.traces.name_publisher(now, protocol, user_name, client_identifier);
+    }
+
+    /// Messages that publishers have handed over since the start.
+    #[must_use]
+    pub const fn published(&self) -> u64 {
+        self.counters.published
+    }
+
+    /// How much longer a session waits for its client; `None` while it is connected, or for ever.
+    pub fn session_expires_in(&mut self, now: Now, index: QueueIndex) -> Option<Duration> {
+        self.session_time_left(now, index)
+    }
+
     /// Creates an exchange under a name that is free.
     ///
     /// # Errors

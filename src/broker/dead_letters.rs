@@ -135,10 +135,11 @@ impl Broker {
     /// Routes a dead letter if it has queues and all of them have room, so that another attempt gives none of them
     /// a second copy.
     fn route_whole(&mut self, now: Now, dead: PendingDeadLetter) -> Option<()> {
-        let PendingDeadLetter { mut message, exchange, avoid, .. } = dead;
+        let PendingDeadLetter { mut message, exchange, from, avoid } = dead;
         let exchange = self.routing.exchanges.find(&exchange)?;
         message.exchange = self.exchange_of(exchange);
         let held = Held::new(message, &self.memory);
+        held.is_never_acknowledged.set(from.is_never_acknowledged);
         let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
         let envelope = Envelope { also: &also, ..Envelope::to(exchange) };
         let matches = self.match_queues(&held.message, &envelope);
@@ -174,7 +175,7 @@ impl Broker {
             if let Some(annotations) = &mut message.annotations {
                 annotations.delay_ms = None;
             }
-            let from = Origin { queue: queue.name.clone(), kind: queue.kind(), key: entry.held.key() };
+            let from = Origin::of(&entry.held, &queue.name, queue.kind());
             self.route_past(now, exchange, message, &from, &[]);
             // No consumer has acknowledged the message, and its new copies are only in the open batch.
             self.with_queue(now, index, |queue, context| queue.abandon(context, &entry));
@@ -192,6 +193,7 @@ impl Broker {
         avoid: &[Box<str>],
     ) {
         let held = Held::new(message, &self.memory);
+        held.is_never_acknowledged.set(from.is_never_acknowledged);
         let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
         self.agenda.rerouted_key = Some(from.key);
         let outcome = self.route(now, &held, &Envelope { also: &also, ..Envelope::to(exchange) }, avoid);

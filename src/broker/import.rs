@@ -2,12 +2,13 @@
 //! that no subscriber, collection or uplink gets an old message as a new one.
 
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 
 use super::ledger::held::Held;
 use super::routing::Match;
-use super::{Broker, QueueIndex, Replay, SessionTerms, SubscribeOptions};
+use super::{Broker, QueueIndex, Replay, SessionTerms, Source, SubscribeOptions};
 
 /// The connection that opens imported sessions. The gateway serves no client during an import, so the number
 /// is free.
@@ -70,7 +71,8 @@ impl Broker {
                 self.import_queued(now, session?, message, identifier)
             }
             SessionPart::Unreleased(message, identifier) => {
-                self.publish_once(now, session?, identifier, message, IMPORTER.into());
+                let source = Source::own(Interface::Mqtt, client);
+                self.publish_once_from(now, source, (session?, identifier), message, IMPORTER.into());
             }
         }
         Some(())

@@ -72,7 +72,7 @@ use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
 pub use context::chunks::BacklogRequest;
-pub use context::event::{Delivery, Event, Got, Opened, Routed};
+pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::receipt::LossReceipt;
 pub use import::{Imported, SessionPart};
 pub use insight::figures::WantedFigures;
@@ -102,6 +102,7 @@ pub use terms::policy::{Policy, QueuePolicy};
 pub use terms::queue::{
     CollectionPlan, Flushable, Overflow, QueueBounds, QueueIndex, QueueKind, TopologyRefused,
 };
+pub use terms::source::{Source, Traffic};
 pub use terms::stream::{StreamFacts, StreamLimits, StreamNews, StreamRun};
 pub use terms::subscription::{
     EXPIRY_NEVER, Replay, SEVERAL_IDENTIFIERS, SessionRefused, SessionTerms, SubscribeOptions, WillNumber,
@@ -128,6 +129,7 @@ pub struct Broker {
     peeks: Peeks,
     events: VecDeque<Event>,
     counters: Counters,
+    traffic: Traffic,
     memory: Rc<Cell<u64>>,
     allowance: Allowance,
     /// `None` lets every user read everything.
@@ -158,6 +160,7 @@ impl Broker {
             ledger: Ledger::new(last, seed ^ 2, budget),
             events: VecDeque::new(),
             counters: Counters::default(),
+            traffic: Traffic::default(),
             memory: Rc::new(Cell::new(0)),
             allowance: Allowance::default(),
             read_rules: None,
@@ -175,10 +178,11 @@ impl Broker {
         self.counters
     }
 
-    /// Messages that publishers have handed over since the start.
+    /// The messages that came and went since the start.
+    #[doc(hidden)]
     #[must_use]
-    pub const fn published(&self) -> u64 {
-        self.counters.published
+    pub const fn traffic(&self) -> &Traffic {
+        &self.traffic
     }
 
     /// A measure of the work done since the start, in which handing over one copy counts 1.

@@ -9,7 +9,7 @@ use gatewayd_base::time::{Mono, Now};
 
 use super::Broker;
 use super::context::QueueContext;
-use super::context::event::{Event, Routed};
+use super::context::event::{Event, Published, Routed};
 use super::ledger::Urgency;
 use super::ledger::gate::Gate;
 use super::ledger::held::{Held, RETAINED};
@@ -21,6 +21,7 @@ use super::routing::{Envelope, Match};
 use super::session::retained::sent_bytes;
 use super::terms::client::Client;
 use super::terms::queue::{Overflow, QueueIndex, QueueKind};
+use super::terms::source::Source;
 
 /// How the takers of one message bear on its batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,9 +54,39 @@ pub(super) struct RouteOutcome {
 }
 
 impl Broker {
-    /// Takes a message from a publisher and routes it. The acknowledgement leaves with the gate.
-    pub fn publish(&mut self, now: Now, message: Message, envelope: Envelope<'_>) -> Routed {
+    /// The way in for every message: checks the source's right to the topic, counts and traces the message, and
+    /// routes it. The acknowledgement leaves with the gate.
+    #[doc(hidden)]
+    #[inline]
+    pub fn publish_from(
+        &mut self,
+        now: Now,
+        source: Source<'_>,
+        message: Message,
+        envelope: Envelope<'_>,
+    ) -> Published {
+        let Source { interface, client, .. } = source;
+        if !source.may_publish(&message.address) {
+            return Published::DENIED;
+        }
+        self.traffic.received[interface] += 1;
+        let is_transient = message.assurance == Assurance::AtMostOnce;
         let held = Held::new(message, &self.memory);
+        held.is_never_acknowledged.set(is_transient && !interface.confirms_transient_messages());
+        let routed = self.take_in(now, held, envelope);
+        if self.is_tracing() {
+            self.insight.traces.name_publisher(
+                now,
+                interface.name(),
+                client.username,
+                client.client_identifier,
+            );
+        }
+        Published { is_allowed: true, routed }
+    }
+
+    /// Retains and routes a message that was let in.
+    pub(super) fn take_in(&mut self, now: Now, held: Rc<Held>, envelope: Envelope<'_>) -> Routed {
         self.counters.published += 1;
         let traced = if self.is_tracing() { self.insight.traces.received(now, &held.message) } else { None };
         if envelope.exchange == ExchangeIndex::SHARED {

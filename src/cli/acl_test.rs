@@ -55,7 +55,7 @@ pub fn acl_test(test: &AclTest, io: &mut Io<'_>) -> io::Result<Exit> {
     let is_filter = test.topic.split('/').any(|level| matches!(level, "+" | "#"));
     let mut rights = vec![("subscribe", acl.may_subscribe(client, &test.topic))];
     if !is_filter {
-        rights.push(("read", acl.may_read(client, &test.topic)));
+        rights.push(("read", acl.may_see(client, gatewayd_auth::Shown::Topic(&test.topic))));
         rights.push(("publish", acl.may_publish(client, &test.topic)));
     }
     for (right, given) in &rights {

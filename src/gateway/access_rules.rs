@@ -1,12 +1,12 @@
 //! The users and rules of the configuration, as the broker asks about them.
 
-use gatewayd_auth::{Acl, Denied, Identity};
+use gatewayd_auth::{Acl, Denied, Identity, Rights, Shown};
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{AccessRules, PassedOver, ReadRules};
 use gatewayd_config::{ClientCert, Config, Listener, ListenerKind, UsernameFromCert};
 
-use super::{Gateway, LoginPolicy, Ticket};
+use super::{Gateway, LoginPolicy};
 
 /// The access rules that follow from the configuration.
 #[derive(Debug)]
@@ -27,7 +27,8 @@ impl AccessRules for Configured {
     }
 
     fn may_read(&self, username: Option<&str>, client_identifier: &str, message: &Message) -> bool {
-        self.acl.as_ref().is_none_or(|acl| may_read(acl, Identity { username, client_identifier }, message))
+        let client = Identity { username, client_identifier };
+        self.acl.as_ref().is_none_or(|acl| acl.may_see(client, Shown::Subscribed(message)))
     }
 
     fn upholds(&self, retained: &Message) -> bool {
@@ -44,11 +45,16 @@ struct TopicRules(Acl);
 
 impl ReadRules for TopicRules {
     fn may_receive(&self, username: Option<&str>, message: &Message) -> bool {
-        self.0.may_receive(Identity { username, client_identifier: "" }, message)
+        self.0.may_see(Identity { username, client_identifier: "" }, Shown::Consumed(message))
     }
 }
 
 impl Gateway {
+    /// A client's rights at this moment.
+    pub(crate) const fn rights<'a>(&'a self, now: Now, client: Identity<'a>) -> Rights<'a> {
+        Rights { acl: self.acl.as_ref(), denials: &self.insight.denials, at: now.wall, client }
+    }
+
     /// Puts the rules of an ACL file in force, in the broker too.
     pub(super) fn set_acl(&mut self, now: Now, acl: Option<Acl>) {
         let rules = acl.clone().map(|acl| Box::new(TopicRules(acl)) as Box<dyn ReadRules>);
@@ -60,7 +66,7 @@ impl Gateway {
     #[cold]
     pub(super) fn note_passed_over(&self, now: Now, passed: &PassedOver) {
         let client = Identity { username: passed.user.as_deref(), client_identifier: "" };
-        self.tally.denials.note(now.wall, Denied::Deliver, client, &passed.address);
+        self.insight.denials.note(now.wall, Denied::Deliver, client, &passed.address);
     }
 
     /// Applies the configuration's settings for logins, for the users of sessions and for retained messages.
@@ -80,17 +86,4 @@ impl Gateway {
         };
         self.broker.set_access_rules(now, Box::new(rules));
     }
-
-    /// Frees a session from its user. The ticket is reported as [`crate::Output::Kept`] when the change is on
-    /// flash. Returns `None` when there is no such session.
-    pub fn release_session(&mut self, now: Now, client: &str) -> Option<Ticket> {
-        let gate = self.broker.release_session(now, client)?;
-        Some(self.answer_behind(now, gate))
-    }
-}
-
-/// Whether the topic rules let a client read a message. They must allow its address, and every address under
-/// which it passed the shared exchange before it became a dead letter.
-pub(super) fn may_read(acl: &Acl, client: Identity<'_>, message: &Message) -> bool {
-    acl.may_read_body(client, &message.address, &message.body) && acl.may_receive(client, message)
 }

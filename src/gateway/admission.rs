@@ -83,7 +83,7 @@ impl Gateway {
 
     /// Counts a connection that its driver turned away for want of room.
     pub const fn count_turned_away(&mut self) {
-        self.counters.refused += 1;
+        self.insight.counters.refused += 1;
     }
 
     /// The bans.
@@ -118,22 +118,6 @@ impl Gateway {
     /// The refused rights, for the audit log.
     #[must_use]
     pub const fn denied_rights(&self) -> &Denials {
-        &self.tally.denials
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn entrance(&self, id: ConnectionId) -> Option<ConnectionInfo<'_>> {
-        self.connection_info(id)
-    }
-
-    #[doc(hidden)]
-    pub fn entrances(&self) -> impl Iterator<Item = (ConnectionId, ConnectionInfo<'_>)> {
-        self.connection_infos()
-    }
-
-    #[doc(hidden)]
-    pub fn displace_stranger(&mut self, now: Now, peer: &str) -> bool {
-        self.evict_unauthenticated(now, peer)
+        &self.insight.denials
     }
 }

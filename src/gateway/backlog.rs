@@ -18,7 +18,7 @@ impl Gateway {
 
     /// Takes the result of a change to the backlog; `None` when nothing was changed.
     pub fn backlog_changed(&mut self, now: Now, changed: Option<BacklogChanged>) {
-        self.store.wrote(now, changed.as_ref().map_or(0, |changed| changed.bytes_written));
+        self.insight.store.wrote(now, changed.as_ref().map_or(0, |changed| changed.bytes_written));
         self.broker.backlog_changed(now, changed);
         self.drain(now);
         self.resume_congested(now);
@@ -27,7 +27,7 @@ impl Gateway {
     /// Counts bytes against the flash budget that were written outside batches and backlog, such as to
     /// `series.redb`.
     pub fn flash_written(&mut self, now: Now, bytes: u64) {
-        self.store.wrote(now, bytes);
+        self.insight.store.wrote(now, bytes);
         self.broker.spend_flash(now, bytes);
     }
 
@@ -69,7 +69,7 @@ impl Gateway {
         };
         endpoint.pause = Pause::None;
         endpoint.protocol.reset_idle_timer(now.mono);
-        if pause == Pause::Congested && self.store.condition == StoreCondition::Working {
+        if pause == Pause::Congested && self.insight.store.condition == StoreCondition::Working {
             let was_told = endpoint.protocol.tell_blocked(false);
             if was_told {
                 self.mark_dirty(now, id);

@@ -6,8 +6,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Mono;
 use gatewayd_protocols::endpoint::Peer;
 
-use super::Tally;
-use super::protocols::endpoint::{Protocol, ProtocolEndpoint, ProtocolFamily};
+use super::protocols::endpoint::{Protocol, ProtocolEndpoint};
 
 /// A connection as its listener hands it over.
 #[derive(Clone, Debug, Default)]
@@ -60,35 +59,12 @@ pub(super) struct Endpoint {
     pub check_at: Mono,
     /// When it was accepted.
     pub since: Mono,
-    /// Messages that it published, and that were pushed to it. They wrap around.
-    pub messages_in: u32,
-    pub messages_out: u32,
 }
 
 /// Stands for no deadline. An `Option` would cost each connection eight bytes.
 pub(super) const NO_DEADLINE: Mono = Mono(u64::MAX);
 
 impl Endpoint {
-    /// Counts what the connection's input published, given the broker's count of publishes before and after
-    /// that input. Returns true when it published anything.
-    #[expect(clippy::cast_possible_truncation, reason = "the counter wraps around")]
-    #[inline]
-    pub fn count_published(
-        &mut self,
-        tally: &mut Tally,
-        family: ProtocolFamily,
-        before: u64,
-        after: u64,
-    ) -> bool {
-        tally.count_received(family, before, after);
-        self.messages_in = self.messages_in.wrapping_add((after - before) as u32);
-        after != before
-    }
-
-    pub const fn count_delivered(&mut self) {
-        self.messages_out = self.messages_out.wrapping_add(1);
-    }
-
     /// True while the connection is not read because it waits for the flash or for its turn.
     pub fn is_held_back(&self) -> bool {
         matches!(self.pause, Pause::Congested | Pause::Reading | Pause::Turn) || self.protocol.owes_too_much()
@@ -139,8 +115,6 @@ impl Connections {
             ended: false,
             check_at: NO_DEADLINE,
             since: now,
-            messages_in: 0,
-            messages_out: 0,
         }));
         self.len += 1;
         id
@@ -183,6 +157,11 @@ impl Connections {
 
     pub fn ids(&self) -> Vec<ConnectionId> {
         self.iter().map(|(id, _)| id).collect()
+    }
+
+    /// The connections whose clients have joined.
+    pub fn joined(&self) -> impl Iterator<Item = (ConnectionId, &Endpoint)> {
+        self.iter().filter(|(_, endpoint)| endpoint.protocol.is_joined())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (ConnectionId, &Endpoint)> {

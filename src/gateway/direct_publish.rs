@@ -3,14 +3,17 @@
 
 use std::fmt;
 
-use gatewayd_auth::{Denied, Identity};
+use gatewayd_auth::{DELAY_EXCHANGE, Identity};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Annotations, Assurance, Message, is_reserved};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Envelope, Gate, Service, WillNumber};
+use gatewayd_broker::{
+    BindingArguments, Broker, Envelope, ExchangeIndex, ExchangeKind, ExchangeOptions, Service, Source,
+    Target, WillNumber,
+};
 
-use super::protocols::endpoint::ProtocolFamily;
-use super::{Gateway, Output};
+use super::{Gateway, Ticket};
 
 /// The most answers that may wait at once. Further publishes are refused as congested.
 const WAITING_MAX: usize = 4096;
@@ -28,10 +31,6 @@ pub struct DirectPublish<'a> {
     /// The message is kept for this long before it is routed.
     pub delay_ms: Option<u64>,
 }
-
-/// Identifies an operation whose answer waits for the flash. [`Output::Kept`] reports it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Ticket(pub u64);
 
 /// Why a message was not taken.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,13 +60,6 @@ impl fmt::Display for PublishRefused {
     }
 }
 
-/// Answers that wait for the flash.
-#[derive(Debug, Default)]
-pub(super) struct DirectAnswers {
-    waiting: Vec<(Ticket, Gate)>,
-    next: u64,
-}
-
 impl Gateway {
     /// Checks a topic and the right to publish to it, before the body is received.
     ///
@@ -75,16 +67,13 @@ impl Gateway {
     /// The topic is invalid, reserved or forbidden.
     pub fn may_publish(&self, now: Now, username: Option<&str>, topic: &str) -> Result<(), PublishRefused> {
         TopicName::parse(topic).map_err(|error| PublishRefused::Topic(error.to_string()))?;
-        let client = Identity { username, client_identifier: "" };
-        let reserved = is_reserved(topic);
-        if !reserved && self.acl.as_ref().is_none_or(|acl| acl.may_publish(client, topic)) {
+        if self.rights(now, Identity { username, client_identifier: "" }).may_publish(topic) {
             return Ok(());
         }
-        self.tally.denials.note(now.wall, Denied::Publish, client, topic);
-        Err(if reserved { PublishRefused::Reserved } else { PublishRefused::NotAllowed })
+        Err(if is_reserved(topic) { PublishRefused::Reserved } else { PublishRefused::NotAllowed })
     }
 
-    /// Takes a message. [`Output::Kept`] with the ticket says that it is kept, or that nothing durable wanted
+    /// Takes a message. [`crate::Output::Kept`] with the ticket says that it is kept, or that nothing durable wanted
     /// it.
     ///
     /// # Errors
@@ -95,14 +84,14 @@ impl Gateway {
             return Err(PublishRefused::TooLarge);
         }
         let keeps = publish.retain || publish.assurance != Assurance::AtMostOnce;
-        if keeps && (self.broker.is_congested() || self.answers.waiting.len() >= WAITING_MAX) {
+        if keeps && (self.broker.is_congested() || self.tickets.waiting() >= WAITING_MAX) {
             return Err(PublishRefused::Congested);
         }
-        self.sample_load(now);
+        self.refresh_rates(now);
         let mut envelope = Envelope::default().awaited_by(Service::Direct);
         let delay_ms = publish.delay_ms;
         if delay_ms.is_some() {
-            envelope.exchange = self.delay_exchange(now).ok_or(PublishRefused::Congested)?;
+            envelope.exchange = delay_exchange(now, &mut self.broker).ok_or(PublishRefused::Congested)?;
         }
         let mut message = Message {
             time_to_live_ms: publish.time_to_live_ms,
@@ -112,9 +101,9 @@ impl Gateway {
             ..Message::received(now, publish.topic, publish.body)
         };
         message.note_publisher(publish.user_name, "");
-        let routed = self.broker.publish(now, message, envelope);
-        self.tally.count_received(ProtocolFamily::Http, 0, 1);
-        self.broker.name_publisher(now, "http", publish.user_name, "");
+        let client = Identity { username: publish.user_name, client_identifier: "" };
+        let routed =
+            self.broker.publish_from(now, Source::allowed(Interface::Http, client), message, envelope).routed;
         if routed.refused {
             self.drain(now);
             return Err(PublishRefused::QueueFull);
@@ -127,31 +116,11 @@ impl Gateway {
     pub(super) fn send_will(&mut self, now: Now, number: WillNumber) {
         let Some(will) = self.broker.will(number) else { return };
         let client = Identity { username: will.user.as_deref(), client_identifier: &will.client };
-        let topic = &will.message.address;
-        if is_reserved(topic) || self.acl.as_ref().is_some_and(|acl| !acl.may_publish(client, topic)) {
-            self.tally.denials.note(now.wall, Denied::Publish, client, topic);
+        if self.rights(now, client).may_publish(&will.message.address) {
+            self.broker.publish_will(now, number);
+        } else {
             self.broker.forget_will(now, number);
-            return;
         }
-        self.broker.publish_will(now, number);
-        self.tally.count_received(ProtocolFamily::Mqtt, 0, 1);
-    }
-
-    /// Returns a ticket that is reported as [`Output::Kept`] when `gate` opens.
-    pub(super) fn answer_behind(&mut self, now: Now, gate: Gate) -> Ticket {
-        let ticket = self.next_ticket();
-        if let Some(batch) = gate.batch() {
-            self.broker.await_batch(batch, Service::Direct);
-        }
-        self.answers.waiting.push((ticket, gate));
-        self.drain(now);
-        self.release_answers();
-        ticket
-    }
-
-    pub(super) const fn next_ticket(&mut self) -> Ticket {
-        self.answers.next += 1;
-        Ticket(self.answers.next - 1)
     }
 
     /// `limits.message_bytes_max`.
@@ -159,17 +128,18 @@ impl Gateway {
     pub fn message_bytes_max(&self) -> usize {
         usize::try_from(self.policy.message_bytes_max).unwrap_or(usize::MAX)
     }
+}
 
-    /// Reports the tickets whose gates have opened.
-    pub(super) fn release_answers(&mut self) {
-        let persisted = self.broker.persisted_batch();
-        let outputs = &mut self.outputs;
-        self.answers.waiting.retain(|(ticket, gate)| {
-            let due = gate.is_due(persisted);
-            if due {
-                outputs.push_back(Output::Kept { ticket: *ticket });
-            }
-            !due
-        });
+/// The exchange that holds delayed publishes on flash, and passes them to `amq.topic` when they are due.
+/// `None` when there is no room for it.
+fn delay_exchange(now: Now, broker: &mut Broker) -> Option<ExchangeIndex> {
+    if broker.exchange(DELAY_EXCHANGE).is_none() {
+        let options =
+            ExchangeOptions { delayed: true, internal: true, ..ExchangeOptions::new(ExchangeKind::Fanout) };
+        broker.declare_exchange(now, DELAY_EXCHANGE, options).ok()?;
     }
+    let exchange = broker.exchange(DELAY_EXCHANGE)?;
+    let target = Target::Exchange(ExchangeIndex::SHARED);
+    broker.bind(now, exchange, target, "", BindingArguments::default()).ok()?;
+    Some(exchange)
 }

@@ -8,80 +8,75 @@
 mod access_rules;
 mod admission;
 mod backlog;
+pub mod compat;
 mod connections;
 mod deadlines;
 mod direct_publish;
 mod insight;
-mod load;
 mod logins;
 pub mod mosquitto_db;
+mod operator;
 mod policy;
+mod problem;
 mod protocols;
-mod readings;
 mod reconfigure;
 mod refusal;
-mod rules;
+mod reports;
 mod services;
 mod start;
+mod system_topics;
+mod tickets;
 mod turns;
-mod uplinks;
-mod workers;
 
 use std::collections::{BTreeSet, VecDeque};
 
 pub use admission::ConnectionInfo;
-#[doc(hidden)]
-pub use admission::ConnectionInfo as Entrance;
 pub use connections::Accept;
 use connections::{Connections, Endpoint, NO_DEADLINE, Pause};
 use deadlines::Deadlines;
-use direct_publish::DirectAnswers;
-pub use direct_publish::{DirectPublish, PublishRefused, Ticket};
-use insight::activity::Activity;
-use insight::figures::Outages;
+pub use direct_publish::{DirectPublish, PublishRefused};
+use insight::Insight;
+pub use insight::View;
 pub use insight::figures::{
     CertificateFacts, ClassFigures, Facts, Figures, ListenerFacts, StoreCondition, StoreFigures, age_ms,
     fill, full_in_s,
 };
-pub use insight::followers::followed_json;
 pub use insight::listing::Listing;
 pub use insight::losses::LossReport;
-use insight::losses::LossWatch;
-pub use insight::peek::PendingPeek;
-use insight::system_topics::SystemTopics;
-pub use insight::tally::Tally;
 pub use insight::topics::Inspector;
 pub use insight::trace::add_series;
-use load::Load;
 use logins::Logins;
 pub use logins::{LoginCheck, LoginPolicy};
+pub use operator::followers::followed_json;
+pub use operator::peek::PendingPeek;
 pub use policy::{GatewayPolicy, broker_policy};
-pub use protocols::endpoint::{End, Protocol, ProtocolFamily};
+pub use protocols::endpoint::{End, Protocol};
 pub use protocols::topology::{Undeclared, check_topology};
-use readings::Readings;
-pub use readings::SeriesRequest;
-pub use readings::collections::{
+pub use refusal::Refusal;
+use services::Setup;
+pub use services::readings::collections::{
     LogState, check_series_transaction, collection_rules, default_limits, reconcile_series,
     reconcile_series_age, series_options,
 };
-pub use refusal::Refusal;
-use rules::RuleService;
-pub use services::ServiceEvent;
+pub use services::readings::{Readings, SeriesRequest};
+pub use services::rules::RuleService;
+pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
+pub use services::{ServiceContext, ServiceEvent, Services};
 pub use start::{RecoveredBroker, recover_broker};
-use workers::Workers;
-pub use workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource};
+use system_topics::SystemTopics;
+pub use tickets::Ticket;
+use tickets::Tickets;
 
-use gatewayd_auth::{Acl, Denied, Users};
+use gatewayd_auth::{Acl, Users};
 use gatewayd_base::ids::{BatchNumber, ConnectionId};
 use gatewayd_base::limits;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Broker, Client, Event, RecoverySummary, Service};
+use gatewayd_broker::{Broker, Client, Event, RecoverySummary};
 use gatewayd_protocols::endpoint::Cause;
 use gatewayd_protocols::stream::Streams;
 use gatewayd_store::Salvaged;
 use gatewayd_store::batch::{Batch, Persisted};
-use gatewayd_uplink::Uplinks;
 
 /// The deadlines of closed connections are swept out when the heap has more than this many for each
 /// connection, plus [`DEADLINES_SPARE`].
@@ -146,25 +141,14 @@ pub struct Gateway {
     replied: Vec<ConnectionId>,
     logins: Logins,
     system_topics: SystemTopics,
-    load: Load,
-    activity: Activity,
-    loss_watch: LossWatch,
-    workers: Workers,
-    readings: Readings,
-    rules: RuleService,
-    uplinks: Uplinks,
+    services: Services,
+    tickets: Tickets,
     streams: Streams,
     random: gatewayd_base::random::Random,
-    counters: GatewayCounters,
-    tally: Tally,
-    answers: DirectAnswers,
-    facts: Facts,
-    outages: Outages,
+    insight: Insight,
     /// Bytes of input that connections keep.
     input_bytes: usize,
-    store: StoreFigures,
-    recovery: RecoverySummary,
-    started: Now,
+    lent_tallies: compat::LentTallies,
 }
 
 impl Gateway {
@@ -181,15 +165,13 @@ impl Gateway {
         now: Now,
     ) -> Self {
         broker.read_messages_with(protocols::interop::READER);
-        let readings = Readings::recovered(&broker, &policy);
-        broker.consume_readings(now, Service::Collections);
         let mut gateway = Self {
-            uplinks: Uplinks::new(policy.id.clone(), uplinks::PROTOCOLS, !seed),
+            services: Services::new(&mut Setup { now, seed, policy: &policy, broker: &mut broker }),
             logins: Logins::new(LoginPolicy::default(), seed),
             policy,
             users,
             acl: None,
-            loss_watch: LossWatch::new(&broker),
+            insight: Insight::new(now, &broker, recovery),
             broker,
             connections: Connections::default(),
             deadlines: Deadlines::default(),
@@ -203,21 +185,10 @@ impl Gateway {
             streams: Streams::new(protocols::streams::FORMS),
             replied: Vec::new(),
             system_topics: SystemTopics::default(),
-            load: Load::new(now.mono),
-            activity: Activity::default(),
-            workers: Workers::default(),
-            readings,
-            rules: RuleService::new(now, seed),
+            tickets: Tickets::default(),
             random: gatewayd_base::random::Random::new(seed),
-            counters: GatewayCounters::default(),
-            tally: Tally::default(),
-            answers: DirectAnswers::default(),
-            facts: Facts::default(),
-            outages: Outages::default(),
             input_bytes: 0,
-            store: StoreFigures::default(),
-            recovery,
-            started: now,
+            lent_tallies: compat::LentTallies::default(),
         };
         gateway.set_acl(now, acl);
         // The wills of the last run can be published now that the collections and the rules are in place.
@@ -241,11 +212,11 @@ impl Gateway {
         connect_timeout: std::time::Duration,
     ) -> Option<ConnectionId> {
         if self.connections.len() >= self.policy.connections_max {
-            self.counters.refused += 1;
+            self.insight.counters.refused += 1;
             return None;
         }
-        self.sample_load(now);
-        self.counters.connections += 1;
+        self.refresh_rates(now);
+        self.insight.counters.connections += 1;
         let id = self.connections.insert(now.mono, protocol, accept);
         self.connections.live(id)?.protocol.peer_mut().set_connect_timeout(connect_timeout);
         self.renew_deadline(id);
@@ -254,8 +225,8 @@ impl Gateway {
 
     /// Bytes came from a connection. What does not make a whole packet, or may not be handled yet, is kept.
     pub fn receive(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) {
-        self.sample_load(now);
-        self.counters.bytes_received += bytes.len() as u64;
+        self.refresh_rates(now);
+        self.insight.counters.bytes_received += bytes.len() as u64;
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         if endpoint.pause == Pause::None && endpoint.input.is_empty() {
             let taken = self.handle_input(now, id, bytes);
@@ -294,7 +265,7 @@ impl Gateway {
 
     /// The driver has sent `count` bytes of the connection's output.
     pub fn sent(&mut self, now: Now, id: ConnectionId, count: usize) {
-        self.counters.bytes_sent += count as u64;
+        self.insight.counters.bytes_sent += count as u64;
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         endpoint.protocol.output().advance(count);
         self.output_sent(now, id, count);
@@ -314,8 +285,8 @@ impl Gateway {
 
     /// A batch is on flash.
     pub fn persisted(&mut self, now: Now, persisted: Persisted) {
-        self.sample_load(now);
-        self.store.persisted(now, persisted);
+        self.refresh_rates(now);
+        self.insight.store.persisted(now, persisted);
         self.broker.persisted(now, persisted);
         self.drain(now);
         self.resume_replied(now);
@@ -325,8 +296,8 @@ impl Gateway {
     /// The store fails, or works again: acknowledgements wait meanwhile, everything else goes on.
     pub fn store_condition(&mut self, condition: StoreCondition) {
         let blocked = condition != StoreCondition::Working;
-        self.tally.flash_failures += u64::from(blocked && self.is_healthy());
-        self.store.condition = condition;
+        self.insight.flash_failures += u64::from(blocked && self.is_healthy());
+        self.insight.store.condition = condition;
         for id in self.connections.ids() {
             let Some(endpoint) = self.connections.live(id) else { continue };
             let was_told = endpoint.protocol.tell_blocked(blocked);
@@ -341,12 +312,12 @@ impl Gateway {
     /// from them.
     pub fn write_anew(&mut self, now: Now, salvaged: Salvaged) {
         self.broker.write_anew(now, salvaged);
-        self.readings.rows_were_rekeyed();
+        self.services.readings.rows_were_rekeyed();
     }
 
     /// Does everything that is due by `now`, and gives one waiting connection its turn.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.sample_load(now);
+        self.refresh_rates(now);
         self.broker.handle_timeout(now);
         while let Some((checked_at, id)) = self.deadlines.pop_due(now.mono) {
             let Some(endpoint) = self.connections.get_mut(id) else { continue };
@@ -365,7 +336,7 @@ impl Gateway {
         }
         self.send_due_replies(now);
         self.refuse_logins(now);
-        self.with_uplinks(now, Uplinks::poll);
+        self.with_services(now, Services::handle_timeout);
         self.publish_system_topics(now);
         self.drain(now);
         self.resume_held_back(now);
@@ -375,8 +346,7 @@ impl Gateway {
 
     /// The gateway stops: every connection ends, and what it leaves is in the next batch.
     pub fn shut_down(&mut self, now: Now) {
-        self.stop_rules(now);
-        self.with_uplinks(now, Uplinks::shut_down);
+        self.with_services(now, Services::shut_down);
         for id in self.connections.ids() {
             self.end_for(now, id, Cause::Shutdown);
         }
@@ -432,11 +402,9 @@ impl Gateway {
             self.reply_deadlines.first().map(|(at, _)| *at),
             self.turns.deadline(),
             self.system_topics_deadline(),
-            self.readings_deadline(),
             self.streams.deadline(&self.broker),
             self.logins.next(),
-            self.uplinks.poll_timeout(),
-            self.rules().poll_timeout(&self.broker),
+            self.services.poll_timeout(&self.broker),
         ]
         .into_iter()
         .flatten()
@@ -566,6 +534,15 @@ impl Gateway {
         }
     }
 
+    /// A connection's client has been let in. The caller drains the broker's events.
+    fn note_joined(&mut self, now: Now, id: ConnectionId) {
+        self.insight.counters.joined += 1;
+        self.outputs.push_back(Output::Joined { connection: id });
+        let (services, context) = &mut self.lend_to_services(now);
+        services.rules.note_joined(context, id);
+        self.renew_deadline(id);
+    }
+
     /// Ends a connection, if it is still there.
     fn end_for(&mut self, now: Now, id: ConnectionId, cause: Cause) {
         if let Some(endpoint) = self.connections.get(id) {
@@ -581,14 +558,9 @@ impl Gateway {
         endpoint.ended = true;
         self.input_bytes -= std::mem::take(&mut endpoint.input).len();
         endpoint.pause = Pause::Ended;
-        self.tally.count_closed(&end);
-        if end.is_login_refusal() {
-            let client = endpoint.protocol.identity();
-            self.tally.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
-        }
-        self.note_disconnect(now, id, &end);
+        self.insight.note_end(now, &self.broker, endpoint, &end);
         self.end_endpoint(now, id, &end);
-        self.rules.presence.leave(now, &mut self.broker, id, end.name());
+        self.services.rules.presence.leave(now, &mut self.broker, id, end.name());
         self.outputs.push_back(Output::Close { connection: id, end });
         self.drain(now);
     }

@@ -172,7 +172,7 @@ impl Gateway {
     /// A login by HTTP was refused: it counts among the denials.
     pub fn login_refused(&mut self, now: Now, login: Login<'_>) {
         let client = Identity { username: Some(login.user), client_identifier: login.client };
-        self.tally.denials.note(now.wall, Denied::Login, client, login.peer);
+        self.insight.denials.note(now.wall, Denied::Login, client, login.peer);
     }
 
     /// Records the successful login of a connection, so that its device counts as known from now on.

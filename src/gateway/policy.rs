@@ -50,8 +50,8 @@ impl GatewayPolicy {
             id,
             timestamp_header: config.gateway.timestamp_header,
             virtual_hosts: config.gateway.virtual_hosts.clone(),
-            keep_intervals: super::readings::collections::keep_intervals(config),
-            split_collections: super::readings::collections::split_collections(config),
+            keep_intervals: super::services::readings::collections::keep_intervals(config),
+            split_collections: super::services::readings::collections::split_collections(config),
         }
     }
 }

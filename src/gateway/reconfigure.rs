@@ -7,7 +7,7 @@ use gatewayd_base::time::Now;
 use gatewayd_config::Config;
 use gatewayd_protocols::endpoint::Cause;
 
-use super::readings::collections::collection_plans;
+use super::services::Service;
 use super::{Gateway, GatewayPolicy, broker_policy};
 
 impl Gateway {
@@ -31,9 +31,7 @@ impl Gateway {
         let quota = self.broker.flash_quota_bytes();
         // The quotas of the files do not change until the next start.
         self.broker.set_policy(now, broker_policy(config, quota, 0));
-        self.readings.retain(&self.broker);
-        self.broker.reconcile_collections(now, &collection_plans(config, quota));
-        self.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
+        self.insight.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
         let before = std::mem::replace(&mut self.users, users);
         for (users, other) in [(&before, &self.users), (&self.users, &before)] {
             for user in users.iter().flat_map(|users| users.differing(other.as_ref())) {
@@ -63,8 +61,10 @@ impl Gateway {
         }
         self.configure_access(now, config);
         self.declare_topology(now, config);
-        self.configure_rules(now, config);
-        self.drain(now);
+        self.with_services(now, |services, context| {
+            services.readings.configure(context, config);
+            services.rules.configure(context, config);
+        });
         revoked
     }
 

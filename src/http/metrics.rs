@@ -4,10 +4,11 @@
 use std::fmt::Write as _;
 
 use gatewayd_auth::Denied;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{QueueKind, StreamFacts};
 use gatewayd_documents::Collection;
-use gatewayd_gateway::{ClassFigures, Figures, Gateway, ProtocolFamily, StoreCondition, age_ms, fill};
+use gatewayd_gateway::{ClassFigures, Figures, Gateway, StoreCondition, View, age_ms, fill};
 use gatewayd_series::{SeriesCounters, put_label_value};
 
 /// The metric type of a family.
@@ -42,7 +43,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_healthy", Gauge, &[], "1 while messages and readings can be stored"),
     Family("gatewayd_clock_trusted", Gauge, &[], "1 while the clock is trusted"),
     Family("gatewayd_certificate_expiry_timestamp_seconds", Gauge, &["certificate"], "Server certificate expiry"),
-    Family("gatewayd_messages_received_total", Counter, &["protocol"], "Publishes"),
+    Family("gatewayd_messages_received_total", Counter, &["protocol"], "Publishes, also those of rule, presence and uplink"),
     Family("gatewayd_messages_sent_total", Counter, &["protocol"], "Deliveries, including repeats"),
     Family("gatewayd_messages_dropped_total", Counter, &["class", "reason"], "Copies dropped"),
     Family("gatewayd_losses_unacknowledged_messages", Gauge, &[], "Losses awaiting `losses ack`"),
@@ -194,13 +195,14 @@ pub fn render(
     process: ProcessFigures,
     per_queue: bool,
 ) -> String {
-    let figures = gateway.figures(now);
+    let view = gateway.view();
+    let figures = view.figures(now);
     let mut scrape = Scrape::default();
     gateway_metrics(&mut scrape, &figures);
-    certificate_metrics(&mut scrape, gateway);
+    certificate_metrics(&mut scrape, view);
     message_metrics(&mut scrape, &figures);
-    scrape.family(named!("gatewayd_losses_unacknowledged_messages")).one(gateway.unacknowledged_losses());
-    scrape.family(named!("gatewayd_queues_dropping")).one(gateway.dropping_queues(now).len());
+    scrape.family(named!("gatewayd_losses_unacknowledged_messages")).one(view.unacknowledged_losses());
+    scrape.family(named!("gatewayd_queues_dropping")).one(view.dropping_queues(now).len());
     flash_metrics(&mut scrape, &figures);
     class_metrics(&mut scrape, gateway, now);
     if per_queue {
@@ -212,7 +214,7 @@ pub fn render(
         collection_metrics(&mut scrape, overview, *counters);
     }
     rules::write(&mut scrape, &gateway.rules().status(now));
-    uplinks::write(&mut scrape, &gateway.uplink_status(now));
+    uplinks::write(&mut scrape, &view.uplink_status(now));
     scrape.family(named!("process_resident_memory_bytes")).one(process.resident_bytes);
     scrape.family(named!("process_cpu_seconds_total")).one(process.cpu_s);
     scrape.family(named!("process_open_fds")).one(process.open_files);
@@ -221,16 +223,15 @@ pub fn render(
 }
 
 fn gateway_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
-    let healthy = figures.store.condition == StoreCondition::Working && figures.series_failing.is_none();
     scrape.family(named!("gatewayd_info")).with(&[figures.id, env!("CARGO_PKG_VERSION")], 1);
     scrape.family(named!("gatewayd_uptime_seconds")).one(figures.uptime_s);
-    scrape.family(named!("gatewayd_healthy")).one(u8::from(healthy));
+    scrape.family(named!("gatewayd_healthy")).one(u8::from(figures.can_store()));
     scrape.family(named!("gatewayd_clock_trusted")).one(u8::from(figures.now.wall_trusted));
 }
 
-fn certificate_metrics(scrape: &mut Scrape, gateway: &Gateway) {
+fn certificate_metrics(scrape: &mut Scrape, view: View<'_>) {
     let mut ends = scrape.family(named!("gatewayd_certificate_expiry_timestamp_seconds"));
-    for (name, certificate) in gateway.certificates() {
+    for (name, certificate) in view.certificates() {
         ends.with(&[name], certificate.not_after.0 / 1000);
     }
 }
@@ -238,15 +239,13 @@ fn certificate_metrics(scrape: &mut Scrape, gateway: &Gateway) {
 fn message_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     let counters = figures.broker.counters;
     let mut received = scrape.family(named!("gatewayd_messages_received_total"));
-    for (protocol, count) in ProtocolFamily::ALL.map(ProtocolFamily::name).iter().zip(figures.tally.received)
-    {
-        received.with(&[protocol], count);
+    for interface in Interface::ALL {
+        received.with(&[interface.name()], figures.traffic.received[interface]);
     }
-    scrape
-        .family(named!("gatewayd_messages_sent_total"))
-        .with(&["mqtt"], figures.tally.sent_mqtt)
-        .with(&["http"], figures.tally.sent_http)
-        .with(&["amqp"], figures.tally.sent_amqp + counters.fetched);
+    let mut sent = scrape.family(named!("gatewayd_messages_sent_total"));
+    for interface in Interface::ALL.into_iter().filter(|interface| interface.has_clients()) {
+        sent.with(&[interface.name()], figures.traffic.sent[interface]);
+    }
     let mut dropped = scrape.family(named!("gatewayd_messages_dropped_total"));
     for (reason, kind, count) in &figures.broker.lost {
         dropped.with(&[kind.map_or("file", QueueKind::name), reason.name()], count);
@@ -265,14 +264,14 @@ fn message_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     scrape.family(named!("gatewayd_messages_elided_total")).one(figures.broker.elided);
     let mut denied = scrape.family(named!("gatewayd_denied_total"));
     for action in Denied::ALL {
-        denied.with(&[action.name()], figures.tally.denials.count(action));
+        denied.with(&[action.name()], figures.denials.count(action));
     }
 }
 
 fn flash_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     let store = figures.store;
     scrape.family(named!("gatewayd_flash_working")).one(u8::from(store.condition == StoreCondition::Working));
-    scrape.family(named!("gatewayd_flash_failures_total")).one(figures.tally.flash_failures);
+    scrape.family(named!("gatewayd_flash_failures_total")).one(figures.flash_failures);
     scrape.family(named!("gatewayd_flash_batches_total")).one(store.batches);
     scrape.family(named!("gatewayd_flash_syncs_total")).one(store.syncs);
     scrape.family(named!("gatewayd_flash_written_bytes_total")).one(store.bytes_written);
@@ -283,15 +282,15 @@ fn flash_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
     scrape
         .family(named!("gatewayd_flash_budget_overspent"))
         .one(u8::from(figures.broker.flash_budget.is_overspent(figures.now.mono)));
-    let messages: u64 = figures.tally.received.iter().sum();
+    let messages = figures.traffic.received.total();
     scrape.family(named!("gatewayd_flash_bytes_per_message")).one(store.bytes_written / messages.max(1));
     scrape.family(named!("gatewayd_flash_live_bytes")).one(figures.broker.flash_bytes_live);
     scrape.family(named!("gatewayd_flash_quota_bytes")).one(figures.broker.flash_quota_bytes);
 }
 
 fn class_metrics(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
-    let mut classes = Vec::from(gateway.class_figures(now).map(|(kind, class)| (kind.name(), class)));
-    classes.push((StreamFacts::KIND_NAME, gateway.stream_figures(now)));
+    let mut classes = Vec::from(gateway.view().class_figures(now).map(|(kind, class)| (kind.name(), class)));
+    classes.push((StreamFacts::KIND_NAME, gateway.view().stream_figures(now)));
     let mut each = |name, value: &dyn Fn(&ClassFigures) -> f64| {
         let mut family = scrape.family(name);
         for (name, class) in &classes {
@@ -326,17 +325,16 @@ fn queue_metrics(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
 }
 
 fn connection_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
-    let [mqtt, amqp, joining] = figures.connections;
     scrape
         .family(named!("gatewayd_connections"))
-        .with(&["mqtt"], mqtt)
-        .with(&["amqp"], amqp)
-        .with(&["joining"], joining);
+        .with(&["mqtt"], figures.joined[Interface::Mqtt])
+        .with(&["amqp"], figures.joined[Interface::Amqp])
+        .with(&["joining"], figures.joining);
     scrape.family(named!("gatewayd_connections_max")).one(figures.connections_max);
     scrape.family(named!("gatewayd_connections_accepted_total")).one(figures.counters.connections);
     scrape.family(named!("gatewayd_connections_refused_total")).one(figures.counters.refused);
     let mut closed = scrape.family(named!("gatewayd_connections_closed_total"));
-    for ((protocol, reason), count) in &figures.tally.closed {
+    for ((protocol, reason), count) in figures.closed {
         closed.with(&[protocol, reason], count);
     }
     scrape.family(named!("gatewayd_connections_held_back")).one(figures.held_back);

@@ -38,6 +38,13 @@ pub(super) fn handler(rounds: Rc<Rounds>, sockets: Rc<ClientSockets>, http: Rc<H
     })
 }
 
+/// What serves a connection.
+enum Destination {
+    Gateway(Protocol),
+    /// The HTTP server, in this slot.
+    Http(SlotPermit),
+}
+
 /// A connection between its accept and its hand-over to MQTT, AMQP or HTTP.
 struct NewConnection {
     rounds: Rc<Rounds>,
@@ -78,9 +85,12 @@ impl NewConnection {
 
     async fn hand_to_protocol(self, stream: Stream, tls: Option<Tls>) {
         let guard = self.core().guard();
-        let slot = match self.listener.config.kind {
-            ListenerKind::Http => Some(guard.http_sockets.acquire(&self.peer, Phase::Unauthenticated).await),
-            _ => None,
+        let destination = match self.listener.config.kind {
+            ListenerKind::Mqtt | ListenerKind::Ws => Destination::Gateway(Protocol::Mqtt),
+            ListenerKind::Amqp => Destination::Gateway(Protocol::Amqp),
+            ListenerKind::Http => {
+                Destination::Http(guard.http_sockets.acquire(&self.peer, Phase::Unauthenticated).await)
+            }
         };
         // A reload may have come during the handshake or the wait.
         let chain = tls.as_ref().and_then(Tls::client_chain).unwrap_or_default();
@@ -97,7 +107,12 @@ impl NewConnection {
                 return;
             }
         };
-        let Some(slot) = slot else { return self.connect(&current, stream, tls, user).await };
+        let slot = match destination {
+            Destination::Gateway(protocol) => {
+                return self.connect(&current, protocol, stream, tls, user).await;
+            }
+            Destination::Http(slot) => slot,
+        };
         let connection = HttpConnection::new(current, self.peer, chain.to_vec(), user, slot);
         self.http.connections.add(&connection);
         match tls {
@@ -109,7 +124,14 @@ impl NewConnection {
     }
 
     /// Hands an MQTT or AMQP client to the gateway, or sends it the reason why it is refused.
-    async fn connect(&self, active: &ActiveListener, stream: Stream, tls: Option<Tls>, user: Option<String>) {
+    async fn connect(
+        &self,
+        active: &ActiveListener,
+        protocol: Protocol,
+        stream: Stream,
+        tls: Option<Tls>,
+        user: Option<String>,
+    ) {
         let listener = &active.config;
         let rules = (listener.kind == ListenerKind::Ws).then(|| Rules {
             origins: listener.origins.clone(),
@@ -124,11 +146,8 @@ impl NewConnection {
             spawn_local(refusal::tell(stream, layers, refusal, slot));
             return;
         }
-        let protocol = match listener.kind {
-            ListenerKind::Amqp if listener.announces_rabbitmq => Protocol::AmqpAsRabbitMq,
-            ListenerKind::Amqp => Protocol::Amqp,
-            _ => Protocol::Mqtt,
-        };
+        let poses_as_rabbitmq = protocol == Protocol::Amqp && listener.announces_rabbitmq;
+        let protocol = if poses_as_rabbitmq { Protocol::AmqpAsRabbitMq } else { protocol };
         let accept = Accept {
             allow_anonymous: listener.allow_anonymous,
             peer: self.peer.as_str().into(),

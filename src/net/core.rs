@@ -19,7 +19,7 @@ use super::stores::series_thread::SeriesThread;
 use super::stores::store_thread::StoreThread;
 use gatewayd_base::limits;
 use gatewayd_base::time::Now;
-use gatewayd_gateway::{Gateway, Ticket};
+use gatewayd_gateway::{Gateway, ServiceContext, Services, Ticket};
 
 /// The longest time for which an HTTP request waits until its change is on flash.
 const KEPT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -80,6 +80,12 @@ impl Core {
         let result = change(&mut self.gateway_mut(), self.now());
         self.request_round();
         result
+    }
+
+    /// [`Self::with_gateway`] for a call of a service.
+    #[track_caller]
+    pub fn with_services<T>(&self, call: impl FnOnce(&mut Services, &mut ServiceContext<'_>) -> T) -> T {
+        self.with_gateway(|gateway, now| gateway.with_services(now, call))
     }
 
     /// Asks for a round, which runs after the tasks that are ready now.

@@ -4,14 +4,17 @@
 //! right to every inner topic, and a batch is published whole or not at all, so that its sender can find the
 //! message at fault by halving it.
 
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Broker, Envelope, Gate, Routed};
+use gatewayd_broker::{Broker, Envelope, Gate, Routed, Source};
 use gatewayd_codec::batch::{
     self, ESTIMATED_HEADER, ID_HEADER, Line, PATH_HEADER, TIME_HEADER, TOPIC_PREFIX,
 };
 use gatewayd_codec::mqtt::PropertyList;
+
+use crate::endpoint::Peer;
 
 /// The most messages in a batch, which is also the most that an uplink puts into one.
 const MESSAGES_MAX: usize = 10_000;
@@ -100,6 +103,7 @@ fn is_plain(text: &str, bytes_max: usize) -> bool {
 pub(crate) fn publish_for_amqp(
     broker: &mut Broker,
     now: Now,
+    peer: &mut Peer,
     messages: Vec<Message>,
     is_mandatory: bool,
 ) -> Routed {
@@ -107,20 +111,23 @@ pub(crate) fn publish_for_amqp(
         return Routed::nowhere();
     }
     let messages = messages.into_iter().map(|message| Message { retain: false, ..message });
-    publish(broker, now, messages, Envelope::default())
+    publish(broker, now, (Interface::Amqp, peer), messages, Envelope::default())
 }
 
 /// Routes the messages of a batch. One gate stands for all of them, and a refusal of one for the batch.
 pub(crate) fn publish(
     broker: &mut Broker,
     now: Now,
+    (interface, peer): (Interface, &mut Peer),
     messages: impl Iterator<Item = Message>,
     envelope: Envelope<'_>,
 ) -> Routed {
     let mut all = Routed::nowhere();
     let mut last_batch = None;
     for message in messages {
-        let one = broker.publish(now, message, envelope);
+        let one =
+            broker.publish_from(now, Source::allowed(interface, peer.identity()), message, envelope).routed;
+        peer.count_published();
         last_batch = last_batch.max(one.gate.batch());
         all.queues += one.queues;
         all.refused |= one.refused;

@@ -6,8 +6,10 @@ use std::time::Duration;
 use gatewayd_auth::Identity;
 use gatewayd_base::greeting::Greeting;
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::output::OutputBuffer;
-use gatewayd_base::time::Mono;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{Broker, Held};
 
 /// The time for each step of a login, unless the listener sets another.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,6 +30,9 @@ pub struct Peer {
     /// The name that the client gives itself.
     pub client_identifier: Box<str>,
     connect_timeout_ms: u32,
+    /// The messages that it has published and has been sent. The counts wrap around.
+    messages_in: u32,
+    messages_out: u32,
     explanation: Option<Box<str>>,
 }
 
@@ -44,6 +49,8 @@ impl Peer {
             user: certified_user,
             client_identifier: Box::default(),
             connect_timeout_ms: milliseconds(CONNECT_TIMEOUT),
+            messages_in: 0,
+            messages_out: 0,
             explanation: None,
         }
     }
@@ -56,6 +63,26 @@ impl Peer {
 
     pub fn set_connect_timeout(&mut self, timeout: Duration) {
         self.connect_timeout_ms = milliseconds(timeout);
+    }
+
+    /// How many messages the peer has published, and how many it has been sent.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn messages(&self) -> [u32; 2] {
+        [self.messages_in, self.messages_out]
+    }
+
+    #[inline]
+    pub(crate) const fn count_published(&mut self) {
+        self.messages_in = self.messages_in.wrapping_add(1);
+    }
+
+    /// Counts and traces a message that was put into the peer's output.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_sent(&mut self, now: Now, broker: &mut Broker, interface: Interface, held: &Held) {
+        self.messages_out = self.messages_out.wrapping_add(1);
+        broker.note_sent(now, interface, held, &self.client_identifier);
     }
 
     /// Why the connection ends, where its owner can do something about it: what the peer sent, what is needed,

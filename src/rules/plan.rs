@@ -102,7 +102,8 @@ impl Plan {
         let mut levels =
             filter.into_iter().flat_map(|filter| filter.text.split('/').zip(origin.topic.split('/')));
         let level = levels.find(|(wanted, _)| wanted.strip_prefix('+') == Some(name)).map(|(_, level)| level);
-        let tag = || origin.tag(name).filter(|_| name != "id" || !self.has_payload_tags);
+        let is_reserved = name == "id" && self.has_payload_tags;
+        let tag = || if is_reserved { None } else { origin.tag(name) };
         level.or_else(tag).or_else(|| self.constants.get(name).map(String::as_str)).unwrap_or_default()
     }
 

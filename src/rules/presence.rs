@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use gatewayd_base::glob;
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Broker, Envelope, LossReason};
+use gatewayd_broker::{Broker, Envelope, LossReason, Source};
 use gatewayd_config::Config;
 use gatewayd_config::rules::{self, Template};
 use gatewayd_documents::json::Object;
@@ -98,8 +99,8 @@ impl Notice {
             retain: self.retain,
             ..Message::received(now, &self.topic, &[])
         };
-        let routed = broker.publish(now, message, Envelope::default());
-        broker.name_publisher(now, RECEIPT_NAME, None, &self.client);
+        let source = Source::own(Interface::Presence, &self.client);
+        let routed = broker.publish_from(now, source, message, Envelope::default()).routed;
         if routed.refused {
             broker.report_service_loss(now, RECEIPT_NAME, LossReason::QueueBound, bytes);
         }

@@ -115,7 +115,8 @@ impl Reader {
 
     /// For how long the store has owed a page.
     pub fn unanswered_ms(&self, uptime_ms: i64) -> i64 {
-        self.probe.filter(|_| self.page.is_none()).map_or(0, |_| uptime_ms - self.answered_ms)
+        let awaits_page = self.probe.is_some() && self.page.is_none();
+        if awaits_page { uptime_ms - self.answered_ms } else { 0 }
     }
 
     /// Works until nothing is left or the turn is spent.

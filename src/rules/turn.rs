@@ -1,9 +1,10 @@
 //! One turn of the rules: a bounded share of work, whose messages and memos go into the broker's open batch.
 
+use gatewayd_base::interface::Interface;
 use gatewayd_base::limits::STEP_WORK;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Now, Wall};
-use gatewayd_broker::{Broker, Envelope, LossReason};
+use gatewayd_broker::{Broker, Envelope, LossReason, Source};
 
 use crate::clock::wall;
 use crate::history;
@@ -52,22 +53,21 @@ impl<'t> Turn<'t> {
             history::add(self.broker, now, change);
         }
         // A reading that is passed on keeps its time, or an old value would arrive as a fresh one.
-        let time_ms = u64::try_from(output.time_ms).ok().filter(|_| output.is_reading);
+        let received_at = match u64::try_from(output.time_ms) {
+            Ok(time_ms) if output.is_reading && now.wall_trusted => now.wall.min(Wall(time_ms)),
+            _ => now.wall,
+        };
         let message = Message {
             address: output.topic,
             body: output.payload,
             assurance: Assurance::AtLeastOnce,
             retain: output.retain,
-            received_at: time_ms
-                .filter(|_| now.wall_trusted)
-                .map_or(now.wall, |time_ms| now.wall.min(Wall(time_ms))),
+            received_at,
             received_trusted: now.wall_trusted,
             ..Message::default()
         };
-        let routed = self.broker.publish(now, message, Envelope::default());
-        if self.broker.is_tracing() {
-            self.broker.name_publisher(now, "rule", None, name);
-        }
+        let source = Source::own(Interface::Rule, name);
+        let routed = self.broker.publish_from(now, source, message, Envelope::default()).routed;
         if routed.kept == Some(false) {
             counters.note_fault("a message was not retained: raise limits.retained_max".to_owned());
         }

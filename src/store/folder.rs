@@ -88,5 +88,6 @@ pub(super) fn check_redb_formats(disk: &dyn Disk) -> Result<(), OpenError> {
 fn other_redb_format(header: &[u8; REDB_HEADER_BYTES]) -> Option<u8> {
     let formats = REDB_SLOT_OFFSETS.map(|at| header.get(at).copied().unwrap_or(0));
     let is_other = |format: &u8| *format != REDB_FORMAT && (1..=REDB_FORMAT_PLAUSIBLE_MAX).contains(format);
-    formats.into_iter().max().filter(|_| header.starts_with(REDB_MAGIC) && formats.iter().all(is_other))
+    let is_other_redb = header.starts_with(REDB_MAGIC) && formats.iter().all(is_other);
+    if is_other_redb { formats.into_iter().max() } else { None }
 }

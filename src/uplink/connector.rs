@@ -101,7 +101,7 @@ impl Connection {
     }
 
     pub fn link_timeout(&self) -> Option<Mono> {
-        self.link.poll_timeout().filter(|_| self.step >= Step::Login)
+        if self.step >= Step::Login { self.link.poll_timeout() } else { None }
     }
 }
 
@@ -175,7 +175,7 @@ impl Connector {
         }
         self.failure = None;
         let is_whole = !connection.is_send_only && connection.link.inbound_refusal().is_none();
-        self.last_ready = url.filter(|_| is_whole);
+        self.last_ready = if is_whole { url } else { None };
         if connection.is_send_only {
             let pause =
                 DENIED_PAUSE + backoff_pause(config.backoff, self.inbound_failures, &mut shared.random);

@@ -19,7 +19,8 @@ impl Lanes {
     /// is ready, and also while the next one is being read from flash.
     pub fn take(&mut self, context: &mut UplinkContext<'_>, objections: &Objections) -> Option<Item> {
         let set_aside = context.broker.set_aside_segment(context.spool);
-        let closed = set_aside.filter(|_| !objections.admits_set_aside(context));
+        let is_closed = set_aside.is_some() && !objections.admits_set_aside(context);
+        let closed = if is_closed { set_aside } else { None };
         let UplinkContext { now, spool, config, .. } = *context;
         let broker = &mut *context.broker;
         let queues = broker.spool_queues(spool);

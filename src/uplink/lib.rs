@@ -307,12 +307,10 @@ impl Uplinks {
     #[must_use]
     pub fn replay_needing_page(&self, broker: &Broker) -> Option<(String, Replay)> {
         self.entries.iter().find_map(|(name, entry)| {
-            let replay = entry
-                .machine
-                .saved
-                .replay
-                .as_ref()
-                .filter(|_| entry.config.enabled && !broker.is_congested())?;
+            if !entry.config.enabled || broker.is_congested() {
+                return None;
+            }
+            let replay = entry.machine.saved.replay.as_ref()?;
             let lane = broker.status_of_queue(broker.spool_queues(entry.spool).replay)?;
             (lane.messages < REPLAY_LOW_MESSAGES && lane.bytes < REPLAY_LOW_BYTES)
                 .then(|| (name.clone(), replay.clone()))
@@ -479,7 +477,7 @@ impl Entry {
         machine.sender.former_topics = machine.saved.note_topics(context, &config);
         machine.connector.stale_filters = stale_filters(&machine.sender.former_topics, &config);
         let today_ms = now.wall_trusted.then_some(now.wall.0);
-        let removed_at_ms = machine.saved.removed_at_ms.or(today_ms).filter(|_| is_removed);
+        let removed_at_ms = if is_removed { machine.saved.removed_at_ms.or(today_ms) } else { None };
         if machine.saved.removed_at_ms != removed_at_ms {
             machine.saved.removed_at_ms = removed_at_ms;
             machine.saved.moves_to.take_if(|_| !is_removed);

@@ -282,7 +282,7 @@ impl Machine {
             Some(_) if self.saved.paused && self.sender.in_flight() == 0 => self.close(context),
             Some(connection) if connection.is_ready() && closes_when_idle => {
                 let has_work = self.work_at(context).is_some_and(|at| at <= now) || !self.sender.is_empty();
-                let idle_since = connection.idle_since.or(Some(now)).filter(|_| !has_work);
+                let idle_since = if has_work { None } else { connection.idle_since.or(Some(now)) };
                 self.connector
                     .connection
                     .iter_mut()

@@ -186,9 +186,10 @@ impl Objections {
 
     /// True when the parcel is not worth a connection. A batch always is.
     pub fn bars(&self, now: Mono, parcel: &Parcel) -> bool {
-        let Some(known) = self.hang_ups.get(&parcel.key).filter(|_| parcel.items.len() == 1) else {
+        if parcel.items.len() != 1 {
             return false;
-        };
+        }
+        let Some(known) = self.hang_ups.get(&parcel.key) else { return false };
         let awaits_trial = match known.barred_until {
             Some(until) => now < until.max(self.trial_at),
             // The first witness may mean that a setting was mended, so the key gets a trial at once.

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use gatewayd_auth::{Denied, Identity};
-use gatewayd_base::message::{Assurance, Message, is_reserved};
+use gatewayd_auth::{Identity, Rights};
+use gatewayd_base::interface::Interface;
+use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Envelope, Gate, Service};
+use gatewayd_broker::{Envelope, Gate, Published, Service, Source};
 use gatewayd_config::uplink::Downlink;
 
 use super::UplinkContext;
@@ -200,20 +201,17 @@ fn publish(context: &mut UplinkContext<'_>, message: Message) -> Result<(Gate, b
         return Err(Rejection::Invalid);
     }
     let user = context.config.path();
-    let identity = Identity { username: Some(&user), client_identifier: &user };
-    if is_reserved(&message.address)
-        || context.acl.is_some_and(|acl| !acl.may_publish(identity, &message.address))
-    {
-        context.denials.note(context.now.wall, Denied::Publish, identity, &message.address);
+    let client = Identity { username: Some(&user), client_identifier: &user };
+    let rights = Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client };
+    let source = Source::bound_by(Interface::Uplink, &rights);
+    let envelope = Envelope::default().awaited_by(Service::Uplink);
+    context.broker.mute_spool(context.spool, true);
+    let Published { is_allowed, routed } =
+        context.broker.publish_from(context.now, source, message, envelope);
+    context.broker.mute_spool(context.spool, false);
+    if !is_allowed {
         return Err(Rejection::Denied);
     }
-    context.broker.mute_spool(context.spool, true);
-    let routed = context.broker.publish(
-        context.now,
-        message,
-        Envelope { waiter: Some(Service::Uplink.into()), ..Envelope::default() },
-    );
-    context.broker.mute_spool(context.spool, false);
     if routed.refused { Err(Rejection::QueueFull) } else { Ok((routed.gate, routed.queues > 0)) }
 }
 

@@ -182,7 +182,8 @@ impl Machine {
             state_age_ms: self.logged.since.map_or(0, |since| millis(now.mono.since(since))),
             troubled: state.is_troubled() || self.connector.inbound_refusal().is_some() || reads_stream,
             reason,
-            advice: advice.or_else(|| replay_advice(broker, spool, config).filter(|_| account.dropped > 0)),
+            advice: advice
+                .or_else(|| if account.dropped > 0 { replay_advice(broker, spool, config) } else { None }),
             next_try_in_ms: waits.then(|| millis(self.connector.not_before.since(now.mono))),
             waiting_messages: account.waiting,
             waiting_bytes: account.waiting_bytes,
@@ -190,9 +191,10 @@ impl Machine {
             returned: self.sender.objections.deferred() as u64,
             oldest_age_ms,
             fill,
-            full_in_s: oldest_age_ms
-                .filter(|_| config.enabled && state != State::Running)
-                .and_then(|age| full_in_s(age, fill)),
+            full_in_s: match oldest_age_ms {
+                Some(age) if config.enabled && state != State::Running => full_in_s(age, fill),
+                _ => None,
+            },
             entered: account.entered,
             confirmed: tally.confirmed,
             parked,
@@ -228,10 +230,15 @@ impl Machine {
 
     /// Reason and advice, if the far end objects to every message.
     pub(super) fn explain_objection(&self, now: Mono, config: &Uplink) -> Option<(String, String)> {
-        if let Some(throttle) = self.sender.throttle.as_ref().filter(|_| config.protocol == Protocol::Http) {
+        if config.protocol == Protocol::Http
+            && let Some(throttle) = &self.sender.throttle
+        {
             return Some((throttle.reason.clone(), advice(Step::Transfer, config).to_owned()));
         }
-        let reason = self.sender.tally.last_refusal.clone().filter(|_| self.delivers_nothing(now))?;
+        if !self.delivers_nothing(now) {
+            return None;
+        }
+        let reason = self.sender.tally.last_refusal.clone()?;
         let advice = format!(
             "no message gets through, and all stay spooled; check the far end's bindings, rights and limits, \
              then `gatewayd uplink flush {}` tries at once",

@@ -9,7 +9,7 @@ use gatewayd_base::time::Now;
 
 use crate::Broker;
 use crate::context::QueueContext;
-use crate::context::event::{Delivery, Routed};
+use crate::context::event::{Delivery, Published, Routed};
 use crate::insight::trace::TraceStep;
 use crate::ledger::gate::Gate;
 use crate::ledger::rows::WindowChange;
@@ -21,6 +21,7 @@ use crate::session::publisher_window::IDENTIFIER_BYTES;
 use crate::terms::client::Client;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::{QueueIndex, QueueKind};
+use crate::terms::source::Source;
 use crate::terms::subscription::is_system;
 
 impl Broker {
@@ -139,31 +140,38 @@ impl Broker {
         })
     }
 
-    /// Routes an exactly-once publish of a session, unless its identifier says that it was routed before.
+    /// [`Broker::publish_from`] for an exactly-once publish of a session. Nothing is routed if the identifier
+    /// says that the message was routed before.
     ///
     /// The identifier is kept with the message, so that a repeat is known after a restart. [MQTT-4.3.3-2]
-    pub fn publish_once(
+    #[doc(hidden)]
+    pub fn publish_once_from(
         &mut self,
         now: Now,
-        session: QueueIndex,
-        identifier: u16,
+        source: Source<'_>,
+        (session, identifier): (QueueIndex, u16),
         message: Message,
         waiter: Client,
-    ) -> Routed {
+    ) -> Published {
+        // A message that is denied must not claim its identifier.
+        if !source.may_publish(&message.address) {
+            return Published::DENIED;
+        }
         let is_new = self.session_context(now).claim_identifier(session, identifier);
         if !is_new {
             // The message was routed when it first came.
-            return Routed { gate: self.window_gate(session), queues: 1, ..Routed::nowhere() };
+            let routed = Routed { gate: self.window_gate(session), queues: 1, ..Routed::nowhere() };
+            return Published { is_allowed: true, routed };
         }
         let envelope = Envelope { session: Some(session), ..Envelope::default().awaited_by(waiter) };
-        let mut routed = self.publish(now, message, envelope);
+        let mut published = self.publish_from(now, Source { rights: None, ..source }, message, envelope);
         let kept_by = self.with_queue(now, session, |queue, context| {
             queue.keep_step(context, WindowChange::Published(queue.id, identifier))
         });
         if let Some(batch) = kept_by.flatten() {
-            routed.gate = Gate::Batch(batch);
+            published.routed.gate = Gate::Batch(batch);
         }
-        routed
+        published
     }
 
     /// The publisher releases the identifier of an exactly-once publish; the answer waits for the gate.

@@ -1,6 +1,7 @@
 //! The calls that observe the broker: status, traces, taps and the figures under `$SYS`.
 
-use gatewayd_base::message::Message;
+use gatewayd_base::interface::Interface;
+use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::matches_text;
 
@@ -40,16 +41,12 @@ impl Broker {
         self.insight.traces.note(now, step, message, name, why);
     }
 
-    /// Names the publisher of the messages that were just received. The broker itself knows only connections.
-    #[cold]
-    pub fn name_publisher(
-        &mut self,
-        now: Now,
-        protocol: &'static str,
-        user_name: Option<&str>,
-        client_identifier: &str,
-    ) {
-        self.insight.traces.name_publisher(now, protocol, user_name, client_identifier);
+    /// The way out for every message: counts and traces a copy that has left for the client `name`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_sent(&mut self, now: Now, interface: Interface, held: &Held, name: &str) {
+        self.traffic.sent[interface] += 1;
+        self.insight.traces.step(now, TraceStep::Delivered, held, name, "");
     }
 
     /// Opens a tap on the messages that match `filter`, a valid MQTT topic filter, and answers its number.
@@ -113,7 +110,10 @@ impl Broker {
     /// Routes one of the gateway's own figures, which are no traffic.
     pub fn publish_uncounted(&mut self, now: Now, figure: Message) {
         self.routing.exchanges.is_own = true;
-        self.route(now, &Held::new(figure, &self.memory), &Envelope::default(), &[]);
+        let held = Held::new(figure, &self.memory);
+        held.is_never_acknowledged.set(held.message.assurance == Assurance::AtMostOnce);
+        self.route(now, &held, &Envelope::default(), &[]);
+        drop(held);
         self.routing.exchanges.is_own = false;
         self.route_dead_letters(now);
     }

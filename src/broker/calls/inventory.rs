@@ -50,8 +50,10 @@ impl Broker {
     }
 
     /// How much longer a session waits for its client; `None` while it is connected, or for ever.
-    pub fn session_expires_in(&mut self, now: Now, index: QueueIndex) -> Option<Duration> {
-        self.session_context(now).time_left(index)
+    #[doc(hidden)]
+    #[must_use]
+    pub fn session_time_left(&self, now: Now, index: QueueIndex) -> Option<Duration> {
+        self.sessions.time_left(now, &self.policy, self.queue(index)?)
     }
 
     /// The subscriptions of a session behind the filter `after`, in order.

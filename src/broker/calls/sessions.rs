@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use gatewayd_auth::Identity;
 use gatewayd_base::ids::{ConnectionId, QueueId};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::limits;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
@@ -18,6 +20,7 @@ use crate::session::wills::Will;
 use crate::terms::access::AccessRules;
 use crate::terms::allowance::Allowance;
 use crate::terms::queue::QueueIndex;
+use crate::terms::source::Source;
 use crate::terms::subscription::{
     Replay, SessionRefused, SessionTerms, SubscribeOptions, WillNumber, shared_filter,
 };
@@ -192,6 +195,8 @@ impl Broker {
         let mut message =
             Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
         message.note_publisher(will.user.as_deref(), &will.client);
-        self.publish(now, message, Envelope { session, ..Envelope::default() });
+        let client = Identity { username: will.user.as_deref(), client_identifier: &will.client };
+        let source = Source::allowed(Interface::Mqtt, client);
+        self.publish_from(now, source, message, Envelope { session, ..Envelope::default() });
     }
 }

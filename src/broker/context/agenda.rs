@@ -7,6 +7,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::time::Mono;
 
 use super::deferrals::Deferred;
+use crate::ledger::held::Held;
 use crate::terms::access::PassedOver;
 use crate::terms::client::Client;
 use crate::terms::queue::{QueueIndex, QueueKind};
@@ -90,4 +91,13 @@ pub(crate) struct Origin {
     pub kind: QueueKind,
     /// Its row there; 0 when it had none.
     pub key: RowKey,
+    /// The mark of the same name that the message had there, and keeps.
+    pub is_never_acknowledged: bool,
+}
+
+impl Origin {
+    pub fn of(held: &Held, queue: &str, kind: QueueKind) -> Self {
+        let is_never_acknowledged = held.is_never_acknowledged.get();
+        Self { queue: queue.into(), kind, key: held.key(), is_never_acknowledged }
+    }
 }

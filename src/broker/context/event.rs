@@ -145,3 +145,15 @@ impl Routed {
         Self { gate: Gate::Open, queues: 0, refused: false, refused_by: None, unkept: false, kept: None }
     }
 }
+
+/// The outcome of a publish that its source's rights may have denied.
+#[derive(Clone, Debug)]
+pub struct Published {
+    pub is_allowed: bool,
+    /// A message that was denied has reached no queue.
+    pub routed: Routed,
+}
+
+impl Published {
+    pub(crate) const DENIED: Self = Self { is_allowed: false, routed: Routed::nowhere() };
+}

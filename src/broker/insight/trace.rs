@@ -139,7 +139,7 @@ impl Traces {
         self.0.iter().any(|watch| matches_text(&watch.address, address))
     }
 
-    /// Names the publisher of the messages that were just received. The broker itself knows only connections.
+    /// Names the publisher of the message that was just received.
     #[cold]
     pub fn name_publisher(
         &mut self,

@@ -87,6 +87,8 @@ pub struct Held {
     /// A taker lost the message to a bound, or ended. The publisher's acknowledgement then waits for the
     /// batch with the receipt, even when no taker is left.
     pub(crate) dropped: Cell<bool>,
+    /// No acknowledgement is ever sent for it, as for MQTT's QoS 0, so its publisher cannot be held back.
+    pub(crate) is_never_acknowledged: Cell<bool>,
     /// The publisher, when its acknowledgement waits for this message.
     pub(crate) waiter: Cell<Option<Client>>,
     /// The chunk that its row lies in.
@@ -160,6 +162,7 @@ impl Held {
             span: Cell::new(RowSpan::default()),
             set: RefCell::new(None),
             dropped: Cell::new(false),
+            is_never_acknowledged: Cell::new(false),
             waiter: Cell::new(None),
             converted: OnceCell::new(),
             chunk: None,
@@ -183,6 +186,7 @@ impl Held {
             span: Cell::new(span),
             set: RefCell::new(None),
             dropped: Cell::new(false),
+            is_never_acknowledged: Cell::new(false),
             waiter: Cell::new(None),
             converted: OnceCell::new(),
             chunk: Some(Rc::clone(chunk)),

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use gatewayd_base::message::{Assurance, Message, PROPERTIES_AMQP10, PROPERTIES_AMQP091};
+use gatewayd_base::message::Assurance;
 
 use super::entry::Entry;
 use super::{Offered, Queue};
@@ -40,7 +40,7 @@ impl Queue {
             return Offered::Taken;
         }
         if self.is_over() && context.agenda.is_storing_readings {
-            if is_never_acknowledged(&held.message) {
+            if held.is_never_acknowledged.get() {
                 self.lose_newcomer(context, entry, LossReason::QueueBound);
                 return Offered::Taken;
             }
@@ -108,10 +108,4 @@ impl Queue {
     pub fn oldest_sequence(&self) -> u64 {
         self.collection().map_or(0, |collection| collection.popped)
     }
-}
-
-/// True for a message of QoS 0. A transient message of AMQP has the same assurance, but may be confirmed.
-pub(super) fn is_never_acknowledged(message: &Message) -> bool {
-    let is_amqp = matches!(message.properties.first(), Some(&(PROPERTIES_AMQP091 | PROPERTIES_AMQP10)));
-    message.assurance == Assurance::AtMostOnce && !is_amqp
 }

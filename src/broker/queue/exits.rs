@@ -171,7 +171,7 @@ impl Queue {
             addresses,
             time_to_live_ms: message.time_to_live_ms.take(),
         });
-        let from = Origin { queue: self.name.clone(), kind: self.kind(), key: entry.held.key() };
+        let from = Origin::of(&entry.held, &self.name, self.kind());
         // As RabbitMQ has it: the way back to a queue is a circle when nobody rejected the message since it
         // died there.
         let since_rejected =

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use gatewayd_base::limits;
 use gatewayd_base::message::Assurance;
-use gatewayd_base::time::Mono;
+use gatewayd_base::time::{Mono, Now};
 
 use super::SessionContext;
+use super::state::Sessions;
 use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::queue::Queue;
 use crate::terms::counters::LossReason;
+use crate::terms::policy::Policy;
 use crate::terms::queue::QueueIndex;
 use crate::terms::subscription::EXPIRY_NEVER;
 
@@ -22,17 +24,30 @@ const EXPIRY_GRACE: Duration = Duration::from_mins(10);
 /// Sessions are looked over for expiry at most this often.
 const EXPIRY_PRECISION: Duration = Duration::from_secs(1);
 
+/// How long a session waits for its client: what it asked for, or less where the operator says so.
+fn expiry_of(policy: &Policy, queue: &Queue) -> Option<Duration> {
+    let asked = match queue.session()?.expiry_s {
+        EXPIRY_NEVER => None,
+        seconds => Some(Duration::from_secs(u64::from(seconds))),
+    };
+    asked.into_iter().chain(policy.session_expiry_max).min()
+}
+
+impl Sessions {
+    /// How much longer a session waits for its client; `None` while it is connected, or for ever.
+    pub fn time_left(&self, now: Now, policy: &Policy, queue: &Queue) -> Option<Duration> {
+        let detached = queue.session()?.detached?;
+        let expiry = expiry_of(policy, queue)?;
+        // The power cut may have come before the note that the client had come back.
+        let grace = if detached.boot == self.boot { Duration::ZERO } else { expiry.min(EXPIRY_GRACE) };
+        let left = expiry.saturating_sub(detached.elapsed(now, self.boot, self.boot_began));
+        Some(left.max(grace.saturating_sub(now.mono.since(self.boot_began))))
+    }
+}
+
 impl SessionContext<'_> {
-    /// How long a session waits for its client: what it asked for, or less where the operator says so.
     pub fn expiry_of(&self, index: QueueIndex) -> Option<Duration> {
-        let asked = match self.queues.live(index)?.session()?.expiry_s {
-            EXPIRY_NEVER => None,
-            seconds => Some(Duration::from_secs(u64::from(seconds))),
-        };
-        match (asked, self.context.policy.session_expiry_max) {
-            (Some(asked), Some(most)) => Some(asked.min(most)),
-            (asked, most) => asked.or(most),
-        }
+        expiry_of(self.context.policy, self.queues.live(index)?)
     }
 
     /// Notes that a session may expire after this time.
@@ -67,17 +82,8 @@ impl SessionContext<'_> {
         }
     }
 
-    /// How much longer a session waits for its client; `None` while it is connected, or for ever.
-    pub fn time_left(&self, index: QueueIndex) -> Option<Duration> {
-        let now = self.context.now;
-        let detached = self.queues.live(index)?.session()?.detached?;
-        let expiry = self.expiry_of(index)?;
-        let boot = self.sessions.boot;
-        let boot_began = self.sessions.boot_began;
-        // The power cut may have come before the note that the client had come back.
-        let grace = if detached.boot == boot { Duration::ZERO } else { expiry.min(EXPIRY_GRACE) };
-        let left = expiry.saturating_sub(detached.elapsed(now, boot, boot_began));
-        Some(left.max(grace.saturating_sub(now.mono.since(boot_began))))
+    fn time_left(&self, index: QueueIndex) -> Option<Duration> {
+        self.sessions.time_left(self.context.now, self.context.policy, self.queues.live(index)?)
     }
 
     /// Ends the sessions that the start found and that do not outlive a connection.

@@ -7,5 +7,6 @@ pub(crate) mod client;
 pub(crate) mod counters;
 pub(crate) mod policy;
 pub(crate) mod queue;
+pub(crate) mod source;
 pub(crate) mod stream;
 pub(crate) mod subscription;

@@ -11,9 +11,8 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{QueueKind, QueueStatus};
 use gatewayd_documents::QueueMinute;
 
-use super::disconnects::Disconnects;
+use super::View;
 use super::overview::TrafficHistory;
-use crate::Gateway;
 
 const MINUTE_US: u64 = 60_000_000;
 const HISTORY_MINUTES: u32 = 60;
@@ -50,15 +49,13 @@ struct Track {
     history: VecDeque<Minute>,
 }
 
-/// The message rates of queues and clients, the last hour of each queue and of all traffic, and how
-/// connections ended.
+/// The message rates of queues and clients, and the last hour of each queue and of all traffic.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     queues: BTreeMap<QueueKind, BTreeMap<Box<str>, Track>>,
     /// Messages in and out at the last sample.
     clients: BTreeMap<ConnectionId, ([u32; 2], Rates)>,
     pub(super) traffic: TrafficHistory,
-    pub(super) disconnects: Disconnects,
 }
 
 impl Activity {
@@ -72,6 +69,19 @@ impl Activity {
 
     fn track(&self, queue: &QueueStatus) -> Option<&Track> {
         self.queues.get(&queue.kind)?.get(&queue.name)
+    }
+
+    /// Takes a sample; the last was taken at `since`.
+    pub(super) fn sample(&mut self, since: Mono, now: Now, view: View<'_>) {
+        self.traffic.sample(since, now, view);
+        let now = now.mono;
+        self.sample_queues(since, now, view.broker.queue_status());
+        let counts = view.connections.iter().map(|(id, endpoint)| (id, endpoint.protocol.peer().messages()));
+        let clients = counts.filter(|(_, counts)| *counts != [0, 0]).map(|(id, counts)| {
+            let before = self.clients.get(&id).map_or([0, 0], |(counts, _)| *counts);
+            (id, (counts, Rates::of([0, 1].map(|at| increase(before[at], counts[at])), since, now)))
+        });
+        self.clients = clients.collect();
     }
 
     fn sample_queues(&mut self, since: Mono, now: Mono, queues: impl Iterator<Item = QueueStatus>) {
@@ -125,34 +135,14 @@ impl Rates {
     }
 }
 
-impl Gateway {
-    /// Brings the rates up to date. Call it before asking for queues or clients.
-    pub fn refresh_rates(&mut self, now: Now) {
-        self.sample_load(now);
-    }
-
-    /// Takes a sample; the last was taken at `since`.
-    pub(crate) fn sample_activity(&mut self, since: Mono, now: Now) {
-        self.sample_traffic(since, now);
-        let now = now.mono;
-        self.activity.sample_queues(since, now, self.broker.queue_status());
-        let counts =
-            self.connections.iter().map(|(id, endpoint)| (id, [endpoint.messages_in, endpoint.messages_out]));
-        let clients = counts.filter(|(_, counts)| *counts != [0, 0]).map(|(id, counts)| {
-            let before = self.activity.clients.get(&id).map_or([0, 0], |(counts, _)| *counts);
-            (id, (counts, Rates::of([0, 1].map(|at| increase(before[at], counts[at])), since, now)))
-        });
-        self.activity.clients = clients.collect();
-    }
-
+impl View<'_> {
     /// The last hour of a queue or session, from the first minute that is known; `None` when there is no such
     /// queue.
     #[must_use]
     pub fn queue_history(&self, now: Now, name: &str, kind: Option<&str>) -> Option<Vec<QueueMinute>> {
-        let queue =
-            self.broker.status_of_queue(self.broker.find_queue(name, super::operator::kind_of(kind))?)?;
+        let queue = self.broker.status_of_queue(self.broker.find_queue(name, super::kind_of(kind))?)?;
         let unknown = Track::default();
-        let track = self.activity.track(&queue).unwrap_or(&unknown);
+        let track = self.insight.samples.activity.track(&queue).unwrap_or(&unknown);
         let mut history = track.history.clone();
         record(&mut history, track.change(minute_of(now.mono), &queue));
         let minutes = every_minute(&history, minute_of(now.mono)).map(|minute| QueueMinute {

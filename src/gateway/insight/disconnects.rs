@@ -6,12 +6,15 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
-use gatewayd_base::ids::ConnectionId;
+use gatewayd_auth::Denied;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::time::{Now, Wall};
+use gatewayd_broker::Broker;
 use gatewayd_documents::{Disconnect, Page, Selection};
 
+use super::{Insight, View};
+use crate::End;
 use crate::connections::Endpoint;
-use crate::{End, Gateway, ProtocolFamily};
 
 /// The memory for clients that have a persistent session, and for all others. They are kept apart so that tools
 /// which connect under a new name each time do not push the devices out.
@@ -62,7 +65,7 @@ impl Disconnects {
         };
         let client = identity.client_identifier;
         self.transient.remove(client);
-        if end.family() == ProtocolFamily::Mqtt {
+        if end.interface() == Interface::Mqtt {
             self.persistent.remove(client);
         }
         if is_persistent {
@@ -76,9 +79,7 @@ impl Disconnects {
     pub(super) fn of_session(&self, client: &str) -> Option<Disconnect> {
         let mut endings =
             [&self.persistent, &self.transient].into_iter().filter_map(|one| one.by_client.get(client));
-        endings
-            .find(|ending| ending.end.family() == ProtocolFamily::Mqtt)
-            .map(|ending| ending.document(client))
+        endings.find(|ending| ending.end.interface() == Interface::Mqtt).map(|ending| ending.document(client))
     }
 }
 
@@ -129,20 +130,28 @@ impl Ending {
     }
 }
 
-impl Gateway {
-    /// Notes the end of a connection if its client had joined. Call it before the session is detached.
-    pub(crate) fn note_disconnect(&mut self, now: Now, id: ConnectionId, end: &End) {
-        let Some(endpoint) = self.connections.get(id).filter(|one| one.protocol.is_joined()) else { return };
-        let client = endpoint.protocol.identity().client_identifier;
-        let is_persistent =
-            end.family() == ProtocolFamily::Mqtt && self.broker.has_persistent_session(client);
-        self.activity.disconnects.note(now, endpoint, end, is_persistent);
+impl Insight {
+    /// Counts the end of a connection, and remembers it if its client had joined. Call it before the session is
+    /// detached.
+    pub fn note_end(&mut self, now: Now, broker: &Broker, endpoint: &Endpoint, end: &End) {
+        let client = endpoint.protocol.identity();
+        *self.closed.entry((end.interface().name(), end.name())).or_default() += 1;
+        if end.is_login_refusal() {
+            self.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
+        }
+        if endpoint.protocol.is_joined() {
+            let is_persistent =
+                end.interface() == Interface::Mqtt && broker.has_persistent_session(client.client_identifier);
+            self.disconnects.note(now, endpoint, end, is_persistent);
+        }
     }
+}
 
+impl View<'_> {
     /// The last disconnect of one client or of each, the newest first.
     #[must_use]
     pub fn disconnects(&self, client: Option<&str>, selection: &Selection) -> Page<Disconnect> {
-        let Disconnects { persistent, transient, .. } = &self.activity.disconnects;
+        let Disconnects { persistent, transient, .. } = &self.insight.disconnects;
         let endings = persistent.by_client.iter().chain(&transient.by_client).filter(|(name, ending)| {
             client.is_none_or(|client| *client == ***name)
                 && selection.matches(&[name, ending.user.as_deref().unwrap_or_default(), &ending.peer])

@@ -1,16 +1,16 @@
 //! The gateway's figures, from which `status`, the metrics and `$SYS` are made.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
+use gatewayd_auth::Denials;
+use gatewayd_base::interface::ByInterface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::{Now, Wall};
-use gatewayd_broker::{BrokerStatus, QueueKind, QueueStatus, RecoverySummary};
+use gatewayd_broker::{BrokerStatus, QueueKind, QueueStatus, RecoverySummary, Traffic};
 use gatewayd_store::batch::Persisted;
 
-use crate::ProtocolFamily;
-use crate::readings::Readings;
-use crate::{Gateway, GatewayCounters, Tally};
+use super::View;
+use crate::GatewayCounters;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -102,19 +102,6 @@ pub struct Facts {
     pub flash_bytes_per_day: Option<u64>,
 }
 
-/// The parts of the driver that are out of service.
-#[derive(Debug, Default)]
-pub(crate) struct Outages {
-    /// Why a listener does not listen, one text each.
-    pub listeners: Vec<String>,
-    /// The exchanges, queues and bindings of the configuration that were refused.
-    pub undeclared: Vec<crate::Undeclared>,
-    /// Why the series store is not open.
-    pub series_closed: Option<String>,
-    /// Says for how long the owner of the series store has not answered.
-    pub series_stalled: Option<String>,
-}
-
 /// All figures at one moment.
 #[derive(Debug)]
 pub struct Figures<'a> {
@@ -122,19 +109,34 @@ pub struct Figures<'a> {
     pub now: Now,
     pub uptime_s: u64,
     pub broker: BrokerStatus,
+    pub traffic: Traffic,
     pub counters: GatewayCounters,
-    pub tally: &'a Tally,
+    /// Connections that ended, by protocol and reason.
+    pub closed: &'a BTreeMap<(&'static str, &'static str), u64>,
+    pub denials: &'a Denials,
     pub store: &'a StoreFigures,
+    /// Times that the flash began to fail.
+    pub flash_failures: u64,
     pub recovery: RecoverySummary,
     pub facts: &'a Facts,
     /// Why the collections' store does not store, if it does not.
     pub series_failing: Option<&'a str>,
-    /// Open connections of MQTT and AMQP clients that have joined, and of those that have not.
-    pub connections: [usize; 3],
+    /// Open connections whose clients have joined.
+    pub joined: ByInterface,
+    /// Open connections whose clients have not joined yet.
+    pub joining: usize,
     pub connections_max: usize,
     /// Connections that are not read because the flash must catch up or their output is full.
     pub held_back: usize,
     pub input_bytes: usize,
+}
+
+impl Figures<'_> {
+    /// True while both messages and readings can be stored.
+    #[must_use]
+    pub fn can_store(&self) -> bool {
+        self.store.condition == StoreCondition::Working && self.series_failing.is_none()
+    }
 }
 
 /// Queues of one kind together.
@@ -152,78 +154,41 @@ pub struct ClassFigures {
     pub full: u64,
 }
 
-impl Gateway {
-    /// Stores the facts that only the driver knows.
-    pub fn set_facts(&mut self, facts: Facts) {
-        self.facts = facts;
-    }
-
-    /// Notes why listeners do not listen, one text each. The list replaces the previous one.
-    pub fn set_unbound_listeners(&mut self, reasons: Vec<String>) {
-        self.outages.listeners = reasons;
-    }
-
-    /// Notes why the series store could not be opened, or with `None` that it is open now.
-    pub fn set_series_closed(&mut self, why: Option<String>) {
-        self.outages.series_closed = why;
-    }
-
-    /// Notes for how long the owner of the series store has not answered, or with `None` that it answers.
-    pub fn set_series_stalled(&mut self, time: Option<Duration>) {
-        self.outages.series_stalled =
-            time.map(|time| format!("their thread has been busy for {} s", time.as_secs()));
-    }
-
-    /// The facts that the driver has set.
-    #[must_use]
-    pub const fn facts(&self) -> &Facts {
-        &self.facts
-    }
-
-    /// True while the store can write.
-    #[must_use]
-    pub fn is_healthy(&self) -> bool {
-        self.store.condition == StoreCondition::Working
-    }
-
+impl<'a> View<'a> {
     /// The gateway's own certificates that are in use, by the names of their tables.
     #[must_use]
-    pub fn certificates(&self) -> BTreeMap<&str, &CertificateFacts> {
-        let shown = self.facts.listeners.iter().filter_map(|listener| listener.certificate.as_ref());
+    pub fn certificates(&self) -> BTreeMap<&'a str, &'a CertificateFacts> {
+        let shown = self.insight.facts.listeners.iter().filter_map(|listener| listener.certificate.as_ref());
         shown.map(|certificate| (certificate.name.as_str(), certificate)).collect()
     }
 
     /// All figures.
     #[must_use]
-    pub fn figures(&self, now: Now) -> Figures<'_> {
-        let mut connections = [0; 3];
-        let mut held_back = 0;
-        for (_, endpoint) in self.connections.iter() {
-            // HTTP has no connections in this table, so its index counts those that have not joined.
-            let index = if endpoint.protocol.is_joined() {
-                endpoint.protocol.family() as usize
-            } else {
-                ProtocolFamily::Http as usize
-            };
-            connections[index] += 1;
-            held_back += usize::from(endpoint.is_held_back() || endpoint.blocked);
+    pub fn figures(&self, now: Now) -> Figures<'a> {
+        let insight = self.insight;
+        let mut joined = ByInterface::default();
+        for (_, endpoint) in self.connections.joined() {
+            joined[endpoint.protocol.interface()] += 1;
         }
-        let Readings { failing, .. } = &self.readings;
-        let Outages { series_stalled, series_closed, .. } = &self.outages;
+        let endpoints = || self.connections.iter().map(|(_, endpoint)| endpoint);
         Figures {
             id: &self.policy.id,
             now,
-            uptime_s: now.mono.since(self.started.mono).as_secs(),
+            uptime_s: now.mono.since(insight.started.mono).as_secs(),
             broker: self.broker.status(),
-            counters: self.counters,
-            tally: &self.tally,
-            store: &self.store,
-            recovery: self.recovery,
-            facts: &self.facts,
-            series_failing: [series_stalled, series_closed, failing].into_iter().find_map(Option::as_deref),
-            connections,
+            traffic: *self.broker.traffic(),
+            counters: insight.counters,
+            closed: &insight.closed,
+            denials: &insight.denials,
+            store: &insight.store,
+            flash_failures: insight.flash_failures,
+            recovery: insight.recovery,
+            facts: &insight.facts,
+            series_failing: self.services.readings.outage(),
+            joined,
+            joining: endpoints().filter(|endpoint| !endpoint.protocol.is_joined()).count(),
             connections_max: self.policy.connections_max,
-            held_back,
+            held_back: endpoints().filter(|endpoint| endpoint.is_held_back() || endpoint.blocked).count(),
             input_bytes: self.input_bytes,
         }
     }

@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 
 use gatewayd_base::time::Now;
 
+use super::View;
 use crate::Gateway;
 
 /// The most topics, subscriptions, bindings or users that one step looks at.
@@ -18,8 +19,13 @@ type Step<T> = dyn FnMut(&mut Gateway, Now) -> ControlFlow<T>;
 pub struct Listing<T>(Box<Step<T>>);
 
 impl<T> Listing<T> {
-    pub(super) fn new(step: impl FnMut(&mut Gateway, Now) -> ControlFlow<T> + 'static) -> Self {
+    pub(crate) fn new(step: impl FnMut(&mut Gateway, Now) -> ControlFlow<T> + 'static) -> Self {
         Self(Box::new(step))
+    }
+
+    /// A listing that changes nothing.
+    pub(super) fn reading(mut step: impl FnMut(View<'_>, Now) -> ControlFlow<T> + 'static) -> Self {
+        Self::new(move |gateway, now| step(gateway.view(), now))
     }
 
     /// Takes one step. The last step returns the result.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, LossReason, LossReceipt};
 
-use crate::{Gateway, Ticket};
+use super::View;
 
 /// A queue is dropping for this long after a loss, and the log gets one line for it in this time.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -49,6 +49,12 @@ impl LossWatch {
         let mut watch = Self::default();
         watch.remember(&alarming(broker));
         watch
+    }
+
+    /// The lines that are due in the log. `None` when nothing is to be watched until the next loss.
+    pub fn reports(&mut self, now: Mono, broker: &Broker) -> Option<Vec<LossReport>> {
+        let reports = self.look(now, &alarming(broker));
+        (!self.dropping.is_empty()).then_some(reports)
     }
 
     fn remember(&mut self, receipts: &[&LossReceipt]) {
@@ -91,22 +97,16 @@ impl LossWatch {
     }
 }
 
-impl Gateway {
-    /// The lines that are due in the log. `None` when nothing is to be watched until the next loss.
-    pub fn loss_reports(&mut self, now: Now) -> Option<Vec<LossReport>> {
-        let reports = self.loss_watch.look(now.mono, &alarming(&self.broker));
-        (!self.loss_watch.dropping.is_empty()).then_some(reports)
-    }
-
+impl<'a> View<'a> {
     /// The queues that lost messages within the last minute, unless that is acknowledged.
     #[must_use]
-    pub fn dropping_queues(&self, now: Now) -> BTreeSet<&str> {
+    pub fn dropping_queues(&self, now: Now) -> BTreeSet<&'a str> {
         let is_recent = |receipt: &LossReceipt| {
-            let watched = self.loss_watch.dropping.get(&receipt.queue);
+            let watched = self.insight.losses.dropping.get(&receipt.queue);
             watched.is_some_and(|queue| now.mono < queue.lost_at + PERIOD)
-                || self.loss_watch.unseen(receipt) > 0
+                || self.insight.losses.unseen(receipt) > 0
         };
-        let receipts = alarming(&self.broker).into_iter();
+        let receipts = alarming(self.broker).into_iter();
         receipts
             .filter(|receipt| unacknowledged(receipt) > 0 && is_recent(receipt))
             .map(|receipt| &*receipt.queue)
@@ -117,14 +117,6 @@ impl Gateway {
     #[must_use]
     pub fn unacknowledged_losses(&self) -> u64 {
         self.broker.loss_receipts().map(unacknowledged).sum()
-    }
-
-    /// Acknowledges the losses of one queue, or of all. Returns how many messages that covers.
-    pub fn acknowledge_losses(&mut self, now: Now, queue: Option<&str>) -> (u64, Ticket) {
-        let before = self.unacknowledged_losses();
-        self.broker.acknowledge_losses(now, queue);
-        let gate = self.broker.commit(now);
-        (before - self.unacknowledged_losses(), self.answer_behind(now, gate))
     }
 }
 

@@ -1,23 +1,117 @@
-//! The operator's view and actions: status, figures, lists, traces, `$SYS`, followed topics, and actions on
-//! queues and clients.
+//! What the gateway knows about itself: status, figures, lists, traces and the values of `$SYS`.
+//!
+//! [`Insight`] holds what is recorded for these alone. They are made from a [`View`], which can change nothing.
 
-pub(super) mod activity;
+mod activity;
+mod denials;
 mod disconnects;
-pub(super) mod figures;
-pub(super) mod followers;
-pub(super) mod listing;
-pub(super) mod losses;
+pub(crate) mod figures;
+pub(crate) mod listing;
+mod load;
+pub(crate) mod losses;
 mod near_misses;
-pub(super) mod operator;
 mod overview;
-mod payload;
-pub(super) mod peek;
+pub(crate) mod payload;
 mod problems;
 mod sessions;
-pub(super) mod status;
-pub(super) mod system_topics;
-pub(super) mod tally;
-pub(super) mod topics;
+mod status;
+mod system_figures;
+pub(crate) mod topics;
 mod topology;
-pub(super) mod trace;
+pub(crate) mod trace;
 mod users;
+
+use std::collections::BTreeMap;
+
+use gatewayd_auth::{Acl, Denials, Users};
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{Broker, QueueKind, RecoverySummary};
+
+use crate::connections::Connections;
+use crate::{GatewayCounters, GatewayPolicy, Services, Undeclared};
+use activity::Activity;
+use disconnects::Disconnects;
+use figures::{Facts, StoreFigures};
+use load::Load;
+use losses::LossWatch;
+pub(crate) use system_figures::loss_figure;
+
+/// A gateway, borrowed for reading.
+#[derive(Clone, Copy, Debug)]
+pub struct View<'a> {
+    pub(crate) policy: &'a GatewayPolicy,
+    pub(crate) users: Option<&'a Users>,
+    pub(crate) acl: Option<&'a Acl>,
+    pub(crate) broker: &'a Broker,
+    pub(crate) connections: &'a Connections,
+    pub(crate) services: &'a Services,
+    pub(crate) insight: &'a Insight,
+    /// Bytes of input that connections keep.
+    pub(crate) input_bytes: usize,
+}
+
+/// The records that the gateway keeps for its operator.
+#[derive(Debug)]
+pub(crate) struct Insight {
+    pub started: Now,
+    pub recovery: RecoverySummary,
+    pub facts: Facts,
+    pub counters: GatewayCounters,
+    pub store: StoreFigures,
+    /// Times that the flash began to fail.
+    pub flash_failures: u64,
+    /// Connections that ended, by protocol and reason.
+    pub closed: BTreeMap<(&'static str, &'static str), u64>,
+    pub denials: Denials,
+    /// Why a listener does not listen, one text each.
+    pub unbound_listeners: Vec<String>,
+    /// The exchanges, queues and bindings of the configuration that were refused.
+    pub undeclared: Vec<Undeclared>,
+    pub losses: LossWatch,
+    pub samples: Samples,
+    disconnects: Disconnects,
+}
+
+impl Insight {
+    pub fn new(now: Now, broker: &Broker, recovery: RecoverySummary) -> Self {
+        Self {
+            started: now,
+            recovery,
+            facts: Facts::default(),
+            counters: GatewayCounters::default(),
+            store: StoreFigures::default(),
+            flash_failures: 0,
+            closed: BTreeMap::new(),
+            denials: Denials::default(),
+            unbound_listeners: Vec::new(),
+            undeclared: Vec::new(),
+            losses: LossWatch::new(broker),
+            samples: Samples { load: Load::new(now.mono), activity: Activity::default() },
+            disconnects: Disconnects::default(),
+        }
+    }
+}
+
+/// The averages, rates and histories that come from looking at the counters now and then.
+#[derive(Debug, Default)]
+pub(crate) struct Samples {
+    load: Load,
+    activity: Activity,
+}
+
+impl Samples {
+    #[inline]
+    pub fn are_due(&self, now: Mono) -> bool {
+        now >= self.load.due
+    }
+
+    pub fn take(&mut self, now: Now, view: View<'_>) {
+        self.activity.sample(self.load.sampled, now, view);
+        self.load.sample(now.mono, load::counts(view));
+    }
+}
+
+/// The kind of queue that a request names: `queue` or `session`.
+pub(crate) fn kind_of(name: Option<&str>) -> Option<QueueKind> {
+    QueueKind::ALL.into_iter().find(|kind| Some(kind.name()) == name)
+}

@@ -34,9 +34,10 @@ const SLIPS: [Slip; 7] = [
 ];
 
 fn singular(topic: &str) -> String {
-    let levels = topic
-        .split('/')
-        .map(|level| level.strip_suffix(['s', 'S']).filter(|_| level.len() > 3).unwrap_or(level));
+    let levels = topic.split('/').map(|level| match level.strip_suffix(['s', 'S']) {
+        Some(stem) if level.len() > 3 => stem,
+        _ => level,
+    });
     levels.collect::<Vec<_>>().join("/")
 }
 
@@ -75,8 +76,8 @@ impl Listing<Vec<NearMiss>> {
         let wanted = Wanted::new(filter);
         let mut walk = Walk::new("");
         let mut found = Vec::new();
-        Self::new(move |gateway, _| {
-            let walked = walk.step(gateway, |view| {
+        Self::reading(move |gateway, _| {
+            let walked = walk.step(gateway.broker, |view| {
                 if let Some(last) = view.last
                     && let Some(difference) = wanted.difference(view.topic)
                     && inspector.filter(gateway, view).is_some()

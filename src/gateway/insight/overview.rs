@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_documents::{Overview, TrafficPeriod};
 
+use super::View;
 use super::activity::increase;
-use crate::Gateway;
 
 const MINUTE_US: u64 = 60_000_000;
 const MINUTES: u64 = 60;
@@ -25,30 +25,30 @@ pub(crate) struct TrafficHistory {
     minutes: VecDeque<(u64, TrafficPeriod)>,
 }
 
-impl Gateway {
+impl TrafficHistory {
     /// Takes a sample; the last was taken at `since`.
-    pub(super) fn sample_traffic(&mut self, since: Mono, now: Now) {
-        let totals = self.traffic_totals(now);
-        let minute = self.minute_of(since);
-        let history = &mut self.activity.traffic;
-        let change = difference(&history.totals, &totals);
-        record(&mut history.minutes, minute, &change);
-        history.sampled = now.mono;
-        history.totals = totals;
-        history.recent = (since, TrafficPeriod { length_ms: (now.mono.0 - since.0) / 1000, ..change });
+    pub(super) fn sample(&mut self, since: Mono, now: Now, view: View<'_>) {
+        let totals = view.traffic_totals(now);
+        let change = difference(&self.totals, &totals);
+        record(&mut self.minutes, view.minute_of(since), &change);
+        self.sampled = now.mono;
+        self.totals = totals;
+        self.recent = (since, TrafficPeriod { length_ms: (now.mono.0 - since.0) / 1000, ..change });
     }
+}
 
-    /// The present rates and the last hour. Call [`Gateway::refresh_rates`] first.
+impl View<'_> {
+    /// The present rates and the last hour. Call [`crate::Gateway::refresh_rates`] first.
     #[must_use]
     pub fn overview(&self, now: Now) -> Overview {
-        let history = &self.activity.traffic;
+        let history = &self.insight.samples.activity.traffic;
         let unsampled = difference(&history.totals, &self.traffic_totals(now));
         let mut known = history.minutes.clone();
         record(&mut known, self.minute_of(history.sampled), &unsampled);
         let wall_ms = |at: Mono| now.wall.0.saturating_sub(now.mono.0.saturating_sub(at.0) / 1000);
         let present = self.minute_of(now.mono);
         let minutes = (present.saturating_sub(MINUTES - 1)..=present).map(|minute| {
-            let start = Mono(self.started.mono.0 + minute * MINUTE_US);
+            let start = Mono(self.insight.started.mono.0 + minute * MINUTE_US);
             let traffic = match known.iter().rfind(|(number, _)| *number <= minute) {
                 Some((number, traffic)) if *number == minute => traffic.clone(),
                 Some((_, earlier)) => levels_of(earlier),
@@ -61,8 +61,8 @@ impl Gateway {
         let (start, recent) = match &history.recent {
             (start, recent) if recent.length_ms > 0 => (*start, recent.clone()),
             _ => {
-                let length_ms = now.mono.0.saturating_sub(self.started.mono.0) / 1000;
-                (self.started.mono, TrafficPeriod { length_ms, ..unsampled })
+                let length_ms = now.mono.0.saturating_sub(self.insight.started.mono.0) / 1000;
+                (self.insight.started.mono, TrafficPeriod { length_ms, ..unsampled })
             }
         };
         let (topics, topics_left_out) = self.broker.topic_counts();
@@ -75,7 +75,7 @@ impl Gateway {
     }
 
     fn minute_of(&self, at: Mono) -> u64 {
-        at.0.saturating_sub(self.started.mono.0) / MINUTE_US
+        at.0.saturating_sub(self.insight.started.mono.0) / MINUTE_US
     }
 
     /// The traffic since the start.
@@ -85,11 +85,11 @@ impl Gateway {
         let collections =
             self.broker.collections().filter_map(|(index, _)| self.broker.status_of_queue(index));
         TrafficPeriod {
-            received: broker.counters.published,
+            received: self.broker.traffic().received.total(),
             unrouted: broker.counters.unrouted,
-            sent: self.tally.sent_mqtt + self.tally.sent_amqp + self.tally.sent_http,
+            sent: self.broker.traffic().sent.total(),
             lost: broker.counters.lost,
-            flash_bytes: self.store.bytes_written,
+            flash_bytes: self.insight.store.bytes_written,
             collections: collections.map(|queue| (queue.name.into(), u64::from(queue.entered))).collect(),
             connections: self.connections.len() as u64,
             waiting: broker.waiting,

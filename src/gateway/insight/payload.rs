@@ -4,11 +4,11 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 /// The most bytes of a payload that any document shows.
-pub(super) const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
+pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 
 /// The first `bytes_max` of `known`, which is the beginning of a payload of `whole_bytes`, and their encoding
 /// unless they are text. A character that is cut in two is left out.
-pub(super) fn shown(known: &[u8], whole_bytes: usize, bytes_max: usize) -> (String, Option<String>) {
+pub(crate) fn shown(known: &[u8], whole_bytes: usize, bytes_max: usize) -> (String, Option<String>) {
     let beginning = known.get(..bytes_max).unwrap_or(known);
     let text = match std::str::from_utf8(beginning) {
         Err(error) if error.error_len().is_none() && beginning.len() < whole_bytes => {

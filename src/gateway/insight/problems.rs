@@ -5,50 +5,43 @@ use std::cmp::Reverse;
 
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReason, Overflow, QueueKind, QueueStatus};
-use gatewayd_documents::{Problem, Remedy, UplinkStatus};
+use gatewayd_documents::Problem;
 
+use super::View;
 use super::figures::{Figures, fill};
 use super::losses::unacknowledged;
 use super::status::percent;
-use crate::{Gateway, StoreCondition};
+use crate::StoreCondition;
+use crate::problem::{CHECK_DISK, FILL_WARNING, critical, warning, with_remedies};
 
 /// The most queues that are named for one kind of problem.
 const NAMED_MAX: usize = 5;
 const CERTIFICATE_WARNING_DAYS: i64 = 30;
-const FILL_WARNING: f64 = 0.8;
-
 const MAKE_ROOM: &str =
     "drain or purge the fullest queues (gatewayd queue ls), or give the gateway more room";
-const CHECK_DISK: &str = "check the free space and the kernel log; writing resumes by itself";
 const REDECLARE: &str = "change the table to match what exists, or delete that queue or exchange and reload";
 const FREE_ADDRESS: &str = "the gateway keeps trying; to use another address, change bind and reload";
 
-impl Gateway {
+impl View<'_> {
     /// All problems, the critical ones first. `queues` are sorted by fill.
     pub(super) fn problems(&self, figures: &Figures<'_>, queues: &[QueueStatus]) -> Vec<Problem> {
         let mut problems = Vec::new();
-        if let StoreCondition::Failing(why) = &self.store.condition {
+        if let StoreCondition::Failing(why) = &self.insight.store.condition {
             problems.push(critical(
                 "flash",
                 format!("the flash fails, acknowledgements wait: {why}"),
                 CHECK_DISK,
             ));
         }
-        if let Some(why) = figures.series_failing {
-            problems.push(critical(
-                "flash",
-                format!("collections are not stored, readings wait: {why}"),
-                CHECK_DISK,
-            ));
-        }
-        problems
-            .extend(self.outages.listeners.iter().map(|why| critical("listener", why.clone(), FREE_ADDRESS)));
-        problems
-            .extend(self.undeclared().iter().map(|what| warning("topology", what.to_string(), REDECLARE)));
+        problems.extend(self.services.problems(figures.now, self.broker));
+        problems.extend(
+            self.insight.unbound_listeners.iter().map(|why| critical("listener", why.clone(), FREE_ADDRESS)),
+        );
+        problems.extend(
+            self.insight.undeclared.iter().map(|what| warning("topology", what.to_string(), REDECLARE)),
+        );
         problems.extend(self.loss_problems(figures.now));
         problems.extend(self.broker.shortages().map(|what| warning("flash", what.to_owned(), MAKE_ROOM)));
-        problems.extend(self.uplink_status(figures.now).iter().flat_map(uplink_problems));
-        problems.extend(self.rule_problems(figures.now));
         if figures.now.wall_trusted {
             problems.extend(self.certificate_problems(figures.now));
         } else {
@@ -132,23 +125,6 @@ impl Gateway {
     }
 }
 
-/// Spools exist for outages, so an outage is only a warning. It becomes a loss when the spool overflows.
-fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
-    let UplinkStatus { name, state, .. } = uplink;
-    let mut problems = Vec::new();
-    if uplink.troubled {
-        let reason = uplink.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-        let advice = uplink.advice.clone().unwrap_or_else(|| format!("run gatewayd uplink test {name}"));
-        let problem = warning("uplink", format!("uplink {name} is {state}{reason}"), &advice);
-        problems.push(with_remedies(problem, name, &["test_uplink"]));
-    }
-    if uplink.fill >= FILL_WARNING {
-        let what = format!("the spool of uplink {name} is {:.0} % full", uplink.fill * 100.0);
-        problems.push(warning("uplink", what, "restore the link, or raise the limits of its spool"));
-    }
-    problems
-}
-
 fn filling(queue: &QueueStatus) -> Problem {
     let then = match queue.overflow {
         _ if queue.kind == QueueKind::Collection => "then publishers wait, or readings are dropped",
@@ -184,24 +160,4 @@ const fn remedy(reason: LossReason) -> &'static str {
         }
         _ => "see gatewayd losses ls",
     }
-}
-
-fn warning(subject: &str, what: String, advice: &str) -> Problem {
-    Problem {
-        subject: subject.to_owned(),
-        critical: false,
-        what,
-        advice: advice.to_owned(),
-        remedies: Vec::new(),
-    }
-}
-
-fn with_remedies(problem: Problem, name: &str, actions: &[&str]) -> Problem {
-    let remedies =
-        actions.iter().map(|action| Remedy { action: (*action).to_owned(), name: name.to_owned() });
-    Problem { remedies: remedies.collect(), ..problem }
-}
-
-fn critical(subject: &str, what: String, advice: &str) -> Problem {
-    Problem { critical: true, ..warning(subject, what, advice) }
 }

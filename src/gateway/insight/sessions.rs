@@ -1,4 +1,4 @@
-//! The lists of MQTT sessions and of their subscriptions, and the removal of a session.
+//! The lists of MQTT sessions and of their subscriptions.
 
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
@@ -8,18 +8,20 @@ use gatewayd_base::topic::{TopicFilter, TopicName, matches};
 use gatewayd_broker::{QueueIndex, QueueKind, SubscribeOptions};
 use gatewayd_documents::{Page, Selection, Session, SessionDetails, Subscription};
 
+use super::View;
 use super::figures::age_ms;
 use super::listing::{Listing, STEP_ROWS};
-use crate::{Gateway, Ticket};
+use crate::Gateway;
 
 /// The subscriptions that the details of a session show.
 const DETAILED_MAX: usize = 100;
 
-impl Gateway {
+impl View<'_> {
     /// The sessions, by name unless `order` is `offline` (longest away first) or `waiting` (most messages
     /// first). `connected` selects those whose client is, or is not, connected.
+    #[must_use]
     pub fn sessions(
-        &mut self,
+        &self,
         now: Now,
         connected: Option<bool>,
         order: Option<&str>,
@@ -44,7 +46,8 @@ impl Gateway {
     }
 
     /// One session with its first subscriptions.
-    pub fn session_details(&mut self, now: Now, client: &str) -> Option<SessionDetails> {
+    #[must_use]
+    pub fn session_details(&self, now: Now, client: &str) -> Option<SessionDetails> {
         let index = self.broker.find_queue(client, Some(QueueKind::Session))?;
         let session = self.session_document(now, index)?;
         let first = self.broker.subscriptions_after(index, None).take(DETAILED_MAX);
@@ -52,27 +55,8 @@ impl Gateway {
         Some(SessionDetails { session, subscriptions })
     }
 
-    /// Ends a session with its connection, messages and subscriptions. Its losses need no more attention, so
-    /// they are acknowledged; their receipts stay. Returns how many messages it held, and a ticket that is
-    /// reported when the change is on flash.
-    pub fn remove_session(&mut self, now: Now, client: &str) -> Option<(u64, Ticket)> {
-        let index = self.broker.find_queue(client, Some(QueueKind::Session))?;
-        let view = self.broker.session_view(now, index)?;
-        let messages = u64::from(view.messages);
-        if let Some(connection) = view.connection {
-            self.revoke(now, connection);
-        }
-        self.broker.remove_session(now, client);
-        // Receipts name a queue without its kind.
-        if self.broker.named_queue(client).is_none() {
-            self.broker.acknowledge_losses(now, Some(client));
-        }
-        let gate = self.broker.commit(now);
-        Some((messages, self.answer_behind(now, gate)))
-    }
-
-    fn session_document(&mut self, now: Now, index: QueueIndex) -> Option<Session> {
-        let expires_in = self.broker.session_expires_in(now, index);
+    fn session_document(&self, now: Now, index: QueueIndex) -> Option<Session> {
+        let expires_in = self.broker.session_time_left(now, index);
         let view = self.broker.session_view(now, index)?;
         let queue = self.broker.status_of_queue(index)?;
         let endpoint = view.connection.and_then(|id| self.connections.get(id));
@@ -90,7 +74,7 @@ impl Gateway {
             dropped: queue.dropped,
             offline_ms: view.away.map(|away| u64::try_from(away.as_millis()).unwrap_or(u64::MAX)),
             expires_in_s: expires_in.map(|left| left.as_secs()),
-            last_disconnect: self.activity.disconnects.of_session(view.client_identifier),
+            last_disconnect: self.insight.disconnects.of_session(view.client_identifier),
         })
     }
 }
@@ -116,11 +100,11 @@ impl Listing<Page<Subscription>> {
         clients.sort_unstable_by(|a, b| b.cmp(a));
         let mut pager = selection.pager();
         let mut after: Option<String> = None;
-        Ok(Self::new(move |gateway, _| {
+        Ok(Self::reading(move |View { broker, .. }, _| {
             let mut rows_left = STEP_ROWS;
             while let Some(client) = clients.last() {
-                let index = gateway.broker.find_queue(client, Some(QueueKind::Session));
-                let rest = index.map(|index| gateway.broker.subscriptions_after(index, after.as_deref()));
+                let index = broker.find_queue(client, Some(QueueKind::Session));
+                let rest = index.map(|index| broker.subscriptions_after(index, after.as_deref()));
                 for (filter, options) in rest.into_iter().flatten() {
                     if topic.as_deref().is_none_or(|topic| brings(filter, topic))
                         && selection.matches(&[client, filter])

@@ -5,19 +5,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gatewayd_auth::Denied;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{LossReceipt, Overflow, QueueKind, QueueStatus};
+use gatewayd_broker::{LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
 use gatewayd_documents::{self as documents, Page, Selection};
 
+use super::View;
 use super::activity::Rates;
 use super::figures::{Figures, age_ms, fill, full_in_s, is_full};
 use super::losses::unacknowledged;
-use crate::{Gateway, StoreCondition};
+use crate::StoreCondition;
+use crate::services::readings::unflushed;
 
 /// How many of the fullest queues `status` names.
 const FULLEST: usize = 5;
 
-impl Gateway {
+impl View<'_> {
     /// Everything `status` shows, except the collections: their thread describes them.
     #[must_use]
     pub fn status(&self, now: Now) -> documents::Status {
@@ -29,11 +32,13 @@ impl Gateway {
         let is_waited_in =
             |queue: &&QueueStatus| queue.kind != QueueKind::Collection && queue.stream.is_none();
         let fullest = queues.iter().filter(is_waited_in).take(FULLEST);
-        let fullest = fullest.map(|queue| fill_document(queue, self.activity.of_queue(queue), now)).collect();
+        let fullest = fullest
+            .map(|queue| fill_document(queue, self.insight.samples.activity.of_queue(queue), now))
+            .collect();
         documents::Status {
             id: figures.id.to_string(),
             version: env!("CARGO_PKG_VERSION").to_string(),
-            healthy: self.is_healthy() && figures.series_failing.is_none(),
+            healthy: figures.can_store(),
             warnings: problems.iter().map(|problem| problem.what.clone()).collect(),
             problems,
             uptime_s: figures.uptime_s,
@@ -55,12 +60,12 @@ impl Gateway {
                 exchanges: figures.broker.exchanges,
             },
             uplinks: self.uplink_status(now),
-            rules: self.rules().status(now),
-            alarms: self.rules().alarm_counts(),
+            rules: self.services.rules.rules.status(now),
+            alarms: self.services.rules.rules.alarm_counts(),
             fullest,
             readings: documents::Readings {
                 store: figures.series_failing.unwrap_or("working").to_string(),
-                unflushed: self.unflushed_readings(),
+                unflushed: unflushed(self.broker),
             },
             retained: documents::Retained {
                 count: figures.broker.retained,
@@ -71,13 +76,6 @@ impl Gateway {
             lost: lost_document(self, &figures),
             collections: Vec::new(),
         }
-    }
-
-    /// Readings that are not in the collections' store yet.
-    #[must_use]
-    pub fn unflushed_readings(&self) -> u64 {
-        let collections = self.broker.collections();
-        collections.map(|(index, _)| u64::from(self.broker.unsettled_readings(index).0)).sum()
     }
 
     fn certificates_document(&self, now: Now) -> Vec<documents::Certificate> {
@@ -111,7 +109,8 @@ impl Gateway {
         match order {
             Some("name") => queues.sort_by(|a, b| a.name.cmp(&b.name)),
             Some("oldest") => queues.sort_by_key(|queue| Reverse(age_ms(queue, now))),
-            Some("rate") => queues.sort_by_cached_key(|queue| self.activity.of_queue(queue).busiest_first()),
+            Some("rate") => queues
+                .sort_by_cached_key(|queue| self.insight.samples.activity.of_queue(queue).busiest_first()),
             _ => sort_by_fill(&mut queues),
         }
         selection.page(&queues, self.queue_documents(now))
@@ -120,16 +119,23 @@ impl Gateway {
     pub(super) fn queue_documents(&self, now: Now) -> impl Fn(&QueueStatus) -> documents::Queue {
         let dropping = self.dropping_queues(now);
         move |queue| {
-            queue_document(queue, self.activity.of_queue(queue), dropping.contains(&*queue.name), now)
+            queue_document(
+                queue,
+                self.insight.samples.activity.of_queue(queue),
+                dropping.contains(&*queue.name),
+                now,
+            )
         }
     }
 
     /// The clients that are connected.
     #[must_use]
     pub fn clients(&self, now: Now, order: Option<&str>, selection: &Selection) -> Page<documents::Client> {
-        let joined = self.connections.iter().filter(|(_, endpoint)| endpoint.protocol.is_joined());
-        let mut clients: Vec<_> =
-            joined.map(|(id, endpoint)| (id, endpoint, endpoint.protocol.identity())).collect();
+        let mut clients: Vec<_> = self
+            .connections
+            .joined()
+            .map(|(id, endpoint)| (id, endpoint, endpoint.protocol.identity()))
+            .collect();
         clients.retain(|(_, endpoint, identity)| {
             let user = identity.username.unwrap_or_default();
             selection.matches(&[
@@ -142,13 +148,12 @@ impl Gateway {
         match order {
             Some("name") => clients.sort_by_key(|(.., identity)| identity.client_identifier),
             Some("newest") => clients.sort_by_key(|(_, endpoint, _)| Reverse(endpoint.since)),
-            Some("rate") => {
-                clients.sort_by_cached_key(|(id, ..)| self.activity.of_client(*id).busiest_first())
-            }
+            Some("rate") => clients
+                .sort_by_cached_key(|(id, ..)| self.insight.samples.activity.of_client(*id).busiest_first()),
             _ => {}
         }
         selection.page(&clients, |(id, endpoint, identity)| {
-            let Rates { in_per_s, out_per_s } = self.activity.of_client(*id);
+            let Rates { in_per_s, out_per_s } = self.insight.samples.activity.of_client(*id);
             let pairs = endpoint.protocol.user_properties().iter();
             documents::Client {
                 connection: id.0,
@@ -156,7 +161,7 @@ impl Gateway {
                 user_name: identity.username.map(str::to_owned),
                 peer: endpoint.peer.to_string(),
                 output_bytes: endpoint.protocol.output_bytes(),
-                protocol: endpoint.protocol.family().name().to_owned(),
+                protocol: endpoint.protocol.interface().name().to_owned(),
                 user_properties: pairs.map(|(name, value)| format!("{name}={value}")).collect(),
                 protocol_version: endpoint.protocol.version_name().to_owned(),
                 connected_at_ms: now
@@ -167,6 +172,12 @@ impl Gateway {
                 out_per_s,
             }
         })
+    }
+
+    /// Each uplink and bridge, by name.
+    #[must_use]
+    pub fn uplink_status(&self, now: Now) -> Vec<documents::UplinkStatus> {
+        self.services.uplinks.status(now, self.broker)
     }
 
     /// The loss receipts.
@@ -222,11 +233,11 @@ fn listeners_document(figures: &Figures<'_>) -> Vec<documents::Listener> {
 }
 
 fn connections_document(figures: &Figures<'_>) -> documents::Connections {
-    let [mqtt, amqp, joining] = figures.connections;
+    let count = |joined: u64| usize::try_from(joined).unwrap_or(usize::MAX);
     documents::Connections {
-        open: mqtt + amqp + joining,
-        mqtt,
-        amqp,
+        open: count(figures.joined.total()) + figures.joining,
+        mqtt: count(figures.joined[Interface::Mqtt]),
+        amqp: count(figures.joined[Interface::Amqp]),
         max: figures.connections_max,
         held_back: figures.held_back,
         accepted: figures.counters.connections,
@@ -237,16 +248,16 @@ fn connections_document(figures: &Figures<'_>) -> documents::Connections {
 
 fn traffic_document(figures: &Figures<'_>) -> documents::Traffic {
     let counters = figures.broker.counters;
-    let [published_mqtt, published_amqp, published_http] = figures.tally.received;
+    let Traffic { received, sent } = figures.traffic;
     documents::Traffic {
         packets_received: figures.counters.packets_received,
         bytes_received: figures.counters.bytes_received,
         bytes_sent: figures.counters.bytes_sent,
-        published: counters.published,
-        published_mqtt,
-        published_amqp,
-        published_http,
-        delivered: counters.delivered,
+        published: received.total(),
+        published_mqtt: received[Interface::Mqtt],
+        published_amqp: received[Interface::Amqp],
+        published_http: received[Interface::Http],
+        delivered: sent.total(),
         queued: counters.queued,
         settled: counters.settled,
         unrouted: counters.unrouted,
@@ -261,8 +272,7 @@ fn traffic_document(figures: &Figures<'_>) -> documents::Traffic {
 }
 
 fn denied_document(figures: &Figures<'_>) -> BTreeMap<String, u64> {
-    let denials = &figures.tally.denials;
-    Denied::ALL.iter().map(|denied| (denied.name().to_owned(), denials.count(*denied))).collect()
+    Denied::ALL.iter().map(|denied| (denied.name().to_owned(), figures.denials.count(*denied))).collect()
 }
 
 fn flash_document(figures: &Figures<'_>) -> documents::Flash {
@@ -285,7 +295,7 @@ fn flash_document(figures: &Figures<'_>) -> documents::Flash {
     }
 }
 
-fn lost_document(gateway: &Gateway, figures: &Figures<'_>) -> documents::Lost {
+fn lost_document(gateway: &View<'_>, figures: &Figures<'_>) -> documents::Lost {
     let mut by_reason = BTreeMap::new();
     for (reason, _, count) in &figures.broker.lost {
         *by_reason.entry(reason.name().to_owned()).or_default() += count;

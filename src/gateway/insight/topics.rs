@@ -1,19 +1,19 @@
-//! The lists of topics and of retained messages, the topic tree, and the clearing of retained messages.
+//! The lists of topics and of retained messages, and the topic tree.
 //!
 //! All of them walk the topics in order and leave out those that the caller may not read, also from counts.
 
 use std::ops::{Bound, ControlFlow};
 
-use gatewayd_auth::{Acl, Identity, Role};
+use gatewayd_auth::{Acl, Identity, Role, Shown};
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{literal_beginning, matches_text, parse_typed};
-use gatewayd_broker::TopicView;
+use gatewayd_broker::{Broker, TopicView};
 use gatewayd_documents::{Page, Pager, RetainedMessage, Selection, Topic, TopicNode};
 
+use super::View;
 use super::listing::{Listing, STEP_ROWS};
 use super::payload::{self, PAYLOAD_BYTES_MAX};
-use crate::{Gateway, Ticket};
 
 /// Bytes of a retained payload in a list of several, and of any payload that stands for a topic's last.
 const LISTED_BYTES_MAX: usize = 1024;
@@ -27,19 +27,19 @@ pub struct Inspector {
 }
 
 impl Inspector {
-    fn identity(&self) -> Identity<'_> {
+    pub(crate) fn identity(&self) -> Identity<'_> {
         Identity { username: self.user.as_deref(), client_identifier: "" }
     }
 
     /// The rules that bind the inspector, if any do.
-    fn rules<'a>(&self, gateway: &'a Gateway) -> Option<&'a Acl> {
-        gateway.acl.as_ref().filter(|_| self.role < Some(Role::Admin))
+    pub(crate) fn rules<'a>(&self, acl: Option<&'a Acl>) -> Option<&'a Acl> {
+        if self.role < Some(Role::Admin) { acl } else { None }
     }
 
     /// What the inspector may see of a topic: what a subscription would bring.
-    pub(super) fn filter<'a>(&self, gateway: &Gateway, view: TopicView<'a>) -> Option<TopicView<'a>> {
-        let Some(acl) = self.rules(gateway) else { return Some(view) };
-        if !acl.may_read(self.identity(), view.topic) {
+    pub(super) fn filter<'a>(&self, gateway: View<'_>, view: TopicView<'a>) -> Option<TopicView<'a>> {
+        let Some(acl) = self.rules(gateway.acl) else { return Some(view) };
+        if !acl.may_see(self.identity(), Shown::Topic(view.topic)) {
             return None;
         }
         let retained = view.retained.filter(|message| gateway.broker.is_upheld(message));
@@ -48,7 +48,7 @@ impl Inspector {
 }
 
 /// A walk through the topics that begin with a prefix.
-pub(super) struct Walk {
+pub(crate) struct Walk {
     prefix: String,
     after: Option<String>,
 }
@@ -59,14 +59,9 @@ impl Walk {
     }
 
     /// Visits the next topics. Breaks when none is left.
-    pub fn step<'a>(
-        &mut self,
-        gateway: &'a Gateway,
-        mut visit: impl FnMut(TopicView<'a>),
-    ) -> ControlFlow<()> {
+    pub fn step<'a>(&mut self, broker: &'a Broker, mut visit: impl FnMut(TopicView<'a>)) -> ControlFlow<()> {
         let start = self.after.as_deref().map_or(Bound::Included(&*self.prefix), Bound::Excluded);
-        let topics =
-            gateway.broker.topics_from(start).take_while(|view| view.topic.starts_with(&self.prefix));
+        let topics = broker.topics_from(start).take_while(|view| view.topic.starts_with(&self.prefix));
         let Some(last) = topics.inspect(|view| visit(*view)).nth(STEP_ROWS - 1) else {
             return ControlFlow::Break(());
         };
@@ -112,13 +107,13 @@ fn matching<T: 'static>(
     filter: Option<&str>,
     selection: Selection,
     inspector: Inspector,
-    offer: impl Fn(&Gateway, Now, TopicView<'_>, &mut Pager<T>) + 'static,
+    offer: impl Fn(View<'_>, Now, TopicView<'_>, &mut Pager<T>) + 'static,
 ) -> Result<Listing<Page<T>>, String> {
     let filter = filter.map(checked).transpose()?;
     let mut walk = Walk::new(filter.as_deref().map_or("", literal_beginning));
     let mut pager = selection.pager();
-    Ok(Listing::new(move |gateway, now| {
-        let walked = walk.step(gateway, |view| {
+    Ok(Listing::reading(move |gateway, now| {
+        let walked = walk.step(gateway.broker, |view| {
             if filter.as_deref().is_none_or(|filter| matches_text(filter, view.topic))
                 && selection.matches(&[view.topic])
                 && let Some(view) = inspector.filter(gateway, view)
@@ -138,15 +133,14 @@ impl Listing<Page<TopicNode>> {
         let prefix = parent.map(|parent| format!("{parent}/")).unwrap_or_default();
         let mut walk = Walk::new(&prefix);
         let mut level = TreeLevel { prefix, pager: selection.pager(), branch: None };
-        Self::new(move |gateway, now| {
-            let gateway = &*gateway;
+        Self::reading(move |gateway, now| {
             let visible =
                 |view| inspector.filter(gateway, view).filter(|view| selection.matches(&[view.topic]));
             let is_topic = |topic: &str| {
                 let next = gateway.broker.topics_from(Bound::Included(topic)).next();
                 next.filter(|view| view.topic == topic).and_then(visible).is_some()
             };
-            let walked = walk.step(gateway, |view| {
+            let walked = walk.step(gateway.broker, |view| {
                 let Some(view) = visible(view) else { return };
                 let Some(node) = level.count(view, is_topic) else { return };
                 node.last = Some(topic_document(view));
@@ -203,41 +197,8 @@ impl TreeLevel {
     }
 }
 
-impl Listing<(u64, Ticket)> {
-    /// Deletes the retained messages that match `filter` and that the inspector could replace by publishing.
-    /// Yields their number, and a ticket that is reported when the change is on flash.
-    ///
-    /// # Errors
-    /// Why `filter` is no topic filter.
-    pub fn clear_retained(filter: &str, inspector: Inspector) -> Result<Self, String> {
-        let filter = checked(filter)?;
-        let mut walk = Walk::new(literal_beginning(&filter));
-        let mut cleared = 0;
-        Ok(Self::new(move |gateway, now| {
-            let mut topics = Vec::new();
-            let walked = walk.step(gateway, |view| {
-                let may_publish = |acl: &Acl| acl.may_publish(inspector.identity(), view.topic);
-                if view.retained.is_some()
-                    && matches_text(&filter, view.topic)
-                    && inspector.rules(gateway).is_none_or(may_publish)
-                {
-                    topics.push(view.topic.to_owned());
-                }
-            });
-            for topic in topics {
-                gateway.broker.clear_retained(now, &topic);
-                cleared += 1;
-            }
-            gateway.drain(now);
-            walked.map_break(|()| {
-                let gate = gateway.broker.commit(now);
-                (cleared, gateway.answer_behind(now, gate))
-            })
-        }))
-    }
-}
-
-fn checked(filter: &str) -> Result<String, String> {
+/// A topic filter as a person has typed it.
+pub(crate) fn checked(filter: &str) -> Result<String, String> {
     let parsed = parse_typed(filter).map_err(|why| format!("topic: the filter {why}"))?;
     Ok(parsed.as_str().to_owned())
 }
@@ -264,7 +225,7 @@ fn topic_document(view: TopicView<'_>) -> Topic {
     }
 }
 
-impl Gateway {
+impl View<'_> {
     fn retained_document(
         &self,
         now: Now,
@@ -273,7 +234,7 @@ impl Gateway {
         bytes_max: usize,
     ) -> RetainedMessage {
         let (payload, encoding) = payload::shown(&message.body, message.body.len(), bytes_max);
-        let publisher = message.publisher().filter(|_| role.is_some());
+        let publisher = role.and(message.publisher());
         RetainedMessage {
             topic: message.address.to_string(),
             payload,

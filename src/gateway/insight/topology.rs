@@ -6,10 +6,11 @@ use gatewayd_base::message::{Value, swap_separators};
 use gatewayd_broker::{BindingView, ExchangeView, HeaderMatch, Target};
 use gatewayd_documents::{Binding, Exchange, Page, Selection};
 
+use super::View;
 use super::listing::{Listing, STEP_ROWS};
 use crate::Gateway;
 
-impl Gateway {
+impl View<'_> {
     /// The exchanges, by name.
     #[must_use]
     pub fn exchanges(&self, selection: &Selection) -> Page<Exchange> {
@@ -37,8 +38,7 @@ impl Listing<Page<Binding>> {
         let queue = queue.map(str::to_owned);
         let mut pager = selection.pager();
         let mut start = Bound::Unbounded;
-        Self::new(move |gateway, _| {
-            let broker = &gateway.broker;
+        Self::reading(move |View { broker, .. }, _| {
             let mut rows = 0;
             while let Some(source) = sources.last() {
                 let rest = broker.exchange(source).map(|index| broker.bindings_from(index, start.clone()));

@@ -2,46 +2,25 @@
 //! the topic. Each step on the way shows how many messages reached it, the last example, and the setting that
 //! governs it.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
-
 use gatewayd_auth::{Denial, Denied};
-use gatewayd_base::ids::ConnectionId;
-use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
-use gatewayd_base::topic::{literal_beginning, matches_text, parse_typed};
+use gatewayd_base::topic::matches_text;
 use gatewayd_broker::{
-    Delivery, Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR,
-    Watch,
+    Overflow, Publisher, QueueKind, QueueStatus, TraceExample, TraceStep, Traced, WATCHED_FOR, Watch,
 };
 use gatewayd_documents::{
     self as documents, Collection, Example, RetainedValue, Step, Trace, TracedPayload, TracedSeries,
 };
-use gatewayd_ingest as ingest;
-use gatewayd_series::document::Payload;
 
+use super::View;
 use super::figures::fill;
 use super::status::loss_document;
-use super::topics::Walk;
-use crate::Gateway;
-
-/// The reason that is shown when a client may not, or cannot, take a message.
-const NOT_TAKEN: &str = "not allowed, or not taken";
 
 /// The most topics of a filter whose takers and series are looked up.
-const TOPICS_MAX: usize = 32;
-/// The most takers that are shown.
-const TAKERS_MAX: usize = 100;
-
-impl Gateway {
-    /// Watches a topic or filter from now on. Reports what became of its messages since the watch began, which queues
-    /// get them now, the denials and losses, and advice.
-    ///
-    /// # Errors
-    /// `topic` is neither a topic name nor a filter.
-    pub fn trace(&mut self, now: Now, topic: &str) -> Result<Trace, String> {
-        parse_typed(topic).map_err(|why| format!("topic: the filter {why}"))?;
-        let takers = self.takers(topic);
+pub(crate) const TOPICS_MAX: usize = 32;
+impl View<'_> {
+    /// What became of the messages of a watched topic or filter. `takers` are the queues that get them now.
+    pub(crate) fn trace(&self, now: Now, topic: &str, watch: &Watch, takers: &[QueueStatus]) -> Trace {
         let about_topic = |denial: &Denial| denial.denied != Denied::Login && is_about(denial, topic);
         let denials = self.denials_where(about_topic);
         let logins = self.denials_where(|denial| denial.denied == Denied::Login);
@@ -55,11 +34,10 @@ impl Gateway {
             payload: String::from_utf8_lossy(&held.message.body).into_owned(),
             received_at_ms: held.message.received_at.0,
         });
-        let advice = self.advice(&takers, !denials.is_empty());
-        let watch = self.broker.watch(now, topic).clone();
+        let advice = self.advice(takers, !denials.is_empty());
         let collections = takers.iter().any(|taker| taker.kind == QueueKind::Collection);
-        let steps = self.steps(&watch, topic, collections);
-        Ok(Trace {
+        let steps = self.steps(watch, topic, collections);
+        Trace {
             topic: topic.to_string(),
             since_ms: watch.since.wall.0,
             watched_ms: u64::try_from(now.mono.since(watch.since.mono).as_millis()).unwrap_or(u64::MAX),
@@ -73,24 +51,7 @@ impl Gateway {
             losses,
             advice,
             ..Trace::default()
-        })
-    }
-
-    /// The queues that get a topic. For a filter, those that get all of it or one of its first known topics.
-    fn takers(&mut self, filter: &str) -> Vec<QueueStatus> {
-        // Only a wildcard matches a level that has a zero in it.
-        let mut topics = vec![filter.replace(['+', '#'], "\0")];
-        let _has_more = Walk::new(literal_beginning(filter)).step(self, |view| {
-            if topics.len() < TOPICS_MAX && matches_text(filter, view.topic) {
-                topics.push(view.topic.to_owned());
-            }
-        });
-        let takers: BTreeSet<_> = topics.iter().flat_map(|topic| self.broker.takers(topic)).collect();
-        let mut takers: Vec<_> =
-            takers.into_iter().filter_map(|index| self.broker.status_of_queue(index)).collect();
-        takers.sort_by_key(|taker| (taker.kind != QueueKind::Collection, Reverse(taker.messages)));
-        takers.truncate(TAKERS_MAX);
-        takers
+        }
     }
 
     fn advice(&self, takers: &[QueueStatus], denied: bool) -> Vec<String> {
@@ -105,7 +66,7 @@ impl Gateway {
         if denied {
             advice.push("rules deny it to some: see auth.acl_file, and gatewayd acl test".to_owned());
         }
-        if let Some(why) = &self.readings.failing {
+        if let Some(why) = &self.services.readings.failing {
             advice.push(format!("collections are not stored: {why}"));
         }
         advice
@@ -114,8 +75,8 @@ impl Gateway {
     /// The way of a message, step by step. `count` came to the step and through it, `failed` ended there.
     /// Connections and logins have no topic, so those of all clients since the start count.
     fn steps(&self, watch: &Watch, topic: &str, collections: bool) -> Vec<Step> {
-        let refused = self.counters.refused + self.counters.protocol_errors;
-        let denials = &self.tally.denials;
+        let refused = self.insight.counters.refused + self.insight.counters.protocol_errors;
+        let denials = &self.insight.denials;
         let login = newest(&denials.remembered(), |denial| denial.denied == Denied::Login);
         let denied: Vec<Denial> = denials.remembered();
         let publish = |denial: &Denial| denial.denied == Denied::Publish && is_about(denial, topic);
@@ -132,14 +93,14 @@ impl Gateway {
         vec![
             step(
                 "connected",
-                Some(self.counters.connections),
+                Some(self.insight.counters.connections),
                 Some(refused),
                 publisher,
                 "limits.connections_max, listener.*",
             ),
             step(
                 "authenticated",
-                Some(self.counters.joined),
+                Some(self.insight.counters.joined),
                 Some(denials.count(Denied::Login)),
                 login,
                 "auth.password_file",
@@ -176,48 +137,6 @@ impl Gateway {
             ),
             counted("acknowledged", of(TraceStep::Acknowledged), of(TraceStep::Returned), "the client"),
         ]
-    }
-
-    /// Records the publisher of the messages just received, if any topic is watched.
-    pub(crate) fn trace_publisher(&mut self, now: Now, id: ConnectionId) {
-        if !self.broker.is_tracing() {
-            return;
-        }
-        let Some(endpoint) = self.connections.live(id) else { return };
-        let protocol = endpoint.protocol.family().name();
-        let identity = endpoint.protocol.identity();
-        self.broker.name_publisher(now, protocol, identity.username, identity.client_identifier);
-    }
-
-    /// Records that a delivery has left for its client.
-    pub(crate) fn trace_delivered(&mut self, now: Now, delivery: &Delivery) {
-        if self.broker.is_tracing() {
-            self.trace_copy(now, TraceStep::Delivered, delivery, "");
-        }
-    }
-
-    /// Takes back a delivery that may not, or cannot, leave for its client.
-    pub(crate) fn withdraw(&mut self, now: Now, delivery: &Delivery) {
-        if self.broker.is_tracing() && delivery.tag == 0 {
-            self.trace_copy(now, TraceStep::Withheld, delivery, NOT_TAKEN);
-        }
-        self.broker.withdraw(now, delivery.queue, delivery.tag);
-    }
-
-    #[cold]
-    fn trace_copy(&mut self, now: Now, step: TraceStep, delivery: &Delivery, why: &str) {
-        let endpoint = delivery.client.connection().and_then(|id| self.connections.get(id));
-        let client = endpoint.map_or("", |endpoint| endpoint.protocol.identity().client_identifier);
-        self.broker.note_step(now, step, &delivery.held.message, (client, why));
-    }
-
-    /// Records whether the payload of a watched message could be parsed as readings.
-    pub(crate) fn trace_parsed(&mut self, now: Now, collection: &str, message: &Message) {
-        let (step, why) = match ingest::fault(&message.body) {
-            Some((_, why)) => (TraceStep::Malformed, why),
-            None => (TraceStep::Parsed, kind_of(&message.body).to_owned()),
-        };
-        self.broker.note_step(now, step, message, (collection, &why));
     }
 }
 
@@ -305,16 +224,6 @@ fn publisher_example(publisher: &Publisher) -> Example {
         name: name.to_string(),
         why: format!("published by {}", publisher.protocol),
         ..Example::default()
-    }
-}
-
-/// Describes the format of a well-formed payload.
-fn kind_of(payload: &[u8]) -> &'static str {
-    match Payload::of(payload) {
-        Payload::Object(_) => "a JSON object",
-        Payload::Json(_) => "a JSON value",
-        Payload::Text(..) => "text",
-        Payload::Binary(_) => "bytes",
     }
 }
 

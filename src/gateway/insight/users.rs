@@ -20,15 +20,15 @@ impl Listing<Page<User>> {
         selection: Selection,
     ) -> Self {
         let mut connections: BTreeMap<String, usize> = roles.keys().map(|name| (name.clone(), 0)).collect();
-        let joined = gateway.connections.iter().filter(|(_, endpoint)| endpoint.protocol.is_joined());
+        let joined = gateway.connections.joined();
         for name in joined.filter_map(|(_, endpoint)| endpoint.protocol.identity().username) {
             *connections.entry(name.to_owned()).or_default() += 1;
         }
         let mut pager = selection.pager();
         let mut after: Option<String> = None;
-        Self::new(move |gateway, _| {
+        Self::reading(move |view, _| {
             let start = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
-            let in_file = gateway.users.as_ref().map(|users| users.names_from(start));
+            let in_file = view.users.map(|users| users.names_from(start));
             let mut in_file = in_file.into_iter().flatten().peekable();
             let others = connections.range::<str, _>((start, Bound::Unbounded));
             let mut others = others.map(|(name, _)| name.as_str()).peekable();

@@ -1,18 +1,20 @@
 //! AMQP connections of both versions in the gateway: their frames, their deliveries, their replies.
 
-use gatewayd_auth::Denied;
+use gatewayd_auth::{Denied, Shown};
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Delivery, Settlement};
-use gatewayd_protocols::amqp::rights::may_receive;
 use gatewayd_protocols::amqp::{Context, Next};
 
-use super::endpoint::{End, ProtocolFamily};
+use super::endpoint::End;
 use super::versions::{Amqp, Handled};
 use super::{containers, interop};
+use crate::Gateway;
 use crate::connections::{Connections, Pause};
-use crate::{Gateway, Output};
+
+const SPEAKS_AMQP: &str = "the connection speaks AMQP";
 
 impl Connections {
     /// `None` for a connection that is gone, or whose first bytes are still to come.
@@ -46,7 +48,7 @@ impl Gateway {
             }
             let handled = self.with_amqp(now, id, |connection, context| connection.handle(context, rest));
             let Some(Handled { consumed, needed, next }) = handled else { return bytes.len() };
-            self.counters.packets_received += u64::from(consumed > 0);
+            self.insight.counters.packets_received += u64::from(consumed > 0);
             taken += consumed;
             if let Some(endpoint) = self.connections.live(id) {
                 endpoint.needed = needed;
@@ -70,16 +72,11 @@ impl Gateway {
         match next {
             Next::Continue => {}
             Next::Faulted => {
-                self.counters.protocol_errors += 1;
+                self.insight.counters.protocol_errors += 1;
                 // The peer has a few seconds to answer the close.
                 self.renew_deadline(id);
             }
-            Next::Joined => {
-                self.counters.joined += 1;
-                self.outputs.push_back(Output::Joined { connection: id });
-                self.note_presence(now, id);
-                self.renew_deadline(id);
-            }
+            Next::Joined => self.note_joined(now, id),
             Next::Verify { password } => self.check_password(now, id, password),
             Next::Congested => {
                 self.congested.push(id);
@@ -124,7 +121,7 @@ impl Gateway {
             Amqp::V10(_) => self.advance_links(now, id),
         }
         let Some(endpoint) = self.connections.live(id) else { return };
-        let Some(connection) = endpoint.protocol.as_amqp_mut().sure("a connection keeps its protocol") else {
+        let Some(connection) = endpoint.protocol.as_amqp_mut().sure(SPEAKS_AMQP) else {
             return;
         };
         let waited = endpoint.pause == Pause::Replying;
@@ -149,38 +146,31 @@ impl Gateway {
     /// Passes a delivery to its consumer. If the consumer is gone, the delivery is released; if the rules
     /// forbid it, it is withheld.
     pub(super) fn deliver_frames(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
+        let Some(endpoint) = self.connections.live(id) else { return };
+        let Some(connection) = endpoint.protocol.as_amqp_mut().sure(SPEAKS_AMQP) else { return };
+        let peer = connection.peer();
         let message = &delivery.held.message;
-        if let Some(endpoint) = self.connections.get_mut(id)
-            && let Some(connection) = endpoint.protocol.as_amqp_mut()
-        {
-            if !may_receive(connection.peer(), self.acl.as_ref(), message) {
-                self.tally.denials.note(
-                    now.wall,
-                    Denied::Deliver,
-                    connection.peer().identity(),
-                    &message.address,
-                );
-                self.settle_unsent(now, id, delivery, Settlement::Withhold);
-                return;
-            }
-            let is_sent = if endpoint.ended {
-                false
-            } else {
-                connection.deliver(delivery, self.policy.timestamp_header)
-            };
-            if is_sent {
-                endpoint.count_delivered();
-                self.tally.sent_amqp += 1;
-                self.trace_delivered(now, delivery);
-                self.mark_dirty(now, id);
-                return;
-            }
+        if self.acl.as_ref().is_some_and(|acl| !acl.may_see(peer.account(), Shown::Consumed(message))) {
+            self.insight.denials.note(now.wall, Denied::Deliver, peer.identity(), &message.address);
+            return self.settle_unsent(now, id, delivery, Settlement::Withhold);
         }
-        self.settle_unsent(now, id, delivery, Settlement::Release);
+        let is_sent =
+            if endpoint.ended { false } else { connection.deliver(delivery, self.policy.timestamp_header) };
+        if !is_sent {
+            return self.settle_unsent(now, id, delivery, Settlement::Release);
+        }
+        connection.peer_mut().note_sent(now, &mut self.broker, Interface::Amqp, &delivery.held);
+        self.mark_dirty(now, id);
     }
 
     /// Settles a delivery that was not sent, and gives its consumer the credit back.
-    fn settle_unsent(&mut self, now: Now, id: ConnectionId, delivery: &Delivery, settlement: Settlement) {
+    pub(super) fn settle_unsent(
+        &mut self,
+        now: Now,
+        id: ConnectionId,
+        delivery: &Delivery,
+        settlement: Settlement,
+    ) {
         if delivery.tag == 0 {
             return;
         }
@@ -254,7 +244,7 @@ impl Gateway {
         }
     }
 
-    /// Calls `act` with an AMQP connection and its context, and counts what that published.
+    /// Calls `act` with an AMQP connection and its context.
     pub(super) fn with_amqp<T>(
         &mut self,
         now: Now,
@@ -277,19 +267,8 @@ impl Gateway {
             verified: &verified,
             properties: interop::for_amqp091(self.policy.timestamp_header),
             annotated: containers::annotated,
-            denials: &self.tally.denials,
+            denials: &self.insight.denials,
         };
-        let published = context.broker.published();
-        let done = act(connection, &mut context);
-        let has_published = endpoint.count_published(
-            &mut self.tally,
-            ProtocolFamily::Amqp,
-            published,
-            self.broker.published(),
-        );
-        if has_published {
-            self.trace_publisher(now, id);
-        }
-        Some(done)
+        Some(act(connection, &mut context))
     }
 }

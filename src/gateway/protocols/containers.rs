@@ -173,7 +173,7 @@ fn from_mqtt5(properties: mqtt::Properties<'_>) -> Draft<'_> {
         |topic| Address::Exchange { name: SHARED_EXCHANGE.into(), key: swap_separators(topic) }.to_string();
     let mut draft = Draft {
         properties: Properties {
-            content_type: symbol(content_type.filter(|_| !claims_encoded)),
+            content_type: symbol(if claims_encoded { None } else { content_type }),
             correlation_id: correlation
                 .map_or(Value::Null, |data| uuid_of(data).unwrap_or(Value::Binary(data))),
             ..Properties::default()

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use gatewayd_auth::Identity;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
@@ -26,28 +27,6 @@ pub enum Protocol {
     AmqpAsRabbitMq,
 }
 
-/// A protocol with all its versions, as counters and lists name it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ProtocolFamily {
-    Mqtt,
-    Amqp,
-    Http,
-}
-
-impl ProtocolFamily {
-    /// In the order of their numbers.
-    pub const ALL: [Self; 3] = [Self::Mqtt, Self::Amqp, Self::Http];
-
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Mqtt => "mqtt",
-            Self::Amqp => "amqp",
-            Self::Http => "http",
-        }
-    }
-}
-
 /// Why a connection ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
@@ -65,11 +44,10 @@ impl End {
         }
     }
 
-    #[must_use]
-    pub const fn family(&self) -> ProtocolFamily {
+    pub(crate) const fn interface(&self) -> Interface {
         match self {
-            Self::Mqtt(_) => ProtocolFamily::Mqtt,
-            Self::Amqp(_) => ProtocolFamily::Amqp,
+            Self::Mqtt(_) => Interface::Mqtt,
+            Self::Amqp(_) => Interface::Amqp,
         }
     }
 
@@ -298,10 +276,10 @@ impl ProtocolEndpoint {
         self.as_mqtt().map_or(&[], |connection| connection.user_properties())
     }
 
-    pub const fn family(&self) -> ProtocolFamily {
+    pub const fn interface(&self) -> Interface {
         match self {
-            Self::Mqtt(_) => ProtocolFamily::Mqtt,
-            Self::Undecided(..) | Self::Amqp(_) => ProtocolFamily::Amqp,
+            Self::Mqtt(_) => Interface::Mqtt,
+            Self::Undecided(..) | Self::Amqp(_) => Interface::Amqp,
         }
     }
 

@@ -1,20 +1,20 @@
 //! MQTT connections in the gateway: their packets, their deliveries, their replies.
 
-use gatewayd_auth::Denied;
+use gatewayd_auth::{Rights, Shown};
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::Now;
-use gatewayd_broker::Delivery;
+use gatewayd_broker::{Delivery, TraceStep};
 use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_protocols::mqtt::connection::{self, Connection, Context, Next};
 use gatewayd_protocols::mqtt::delivery::{Delivered, Delivering};
 
-use super::endpoint::{End, ProtocolFamily};
+use super::endpoint::End;
 use super::interop;
-use crate::access_rules::may_read;
+use crate::Gateway;
 use crate::connections::{Endpoint, Pause};
-use crate::{Gateway, Output};
 
 const SPEAKS_MQTT: &str = "the connection speaks MQTT";
 
@@ -54,7 +54,7 @@ impl Gateway {
                         return taken;
                     }
                     taken += consumed;
-                    self.counters.packets_received += 1;
+                    self.insight.counters.packets_received += 1;
                     let subscribes = matches!(packet, ControlPacket::Subscribe(_));
                     let next = self.with_mqtt(now, id, |c, context| c.handle(context, packet));
                     self.follow_mqtt_step(now, id, next);
@@ -78,7 +78,7 @@ impl Gateway {
                             endpoint.needed = needed;
                             return taken;
                         }
-                        None => self.counters.protocol_errors += 1,
+                        None => self.insight.counters.protocol_errors += 1,
                     }
                     if error.fault == Fault::PacketTooLarge
                         && let Ok(Some((header, _))) = FixedHeader::decode(rest, version)
@@ -123,14 +123,11 @@ impl Gateway {
         let joined = connection.release_replies(&self.broker);
         let reads_again = owed_too_much && !connection.owes_too_much();
         if joined {
-            self.counters.joined += 1;
-            self.outputs.push_back(Output::Joined { connection: id });
             if let Some(queue) = connection.queue() {
                 let credit_max = connection.credit_max(self.policy.mqtt.inflight_max);
                 self.broker.attach(now, queue, id, credit_max);
             }
-            self.note_presence(now, id);
-            self.renew_deadline(id);
+            self.note_joined(now, id);
         }
         self.mark_dirty(now, id);
         if reads_again && let Some(endpoint) = self.connections.live(id) {
@@ -140,35 +137,39 @@ impl Gateway {
         }
     }
 
-    /// Passes a delivery on. The session keeps one whose connection is gone.
+    /// Passes a delivery to a session's client.
+    #[inline]
     pub(super) fn deliver_packet(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         let Some(connection) = endpoint.protocol.as_mqtt_mut().sure(SPEAKS_MQTT) else { return };
-        if let Some(acl) = &self.acl
-            && !may_read(acl, connection.identity(), &delivery.held.message)
-        {
+        let client = connection.identity();
+        let rights = Rights { acl: self.acl.as_ref(), denials: &self.insight.denials, at: now.wall, client };
+        if !rights.may_see(Shown::Subscribed(&delivery.held.message)) {
             // The right may have been narrower than the subscription: the copy is not for this client.
-            let address = &delivery.held.message.address;
-            self.tally.denials.note(now.wall, Denied::Deliver, connection.identity(), address);
-            self.withdraw(now, delivery);
-            return;
+            return self.withdraw(now, id, delivery);
         }
         let properties = interop::for_mqtt5(self.policy.timestamp_header);
         match connection.deliver(delivery, Delivering { now, broker: &self.broker, properties }) {
-            Delivered::Sent => {}
-            Delivered::NoTopic => {
-                self.withdraw(now, delivery);
-                return;
+            Delivered::Sent => {
+                connection.peer.note_sent(now, &mut self.broker, Interface::Mqtt, &delivery.held);
+                self.mark_dirty(now, id);
             }
-            Delivered::TooLarge => {
-                self.broker.lose_too_large(now, delivery);
-                return;
-            }
+            Delivered::NoTopic => self.withdraw(now, id, delivery),
+            Delivered::TooLarge => self.broker.lose_too_large(now, delivery),
         }
-        endpoint.count_delivered();
-        self.tally.sent_mqtt += 1;
-        self.trace_delivered(now, delivery);
-        self.mark_dirty(now, id);
+    }
+
+    /// Takes back a delivery that may not, or cannot, leave for its client.
+    #[cold]
+    fn withdraw(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
+        // The broker traces those that it waits for.
+        if delivery.tag == 0
+            && let Some(endpoint) = self.connections.live(id)
+        {
+            let example = (endpoint.protocol.identity().client_identifier, "not allowed, or not taken");
+            self.broker.note_step(now, TraceStep::Withheld, &delivery.held.message, example);
+        }
+        self.broker.withdraw(now, delivery.queue, delivery.tag);
     }
 
     /// Sends PUBREL for an exactly-once delivery.
@@ -184,7 +185,7 @@ impl Gateway {
         self.end(now, id, End::Mqtt(connection::End::TakenOver));
     }
 
-    /// Calls `act` with an MQTT connection and its context, and counts what that published.
+    /// Calls `act` with an MQTT connection and its context.
     pub(super) fn with_mqtt<T>(
         &mut self,
         now: Now,
@@ -203,20 +204,9 @@ impl Gateway {
             policy: &self.policy.mqtt,
             random: self.random.next(),
             verified: &verified,
-            denials: &self.tally.denials,
+            denials: &self.insight.denials,
         };
-        let published = context.broker.published();
-        let done = act(connection, &mut context);
-        let has_published = endpoint.count_published(
-            &mut self.tally,
-            ProtocolFamily::Mqtt,
-            published,
-            self.broker.published(),
-        );
-        if has_published {
-            self.trace_publisher(now, id);
-        }
-        Some(done)
+        Some(act(connection, &mut context))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
-use gatewayd_broker::Delivery;
+use gatewayd_broker::{Delivery, Settlement};
 
 use super::endpoint::{End, ProtocolEndpoint};
 use crate::Gateway;
@@ -39,13 +39,15 @@ impl Gateway {
         }
     }
 
-    /// Passes a delivery on. Its connection may be gone, so the protocol is told from the delivery: one to an
-    /// MQTT session names no consumer.
+    /// Passes a delivery on. If its connection is gone, a session keeps it and a named queue takes it back.
     #[inline]
     pub(crate) fn deliver(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
-        match delivery.consumer {
-            0 => self.deliver_packet(now, id, delivery),
-            _ => self.deliver_frames(now, id, delivery),
+        match self.connections.get(id).map(|endpoint| &endpoint.protocol) {
+            Some(ProtocolEndpoint::Mqtt(_)) => self.deliver_packet(now, id, delivery),
+            Some(ProtocolEndpoint::Amqp(_)) => self.deliver_frames(now, id, delivery),
+            Some(ProtocolEndpoint::Undecided(..)) | None => {
+                self.settle_unsent(now, id, delivery, Settlement::Release)
+            }
         }
     }
 

@@ -37,14 +37,14 @@ impl Gateway {
     /// Declares what the configuration names and the broker lacks. Nothing is changed or removed: an object
     /// that exists with other settings stays as it is, and is a problem in `status`.
     pub fn declare_topology(&mut self, now: Now, config: &Config) {
-        self.outages.undeclared = declare(now, &mut self.broker, &mut self.streams, config);
+        self.insight.undeclared = declare(now, &mut self.broker, &mut self.streams, config);
         self.drain(now);
     }
 
     /// What the last [`Self::declare_topology`] could not declare.
     #[must_use]
     pub fn undeclared(&self) -> &[Undeclared] {
-        &self.outages.undeclared
+        &self.insight.undeclared
     }
 }
 

@@ -43,7 +43,7 @@ Try these in another terminal:
 /// `program` as a word for a shell in any working directory. A bare name was found in PATH, and stays.
 fn shell_word(program: &Path) -> String {
     let is_bare_name = program.parent() == Some(Path::new(""));
-    let absolute = std::path::absolute(program).ok().filter(|_| !is_bare_name);
+    let absolute = if is_bare_name { None } else { std::path::absolute(program).ok() };
     let text = absolute.as_deref().unwrap_or(program).to_string_lossy();
     if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-+".contains(&byte)) {
         text.into_owned()

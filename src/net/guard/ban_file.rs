@@ -51,8 +51,10 @@ pub(in crate::net) fn list(core: &Core) -> Vec<Ban> {
 fn restore(core: &Core, path: &Path) -> io::Result<()> {
     let content: Content = serde_json::from_slice(&fs::read(path)?)?;
     let now = core.now();
-    let passed_ms =
-        content.saved_at_ms.filter(|_| now.wall_trusted).map_or(0, |at| now.wall.0.saturating_sub(at));
+    let passed_ms = match content.saved_at_ms {
+        Some(at) if now.wall_trusted => now.wall.0.saturating_sub(at),
+        _ => 0,
+    };
     for ban in content.bans {
         let banned = Banned::parse(ban.address.as_deref(), ban.name.as_deref()).map_err(io::Error::other)?;
         let remaining = Duration::from_secs(ban.remaining_s).saturating_sub(Duration::from_millis(passed_ms));

@@ -80,7 +80,8 @@ fn record_reports(core: &Core, mut cause: Option<ConnectionId>) {
         // fits.
         cause = cause.filter(is_meant).or_else(|| {
             let mut meant = gateway.connection_infos().map(|(id, _)| id).filter(is_meant);
-            meant.next().filter(|_| meant.next().is_none())
+            let first = meant.next();
+            if meant.next().is_none() { first } else { None }
         });
         match cause {
             Some(id) => record(core, id, Event::Denied, &detail),

@@ -21,7 +21,7 @@ use super::socket::active_listener::ActiveListener;
 use crate::settings::Settings;
 use audit::{Actor, Audit, Event};
 use descriptors::Descriptors;
-use gatewayd_auth::{Acl, Identity};
+use gatewayd_auth::{Acl, Identity, Shown};
 use gatewayd_config::Auth;
 use gatewayd_series::Allowed;
 use socket_pool::SocketPool;
@@ -109,7 +109,7 @@ impl Guard {
         let acl = self.acl.subscribe();
         Allowed::by(move |topic| {
             let client = Identity { username: user.as_deref(), client_identifier: "" };
-            acl.borrow().as_ref().is_none_or(|acl| acl.may_read(client, topic))
+            acl.borrow().as_ref().is_none_or(|acl| acl.may_see(client, Shown::Topic(topic)))
         })
     }
 

@@ -63,14 +63,14 @@ pub(super) async fn answer(
         Operation::PurgeQueue => messages::purge(core, call).await?,
         Operation::Clients => lists::clients(core, call),
         Operation::KickClient => admission::disconnect_client(core, call)?,
-        Operation::Losses => ok(&core.gateway().losses()),
-        Operation::Denials => ok(&core.gateway().denials()),
+        Operation::Losses => ok(&core.gateway().view().losses()),
+        Operation::Denials => ok(&core.gateway().view().denials()),
         Operation::Bans => admission::bans(core),
         Operation::AddBan => admission::add_ban(state, call).await?,
         Operation::LiftBan => admission::lift_ban(state, call).await?,
         Operation::UnlockUser => admission::unlock(core, call)?,
         Operation::ReleaseSession => admission::release(core, call).await?,
-        Operation::AclLines => ok(&core.gateway().acl_lines()),
+        Operation::AclLines => ok(&core.gateway().view().acl_lines()),
         Operation::Trace => messages::trace(core, call, &caller).await?,
         Operation::Rule(operation) => rules::answer(state, operation, call, &caller).await?,
         Operation::Uplink(operation) => uplinks::answer(state, operation, call).await?,
@@ -103,7 +103,7 @@ pub(super) async fn status(core: &Core, allowed: Option<&Allowed>) -> Response {
     let (collections, _) = figures_unless_stalled(core).await.unwrap_or_default();
     let now = lists::refresh_rates(core);
     let alarms = core.gateway().rules().alarm_overview(allowed);
-    ok(&documents::Status { collections, alarms, ..core.gateway().status(now) })
+    ok(&documents::Status { collections, alarms, ..core.gateway().view().status(now) })
 }
 
 async fn show_metrics(core: &Core, call: &Call) -> Response {

@@ -32,22 +32,24 @@ pub(super) async fn answer(
     Ok(match operation {
         InventoryOperation::Overview => {
             let now = refresh_rates(core);
-            ok(&core.gateway().overview(now))
+            ok(&core.gateway().view().overview(now))
         }
         InventoryOperation::Sessions => {
             let connected = call.parameter("state").map(|state| state == "online");
             let order = call.parameter("order");
-            Response::page(&core.gateway_mut().sessions(core.now(), connected, order, &selection))
+            Response::page(&core.gateway().view().sessions(core.now(), connected, order, &selection))
         }
         InventoryOperation::Session => {
-            ok(&core.gateway_mut().session_details(core.now(), call.name()).ok_or_else(no_session)?)
+            ok(&core.gateway().view().session_details(core.now(), call.name()).ok_or_else(no_session)?)
         }
         InventoryOperation::RemoveSession => {
             let removed = core.with_gateway(|gateway, now| gateway.remove_session(now, call.name()));
             let (discarded, ticket) = removed.ok_or_else(no_session)?;
             once_kept(core, ticket, SessionRemoved { discarded }).await?
         }
-        InventoryOperation::Disconnects => Response::page(&core.gateway().disconnects(client, &selection)),
+        InventoryOperation::Disconnects => {
+            Response::page(&core.gateway().view().disconnects(client, &selection))
+        }
         InventoryOperation::Subscriptions => {
             let listing = Listing::subscriptions(&core.gateway(), core.now(), client, topic, selection);
             Response::page(&complete(core, listing.map_err(ApiError::BadRequest)?).await)
@@ -69,7 +71,7 @@ pub(super) async fn answer(
             let (cleared, ticket) = complete(core, listing.map_err(ApiError::BadRequest)?).await;
             once_kept(core, ticket, Cleared { cleared }).await?
         }
-        InventoryOperation::Exchanges => Response::page(&core.gateway().exchanges(&selection)),
+        InventoryOperation::Exchanges => Response::page(&core.gateway().view().exchanges(&selection)),
         InventoryOperation::Bindings => {
             let exchange = call.parameter("exchange");
             let listing = Listing::bindings(&core.gateway(), exchange, call.parameter("queue"), selection);

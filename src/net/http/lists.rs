@@ -14,17 +14,17 @@ pub(super) fn queues(core: &Core, call: &Call) -> Response {
     let now = refresh_rates(core);
     let kind = call.parameter("kind");
     let order = call.parameter("order");
-    Response::page(&core.gateway().queues(now, kind, order, &call.selection(None)))
+    Response::page(&core.gateway().view().queues(now, kind, order, &call.selection(None)))
 }
 
 pub(super) fn clients(core: &Core, call: &Call) -> Response {
     let now = refresh_rates(core);
-    Response::page(&core.gateway().clients(now, call.parameter("order"), &call.selection(None)))
+    Response::page(&core.gateway().view().clients(now, call.parameter("order"), &call.selection(None)))
 }
 
 pub(super) fn history(core: &Core, call: &Call) -> Result<Response, ApiError> {
     let now = refresh_rates(core);
-    let minutes = core.gateway().queue_history(now, call.name(), call.parameter("kind"));
+    let minutes = core.gateway().view().queue_history(now, call.name(), call.parameter("kind"));
     Ok(ok(&minutes.ok_or_else(no_queue)?))
 }
 

@@ -124,7 +124,7 @@ pub(super) fn no_queue() -> ApiError {
 
 pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
     let topic = call.parameter("topic").unwrap_or_default();
-    let allowed = caller.allowed.as_ref().filter(|_| caller.role < Some(Role::Admin));
+    let allowed = if caller.role < Some(Role::Admin) { caller.allowed.as_ref() } else { None };
     let may_read = |topic: &str| allowed.is_none_or(|allowed| allowed.takes(topic));
     let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
     let may_trace = if topic.contains(['+', '#']) {

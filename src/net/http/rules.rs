@@ -60,7 +60,10 @@ pub(super) async fn answer(
 async fn forget(core: &Core, call: &Call) -> Result<Response, ApiError> {
     let filter = call.parameter("topic").unwrap_or_default();
     TopicFilter::parse(filter).map_err(|error| ApiError::BadRequest(format!("topic: {error}")))?;
-    let done = core.with_gateway(|gateway, now| gateway.forget_series(now, call.name(), filter));
+    let done = core.with_services(|services, context| {
+        let forgotten = services.rules.rules.forget(context.now, context.broker, call.name(), filter)?;
+        Some((forgotten, context.commit()))
+    });
     let (forgotten, ticket) = done.ok_or_else(|| no_running_rule(core))?;
     once_kept(core, ticket, Forgotten { forgotten }).await
 }
@@ -99,7 +102,9 @@ async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<Respo
     let core = state.core();
     let span = span_of(core, call, ["from", "to"])?;
     let _permit = state.request_limits.acquire_query(caller)?;
-    let trial = core.with_gateway(|gateway, now| gateway.replay_rule(now, call.name(), span));
+    let trial = core.with_services(|services, context| {
+        services.rules.rules.replay(context.now, context.broker, call.name(), span)
+    });
     let mut trial = trial.map_err(|refused| match refused {
         ReplayRefused::NoRule => no_running_rule(core),
         ReplayRefused::Alarm | ReplayRefused::NoClock => ApiError::Conflict(refused.to_string()),
@@ -132,7 +137,11 @@ async fn publish(core: &Core, rule: &str, mut batches: mpsc::Receiver<Vec<Output
         let mut outputs = batch.into_iter();
         while outputs.len() > 0 {
             let before = outputs.len();
-            let ticket = core.with_gateway(|gateway, now| gateway.publish_replayed(now, rule, &mut outputs));
+            let ticket = core.with_services(|services, context| {
+                let is_running =
+                    services.rules.rules.publish_replayed(context.now, context.broker, rule, &mut outputs);
+                is_running.then(|| context.commit())
+            });
             let is_kept = core.wait_kept(ticket.ok_or_else(|| no_running_rule(core))?).await;
             if !is_kept {
                 return Err(ApiError::unavailable("the replay has ended early: the flash does not take it"));

@@ -22,7 +22,7 @@ pub(super) async fn answer(
     let core = state.core();
     let is_set = |flag| call.parameter(flag) == Some("true");
     match operation {
-        UplinkOperation::List => Ok(ok(&core.gateway().uplink_status(core.now()))),
+        UplinkOperation::List => Ok(ok(&core.gateway().view().uplink_status(core.now()))),
         UplinkOperation::Pause => order(state, call.name(), Order::Pause).await,
         UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,
         UplinkOperation::Flush => order(state, call.name(), Order::Flush { parked: is_set("parked") }).await,
@@ -45,7 +45,10 @@ pub(super) async fn answer(
 
 /// Gives an uplink an order, and answers when the order is on flash.
 async fn order(state: &HttpState, name: &str, order: Order) -> Result<Response, ApiError> {
-    let ordered = state.core().with_gateway(|gateway, now| gateway.order_uplink(now, name, order));
+    let ordered = state.core().with_services(|services, context| {
+        let status = services.uplinks.order(&mut context.for_uplinks(), name, order)?;
+        Some((status, context.commit()))
+    });
     let (status, ticket) = ordered.ok_or_else(|| no_uplink(state))?;
     let is_kept = state.core().wait_kept(ticket).await;
     if !is_kept {
@@ -76,7 +79,7 @@ async fn start_replay(state: &HttpState, uplink: &str, call: &Call) -> Result<Re
     let replay = replay_of(call, now.wall.0.cast_signed()).map_err(ApiError::BadRequest)?;
     // Reading one reading shows whether the collection exists and can be read.
     replay::read(core, &replay, 1).await?;
-    let status = core.gateway().uplink_status(now).into_iter().find(|status| status.name == uplink);
+    let status = core.gateway().view().uplink_status(now).into_iter().find(|status| status.name == uplink);
     if let Some(collection) = status.ok_or_else(|| no_uplink(state))?.replaying {
         return Err(ApiError::Conflict(format!(
             "{uplink} still replays {collection}; wait, or end that with --cancel"

@@ -32,7 +32,7 @@ struct OpenTake<'a> {
 
 impl Drop for OpenTake<'_> {
     fn drop(&mut self) {
-        self.core.with_gateway(|gateway, now| gateway.abandon_take(now, self.id));
+        self.core.with_services(|services, context| services.workers.abandon_take(context, self.id));
     }
 }
 
@@ -41,12 +41,15 @@ pub(super) async fn take(state: &HttpState, call: &Call, caller: &Caller) -> Res
     check_may_work(core, caller)?;
     let source = call.parameter("topic").map_or_else(|| WorkSource::Queue(call.name()), WorkSource::Topics);
     let limit = call.integer("limit").and_then(|limit| limit.try_into().ok()).unwrap_or(1);
-    let id =
-        core.with_gateway(|gateway, now| gateway.begin_take(now, caller.user.as_deref(), source, limit))?;
+    let id = core.with_services(|services, context| {
+        services.workers.begin_take(context, caller.user.as_deref(), source, limit)
+    })?;
     let _open_take = OpenTake { core, id };
-    let poll = |waker: &Waker| core.gateway_mut().poll_take(id, waker);
+    let poll = |waker: &Waker| {
+        core.gateway_mut().with_services(core.now(), |services, _| services.workers.poll_take(id, waker))
+    };
     let mut wait = duration(call, "wait", 0);
-    if core.gateway().expects_messages(id) {
+    if core.with_services(|services, context| services.workers.expects_messages(context.broker, id)) {
         wait = wait.max(READ_BACK_WAIT);
     }
     if !wait.is_zero() && poll(Waker::noop()).is_pending() {
@@ -57,7 +60,7 @@ pub(super) async fn take(state: &HttpState, call: &Call, caller: &Caller) -> Res
         drop(timeout(wait, poll_fn(|context| poll(context.waker()))).await);
     }
     let lease = duration(call, "lease", LEASE_DEFAULT_MS);
-    let messages = core.gateway_mut().finish_take(core.now(), id, lease);
+    let messages = core.with_services(|services, context| services.workers.finish_take(context, id, lease));
     Ok(ok(&messages?))
 }
 
@@ -69,8 +72,8 @@ pub(super) async fn settle(core: &Core, call: &Call, caller: &Caller) -> Result<
         _ => Verdict::Extend { lease: duration(call, "lease", LEASE_DEFAULT_MS) },
     };
     let receipts: Vec<&str> = call.name().split(',').collect();
-    let settled = core.with_gateway(|gateway, now| {
-        gateway.settle_receipts(now, caller.user.as_deref(), &receipts, verdict)
+    let settled = core.with_services(|services, context| {
+        services.workers.settle_receipts(context, caller.user.as_deref(), &receipts, verdict)
     });
     once_kept(core, settled?, Settled { deliveries: receipts.len() }).await
 }
@@ -87,15 +90,17 @@ pub(super) async fn declare(core: &Core, call: &Call, caller: &Caller) -> Result
         length_max: call.integer("max_length"),
         overflow: call.parameter("overflow").map(overflow),
     };
-    let declared =
-        core.with_gateway(|gateway, now| gateway.declare_queue(now, caller.user.as_deref(), declaration));
+    let declared = core.with_services(|services, context| {
+        services.workers.declare_queue(context, caller.user.as_deref(), declaration)
+    });
     let (created, ticket) = declared?;
     once_kept(core, ticket, Declared { created }).await
 }
 
 pub(super) async fn delete(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
-    let deleted =
-        core.with_gateway(|gateway, now| gateway.remove_queue(now, caller.user.as_deref(), call.name()));
+    let deleted = core.with_services(|services, context| {
+        services.workers.remove_queue(context, caller.user.as_deref(), call.name())
+    });
     let (purged, ticket) = deleted?;
     once_kept(core, ticket, Purged { purged }).await
 }

@@ -22,7 +22,10 @@ impl ActiveListener {
     pub fn user_of(&self, chain: &[CertificateDer<'_>]) -> Result<Option<String>, &'static str> {
         let Listener { client_cert, username_from_cert, .. } = self.config;
         let asks = client_cert != ClientCert::None && username_from_cert != UsernameFromCert::None;
-        let Some(certificate) = chain.first().filter(|_| asks) else { return Ok(None) };
+        if !asks {
+            return Ok(None);
+        }
+        let Some(certificate) = chain.first() else { return Ok(None) };
         let missing =
             "the client's certificate has no name that username_from_cert asks for: connection closed";
         client_name(certificate, username_from_cert).map(Some).ok_or(missing)
@@ -39,7 +42,8 @@ impl ActiveListener {
             return current.config.client_cert != ClientCert::Required;
         }
         let user = self.user_of(chain);
-        let verifier = current.tls.as_ref().filter(|_| current.config.client_cert != ClientCert::None);
+        let verifier =
+            if current.config.client_cert == ClientCert::None { None } else { current.tls.as_ref() };
         (user == Ok(None) || user == current.user_of(chain))
             && verifier.is_none_or(|tls| tls.certificates.takes_client(chain))
     }

@@ -234,10 +234,9 @@ async fn drive(
 /// A ticket carries the certificate of an earlier handshake, which may have expired since. rustls does not
 /// check it again.
 fn check_resumed(connection: &ServerConnection, tls: &ActiveTls) -> io::Result<()> {
-    let resumed = connection
-        .peer_certificates()
-        .filter(|_| connection.handshake_kind() == Some(HandshakeKind::Resumed));
-    if resumed.is_some_and(|chain| !tls.certificates.takes_client(chain)) {
+    let is_resumed = connection.handshake_kind() == Some(HandshakeKind::Resumed);
+    if is_resumed && connection.peer_certificates().is_some_and(|chain| !tls.certificates.takes_client(chain))
+    {
         return Err(io::Error::other("the client certificate of the resumed session is no longer valid"));
     }
     Ok(())

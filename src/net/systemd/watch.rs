@@ -54,15 +54,14 @@ pub(crate) async fn feed_watchdog(core: Rc<Core>) {
 fn status_line(core: &Core) -> String {
     let now = core.now();
     let gateway = core.gateway();
-    let figures = gateway.figures(now);
+    let figures = gateway.view().figures(now);
     if let StoreCondition::Failing(why) = &figures.store.condition {
         return format!("the flash fails, acknowledgements wait: {why}");
     }
     if collections::is_stalled(core) {
         return "the collections are stalled, readings wait".to_owned();
     }
-    let [mqtt, amqp, _] = figures.connections;
-    let mut line = format!("{} clients, {} messages queued", mqtt + amqp, figures.broker.waiting);
+    let mut line = format!("{} clients, {} messages queued", figures.joined.total(), figures.broker.waiting);
     let fullest = gateway.broker().queue_status().max_by(|a, b| fill(a).total_cmp(&fill(b)));
     if let Some(queue) = fullest.filter(|queue| fill(queue) >= 0.01) {
         line.push_str(&format!(

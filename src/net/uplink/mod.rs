@@ -73,7 +73,7 @@ impl Dialer {
 
     /// A warning for each uplink that is no longer configured while its spool holds messages.
     pub fn removal_warnings(&self) -> Vec<String> {
-        let all = self.core.gateway().uplink_status(self.core.now());
+        let all = self.core.gateway().view().uplink_status(self.core.now());
         let removed = all.iter().filter(|one| one.state == "removed" && one.waiting_messages > 0);
         let warning = |one: &gatewayd_documents::UplinkStatus| {
             format!(

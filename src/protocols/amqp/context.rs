@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 
 use gatewayd_auth::{Acl, Denials, Users};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, Gate, QueueIndex};
+use gatewayd_broker::{Broker, Envelope, Gate, QueueIndex, Routed, Source};
 
 use crate::endpoint::Peer;
 use crate::stream::Streams;
@@ -49,9 +50,21 @@ impl Context<'_> {
         let if_empty = false;
         let _unconditional = self.broker.delete_queue(self.now, queue, if_unused, if_empty);
     }
+
+    /// Routes a message of a client whose right to publish it has been checked.
+    #[inline]
+    pub(crate) fn publish(&mut self, peer: &mut Peer, message: Message, envelope: Envelope<'_>) -> Routed {
+        peer.count_published();
+        self.broker
+            .publish_from(self.now, Source::allowed(Interface::Amqp, peer.identity()), message, envelope)
+            .routed
+    }
+
     /// Has the peer's endpoint called when the gate may have opened.
     pub fn await_gate(&mut self, gate: &Gate, peer: &Peer) {
-        if let Some(batch) = gate.batch().filter(|_| !gate.is_due(self.broker.persisted_batch())) {
+        if !gate.is_due(self.broker.persisted_batch())
+            && let Some(batch) = gate.batch()
+        {
             self.broker.await_batch(batch, peer.id);
         }
     }

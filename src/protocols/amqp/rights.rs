@@ -6,8 +6,8 @@
 //! keep their key. Only a user who may publish to every topic may set those up. A message to the default
 //! exchange needs the right to write its queue, or to write `amq.default`.
 
-use gatewayd_auth::{Acl, DEFAULT_EXCHANGE, Denied, Resource, Right, Rights};
-use gatewayd_base::message::{Message, SHARED_EXCHANGE, is_reserved, swap_separators};
+use gatewayd_auth::{DEFAULT_EXCHANGE, Denied, Resource, Right, Rights};
+use gatewayd_base::message::{SHARED_EXCHANGE, swap_separators};
 use gatewayd_broker::{ExchangeIndex, QueueSettings};
 
 use super::{Context, REPLY_TO};
@@ -17,7 +17,7 @@ use crate::endpoint::Peer;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused(pub String);
 
-fn rights<'a>(peer: &'a Peer, context: &'a Context<'_>) -> Rights<'a> {
+pub(crate) fn rights<'a>(peer: &'a Peer, context: &'a Context<'_>) -> Rights<'a> {
     Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client: peer.account() }
 }
 
@@ -86,11 +86,8 @@ pub fn may_publish(
     address: &str,
 ) -> Result<(), Refused> {
     if exchange == ExchangeIndex::SHARED {
-        if is_reserved(address) || context.acl.is_some_and(|acl| !acl.may_publish(peer.account(), address)) {
-            context.denials.note(context.now.wall, Denied::Publish, peer.account(), address);
-            return Err(topic_refused(peer, Right::Write, address));
-        }
-        return Ok(());
+        let may = rights(peer, context).may_publish(address);
+        return if may { Ok(()) } else { Err(topic_refused(peer, Right::Write, address)) };
     }
     if context.acl.is_none() {
         return Ok(());
@@ -116,7 +113,9 @@ pub fn may_bind(
     name: &str,
     key: &str,
 ) -> Result<(), Refused> {
-    let Some(acl) = context.acl else { return Ok(()) };
+    if context.acl.is_none() {
+        return Ok(());
+    }
     if source != ExchangeIndex::SHARED {
         return may_use(peer, context, Resource::Exchange, Right::Read, name);
     }
@@ -135,18 +134,10 @@ pub fn may_bind(
             literal => filter.push_str(literal),
         }
     }
-    if filter.is_empty() || acl.may_subscribe(peer.account(), &filter) {
+    if filter.is_empty() || rights(peer, context).subscribe(&filter) {
         return Ok(());
     }
-    context.denials.note(context.now.wall, Denied::Subscribe, peer.account(), &filter);
     Err(topic_refused(peer, Right::Read, key))
-}
-
-/// Whether a message may be delivered to this client. A message that passed the shared exchange is subject to
-/// the topic rules, which may be narrower or newer than the binding. This still holds after it became a dead
-/// letter.
-pub fn may_receive(peer: &Peer, acl: Option<&Acl>, message: &Message) -> bool {
-    acl.is_none_or(|acl| acl.may_receive(peer.account(), message))
 }
 
 fn topic_refused(peer: &Peer, right: Right, address: &str) -> Refused {

@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use gatewayd_auth::{Resource, Right};
+use gatewayd_auth::{Resource, Right, Shown};
+use gatewayd_base::interface::Interface;
 use gatewayd_broker::{Broker, ConsumeRefused, Credit, QueueIndex, QueueOptions, Settlement, Subscriber};
 
 use super::arguments;
@@ -13,7 +14,7 @@ use super::fault::Fault;
 use super::settlement::Unsettled;
 use super::stream_declaration::read_only;
 use super::transport::Transport;
-use crate::amqp::rights::{may_receive, may_use};
+use crate::amqp::rights::{may_use, rights};
 use crate::amqp::{Context, REPLY_TO};
 use crate::stream;
 
@@ -122,7 +123,7 @@ impl Channel {
                 transport.send(self.number, &basic::GetEmpty {});
                 return Ok(());
             };
-            if may_receive(&transport.peer, context.acl, &got.held.message) {
+            if rights(&transport.peer, context).may_see(Shown::Consumed(&got.held.message)) {
                 break got;
             }
             let withheld = std::iter::once((queue, got.number)).filter(|(_, number)| *number != 0);
@@ -134,6 +135,7 @@ impl Channel {
             self.unsettled.push_back(Unsettled { tag, queue, number: got.number, credited: false });
         }
         super::delivery::send_got(transport, self.number, tag, &got, context.properties);
+        transport.peer.note_sent(context.now, context.broker, Interface::Amqp, &got.held);
         Ok(())
     }
 

@@ -256,7 +256,8 @@ impl Channel {
         for message in &messages {
             may_publish(&transport.peer, context, ExchangeIndex::SHARED, &message.address)?;
         }
-        let routed = batches::publish_for_amqp(context.broker, context.now, messages, mandatory);
+        let routed =
+            batches::publish_for_amqp(context.broker, context.now, &mut transport.peer, messages, mandatory);
         if routed.queues == 0 && mandatory {
             send_return(transport, self.number, packed, &(context.properties)(packed));
         }
@@ -275,8 +276,8 @@ impl Channel {
         let returned = mandatory.then(|| message.clone());
         let waiter = self.confirm.is_some().then(|| transport.peer.id.into());
         let routed = current_exchange(context, exchange, &message).map_or(Routed::nowhere(), |exchange| {
-            context.broker.publish(
-                context.now,
+            context.publish(
+                &mut transport.peer,
                 message,
                 Envelope { exchange, also: &also, waiter, session: None },
             )

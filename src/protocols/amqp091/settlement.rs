@@ -82,7 +82,8 @@ impl Channel {
             self.resume_all(context.now, context.broker);
         } else {
             self.prefetch = qos.prefetch_count;
-            for consumer in self.consumers.values().filter(|_| transport.qos_changes_consumers) {
+            let changed = transport.qos_changes_consumers.then(|| self.consumers.values());
+            for consumer in changed.into_iter().flatten() {
                 let credit = Credit::Window(u32::from(qos.prefetch_count));
                 context.broker.set_credit(
                     context.now,

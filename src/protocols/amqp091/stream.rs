@@ -26,9 +26,11 @@ impl Channel {
         if stream::exists(broker, name) || argument.is_some() && stream::is_collection(broker, name) {
             return Ok(true);
         }
-        match argument.filter(|_| broker.named_queue(name).is_some()) {
-            Some(argument) => Err(invalid(name, argument, "the queue is no stream")),
-            None => Ok(false),
+        match argument {
+            Some(argument) if broker.named_queue(name).is_some() => {
+                Err(invalid(name, argument, "the queue is no stream"))
+            }
+            _ => Ok(false),
         }
     }
 

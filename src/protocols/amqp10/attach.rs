@@ -274,7 +274,7 @@ impl Attachment<'_, '_> {
         let peer = &self.transport.peer;
         let broker = &self.context.broker;
         may_use(peer, self.context, Resource::Queue, Right::Read, name)?;
-        let queue = broker.named_queue(name).filter(|_| !name.starts_with(REPLY_TO));
+        let queue = if name.starts_with(REPLY_TO) { None } else { broker.named_queue(name) };
         let queue = queue.ok_or_else(|| Fault::not_found("queue", name))?;
         if broker
             .queue_facts(queue)

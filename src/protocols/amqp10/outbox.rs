@@ -119,7 +119,9 @@ impl Outbox {
             let handle = outgoing.handle;
             let key = outgoing.key();
             if outgoing.sent_bytes == 0 {
-                if let Some(key) = key.filter(|_| !outgoing.is_settled) {
+                if !outgoing.is_settled
+                    && let Some(key) = key
+                {
                     self.unsettled.push_back(Unsettled { number: self.next_number, handle, key });
                 }
                 self.next_number += 1;
@@ -127,7 +129,9 @@ impl Outbox {
             window.count_outgoing();
             let is_last = outgoing.put_frame(transport, window.channel, delivery_id(self.next_number - 1));
             if is_last {
-                self.done.extend(key.filter(|_| outgoing.is_settled));
+                if outgoing.is_settled {
+                    self.done.extend(key);
+                }
                 return true;
             }
         }
@@ -182,8 +186,11 @@ impl Outgoing {
             settled: self.is_settled,
             ..Transfer::default()
         };
-        let shared =
-            self.source.as_ref().filter(|_| !self.is_body_in_head).map(|(held, _)| &held.message.body);
+        let shared = if self.is_body_in_head {
+            None
+        } else {
+            self.source.as_ref().map(|(held, _)| &held.message.body)
+        };
         let body = shared.map_or(&[][..], |body| body);
         let body_start = self.head.len();
         let tail_start = self.head.len() + body.len();
@@ -201,7 +208,9 @@ impl Outgoing {
             }
             (frame, piece)
         });
-        if let Some(shared) = shared.filter(|_| piece.len() >= SHARED_BYTES_MIN) {
+        if piece.len() >= SHARED_BYTES_MIN
+            && let Some(shared) = shared
+        {
             output.append_shared(shared.slice_ref(piece));
         }
         if frame.end > tail_start {

@@ -98,7 +98,7 @@ impl Route {
     /// is settled: stock clients leave the field out, and `accepted` promises that the message is on flash.
     pub fn publish(
         &self,
-        peer: &Peer,
+        peer: &mut Peer,
         context: &mut Context<'_>,
         sections: &Sections<'_>,
         is_settled: bool,
@@ -117,11 +117,11 @@ impl Route {
             received_at: context.now.wall,
             received_trusted: context.now.wall_trusted,
             properties: properties.into(),
-            exchange: context
-                .broker
-                .exchange_name(exchange)
-                .filter(|_| exchange != ExchangeIndex::SHARED)
-                .cloned(),
+            exchange: if exchange == ExchangeIndex::SHARED {
+                None
+            } else {
+                context.broker.exchange_name(exchange).cloned()
+            },
             priority: sections.header.priority.unwrap_or(0),
             time_to_live_ms: sections.header.ttl_ms.map(u64::from),
             annotations,
@@ -131,11 +131,8 @@ impl Route {
             return publish_batch(peer, context, &message);
         }
         let waiter = (!is_settled).then_some(peer.id.into());
-        let routed = context.broker.publish(
-            context.now,
-            message,
-            Envelope { exchange, also: &also, waiter, ..Envelope::default() },
-        );
+        let routed =
+            context.publish(peer, message, Envelope { exchange, also: &also, waiter, ..Envelope::default() });
         Ok(outcome_of(context, routed))
     }
 }
@@ -151,7 +148,11 @@ fn outcome_of(context: &Context<'_>, routed: Routed) -> (Gate, Outcome) {
 
 /// Unpacks a batch. It is released whole if any of its messages has no queue.
 #[cold]
-fn publish_batch(peer: &Peer, context: &mut Context<'_>, packed: &Message) -> Result<(Gate, Outcome), Fault> {
+fn publish_batch(
+    peer: &mut Peer,
+    context: &mut Context<'_>,
+    packed: &Message,
+) -> Result<(Gate, Outcome), Fault> {
     let rejected = |condition, why| Ok((Gate::Open, Outcome::Rejected(Box::new(Fault::new(condition, why)))));
     if context.broker.is_congested() {
         // The link's credit counts a batch by its packed size.
@@ -166,7 +167,7 @@ fn publish_batch(peer: &Peer, context: &mut Context<'_>, packed: &Message) -> Re
         may_publish(peer, context, ExchangeIndex::SHARED, &message.address)?;
     }
     let is_mandatory = true;
-    let routed = batches::publish_for_amqp(context.broker, context.now, messages, is_mandatory);
+    let routed = batches::publish_for_amqp(context.broker, context.now, peer, messages, is_mandatory);
     Ok(outcome_of(context, routed))
 }
 

@@ -185,7 +185,7 @@ impl Publisher {
         let sections = incoming.sections()?;
         let is_settled = incoming.unsettled.is_none();
         let fixed = if let Destination::Fixed(route) = &self.destination { Some(route) } else { None };
-        let mut publish = |route: &Route| route.publish(&transport.peer, context, &sections, is_settled);
+        let mut publish = |route: &Route| route.publish(&mut transport.peer, context, &sections, is_settled);
         let published = match &self.destination {
             Destination::Fixed(route) => publish(route),
             Destination::BySubject(exchange) => {

@@ -97,7 +97,9 @@ impl Session {
         if let Err(fault) = attachment.answer() {
             self.detach(transport, context, handle, &fault);
         }
-        if let Some(consumer) = self.consumer_at(handle).filter(|_| transport.product == Product::RabbitMq) {
+        if transport.product == Product::RabbitMq
+            && let Some(consumer) = self.consumer_at(handle)
+        {
             consumer.attach_request = Some(transport.requests.attach());
         }
         // A client may send right behind its attach, so the first credit does not wait for the end of the
@@ -322,7 +324,7 @@ impl Session {
             self.is_busy = true;
             return false;
         };
-        let request = transport.requests.newest_unanswered().filter(|_| is_reply(container));
+        let request = if is_reply(container) { transport.requests.newest_unanswered() } else { None };
         outgoing.behind_request = outgoing.behind_request.max(request);
         self.outbox.push(transport, &mut self.window, outgoing);
         true

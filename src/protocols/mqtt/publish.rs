@@ -1,10 +1,11 @@
 //! PUBLISH and its acknowledgements, both ways. MQTT 3.1.1 and 5 sections 3.3 to 3.7 and 4.3.
 
-use gatewayd_auth::Denied;
+use gatewayd_auth::Rights;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::invariant::Sure;
-use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5, is_reserved};
+use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
 use gatewayd_base::units::show_bytes;
-use gatewayd_broker::{Envelope, Gate, QueueIndex, Routed};
+use gatewayd_broker::{Envelope, Gate, Published, QueueIndex, Routed, Source};
 
 use super::codec::{
     self, Acknowledgement, Fault, PacketIdentifier, PropertyId, ProtocolError, QualityOfService, ReasonCode,
@@ -72,53 +73,44 @@ impl Connection {
     #[inline]
     fn route(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>, message: Message) -> Next {
         let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
-        let allowed = self.may_publish(context, &message.address);
         let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.peer.id) };
         if batches::is_batch(&message) {
-            return self.route_batch(context, publish, &message, envelope, allowed);
+            return self.route_batch(context, publish, &message, envelope);
         }
-        let Some(identifier) = publish.packet_identifier else {
-            if allowed {
-                context.broker.publish(context.now, message, envelope);
-            }
-            return Next::Continue;
+        let rights = self.rights(context);
+        let source = Source::bound_by(Interface::Mqtt, &rights);
+        let once =
+            if publish.qos == QualityOfService::ExactlyOnce { publish.packet_identifier } else { None };
+        let Published { is_allowed, routed } = match once.map(PacketIdentifier::number) {
+            None => context.broker.publish_from(context.now, source, message, envelope),
+            Some(number) if context.broker.may_publish_once(queue, number) => context
+                .broker
+                .publish_once_from(context.now, source, (queue, number), message, self.peer.id.into()),
+            Some(_) => return Next::End(End::Protocol(NEVER_RELEASED)),
         };
+        if is_allowed {
+            self.peer.count_published();
+        }
+        let Some(identifier) = publish.packet_identifier else { return Next::Continue };
         let has_reason_codes = self.version5.is_some();
+        // Before version 5 a forbidden message is acknowledged, since there is no way to refuse it. [MQTT-3.3.5-2]
+        let reason = outcome(&routed, is_allowed, has_reason_codes);
         // MQTT 3 can refuse only by closing, after which the client sends the message again. A repeat is not
         // refused: it would block the client for ever, and with it the acknowledgements that may free the
         // room.
-        let closes = |routed: &Routed| routed.unkept && !has_reason_codes && !publish.duplicate;
-        let (routed, reply) = match publish.qos {
-            QualityOfService::ExactlyOnce => {
-                let number = identifier.number();
-                if !context.broker.may_publish_once(queue, number) {
-                    return Next::End(End::Protocol(NEVER_RELEASED));
-                }
-                let routed = if allowed {
-                    context.broker.publish_once(context.now, queue, number, message, self.peer.id.into())
-                } else {
-                    Routed::nowhere()
-                };
-                let reason = outcome(&routed, allowed, has_reason_codes);
-                if reason.is_failure() || closes(&routed) {
-                    // The exchange ends here; the identifier is free. [MQTT-4.3.3-9]
-                    context.broker.release_publish(context.now, queue, number);
-                }
-                (routed, Reply::PubRec(identifier, reason))
-            }
-            QualityOfService::AtLeastOnce | QualityOfService::AtMostOnce => {
-                let routed = if allowed {
-                    context.broker.publish(context.now, message, envelope)
-                } else {
-                    Routed::nowhere()
-                };
-                let reason = outcome(&routed, allowed, has_reason_codes);
-                (routed, Reply::PubAck(identifier, reason))
-            }
-        };
-        if closes(&routed) {
+        let closes = routed.unkept && !has_reason_codes && !publish.duplicate;
+        if once.is_some() && (reason.is_failure() || closes) {
+            // The exchange ends here; the identifier is free. [MQTT-4.3.3-9]
+            context.broker.release_publish(context.now, queue, identifier.number());
+        }
+        if closes {
             return Next::End(End::Common(Cause::OutOfMemory));
         }
+        let reply = if once.is_some() {
+            Reply::PubRec(identifier, reason)
+        } else {
+            Reply::PubAck(identifier, reason)
+        };
         self.owe(context.broker, routed.gate, reply);
         Next::Continue
     }
@@ -131,20 +123,22 @@ impl Connection {
         publish: &codec::Publish<'_>,
         packed: &Message,
         envelope: Envelope<'_>,
-        allowed: bool,
     ) -> Next {
-        let Some(identifier) =
-            publish.packet_identifier.filter(|_| publish.qos == QualityOfService::AtLeastOnce)
+        let rights = self.rights(context);
+        let allowed = rights.may_publish(&packed.address);
+        let (QualityOfService::AtLeastOnce, Some(identifier)) = (publish.qos, publish.packet_identifier)
         else {
             return Next::End(End::Protocol(BATCH_NOT_TAKEN));
         };
         let (reason, gate) = match allowed.then(|| batches::unpack(packed, context.policy.message_bytes_max))
         {
-            Some(Ok(mut messages)) if messages.iter().all(|one| self.may_publish(context, &one.address)) => {
+            Some(Ok(mut messages)) if messages.iter().all(|one| rights.may_publish(&one.address)) => {
                 for message in &mut messages {
                     message.note_publisher(self.peer.user.as_deref(), &self.peer.client_identifier);
                 }
-                let routed = batches::publish(context.broker, context.now, messages.into_iter(), envelope);
+                let sender = (Interface::Mqtt, &mut self.peer);
+                let routed =
+                    batches::publish(context.broker, context.now, sender, messages.into_iter(), envelope);
                 // MQTT 3 acknowledges what a full queue has refused, as it does for a single message.
                 let is_told = self.version5.is_some() || routed.unkept;
                 (outcome(&routed, allowed, is_told), routed.gate)
@@ -201,15 +195,9 @@ impl Connection {
         after_acknowledgement(context, queue, tag, known)
     }
 
-    /// Whether the client may publish to `topic`. A forbidden message is dropped. Before version 5 it is
-    /// still acknowledged, since there is no way to refuse it. [MQTT-3.3.5-2]
-    pub(super) fn may_publish(&self, context: &Context<'_>, topic: &str) -> bool {
-        let may =
-            !is_reserved(topic) && context.acl.is_none_or(|acl| acl.may_publish(self.identity(), topic));
-        if !may {
-            context.denials.note(context.now.wall, Denied::Publish, self.identity(), topic);
-        }
-        may
+    #[inline]
+    pub(super) fn rights<'a, 'c: 'a>(&'a self, context: &Context<'c>) -> Rights<'a> {
+        Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client: self.identity() }
     }
 }
 

@@ -60,7 +60,8 @@ impl Reply {
 
     fn encode5(&self, out: &mut Vec<u8>, version5: &Version5) {
         let start = out.len();
-        self.put(out, self.reason_string().filter(|_| version5.problem_information));
+        let reason_string = if version5.problem_information { self.reason_string() } else { None };
+        self.put(out, reason_string);
         if out.len() - start > version5.packet_bytes_max {
             // [MQTT-3.4.2-2] and similar rules: the reason string is left out if the packet would be too
             // large.

@@ -31,8 +31,8 @@ impl Streams {
                 return None;
             }
         }
-        let tail = self.feeds.get(&reader.feed)?.tail.as_ref().filter(|_| reader.has_caught_up);
-        let place = tail.zip(reader.offset());
+        let tail = self.feeds.get(&reader.feed)?.tail.as_ref();
+        let place = if reader.has_caught_up { tail.zip(reader.offset()) } else { None };
         let Some((tail, offset, records)) =
             place.and_then(|(tail, offset)| Some((tail, offset, tail.records_from(offset)?)))
         else {

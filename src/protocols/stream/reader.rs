@@ -82,7 +82,7 @@ impl Reader {
         self.since_ms.take_if(|since_ms| record.time_ms() >= *since_ms);
         let is_wanted =
             self.since_ms.is_none() && (!must_filter || record.is_wanted(&self.wanted, forms, now.wall));
-        if let Some(queue) = self.queue.filter(|_| is_wanted) {
+        if is_wanted && let Some(queue) = self.queue {
             let held = record.message(broker, forms, self.follows_gap);
             if broker.enqueue_held(*now, queue, &held) {
                 self.follows_gap = false;

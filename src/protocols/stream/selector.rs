@@ -92,7 +92,10 @@ impl Selector {
         let form = || format!("expected a string, or 1 to {VALUES_MAX} strings");
         for value in values {
             self.values += 1;
-            let value = value.filter(|_| self.values <= VALUES_MAX).ok_or_else(form)?;
+            if self.values > VALUES_MAX {
+                return Err(form());
+            }
+            let value = value.ok_or_else(form)?;
             self.budget.charge(value)?;
             choices.push(is_text(self.field_refs.filter_value(), value.into()));
             if let FieldRefs::Readings(known) = &mut self.field_refs {

@@ -118,7 +118,7 @@ impl Streams {
         }
         reader.refused_bytes = None;
         let Some(feed) = self.feeds.get(&reader.feed) else { return };
-        let place = feed.tail.as_ref().zip(reader.offset()).filter(|_| reader.has_caught_up);
+        let place = if reader.has_caught_up { feed.tail.as_ref().zip(reader.offset()) } else { None };
         let Some((records, tail_next)) =
             place.and_then(|(tail, offset)| Some((tail.records_from(offset)?, tail.next)))
         else {
@@ -219,9 +219,10 @@ impl Streams {
     /// Asks for the records behind a tail, if readers wait for them.
     pub(super) fn follow(&mut self, id: ReaderId, delay: Option<Duration>) {
         let Some(feed) = self.feeds.get_mut(&id) else { return };
-        let Some(tail) = feed.tail.as_ref().filter(|_| !feed.is_extending && !feed.waiting.is_empty()) else {
+        let Some(tail) = &feed.tail else { return };
+        if feed.is_extending || feed.waiting.is_empty() {
             return;
-        };
+        }
         feed.is_extending = true;
         match &feed.source {
             Source::Declared(_) => self.tasks.push_back(Task::Extend(id)),

@@ -146,7 +146,9 @@ impl Salvage {
 
     /// Walks the tree below a page whose keys should lie in `range`. False when some did not.
     fn walk(&mut self, file: &dyn File, page_ref: PageRef, range: RangeInclusive<u64>, depth: usize) -> bool {
-        let page = read_node(file, page_ref).filter(|_| self.visited.insert(page_ref));
+        let page = read_node(file, page_ref);
+        let is_first_visit = page.is_some() && self.visited.insert(page_ref);
+        let page = if is_first_visit { page } else { None };
         let node = page.as_deref().and_then(Node::read);
         let (Some(page), Some(node), Some(depth)) = (page, node, depth.checked_sub(1)) else {
             self.doubt.push(range);

@@ -4,7 +4,8 @@ use std::fs;
 
 use gatewayd::http::metrics::FAMILIES;
 
-use crate::daemon::Daemon;
+use crate::daemon::{Daemon, wait_until};
+use crate::released::amqp::Channel;
 use crate::support::http::{get, publish};
 use crate::support::mqtt::{self, leave_session};
 
@@ -54,6 +55,39 @@ fn figures_move_with_what_happens() {
         let shown = value(&text, sample);
         assert!((shown - expected).abs() < 1e-9, "{sample}: {shown}");
     }
+}
+
+#[test]
+fn status_overview_metrics_and_sys_have_one_count_of_messages() {
+    let copies = "[rule.copy]\npublish = 'copies/{topic}'\n[presence]\npublish = 'online/{client}'\nclients = ['sensor']\n";
+    let daemon = Daemon::started("one-count", copies);
+    let mut worker = Channel::open(&daemon);
+    worker.declare_queue("work", None);
+    worker.bind("work", "amq.topic", "copies.#");
+    let mut sensor = mqtt::Client::named(&daemon, "sensor");
+    (0..10).for_each(|number| sensor.publish("sensors/a", number.to_string()));
+    for _ in 0..7 {
+        wait_until("the rule has made a copy", || worker.take("work").is_some());
+    }
+    let by_rule = "gatewayd_messages_received_total{protocol=\"rule\"}";
+    wait_until("the rule has made all copies", || value(&get(&daemon, "/metrics").body, by_rule) >= 10.0);
+
+    let metrics = get(&daemon, "/metrics").body;
+    let counted = |family: &str| -> Vec<&str> {
+        let samples = metrics.lines().filter_map(|line| line.strip_prefix(family));
+        samples.filter(|sample| !sample.ends_with(" 0")).collect()
+    };
+    let received = counted("gatewayd_messages_received_total{protocol=");
+    assert_eq!(received, [r#""mqtt"} 10"#, r#""rule"} 10"#, r#""presence"} 1"#]);
+    assert_eq!(counted("gatewayd_messages_sent_total{protocol="), [r#""amqp"} 7"#]);
+    let traffic = &get(&daemon, "/api/v1/status").json()["traffic"];
+    assert_eq!([&traffic["published"], &traffic["delivered"]], [21, 7]);
+    let minutes = get(&daemon, "/api/v1/overview").json()["minutes"].take();
+    let sum =
+        |name| minutes.as_array().unwrap().iter().map(|minute| minute[name].as_u64().unwrap()).sum::<u64>();
+    assert_eq!([sum("received"), sum("sent")], [21, 7]);
+    let mut observer = mqtt::Client::new(&daemon).subscribed("$SYS/broker/publish/messages/+", 0);
+    assert_eq!([observer.receive(), observer.receive()], ["21", "7"]);
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! GATEWAYD_PROGRAM=FILE RECORD_INTO=tests/program/released/VERSION cargo test --test program released::a_fresh
 //! ```
 
-mod amqp;
+pub mod amqp;
 mod interface;
 mod later_state;
 mod mqtt;

@@ -18,11 +18,14 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 pub use declaration::Declaration;
 
-use super::{Gateway, Ticket};
-use gatewayd_auth::{Identity, Resource, Right, Rights};
+use super::{Service, ServiceContext, ServiceEvent, Setup};
+use crate::Ticket;
+use declaration::queue_for_topics;
+use gatewayd_auth::{Resource, Right, Shown};
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::DeathReason;
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_broker::{Credit, Delivery, Gate, QueueIndex, Service, Settlement, Subscriber};
+use gatewayd_broker::{self as broker, Broker, Credit, Delivery, Gate, QueueIndex, Settlement, Subscriber};
 use gatewayd_documents::{Death, TakenMessage};
 
 /// An answer takes no further message once its payloads have this size.
@@ -82,7 +85,7 @@ struct Lease {
 
 /// The requests that wait, and the deliveries that workers hold.
 #[derive(Debug, Default)]
-pub(super) struct Workers {
+pub struct Workers {
     takes: BTreeMap<u64, Take>,
     last_take: u64,
     /// By delivery tag.
@@ -93,31 +96,46 @@ pub(super) struct Workers {
     run: Option<u64>,
 }
 
-impl Gateway {
-    /// Begins to collect up to `limit` messages. [`Gateway::finish_take`] or [`Gateway::abandon_take`] must
+impl Service for Workers {
+    const CLIENT: Option<broker::Service> = Some(broker::Service::Workers);
+
+    fn new(_: &mut Setup<'_>) -> Self {
+        Self::default()
+    }
+
+    fn handle_event(&mut self, context: &mut ServiceContext<'_>, event: ServiceEvent) {
+        match event {
+            ServiceEvent::Deliver(delivery) => self.take_delivery(context, delivery),
+            ServiceEvent::ConsumerEnded { consumer } => self.wake(consumer, |take| take.queue = None),
+            ServiceEvent::GatesMayBeDue => {}
+        }
+    }
+}
+
+impl Workers {
+    /// Begins to collect up to `limit` messages. [`Workers::finish_take`] or [`Workers::abandon_take`] must
     /// follow.
     ///
     /// # Errors
     /// The queue is missing, forbidden, or belongs to an AMQP connection.
     pub fn begin_take(
         &mut self,
-        now: Now,
+        context: &mut ServiceContext<'_>,
         user: Option<&str>,
         source: WorkSource<'_>,
         limit: u32,
     ) -> Result<TakeId, WorkRefused> {
-        self.sample_load(now);
         let queue = match source {
-            WorkSource::Queue(name) => self.shared_queue(now, user, Right::Read, name)?,
-            WorkSource::Topics(filter) => self.queue_for_topics(now, user, filter)?,
+            WorkSource::Queue(name) => shared_queue(context, user, Right::Read, name)?,
+            WorkSource::Topics(filter) => queue_for_topics(context, user, filter)?,
         };
-        self.workers.last_take += 1;
-        let handle = self.workers.last_take;
-        let subscriber = Subscriber::service(Service::Workers, handle, Credit::Granted(limit));
+        self.last_take += 1;
+        let handle = self.last_take;
+        let subscriber = Subscriber::service(broker::Service::Workers, handle, Credit::Granted(limit));
         let joined = match source {
-            WorkSource::Queue(_) => self.broker.consume_as(now, queue, subscriber, user),
+            WorkSource::Queue(_) => context.broker.consume_as(context.now, queue, subscriber, user),
             // The user's own queue is a subscription, and the rules filter it.
-            WorkSource::Topics(_) => self.broker.consume(now, queue, subscriber),
+            WorkSource::Topics(_) => context.broker.consume(context.now, queue, subscriber),
         };
         if joined.is_err() {
             return Err(WorkRefused::Conflict("the queue has an exclusive consumer".to_owned()));
@@ -125,14 +143,13 @@ impl Gateway {
         let user = user.map(str::to_owned);
         let needs_read_right = matches!(source, WorkSource::Queue(_));
         let take = Take { user, queue: Some(queue), needs_read_right, deliveries: Vec::new(), waker: None };
-        self.workers.takes.insert(handle, take);
-        self.drain(now);
+        self.takes.insert(handle, take);
         Ok(TakeId(handle))
     }
 
     /// Ready when the request has a message, or its queue is gone.
     pub fn poll_take(&mut self, id: TakeId, waker: &Waker) -> Poll<()> {
-        match self.workers.takes.get_mut(&id.0) {
+        match self.takes.get_mut(&id.0) {
             Some(take) if take.queue.is_some() && take.deliveries.is_empty() => {
                 take.waker = Some(waker.clone());
                 Poll::Pending
@@ -143,8 +160,8 @@ impl Gateway {
 
     /// True when the request's queue has ready messages: they may have to be read from flash first.
     #[must_use]
-    pub fn expects_messages(&self, id: TakeId) -> bool {
-        let queue = self.workers.takes.get(&id.0).and_then(|take| self.broker.queue_facts(take.queue?));
+    pub fn expects_messages(&self, broker: &Broker, id: TakeId) -> bool {
+        let queue = self.takes.get(&id.0).and_then(|take| broker.queue_facts(take.queue?));
         queue.is_some_and(|queue| queue.ready > 0)
     }
 
@@ -154,45 +171,48 @@ impl Gateway {
     /// The queue was deleted meanwhile, or a reload took the right to read it.
     pub fn finish_take(
         &mut self,
-        now: Now,
+        context: &mut ServiceContext<'_>,
         id: TakeId,
         lease: Duration,
     ) -> Result<Vec<TakenMessage>, WorkRefused> {
         let gone = || WorkRefused::Missing("the queue was deleted".to_owned());
-        let take = self.workers.takes.get(&id.0).ok_or_else(gone)?;
+        let take = self.takes.get(&id.0).ok_or_else(gone)?;
         let name =
-            take.queue.and_then(|queue| self.broker.queue_facts(queue)).ok_or_else(gone)?.name.to_owned();
+            take.queue.and_then(|queue| context.broker.queue_facts(queue)).ok_or_else(gone)?.name.to_owned();
         if take.needs_read_right {
-            self.require(now, take.user.as_deref(), Right::Read, &name)?;
+            require(context, take.user.as_deref(), Right::Read, &name)?;
         }
-        let take = self.workers.takes.get_mut(&id.0).ok_or_else(gone)?;
-        let run = *self.workers.run.get_or_insert_with(|| self.random.next());
+        let take = self.takes.get_mut(&id.0).ok_or_else(gone)?;
+        let run = *self.run.get_or_insert_with(|| context.random.next());
         let mut messages = Vec::new();
         for delivery in take.deliveries.drain(..fitting(&take.deliveries)) {
-            self.broker.settle_at(now, delivery.queue, delivery.tag, Settlement::Requeue, now.mono + lease);
-            self.workers
-                .leases
-                .insert(delivery.tag, Lease { user: take.user.clone(), queue: delivery.queue });
+            context.broker.settle_at(
+                context.now,
+                delivery.queue,
+                delivery.tag,
+                Settlement::Requeue,
+                context.now.mono + lease,
+            );
+            self.leases.insert(delivery.tag, Lease { user: take.user.clone(), queue: delivery.queue });
+            context.broker.note_sent(context.now, Interface::Http, &delivery.held, "");
             let receipt = format!("{run:016x}-{}", delivery.tag);
             let queue = name.clone();
             let lease_ms = milliseconds(lease);
-            messages.push(TakenMessage { receipt, queue, lease_ms, ..taken(now, &delivery) });
+            messages.push(TakenMessage { receipt, queue, lease_ms, ..taken(context.now, &delivery) });
         }
-        self.tally.sent_http += messages.len() as u64;
-        self.abandon_take(now, id);
-        self.sweep_leases();
+        self.abandon_take(context, id);
+        self.sweep_leases(context.broker);
         Ok(messages)
     }
 
     /// The request is over. Messages that it collected and never sent go back unmarked.
-    pub fn abandon_take(&mut self, now: Now, id: TakeId) {
-        let Some(Take { queue: Some(queue), deliveries, .. }) = self.workers.takes.remove(&id.0) else {
+    pub fn abandon_take(&mut self, context: &mut ServiceContext<'_>, id: TakeId) {
+        let Some(Take { queue: Some(queue), deliveries, .. }) = self.takes.remove(&id.0) else {
             return;
         };
-        self.broker.cancel(now, queue, Service::Workers, id.0);
+        context.broker.cancel(context.now, queue, broker::Service::Workers, id.0);
         let unsent = deliveries.iter().map(|delivery| (queue, delivery.tag));
-        self.broker.settle_deliveries(now, unsent, Settlement::Release);
-        self.drain(now);
+        context.broker.settle_deliveries(context.now, unsent, Settlement::Release);
     }
 
     /// Applies a verdict to all of `receipts`, or to none. The ticket is reported when the change is on
@@ -202,20 +222,20 @@ impl Gateway {
     /// A receipt is not this user's, is settled already, or its lease has ended.
     pub fn settle_receipts(
         &mut self,
-        now: Now,
+        context: &mut ServiceContext<'_>,
         user: Option<&str>,
         receipts: &[&str],
         verdict: Verdict,
     ) -> Result<Ticket, WorkRefused> {
         let leased = receipts.iter().map(|receipt| {
-            self.leased(user, receipt).ok_or_else(|| {
+            self.leased(context.broker, user, receipt).ok_or_else(|| {
                 WorkRefused::Missing(format!("no delivery {receipt}: it is settled, or its lease has ended"))
             })
         });
         let deliveries = leased.collect::<Result<Vec<_>, _>>()?;
         if !matches!(verdict, Verdict::Extend { .. }) {
             for (_, tag) in &deliveries {
-                self.workers.leases.remove(tag);
+                self.leases.remove(tag);
             }
         }
         let settlement = match verdict {
@@ -224,111 +244,67 @@ impl Gateway {
             Verdict::Release { delay: Duration::ZERO } => Settlement::Requeue,
             Verdict::Release { delay: time } | Verdict::Extend { lease: time } => {
                 for (queue, tag) in deliveries {
-                    self.broker.settle_at(now, queue, tag, Settlement::Requeue, now.mono + time);
+                    context.broker.settle_at(
+                        context.now,
+                        queue,
+                        tag,
+                        Settlement::Requeue,
+                        context.now.mono + time,
+                    );
                 }
-                return Ok(self.answer_behind(now, Gate::Open));
+                return Ok(context.answer_behind(Gate::Open));
             }
         };
-        self.broker.settle_deliveries(now, deliveries.into_iter(), settlement);
-        let gate = self.broker.commit(now);
-        Ok(self.answer_behind(now, gate))
+        context.broker.settle_deliveries(context.now, deliveries.into_iter(), settlement);
+        Ok(context.commit())
     }
 
     /// The broker hands a message to a waiting request.
-    pub(super) fn deliver_to_worker(&mut self, now: Now, delivery: Delivery) {
+    fn take_delivery(&mut self, context: &mut ServiceContext<'_>, delivery: Delivery) {
         let handle = delivery.consumer;
         let queue = delivery.queue;
         let this = std::iter::once((queue, delivery.tag));
-        let Some(take) = self.workers.takes.get(&handle) else {
-            self.broker.settle_deliveries(now, this, Settlement::Release);
+        let Some(take) = self.takes.get(&handle) else {
+            context.broker.settle_deliveries(context.now, this, Settlement::Release);
             return;
         };
-        let rights = self.worker_rights(now, take.user.as_deref());
-        let may_receive = rights.receive_message(&delivery.held.message);
+        let rights = context.rights(take.user.as_deref());
+        let may_receive = rights.may_see(Shown::Consumed(&delivery.held.message));
         if !may_receive {
-            self.broker.settle_deliveries(now, this, Settlement::Withhold);
-            if let Some(Credit::Granted(left)) = self.broker.credit(queue, Service::Workers, handle) {
-                self.broker.set_credit(now, queue, Service::Workers, handle, Credit::Granted(left + 1));
+            context.broker.settle_deliveries(context.now, this, Settlement::Withhold);
+            if let Some(Credit::Granted(left)) =
+                context.broker.credit(queue, broker::Service::Workers, handle)
+            {
+                context.broker.set_credit(
+                    context.now,
+                    queue,
+                    broker::Service::Workers,
+                    handle,
+                    Credit::Granted(left + 1),
+                );
             }
             return;
         }
-        self.trace_delivered(now, &delivery);
-        self.workers.wake(handle, |take| take.deliveries.push(delivery));
+        self.wake(handle, |take| take.deliveries.push(delivery));
     }
 
-    /// The queue of a waiting request was deleted.
-    pub(super) fn worker_queue_ended(&mut self, handle: u64) {
-        self.workers.wake(handle, |take| take.queue = None);
-    }
-
-    fn leased(&self, user: Option<&str>, receipt: &str) -> Option<(QueueIndex, u64)> {
+    fn leased(&self, broker: &Broker, user: Option<&str>, receipt: &str) -> Option<(QueueIndex, u64)> {
         let (run, tag) = receipt.split_once('-')?;
         let run = u64::from_str_radix(run, 16).ok()?;
         let tag = tag.parse().ok()?;
-        let lease = self.workers.leases.get(&tag)?;
-        let is_own = self.workers.run == Some(run) && lease.user.as_deref() == user;
-        (is_own && self.broker.is_unsettled(lease.queue, tag)).then_some((lease.queue, tag))
+        let lease = self.leases.get(&tag)?;
+        let is_own = self.run == Some(run) && lease.user.as_deref() == user;
+        (is_own && broker.is_unsettled(lease.queue, tag)).then_some((lease.queue, tag))
     }
 
-    fn sweep_leases(&mut self) {
-        let Workers { leases, leases_after_sweep, .. } = &mut self.workers;
+    fn sweep_leases(&mut self, broker: &Broker) {
+        let Self { leases, leases_after_sweep, .. } = self;
         if leases.len() >= SWEEP_FROM.max(2 * *leases_after_sweep) {
-            leases.retain(|tag, lease| self.broker.is_unsettled(lease.queue, *tag));
+            leases.retain(|tag, lease| broker.is_unsettled(lease.queue, *tag));
             *leases_after_sweep = leases.len();
         }
     }
 
-    /// A queue that outlives the requests that use it.
-    fn shared_queue(
-        &self,
-        now: Now,
-        user: Option<&str>,
-        right: Right,
-        name: &str,
-    ) -> Result<QueueIndex, WorkRefused> {
-        self.require(now, user, right, name)?;
-        self.refuse_spool(name)?;
-        let missing =
-            || WorkRefused::Missing(format!("no queue {name}; PUT /api/v1/queues/NAME declares one"));
-        let queue = self.broker.named_queue(name).ok_or_else(missing)?;
-        let facts = self.broker.queue_facts(queue).ok_or_else(missing)?;
-        if right == Right::Read && self.broker.is_stream(queue) {
-            return Err(WorkRefused::Conflict(format!(
-                "{name} is a stream: it is read over AMQP, from an offset"
-            )));
-        }
-        if facts.owner.is_some() || facts.options.auto_delete {
-            return Err(WorkRefused::Conflict(format!(
-                "queue {name} is exclusive or auto-delete: it needs AMQP"
-            )));
-        }
-        Ok(queue)
-    }
-
-    fn refuse_spool(&self, name: &str) -> Result<(), WorkRefused> {
-        let owner = self.broker.named_queue(name).and_then(|queue| self.broker.queue_facts(queue)?.owner);
-        if owner == Some(Service::Uplink.into()) {
-            return Err(WorkRefused::Conflict(format!(
-                "queue {name} is an uplink's spool, closed to clients; `gatewayd queue purge` empties it"
-            )));
-        }
-        Ok(())
-    }
-
-    fn require(&self, now: Now, user: Option<&str>, right: Right, queue: &str) -> Result<(), WorkRefused> {
-        if self.worker_rights(now, user).resource(Resource::Queue, right, queue) {
-            return Ok(());
-        }
-        Err(WorkRefused::NotAllowed(format!("the ACL gives no {} access to queue {queue}", right.name())))
-    }
-
-    fn worker_rights<'a>(&'a self, now: Now, username: Option<&'a str>) -> Rights<'a> {
-        let client = Identity { username, client_identifier: "" };
-        Rights { acl: self.acl.as_ref(), denials: &self.tally.denials, at: now.wall, client }
-    }
-}
-
-impl Workers {
     fn wake(&mut self, handle: u64, change: impl FnOnce(&mut Take)) {
         let Some(take) = self.takes.get_mut(&handle) else { return };
         change(take);
@@ -336,6 +312,53 @@ impl Workers {
             waker.wake();
         }
     }
+}
+
+/// A queue that outlives the requests that use it.
+fn shared_queue(
+    context: &ServiceContext<'_>,
+    user: Option<&str>,
+    right: Right,
+    name: &str,
+) -> Result<QueueIndex, WorkRefused> {
+    require(context, user, right, name)?;
+    refuse_spool(context, name)?;
+    let missing = || WorkRefused::Missing(format!("no queue {name}; PUT /api/v1/queues/NAME declares one"));
+    let queue = context.broker.named_queue(name).ok_or_else(missing)?;
+    let facts = context.broker.queue_facts(queue).ok_or_else(missing)?;
+    if right == Right::Read && context.broker.is_stream(queue) {
+        return Err(WorkRefused::Conflict(format!(
+            "{name} is a stream: it is read over AMQP, from an offset"
+        )));
+    }
+    if facts.owner.is_some() || facts.options.auto_delete {
+        return Err(WorkRefused::Conflict(format!(
+            "queue {name} is exclusive or auto-delete: it needs AMQP"
+        )));
+    }
+    Ok(queue)
+}
+
+fn refuse_spool(context: &ServiceContext<'_>, name: &str) -> Result<(), WorkRefused> {
+    let owner = context.broker.named_queue(name).and_then(|queue| context.broker.queue_facts(queue)?.owner);
+    if owner == Some(broker::Service::Uplink.into()) {
+        return Err(WorkRefused::Conflict(format!(
+            "queue {name} is an uplink's spool, closed to clients; `gatewayd queue purge` empties it"
+        )));
+    }
+    Ok(())
+}
+
+fn require(
+    context: &ServiceContext<'_>,
+    user: Option<&str>,
+    right: Right,
+    queue: &str,
+) -> Result<(), WorkRefused> {
+    if context.rights(user).resource(Resource::Queue, right, queue) {
+        return Ok(());
+    }
+    Err(WorkRefused::NotAllowed(format!("the ACL gives no {} access to queue {queue}", right.name())))
 }
 
 /// How many of the deliveries one answer takes.

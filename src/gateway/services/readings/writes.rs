@@ -1,6 +1,6 @@
 //! Writes of line protocol: each is a message on `influx/DATABASE`, which the collection of that name takes.
 
-use gatewayd_auth::{Identity, Rights};
+use gatewayd_auth::Identity;
 use gatewayd_base::message::Assurance;
 use gatewayd_base::time::Now;
 use gatewayd_ingest::DATABASE_TOPICS;
@@ -26,8 +26,7 @@ impl Gateway {
         user_name: Option<&str>,
     ) -> Result<(), PublishRefused> {
         let client = Identity { username: user_name, client_identifier: "" };
-        let rights = Rights { acl: self.acl.as_ref(), denials: &self.tally.denials, at: now.wall, client };
-        if rights.publish(&format!("{DATABASE_TOPICS}{database}")) {
+        if self.rights(now, client).may_publish(&format!("{DATABASE_TOPICS}{database}")) {
             Ok(())
         } else {
             Err(PublishRefused::NotAllowed)
@@ -55,14 +54,15 @@ impl Gateway {
         lines: &str,
     ) -> Result<Ticket, PublishRefused> {
         let topic = format!("{DATABASE_TOPICS}{database}");
-        self.readings.retain(&self.broker);
+        self.services.readings.retain(&self.broker);
         let unconfigured = bounds(self.broker.flash_quota_bytes(), UNCONFIGURED_MAX);
         let (index, bounds) = self.broker.bind_collection(now, database, &topic, unconfigured);
         let (messages, bytes, _) = self.broker.unsettled_readings(index);
         let fits =
             messages < bounds.messages_max && bytes + lines.len() as u64 + OVERHEAD_BYTES <= bounds.bytes_max;
         if !fits || bytes > WAITING_BYTES_MAX {
-            self.readings.wanted |= self.readings.flushing.is_none();
+            let readings = &mut self.services.readings;
+            readings.wanted |= readings.flushing.is_none();
             return Err(PublishRefused::Congested);
         }
         let body = lines.as_bytes();

@@ -1,12 +1,12 @@
 //! Shows the first messages of a queue or session without consuming them.
 
-use gatewayd_auth::{Identity, Resource, Right};
+use gatewayd_auth::{Identity, Shown};
 use gatewayd_base::message::Message;
 use gatewayd_broker::{Peeked, QueueKind};
 use gatewayd_documents::QueuedMessage;
 
-use super::operator::kind_of;
-use super::payload::{self, PAYLOAD_BYTES_MAX};
+use crate::insight::kind_of;
+use crate::insight::payload::{self, PAYLOAD_BYTES_MAX};
 use crate::{Gateway, Output, Ticket};
 
 /// A look into a queue that may have to wait for rows of the backlog. [`Gateway::end_peek`] must end it.
@@ -15,7 +15,7 @@ pub struct PendingPeek {
     /// [`Output::Kept`] reports it when the messages are there.
     pub ticket: Ticket,
     queue: Box<str>,
-    is_session: bool,
+    kind: QueueKind,
 }
 
 impl Gateway {
@@ -23,11 +23,11 @@ impl Gateway {
     /// name. `kind` is `queue` or `session`.
     pub fn start_peek(&mut self, name: &str, kind: Option<&str>, limit: usize) -> Option<PendingPeek> {
         let index = self.broker.find_queue(name, kind_of(kind))?;
-        let is_session = self.broker.status_of_queue(index)?.kind == QueueKind::Session;
-        let ticket = self.next_ticket();
+        let kind = self.broker.status_of_queue(index)?.kind;
+        let ticket = self.tickets.issue();
         self.broker.start_peek(ticket.0, index, limit);
         self.report_peeks();
-        Some(PendingPeek { ticket, queue: name.into(), is_session })
+        Some(PendingPeek { ticket, queue: name.into(), kind })
     }
 
     /// Ends a peek. Returns its messages in the order in which they leave, or `None` when some of them have not
@@ -38,21 +38,7 @@ impl Gateway {
         reader: Option<Identity<'_>>,
     ) -> Option<Vec<QueuedMessage>> {
         let messages = self.broker.end_peek(peek.ticket.0)?;
-        Some(self.readable(&peek.queue, peek.is_session, &messages, reader))
-    }
-
-    /// A peek that does not wait, and so ends before the first message that is on flash only.
-    #[must_use]
-    pub fn peek(
-        &self,
-        name: &str,
-        kind: Option<&str>,
-        limit: usize,
-        reader: Option<Identity<'_>>,
-    ) -> Option<Vec<QueuedMessage>> {
-        let index = self.broker.find_queue(name, kind_of(kind))?;
-        let is_session = self.broker.status_of_queue(index)?.kind == QueueKind::Session;
-        Some(self.readable(name, is_session, &self.broker.first_in_memory(index, limit), reader))
+        Some(self.readable(&peek.queue, peek.kind, &messages, reader))
     }
 
     pub(crate) fn report_peeks(&mut self) {
@@ -61,22 +47,20 @@ impl Gateway {
         }
     }
 
-    fn readable(
+    /// The messages that `reader` may see, or all.
+    pub(crate) fn readable(
         &self,
         queue: &str,
-        is_session: bool,
+        kind: QueueKind,
         messages: &[Peeked],
         reader: Option<Identity<'_>>,
     ) -> Vec<QueuedMessage> {
         let is_readable = |message: &Message| {
-            self.acl.as_ref().zip(reader).is_none_or(|(acl, reader)| {
-                let may_open = if is_session {
-                    acl.may_read_body(reader, &message.address, &message.body)
-                } else {
-                    acl.may_use(reader, Resource::Queue, Right::Read, queue)
-                };
-                may_open && acl.may_receive(reader, message)
-            })
+            let shown = match kind {
+                QueueKind::Session => Shown::Subscribed(message),
+                QueueKind::Named | QueueKind::Collection => Shown::Queued { queue, message },
+            };
+            self.acl.as_ref().zip(reader).is_none_or(|(acl, reader)| acl.may_see(reader, shown))
         };
         messages.iter().filter(|peeked| is_readable(&peeked.message)).map(document).collect()
     }

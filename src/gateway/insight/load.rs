@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::Mono;
 
-use super::Gateway;
+use super::View;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -30,8 +30,8 @@ pub(super) const LOADS: [&str; 8] = [
 /// Moving averages of the gateway's traffic, and the counters at their last sample.
 #[derive(Debug, Default)]
 pub(super) struct Load {
-    sampled: Mono,
-    due: Mono,
+    pub sampled: Mono,
+    pub due: Mono,
     counts: [u64; LOADS.len()],
     /// For each of [`LOADS`], the rate per minute averaged over each of [`MINUTES`].
     pub averages: [[f64; MINUTES.len()]; LOADS.len()],
@@ -44,7 +44,7 @@ impl Load {
     }
 
     #[expect(clippy::cast_precision_loss, reason = "averages that are shown with two decimals")]
-    fn sample(&mut self, now: Mono, counts: [u64; LOADS.len()]) {
+    pub fn sample(&mut self, now: Mono, counts: [u64; LOADS.len()]) {
         let minutes = now.since(self.sampled).as_secs_f64() / 60.0;
         if minutes <= 0.0 {
             return;
@@ -63,32 +63,21 @@ impl Load {
     }
 }
 
-impl Gateway {
-    /// Takes a sample if one is due. It is called before new input is counted.
-    #[inline]
-    pub(super) fn sample_load(&mut self, now: Now) {
-        if now.mono >= self.load.due {
-            self.take_load_sample(now);
-        }
-    }
-
-    #[cold]
-    fn take_load_sample(&mut self, now: Now) {
-        let counters = self.counters;
-        let broker = self.broker.counters();
-        let counts = [
-            counters.packets_received,
-            broker.published,
-            broker.delivered,
-            broker.lost + broker.dropped_output_full,
-            counters.bytes_received,
-            counters.bytes_sent,
-            counters.connections,
-            counters.joined,
-        ];
-        self.sample_activity(self.load.sampled, now);
-        self.load.sample(now.mono, counts);
-    }
+/// The present values of the counters in [`LOADS`].
+pub(super) fn counts(view: View<'_>) -> [u64; LOADS.len()] {
+    let counters = view.insight.counters;
+    let broker = view.broker.counters();
+    let traffic = view.broker.traffic();
+    [
+        counters.packets_received,
+        traffic.received.total(),
+        traffic.sent.total(),
+        broker.lost + broker.dropped_output_full,
+        counters.bytes_received,
+        counters.bytes_sent,
+        counters.connections,
+        counters.joined,
+    ]
 }
 
 #[cfg(test)]

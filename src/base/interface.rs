@@ -1,0 +1,76 @@
+//! The ways by which messages enter and leave the gateway, and tables with a value for each.
+
+use std::ops::{Index, IndexMut};
+
+/// A protocol with all its versions, or a part of the gateway that publishes by itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Interface {
+    Mqtt,
+    Amqp,
+    Http,
+    Rule,
+    Presence,
+    /// The commands and messages that the far end of an uplink or a bridge sends.
+    Uplink,
+}
+
+impl Interface {
+    /// In the order of their numbers.
+    pub const ALL: [Self; 6] = [Self::Mqtt, Self::Amqp, Self::Http, Self::Rule, Self::Presence, Self::Uplink];
+
+    /// The name in metrics, lists and traces.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Mqtt => "mqtt",
+            Self::Amqp => "amqp",
+            Self::Http => "http",
+            Self::Rule => "rule",
+            Self::Presence => "presence",
+            Self::Uplink => "uplink",
+        }
+    }
+
+    /// Whether it is a protocol that clients speak.
+    #[must_use]
+    pub const fn has_clients(self) -> bool {
+        match self {
+            Self::Mqtt | Self::Amqp | Self::Http => true,
+            Self::Rule | Self::Presence | Self::Uplink => false,
+        }
+    }
+
+    /// Whether a publisher can be held back, and confirmed, even for a message that it sends at most once.
+    #[must_use]
+    pub const fn confirms_transient_messages(self) -> bool {
+        match self {
+            Self::Amqp => true,
+            Self::Mqtt | Self::Http | Self::Rule | Self::Presence | Self::Uplink => false,
+        }
+    }
+}
+
+/// A count for each interface.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ByInterface([u64; Interface::ALL.len()]);
+
+impl ByInterface {
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.0.iter().sum()
+    }
+}
+
+impl Index<Interface> for ByInterface {
+    type Output = u64;
+
+    fn index(&self, interface: Interface) -> &u64 {
+        &self.0[interface as usize]
+    }
+}
+
+impl IndexMut<Interface> for ByInterface {
+    fn index_mut(&mut self, interface: Interface) -> &mut u64 {
+        &mut self.0[interface as usize]
+    }
+}

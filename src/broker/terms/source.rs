@@ -1,0 +1,47 @@
+//! The source of a published message, and the table that counts messages by the way they came and went.
+
+use gatewayd_auth::{Identity, Rights};
+use gatewayd_base::interface::{ByInterface, Interface};
+
+/// Who publishes a message.
+#[derive(Clone, Copy, Debug)]
+pub struct Source<'a> {
+    pub(crate) interface: Interface,
+    /// The names under which a trace shows the publisher.
+    pub(crate) client: Identity<'a>,
+    pub(crate) rights: Option<&'a Rights<'a>>,
+}
+
+impl<'a> Source<'a> {
+    /// A publisher whose messages are routed only if `rights` allow their topics.
+    #[must_use]
+    pub const fn bound_by(interface: Interface, rights: &'a Rights<'a>) -> Self {
+        Self { interface, client: rights.client, rights: Some(rights) }
+    }
+
+    /// A publisher that was asked for its rights earlier, because its protocol refuses before the body comes,
+    /// or refuses several messages as one.
+    #[must_use]
+    pub const fn allowed(interface: Interface, client: Identity<'a>) -> Self {
+        Self { interface, client, rights: None }
+    }
+
+    /// A part of the gateway, which no access rule binds.
+    #[must_use]
+    pub const fn own(interface: Interface, name: &'a str) -> Self {
+        Self::allowed(interface, Identity { username: None, client_identifier: name })
+    }
+
+    pub(crate) fn may_publish(&self, topic: &str) -> bool {
+        self.rights.is_none_or(|rights| rights.may_publish(topic))
+    }
+}
+
+/// The messages since the start. `status`, the overview, the metrics and `$SYS` all show this table.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Traffic {
+    /// Messages that publishers handed over, and were allowed to.
+    pub received: ByInterface,
+    /// Copies that left for clients, repeats included.
+    pub sent: ByInterface,
+}

@@ -1,0 +1,47 @@
+//! Begins or prolongs a trace, and finds the queues that get its topic.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use gatewayd_base::time::Now;
+use gatewayd_base::topic::{literal_beginning, matches_text};
+use gatewayd_broker::{QueueKind, QueueStatus};
+use gatewayd_documents::Trace;
+
+use crate::Gateway;
+use crate::insight::topics::{Walk, checked};
+use crate::insight::trace::TOPICS_MAX;
+
+/// The most takers that are shown.
+const TAKERS_MAX: usize = 100;
+
+impl Gateway {
+    /// Watches a topic or filter from now on. Reports what became of its messages since the watch began, which queues
+    /// get them now, the denials and losses, and advice.
+    ///
+    /// # Errors
+    /// `topic` is neither a topic name nor a filter.
+    pub fn trace(&mut self, now: Now, topic: &str) -> Result<Trace, String> {
+        checked(topic)?;
+        let takers = self.takers(topic);
+        let watch = self.broker.watch(now, topic).clone();
+        Ok(self.view().trace(now, topic, &watch, &takers))
+    }
+
+    /// The queues that get a topic. For a filter, those that get all of it or one of its first known topics.
+    fn takers(&mut self, filter: &str) -> Vec<QueueStatus> {
+        // Only a wildcard matches a level that has a zero in it.
+        let mut topics = vec![filter.replace(['+', '#'], "\0")];
+        let _has_more = Walk::new(literal_beginning(filter)).step(&self.broker, |view| {
+            if topics.len() < TOPICS_MAX && matches_text(filter, view.topic) {
+                topics.push(view.topic.to_owned());
+            }
+        });
+        let takers: BTreeSet<_> = topics.iter().flat_map(|topic| self.broker.takers(topic)).collect();
+        let mut takers: Vec<_> =
+            takers.into_iter().filter_map(|index| self.broker.status_of_queue(index)).collect();
+        takers.sort_by_key(|taker| (taker.kind != QueueKind::Collection, Reverse(taker.messages)));
+        takers.truncate(TAKERS_MAX);
+        takers
+    }
+}

@@ -1,0 +1,175 @@
+//! Services: the parts of the gateway that consume or publish without being a client's connection.
+//!
+//! A new service is an implementation of [`Service`] and a line in `services!`. Its driver reaches it through
+//! [`Gateway::with_services`].
+
+mod context;
+pub(crate) mod readings;
+pub(crate) mod rules;
+pub(crate) mod uplinks;
+pub(crate) mod workers;
+
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{self as broker, Broker, Delivery, Gate};
+use gatewayd_config::Config;
+use gatewayd_documents::Problem;
+use gatewayd_uplink::Uplinks;
+
+use crate::{Gateway, GatewayPolicy, StoreCondition, Ticket};
+pub use context::ServiceContext;
+use readings::Readings;
+use rules::RuleService;
+use workers::Workers;
+
+/// An event of the broker for a service.
+#[derive(Clone, Debug)]
+pub enum ServiceEvent {
+    /// A message for one of its consumers. The service settles it by its tag.
+    Deliver(Delivery),
+    /// The queue of this consumer is gone.
+    ConsumerEnded { consumer: u64 },
+    /// A gate that the service waits for may have opened.
+    GatesMayBeDue,
+}
+
+/// What a service is made of at the start.
+pub(crate) struct Setup<'a> {
+    pub now: Now,
+    pub seed: u64,
+    pub policy: &'a GatewayPolicy,
+    /// The broker, as it was recovered.
+    pub broker: &'a mut Broker,
+}
+
+/// The calls that the gateway makes to every service.
+pub(crate) trait Service {
+    /// The name under which it consumes from the broker, if it does.
+    const CLIENT: Option<broker::Service> = None;
+
+    fn new(setup: &mut Setup<'_>) -> Self;
+
+    /// Takes the configuration of a start or a reload.
+    fn configure(&mut self, _context: &mut ServiceContext<'_>, _config: &Config) {}
+
+    /// Takes an event for [`Service::CLIENT`].
+    fn handle_event(&mut self, _context: &mut ServiceContext<'_>, _event: ServiceEvent) {}
+
+    /// When it has something to do without any input.
+    fn poll_timeout(&self, _broker: &Broker) -> Option<Mono> {
+        None
+    }
+
+    /// Does what is due. It is called when anything in the gateway is.
+    fn handle_timeout(&mut self, _context: &mut ServiceContext<'_>) {}
+
+    /// The gateway stops. What the service leaves in the broker is in the last batch.
+    fn shut_down(&mut self, _context: &mut ServiceContext<'_>) {}
+
+    /// What keeps it from doing its work, for the operator.
+    fn problems(&self, _now: Now, _broker: &Broker) -> Vec<Problem> {
+        Vec::new()
+    }
+}
+
+/// Defines [`Services`], whose calls go to each service in the order of the list.
+macro_rules! services {
+    ($($name:ident: $service:ty,)*) => {
+        /// All services of a gateway.
+        #[derive(Debug)]
+        pub struct Services {
+            $(pub $name: $service,)*
+        }
+
+        impl Services {
+            pub(crate) fn new(setup: &mut Setup<'_>) -> Self {
+                Self { $($name: <$service as Service>::new(setup),)* }
+            }
+
+            /// Gives every service the configuration of a start or a reload, whose secrets have been read.
+            pub fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
+                $(Service::configure(&mut self.$name, context, config);)*
+            }
+
+            #[inline]
+            fn handle_event(&mut self, context: &mut ServiceContext<'_>, client: broker::Service, event: ServiceEvent) {
+                $(if <$service>::CLIENT == Some(client) {
+                    return self.$name.handle_event(context, event);
+                })*
+            }
+
+            pub(crate) fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
+                [$(Service::poll_timeout(&self.$name, broker),)*].into_iter().flatten().min()
+            }
+
+            pub(crate) fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {
+                $(self.$name.handle_timeout(context);)*
+            }
+
+            pub(crate) fn shut_down(&mut self, context: &mut ServiceContext<'_>) {
+                $(Service::shut_down(&mut self.$name, context);)*
+            }
+
+            pub(crate) fn problems(&self, now: Now, broker: &Broker) -> Vec<Problem> {
+                [$(self.$name.problems(now, broker),)*].concat()
+            }
+        }
+    };
+}
+
+services! {
+    readings: Readings,
+    uplinks: Uplinks,
+    rules: RuleService,
+    workers: Workers,
+}
+
+impl Gateway {
+    /// Calls the services, and passes on the broker's events that the call caused.
+    #[doc(hidden)]
+    #[inline]
+    pub fn with_services<T>(
+        &mut self,
+        now: Now,
+        call: impl FnOnce(&mut Services, &mut ServiceContext<'_>) -> T,
+    ) -> T {
+        self.refresh_rates(now);
+        let (services, context) = &mut self.lend_to_services(now);
+        let result = call(services, context);
+        self.drain(now);
+        result
+    }
+
+    /// Runs while the broker's events are drained, so the events that a service causes here follow by
+    /// themselves.
+    pub(crate) fn serve(&mut self, now: Now, client: broker::Service, event: ServiceEvent) {
+        if client == broker::Service::Direct {
+            return self.tickets.release(self.broker.persisted_batch(), &mut self.outputs);
+        }
+        let (services, context) = &mut self.lend_to_services(now);
+        services.handle_event(context, client, event);
+    }
+
+    /// [`ServiceContext::answer_behind`] for a change that the gateway has made itself.
+    pub(crate) fn answer_behind(&mut self, now: Now, gate: Gate) -> Ticket {
+        self.with_services(now, |_, context| context.answer_behind(gate))
+    }
+
+    /// The services with their context. The caller drains the broker's events afterwards.
+    #[inline]
+    pub(crate) fn lend_to_services(&mut self, now: Now) -> (&mut Services, ServiceContext<'_>) {
+        let context = ServiceContext {
+            now,
+            broker: &mut self.broker,
+            streams: &mut self.streams,
+            random: &mut self.random,
+            policy: &self.policy,
+            connections: &self.connections,
+            acl: self.acl.as_ref(),
+            denials: &self.insight.denials,
+            flash_works: self.insight.store.condition == StoreCondition::Working,
+            tickets: &mut self.tickets,
+            outputs: &mut self.outputs,
+        };
+        (&mut self.services, context)
+    }
+}

@@ -1,0 +1,91 @@
+//! The calls by which the driver joins the readings to the series store.
+
+use std::time::Duration;
+
+use gatewayd_base::time::{Now, Wall};
+use gatewayd_broker::LossReason;
+use gatewayd_series::{Cause, Removal};
+
+use super::SeriesRequest;
+use crate::Gateway;
+
+impl Gateway {
+    /// The requests to the series store. The driver calls this after every round.
+    pub fn series_requests(&mut self, now: Now) -> Vec<SeriesRequest> {
+        let (services, context) = &mut self.lend_to_services(now);
+        services.readings.requests(context)
+    }
+
+    /// The flush that was asked for is synced.
+    pub fn series_flushed(&mut self, now: Now) {
+        self.with_services(now, |services, context| services.readings.flushed(context));
+        self.resume_congested(now);
+    }
+
+    /// As [`Gateway::series_flushed`], with the number of the series store's last transaction. The row log keeps
+    /// that, so that a start notices an older `series.redb`.
+    pub fn series_flushed_in(&mut self, now: Now, transaction: u64) {
+        self.broker.note_series_transaction(now, transaction);
+        self.series_flushed(now);
+    }
+
+    /// The flush that was asked for failed, and stored nothing; the text says why.
+    pub fn series_failing(&mut self, now: Now, why: String) {
+        self.with_services(now, |services, context| services.readings.flush_failed(context, why));
+        self.resume_congested(now);
+    }
+
+    /// A file of the series store was damaged: the receipt names it.
+    pub fn report_damage(&mut self, now: Now, damage: &[String]) {
+        for what in damage {
+            self.broker.report_damage(now, what);
+        }
+    }
+
+    /// Retention has removed stored readings: each collection's receipt counts them.
+    pub fn report_removals(&mut self, now: Now, removals: &[Removal]) {
+        for removal in removals {
+            let reason = match removal.cause {
+                Cause::Age => LossReason::Expired,
+                Cause::Room => LossReason::FlashQuota,
+            };
+            let times = [removal.first_ms, removal.last_ms].map(|time| Wall(time.max(0).cast_unsigned()));
+            self.broker.report_removal(
+                now,
+                &removal.collection,
+                reason,
+                (removal.readings, removal.bytes),
+                times,
+            );
+        }
+    }
+
+    /// Notes why the series store could not be opened, or with `None` that it is open now.
+    pub fn set_series_closed(&mut self, why: Option<String>) {
+        self.services.readings.closed = why;
+    }
+
+    /// Notes for how long the owner of the series store has not answered, or with `None` that it answers.
+    pub fn set_series_stalled(&mut self, time: Option<Duration>) {
+        self.services.readings.stalled =
+            time.map(|time| format!("their thread has been busy for {} s", time.as_secs()));
+    }
+
+    /// Has everything that may be stored flushed in the next round: for a clean stop, or a deletion.
+    pub const fn want_series_flush(&mut self) {
+        self.services.readings.want_flush();
+    }
+
+    /// Why the last flush failed, if it did.
+    #[must_use]
+    pub fn series_failure(&self) -> Option<&str> {
+        self.services.readings.failing.as_deref()
+    }
+
+    /// True while a flush is under way or asked for.
+    #[must_use]
+    pub const fn is_series_flushing(&self) -> bool {
+        let readings = &self.services.readings;
+        readings.flushing.is_some() || readings.wanted || readings.rekeyed
+    }
+}

@@ -1,0 +1,479 @@
+//! Moves readings from the broker's collections to the series store. They are handed over as they come,
+//! flushed when it is time or when too many wait, and settled when the flush is synced. A flush that failed
+//! is repeated after a pause. This file decides when to flush; `series` knows how.
+//!
+//! A flush writes about ten pages, however little it holds. So the readings of a route with an interval are
+//! written to the row log when the interval is over, which costs one page, and are flushed later with all
+//! others.
+
+pub(crate) mod collections;
+mod driver;
+mod writes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use gatewayd_base::message::Message;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{self as broker, Broker, Delivery, QueueIndex, TraceStep};
+use gatewayd_config::Config;
+use gatewayd_documents::Problem;
+use gatewayd_ingest::{self as ingest, Taken};
+use gatewayd_series::document::Payload;
+use gatewayd_series::{EstimatedBy, FlushTo};
+
+use super::{Service, ServiceContext, ServiceEvent, Setup};
+use crate::GatewayPolicy;
+use crate::problem::{CHECK_DISK, critical};
+use crate::protocols::streams::filter_tag;
+
+/// Readings are flushed when one has waited so long.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
+/// Readings are flushed earlier when this many wait.
+const WAITING_MAX: u32 = 16_384;
+/// Readings are also flushed earlier when this many bytes wait.
+const WAITING_BYTES_MAX: u64 = 2 << 20;
+/// The same for a collection whose messages are split, since their readings take many times their size.
+const WAITING_SPLIT_BYTES_MAX: u64 = 512 << 10;
+/// The interval at which expired readings are removed from collections that are not flushed.
+const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
+/// Publishers are held back while a flush is under way and the waiting readings exceed their limits by this
+/// factor.
+const CONGESTED: u32 = 2;
+/// Pause before a flush that failed is asked for again; it doubles up to [`RETRY_PAUSE_MAX`].
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(200);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// A repeated flush waits at most this long for the row log to record which readings were dropped.
+const RETRY_HOLD_MAX: Duration = Duration::from_secs(1);
+/// When a batch is full, the remaining readings are written to the row log after this pause.
+const KEEP_PAUSE: Duration = Duration::from_millis(20);
+
+/// A request to the owner of the series store. Requests are carried out in order.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SeriesRequest {
+    Take(Taken),
+    /// Readings of the collection before this sequence are settled or lost.
+    Forget {
+        collection: Arc<str>,
+        before: u64,
+    },
+    /// Store, sync, and answer with [`crate::Gateway::series_flushed`] or [`crate::Gateway::series_failing`]. Not asked
+    /// again before.
+    Flush {
+        parts: Vec<FlushTo>,
+        /// The wall clock, if it is trusted.
+        now_ms: Option<i64>,
+    },
+    /// Remove the readings that are older than their retention.
+    Trim {
+        now_ms: i64,
+    },
+    /// The wall clock is trusted and so far ahead of the monotonic one: estimates are corrected.
+    Correct {
+        ahead_ms: i64,
+    },
+}
+
+/// The progress of each collection's readings on their way to the series store.
+#[derive(Debug, Default)]
+pub struct Readings {
+    names: BTreeMap<QueueIndex, Arc<str>>,
+    /// The readings delivered in this round.
+    delivered: Vec<SeriesRequest>,
+    /// The collections that got readings in this round.
+    fresh: BTreeSet<QueueIndex>,
+    /// The broker's count of lost messages when collections were last looked over for drops.
+    lost_seen: u64,
+    /// When each collection is to be flushed.
+    due: BTreeMap<QueueIndex, Mono>,
+    /// When the readings that nothing waited for are to be written to the row log.
+    keep_due: BTreeMap<QueueIndex, Mono>,
+    /// For each collection, the sequence before which the series store was told to forget its readings.
+    forgotten: BTreeMap<QueueIndex, u64>,
+    /// Collections with dropped readings that the series store is still to forget.
+    dropped: BTreeSet<QueueIndex>,
+    /// The flush under way: each of its collections, with the last sequence that it stores.
+    flushing: Option<Vec<(QueueIndex, u64)>>,
+    /// After a failed flush, the time of the next try.
+    retry_due: Option<Mono>,
+    retry_pause: Duration,
+    /// Publishers are held back until then, so that nothing is dropped that the next flush stores.
+    retry_hold: Option<Mono>,
+    /// When expired readings are next removed from idle collections.
+    trim_due: Mono,
+    /// A flush of all waiting readings has been requested.
+    wanted: bool,
+    /// The rows of readings that may be stored already got new keys. A flush must record those keys before
+    /// the rows may be deleted.
+    rekeyed: bool,
+    /// Some readings may have estimated times, because the wall clock is or was not trusted.
+    estimates: bool,
+    /// For each collection the sequences below which readings were in the row log at the start.
+    recovered: BTreeMap<QueueIndex, u64>,
+    /// Collections whose row log may lack readings in between. A replay would shift their stream offsets to
+    /// ones that readers have seen, so it gives new ones.
+    renumbered: BTreeSet<QueueIndex>,
+    /// Whether the configuration has rules.
+    feeds_rules: bool,
+    /// Why the last flush failed, if it did.
+    pub(crate) failing: Option<String>,
+    /// Why the series store is not open.
+    closed: Option<String>,
+    /// Says for how long the owner of the series store has not answered.
+    stalled: Option<String>,
+}
+
+impl Service for Readings {
+    const CLIENT: Option<broker::Service> = Some(broker::Service::Collections);
+
+    /// All readings in the broker's collections have come from the row log.
+    fn new(Setup { now, policy, broker, .. }: &mut Setup<'_>) -> Self {
+        let end = |index| broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
+        let recovered = broker.collections().map(|(index, _)| (index, end(index))).collect();
+        let with_holes = broker.collections().filter(|(index, name)| {
+            policy.keep_intervals.contains_key(*name) || broker.dropped_since_flush(*index)
+        });
+        let renumbered = with_holes.map(|(index, _)| index).collect();
+        broker.consume_readings(*now, broker::Service::Collections);
+        Self { recovered, renumbered, ..Self::default() }
+    }
+
+    fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
+        self.retain(context.broker);
+        let plans = collections::collection_plans(config, context.broker.flash_quota_bytes());
+        context.broker.reconcile_collections(context.now, &plans);
+        let has_first_rule = !self.feeds_rules && !config.rules.is_empty();
+        self.feeds_rules = !config.rules.is_empty();
+        if has_first_rule && unflushed(context.broker) > 0 {
+            // Readings that two power cuts find in the row log get new offsets, and rules would see them again.
+            self.want_flush();
+        }
+    }
+
+    fn handle_event(&mut self, context: &mut ServiceContext<'_>, event: ServiceEvent) {
+        if let ServiceEvent::Deliver(delivery) = event {
+            self.take_reading(context, &delivery);
+        }
+    }
+
+    /// When readings are to be flushed, or kept.
+    fn poll_timeout(&self, _: &Broker) -> Option<Mono> {
+        let keep = self.keep_due.values().min().copied();
+        if self.flushing.is_some() {
+            return keep;
+        }
+        if let Some(retry) = self.retry_hold.or(self.retry_due) {
+            return keep.into_iter().chain([retry]).min();
+        }
+        self.due.values().min().copied().into_iter().chain(keep).min()
+    }
+
+    fn problems(&self, _: Now, _: &Broker) -> Vec<Problem> {
+        let what = self.outage().map(|why| format!("collections are not stored, readings wait: {why}"));
+        what.into_iter().map(|what| critical("flash", what, CHECK_DISK)).collect()
+    }
+}
+
+impl Readings {
+    /// Forgets the collections that are gone, since a new one may get the same index.
+    fn retain(&mut self, broker: &Broker) {
+        let lives: BTreeSet<QueueIndex> = broker.collections().map(|(index, _)| index).collect();
+        self.names.retain(|index, _| lives.contains(index));
+        self.due.retain(|index, _| lives.contains(index));
+        self.keep_due.retain(|index, _| lives.contains(index));
+        self.forgotten.retain(|index, _| lives.contains(index));
+        self.dropped.retain(|index| lives.contains(index));
+        self.recovered.retain(|index, _| lives.contains(index));
+    }
+
+    /// Notes that the row log was written anew. A flush under way records keys that its rows no longer have,
+    /// so it must settle nothing: after a power cut its readings would be taken for new ones. The next flush
+    /// records the new keys.
+    pub(crate) fn rows_were_rekeyed(&mut self) {
+        if let Some(flushing) = &mut self.flushing {
+            flushing.clear();
+            self.rekeyed = true;
+        }
+    }
+
+    /// Why the series store does not store, if it does not.
+    pub(crate) fn outage(&self) -> Option<&str> {
+        [&self.stalled, &self.closed, &self.failing].into_iter().find_map(Option::as_deref)
+    }
+
+    fn requests(&mut self, context: &mut ServiceContext<'_>) -> Vec<SeriesRequest> {
+        let mut requests = Vec::new();
+        self.watch_clock(context, &mut requests);
+        self.hand_over(context, &mut requests);
+        for index in std::mem::take(&mut self.dropped) {
+            self.forget_dropped(context.broker, index, &mut requests);
+        }
+        self.flush_if_due(context, &mut requests);
+        self.keep_if_due(context);
+        if context.now.wall_trusted && context.now.mono >= self.trim_due {
+            self.trim_due = context.now.mono + TRIM_INTERVAL;
+            requests
+                .push(SeriesRequest::Trim { now_ms: i64::try_from(context.now.wall.0).unwrap_or(i64::MAX) });
+        }
+        requests
+    }
+
+    /// The flush that was asked for is synced: its readings need no row any more.
+    fn flushed(&mut self, context: &mut ServiceContext<'_>) {
+        self.failing = None;
+        self.retry_pause = Duration::ZERO;
+        for (index, through) in self.flushing.take().unwrap_or_default() {
+            context.broker.settle_readings(context.now, index, through);
+            self.forgotten.insert(index, through.saturating_add(1));
+            if context.broker.unsettled_readings(index).0 == 0 {
+                self.due.remove(&index);
+            } else {
+                self.due.insert(index, context.now.mono + FLUSH_INTERVAL);
+            }
+        }
+        context.broker.set_readings_congested(false);
+    }
+
+    /// The flush that was asked for failed, and stored nothing; the text says why. Readings wait in the row
+    /// log meanwhile, all of them, and what a bound drops of them is lost.
+    fn flush_failed(&mut self, context: &mut ServiceContext<'_>, why: String) {
+        self.failing = Some(why);
+        for (index, _) in self.flushing.take().into_iter().flatten() {
+            self.keep_due.insert(index, context.now.mono);
+        }
+        let pause = (self.retry_pause * 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        self.retry_pause = pause;
+        self.retry_due = Some(context.now.mono + pause);
+        // The failure may last, so publishers are not held back. The bounds apply, and receipts record any
+        // loss.
+        context.broker.set_storing_readings(false);
+        context.broker.set_readings_congested(false);
+    }
+
+    /// Has everything that may be stored flushed in the next round.
+    pub(crate) const fn want_flush(&mut self) {
+        self.wanted = true;
+        self.retry_due = None;
+    }
+
+    /// Estimates are corrected once the clock is trusted. Until then the driver's wall clock goes with the
+    /// monotonic one, so that one difference holds for all of them.
+    fn watch_clock(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
+        if !context.now.wall_trusted {
+            self.estimates = true;
+        } else if self.estimates {
+            self.estimates = false;
+            requests.push(SeriesRequest::Correct { ahead_ms: context.now.wall_ahead_ms() });
+            // The rows hold the estimated times, so the corrected ones must be flushed.
+            self.wanted = true;
+        }
+    }
+
+    /// The broker delivers a reading. It goes to the series store at the end of the round.
+    fn take_reading(&mut self, context: &mut ServiceContext<'_>, delivery: &Delivery) {
+        let index = delivery.queue;
+        let message = &delivery.held.message;
+        if !self.names.contains_key(&index) {
+            self.names.extend(context.broker.collections().map(|(index, name)| (index, name.into())));
+        }
+        // A reload may have ended the collection meanwhile.
+        let Some(collection) = self.names.get(&index).cloned() else { return };
+        self.fresh.insert(index);
+        let replayed = self.recovered.get(&index).is_some_and(|first| delivery.tag < *first);
+        let by = if replayed { EstimatedBy::EarlierStart } else { EstimatedBy::ThisStart };
+        let estimated = (!message.received_trusted).then_some(by);
+        // After another restart it would no longer be known which start estimated the time, so flush context.now.
+        self.wanted |= estimated == Some(EstimatedBy::EarlierStart);
+        if context.broker.is_watched(&message.address) {
+            trace_parsed(context, &collection, message);
+        }
+        // An empty retained message only clears its topic. The next flush settles it like any other.
+        if message.retain && message.body.is_empty() {
+            return;
+        }
+        self.delivered.push(SeriesRequest::Take(Taken {
+            collection,
+            sequence: delivery.tag,
+            tag: filter_tag(message),
+            forwarded: super::uplinks::forwarded(message),
+            topic: message.address.clone(),
+            received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
+            estimated,
+            replayed: replayed && !self.renumbered.contains(&index),
+            payload: message.body.clone(),
+        }));
+    }
+
+    fn hand_over(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
+        let lost = context.broker.counters().lost;
+        if self.lost_seen == lost && self.fresh.is_empty() {
+            return;
+        }
+        self.lost_seen = lost;
+        requests.extend(std::mem::take(&mut self.delivered));
+        // All collections are checked, since one whose new reading was dropped at once has no delivery.
+        for index in context.broker.collections().map(|(index, _)| index).collect::<Vec<_>>() {
+            self.forget_dropped(context.broker, index, requests);
+        }
+        for index in std::mem::take(&mut self.fresh) {
+            self.due.entry(index).or_insert(context.now.mono + FLUSH_INTERVAL);
+            if let Some(interval) = self.keep_interval(context.policy, index) {
+                self.keep_due.entry(index).or_insert(context.now.mono + interval);
+            }
+        }
+    }
+
+    /// Has the series store forget the readings that a bound dropped. This waits until the drop is on flash,
+    /// since a flush would store them until then, and until no flush is under way, which must not skip them.
+    fn forget_dropped(&mut self, broker: &Broker, index: QueueIndex, requests: &mut Vec<SeriesRequest>) {
+        let oldest = broker.oldest_reading(index);
+        let forgotten = self.forgotten.entry(index).or_insert(0);
+        if oldest <= *forgotten {
+            return;
+        }
+        if self.flushing.is_some() || !broker.drops_are_kept(index) {
+            self.dropped.insert(index);
+            return;
+        }
+        *forgotten = oldest;
+        if let Some(collection) = self.names.get(&index).cloned() {
+            requests.push(SeriesRequest::Forget { collection, before: oldest });
+        }
+    }
+
+    fn flush_if_due(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
+        if let Some(flushing) = &self.flushing {
+            let is_under_pressure = |(index, _): &(QueueIndex, u64)| {
+                let (messages, bytes, pressed) = context.broker.unsettled_readings(*index);
+                pressed
+                    || messages >= CONGESTED * WAITING_MAX
+                    || bytes >= u64::from(CONGESTED) * self.waiting_bytes_max(context.policy, *index)
+            };
+            // While a flush is being repeated, none of its readings may be dropped.
+            let congested = self.failing.is_some() || flushing.iter().any(is_under_pressure);
+            context.broker.set_readings_congested(congested);
+            return;
+        }
+        let must_wait = self.waits_to_retry(context);
+        if must_wait {
+            return;
+        }
+        let indexes: Vec<QueueIndex> = context.broker.collections().map(|(index, _)| index).collect();
+        let is_under_pressure = indexes.iter().any(|index| {
+            let (messages, bytes, pressed) = context.broker.unsettled_readings(*index);
+            pressed || messages >= WAITING_MAX || bytes >= self.waiting_bytes_max(context.policy, *index)
+        });
+        self.due.retain(|index, _| context.broker.unsettled_readings(*index).0 > 0);
+        let is_due = self.due.values().any(|at| *at <= context.now.mono);
+        let is_retried = self.retry_due.take().is_some();
+        let is_wanted = self.wanted || self.rekeyed || is_retried;
+        if !is_due && !is_wanted && !is_under_pressure {
+            return;
+        }
+        self.wanted = false;
+        let mut parts = Vec::new();
+        let mut flushing = Vec::new();
+        for index in indexes {
+            let Some(flushable) = context.broker.flushable(index) else {
+                // The readings wait for their rows to be written, so look again later.
+                if let Some(at) = self.due.get_mut(&index) {
+                    *at = (*at).max(context.now.mono + Duration::from_secs(1));
+                }
+                continue;
+            };
+            let Some(collection) = self.names.get(&index).cloned() else { continue };
+            flushing.push((index, flushable.through));
+            parts.push(FlushTo { collection, through: flushable.through, row_key: flushable.row_key });
+        }
+        if parts.is_empty() {
+            // Nothing to flush; what was dropped meanwhile is not noted any more.
+            self.rekeyed &= !self.due.is_empty();
+            if self.due.is_empty() {
+                self.failing = None;
+                context.broker.set_storing_readings(true);
+            } else if is_retried {
+                self.retry_due = Some(context.now.mono + RETRY_PAUSE_MAX);
+            }
+            return;
+        }
+        self.flushing = Some(flushing);
+        // The flush may store any of its readings, so none of them may get a loss receipt from now on.
+        context.broker.set_storing_readings(true);
+        self.rekeyed = false;
+        let now_ms = context.now.wall_trusted.then(|| i64::try_from(context.now.wall.0).unwrap_or(i64::MAX));
+        requests.push(SeriesRequest::Flush { parts, now_ms });
+    }
+
+    /// True while the pause after a failed flush lasts, and then until the row log has recorded the drops. So
+    /// a reading that was reported as lost is not stored afterwards.
+    fn waits_to_retry(&mut self, context: &mut ServiceContext<'_>) -> bool {
+        let Some(at) = self.retry_due else {
+            self.retry_hold = None;
+            return false;
+        };
+        if at > context.now.mono {
+            return true;
+        }
+        let end = *self.retry_hold.get_or_insert(context.now.mono + RETRY_HOLD_MAX);
+        if !self.dropped.is_empty() && context.now.mono < end {
+            context.broker.set_readings_congested(true);
+            return true;
+        }
+        self.retry_hold = None;
+        false
+    }
+
+    /// Has the readings of routes with an interval written to the row log. Readings in a flush under way get
+    /// no row: a power cut between the two writes would store them twice.
+    fn keep_if_due(&mut self, context: &mut ServiceContext<'_>) {
+        let due: Vec<QueueIndex> = self
+            .keep_due
+            .iter()
+            .filter(|(_, at)| **at <= context.now.mono)
+            .map(|(index, _)| *index)
+            .collect();
+        for index in due {
+            let under_way = self.flushing.iter().flatten().find(|(of, _)| *of == index);
+            let from = under_way.map_or(0, |(_, through)| through.saturating_add(1));
+            let has_more = context.broker.keep_readings(context.now, index, from);
+            if has_more {
+                self.keep_due.insert(index, context.now.mono + KEEP_PAUSE);
+            } else {
+                self.keep_due.remove(&index);
+            }
+        }
+    }
+
+    fn waiting_bytes_max(&self, policy: &GatewayPolicy, index: QueueIndex) -> u64 {
+        let is_split = self.names.get(&index).is_some_and(|name| policy.split_collections.contains(&**name));
+        if is_split { WAITING_SPLIT_BYTES_MAX } else { WAITING_BYTES_MAX }
+    }
+
+    /// The interval after which a collection's readings are kept, unless a flush comes as soon.
+    fn keep_interval(&self, policy: &GatewayPolicy, index: QueueIndex) -> Option<Duration> {
+        let name = self.names.get(&index)?;
+        policy.keep_intervals.get(&**name).copied().filter(|interval| *interval < FLUSH_INTERVAL)
+    }
+}
+
+/// The readings that are not in the series store yet.
+pub(crate) fn unflushed(broker: &Broker) -> u64 {
+    broker.collections().map(|(index, _)| u64::from(broker.unsettled_readings(index).0)).sum()
+}
+
+/// Records whether the payload of a watched message could be parsed as readings.
+#[cold]
+fn trace_parsed(context: &mut ServiceContext<'_>, collection: &str, message: &Message) {
+    let form = match Payload::of(&message.body) {
+        Payload::Object(_) => "a JSON object",
+        Payload::Json(_) => "a JSON value",
+        Payload::Text(..) => "text",
+        Payload::Binary(_) => "bytes",
+    };
+    let (step, why) = match ingest::fault(&message.body) {
+        Some((_, why)) => (TraceStep::Malformed, why),
+        None => (TraceStep::Parsed, form.to_owned()),
+    };
+    context.broker.note_step(context.now, step, message, (collection, &why));
+}

@@ -1,0 +1,164 @@
+//! Rules and presence as a service: lends them the broker and the followers of collections, and tells presence
+//! who comes and goes.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::Broker;
+use gatewayd_config::Config;
+use gatewayd_documents::Problem;
+use gatewayd_protocols::stream::{ReaderId, Streams};
+use gatewayd_rules::{Feed, Presence, Rules, SummaryJob, SummaryPage, Trial, Visitor};
+use gatewayd_series::{StreamPage, StreamStart};
+
+use super::{Service, ServiceContext, Setup};
+use crate::Gateway;
+use crate::problem::warning;
+
+/// The gateway's own publishers.
+#[derive(Debug)]
+pub struct RuleService {
+    pub rules: Rules,
+    pub(crate) presence: Presence,
+    /// The follower of each collection that a rule reads.
+    followers: BTreeMap<Box<str>, ReaderId>,
+}
+
+/// The followers of the rules, with the streams that serve them.
+struct Followers<'f> {
+    by_collection: &'f mut BTreeMap<Box<str>, ReaderId>,
+    streams: &'f mut Streams,
+}
+
+impl Feed for Followers<'_> {
+    fn follow(&mut self, collection: &str, start: StreamStart) {
+        let follower = self.streams.open_follower(collection, start);
+        if let Some(earlier) = self.by_collection.insert(collection.into(), follower) {
+            self.streams.close_follower(earlier);
+        }
+    }
+
+    fn next_page(&mut self, collection: &str) -> Option<StreamPage> {
+        self.streams.next_page(*self.by_collection.get(collection)?)
+    }
+
+    fn unfollow(&mut self, collection: &str) {
+        if let Some(follower) = self.by_collection.remove(collection) {
+            self.streams.close_follower(follower);
+        }
+    }
+}
+
+impl RuleService {
+    /// Tells presence that a connection's client has logged in.
+    pub(crate) fn note_joined(&mut self, context: &mut ServiceContext<'_>, connection: ConnectionId) {
+        let Some(endpoint) = context.connections.get(connection) else { return };
+        let identity = endpoint.protocol.identity();
+        let interface = endpoint.protocol.interface();
+        let visitor = Visitor {
+            connection,
+            client: identity.client_identifier,
+            user: identity.username,
+            protocol: interface.name(),
+            address: &endpoint.peer,
+            takes_over: interface == Interface::Mqtt,
+        };
+        self.presence.join(context.now, context.broker, visitor);
+    }
+
+    fn rules_and_feed<'f>(&'f mut self, streams: &'f mut Streams) -> (&'f mut Rules, Followers<'f>) {
+        (&mut self.rules, Followers { by_collection: &mut self.followers, streams })
+    }
+}
+
+/// The rules do their work in [`Gateway::run_rules`], which the driver calls in every round.
+impl Service for RuleService {
+    fn new(setup: &mut Setup<'_>) -> Self {
+        Self {
+            rules: Rules::new(setup.now, setup.seed),
+            presence: Presence::default(),
+            followers: BTreeMap::new(),
+        }
+    }
+
+    /// Until the first call there are no rules, and their saved state is left alone.
+    fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
+        let id = &context.policy.id;
+        let (rules, feed) = &mut self.rules_and_feed(context.streams);
+        rules.configure(context.now, context.broker, feed, config, id);
+        let has_changed = self.presence.configure(context.now, context.broker, config, id);
+        if has_changed {
+            for (connection, _) in context.connections.joined().filter(|(_, endpoint)| !endpoint.ended) {
+                self.note_joined(context, connection);
+            }
+        }
+    }
+
+    fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
+        self.rules.poll_timeout(broker)
+    }
+
+    fn shut_down(&mut self, context: &mut ServiceContext<'_>) {
+        let (rules, feed) = &mut self.rules_and_feed(context.streams);
+        rules.shut_down(context.now, context.broker, feed);
+    }
+
+    /// An open alarm is no problem of the gateway.
+    fn problems(&self, now: Now, _: &Broker) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        let mut add = |what, advice| problems.push(warning("rule", what, advice));
+        for rule in self.rules.status(now) {
+            let name = &rule.name;
+            match rule.state.as_str() {
+                "stalled" => add(
+                    format!("rule {name} cannot read the collection {}", rule.collection),
+                    "check the free space and the kernel log; the rule catches up by itself",
+                ),
+                "waiting_for_clock" => add(
+                    format!("rule {name} makes no summaries until the clock is trusted"),
+                    "check time synchronisation with timedatectl; the rule catches up by itself",
+                ),
+                _ => {}
+            }
+            if let Some(fault) = &rule.fault {
+                add(format!("rule {name}: {fault}"), "gatewayd reload clears this warning");
+            }
+        }
+        problems
+    }
+}
+
+impl Gateway {
+    /// The rules, for reading.
+    #[must_use]
+    pub const fn rules(&self) -> &Rules {
+        &self.services.rules.rules
+    }
+
+    /// Gives the rules their turn. The driver calls this in every round, before it asks for the batch and for
+    /// the requests to the series store. It runs the job, and answers with [`Gateway::summarised`].
+    #[inline]
+    pub fn run_rules(&mut self, now: Now) -> Option<SummaryJob> {
+        if self.rules().is_idle() {
+            return None;
+        }
+        self.with_services(now, |services, context| {
+            let (rules, feed) = &mut services.rules.rules_and_feed(context.streams);
+            rules.work(now, context.broker, feed)
+        })
+    }
+
+    /// Takes the result of a job, or why it has failed.
+    pub fn summarised(&mut self, now: Now, ticket: u64, result: Result<SummaryPage, String>) {
+        self.services.rules.rules.finish_job(now, ticket, result);
+    }
+
+    /// A test of a rule of any configuration on stored readings. `None` when it has no such rule.
+    #[must_use]
+    pub fn test_rule(&self, config: &Config, rule: &str, span: Range<i64>) -> Option<Trial> {
+        self.rules().test(config, &self.policy.id, rule, span)
+    }
+}

@@ -1,0 +1,124 @@
+//! Uplinks as a service, and the choice of the link for each protocol.
+
+use gatewayd_base::message::{Message, Value};
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{self as broker, Broker};
+use gatewayd_codec::batch::ID_HEADER;
+use gatewayd_config::Config;
+use gatewayd_config::uplink::Protocol;
+use gatewayd_documents::{Problem, UplinkStatus};
+use gatewayd_ingest::Forwarded;
+use gatewayd_uplink::link::amqp10::Amqp10Link;
+use gatewayd_uplink::link::amqp091::Amqp091Link;
+use gatewayd_uplink::link::http::HttpLink;
+use gatewayd_uplink::link::mqtt::MqttLink;
+use gatewayd_uplink::link::{Link, LinkSetup};
+use gatewayd_uplink::{Context, Protocols, UplinkOutput, Uplinks};
+
+use super::{Service, ServiceContext, ServiceEvent, Setup};
+use crate::Gateway;
+use crate::problem::{FILL_WARNING, warning, with_remedies};
+use crate::protocols::{containers, interop};
+
+const PROTOCOLS: Protocols = Protocols { open_link, header };
+
+/// A header of a message. AMQP has the identifier as a property.
+fn header(message: &Message, name: &str) -> Option<Value> {
+    let found = (interop::READER.header)(message, name);
+    found.or_else(|| (name == ID_HEADER).then(|| (interop::READER.property)(message, "message_id"))?)
+}
+
+/// Where a message was first received, if another gateway has forwarded it.
+pub(super) fn forwarded(message: &Message) -> Option<Forwarded> {
+    let received_at = PROTOCOLS.first_arrival(message)?.at.0.cast_signed();
+    Some(Forwarded { received_at, id_hash: PROTOCOLS.forwarded_id_hash(message) })
+}
+
+fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {
+    match setup.uplink.protocol {
+        Protocol::Amqp091 => Box::new(Amqp091Link::new(setup, interop::amqp091_properties)),
+        Protocol::Amqp10 => Box::new(Amqp10Link::new(setup, containers::amqp10_container)),
+        Protocol::Mqtt5 | Protocol::Mqtt311 => Box::new(MqttLink::new(setup, interop::mqtt5_properties)),
+        Protocol::Http => Box::new(HttpLink::new(setup, interop::amqp091_properties)),
+    }
+}
+
+impl ServiceContext<'_> {
+    /// The part of the context that the calls of [`Uplinks`] take.
+    pub const fn for_uplinks(&mut self) -> Context<'_> {
+        let Self { now, acl, denials, flash_works, .. } = *self;
+        Context { now, broker: self.broker, acl, denials, flash_works }
+    }
+}
+
+impl Service for Uplinks {
+    const CLIENT: Option<broker::Service> = Some(broker::Service::Uplink);
+
+    fn new(setup: &mut Setup<'_>) -> Self {
+        Self::new(setup.policy.id.clone(), PROTOCOLS, !setup.seed)
+    }
+
+    fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
+        self.configure(&mut context.for_uplinks(), config);
+    }
+
+    fn handle_event(&mut self, context: &mut ServiceContext<'_>, event: ServiceEvent) {
+        match event {
+            ServiceEvent::Deliver(delivery) => self.delivered(context.now, context.broker, delivery),
+            ServiceEvent::ConsumerEnded { consumer } => self.source_ended(consumer),
+            // Uplinks look at their gates in every round.
+            ServiceEvent::GatesMayBeDue => {}
+        }
+    }
+
+    fn poll_timeout(&self, _: &Broker) -> Option<Mono> {
+        self.poll_timeout()
+    }
+
+    fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {
+        self.poll(&mut context.for_uplinks());
+    }
+
+    fn shut_down(&mut self, context: &mut ServiceContext<'_>) {
+        self.shut_down(&mut context.for_uplinks());
+    }
+
+    fn problems(&self, now: Now, broker: &Broker) -> Vec<Problem> {
+        self.status(now, broker).iter().flat_map(uplink_problems).collect()
+    }
+}
+
+/// Spools exist for outages, so an outage is only a warning. It becomes a loss when the spool overflows.
+fn uplink_problems(uplink: &UplinkStatus) -> Vec<Problem> {
+    let UplinkStatus { name, state, .. } = uplink;
+    let mut problems = Vec::new();
+    if uplink.troubled {
+        let reason = uplink.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        let advice = uplink.advice.clone().unwrap_or_else(|| format!("run gatewayd uplink test {name}"));
+        let problem = warning("uplink", format!("uplink {name} is {state}{reason}"), &advice);
+        problems.push(with_remedies(problem, name, &["test_uplink"]));
+    }
+    if uplink.fill >= FILL_WARNING {
+        let what = format!("the spool of uplink {name} is {:.0} % full", uplink.fill * 100.0);
+        problems.push(warning("uplink", what, "restore the link, or raise the limits of its spool"));
+    }
+    problems
+}
+
+impl Gateway {
+    /// The uplinks, for reading.
+    #[must_use]
+    pub const fn uplinks(&self) -> &Uplinks {
+        &self.services.uplinks
+    }
+
+    /// Calls the uplinks, and passes on the broker's events that the call caused.
+    pub fn with_uplinks<T>(&mut self, now: Now, call: impl FnOnce(&mut Uplinks, &mut Context<'_>) -> T) -> T {
+        self.with_services(now, |services, context| call(&mut services.uplinks, &mut context.for_uplinks()))
+    }
+
+    /// The next thing that uplinks ask of the driver.
+    pub fn poll_uplink_output(&mut self) -> Option<UplinkOutput> {
+        self.services.uplinks.poll_output()
+    }
+}

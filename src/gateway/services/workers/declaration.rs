@@ -1,0 +1,220 @@
+//! The queues and bindings that HTTP clients declare. They are ordinary AMQP objects,
+//! under the same ACL rules.
+
+use gatewayd_auth::Right;
+use gatewayd_base::message::swap_separators;
+use gatewayd_base::topic::TopicFilter;
+use gatewayd_broker::{
+    self as broker, BindingArguments, DeadLetter, ExchangeIndex, Gate, QueueIndex, QueueOptions,
+    QueueSettings, ReadyOverflow, Target, TopologyRefused,
+};
+
+use super::{WorkRefused, Workers, refuse_spool, require, shared_queue};
+use crate::{ServiceContext, Ticket};
+
+/// No client can declare a name that begins with `amq.`, so nobody can take these names first.
+const TOPIC_QUEUES: &str = "amq.http.";
+
+/// The queue of a filter is deleted after a day without a request.
+const TOPIC_QUEUE_EXPIRY_MS: u64 = 86_400_000;
+
+/// AMQP's limit for names and binding keys.
+const NAME_BYTES_MAX: usize = 255;
+
+/// A durable queue as an HTTP client asks for it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Declaration<'a> {
+    pub name: &'a str,
+    /// An MQTT filter to bind it with.
+    pub topic: Option<&'a str>,
+    /// The queue for its dead letters; declared if it is missing.
+    pub dead_letter: Option<&'a str>,
+    pub time_to_live_ms: Option<u64>,
+    pub delivery_limit: Option<u32>,
+    pub length_max: Option<u64>,
+    pub overflow: Option<ReadyOverflow>,
+}
+
+impl Declaration<'_> {
+    fn settings(&self) -> QueueSettings {
+        let to_queue = |name| DeadLetter { exchange: "".into(), address: Some(swap_separators(name).into()) };
+        QueueSettings {
+            time_to_live_ms: self.time_to_live_ms,
+            ready_max: self.length_max,
+            overflow: self.overflow,
+            dead_letter: self.dead_letter.map(to_queue),
+            returns_max: self.delivery_limit,
+            ..QueueSettings::default()
+        }
+    }
+}
+
+impl Workers {
+    /// Declares and binds a queue. Returns whether it is new, and a ticket that is reported when it is on
+    /// flash.
+    ///
+    /// # Errors
+    /// A name or filter is invalid or forbidden, or the queue exists with other settings.
+    pub fn declare_queue(
+        &mut self,
+        context: &mut ServiceContext<'_>,
+        user: Option<&str>,
+        declaration: Declaration<'_>,
+    ) -> Result<(bool, Ticket), WorkRefused> {
+        let name = declaration.name;
+        let settings = declaration.settings();
+        may_declare(context, user, name)?;
+        let key = declaration.topic.map(|filter| binding_key(context, user, filter)).transpose()?;
+        if key.is_some() {
+            require(context, user, Right::Write, name)?;
+        }
+        let existing = context.broker.named_queue(name).and_then(|queue| context.broker.queue_facts(queue));
+        let is_new = existing.is_none();
+        if context.broker.declared_stream(name).is_some() {
+            return Err(WorkRefused::Conflict(format!("{name} exists as a stream")));
+        }
+        if existing.is_some_and(|queue| {
+            // A request names no type, so it fits a quorum queue too.
+            let own =
+                QueueSettings { quorum: false, returns_unlimited: false, ..queue.options.settings.clone() };
+            queue.owner.is_some() || !queue.options.durable || own != settings
+        }) {
+            return Err(WorkRefused::Conflict(format!("queue {name} exists with other settings")));
+        }
+        if let Some(target) = declaration.dead_letter {
+            require(context, user, Right::Read, name)?;
+            ensure_dead_letter_queue(context, user, name, target)?;
+        }
+        let queue = ensure_queue(context, name, settings)?;
+        let bound = key.map(|key| bind_to_topics(context, queue, &key)).transpose()?;
+        let gate = bound.unwrap_or_else(|| context.broker.queue_gate(queue));
+        Ok((is_new, context.answer_behind(gate)))
+    }
+
+    /// Deletes a queue; returns how many messages it held.
+    ///
+    /// # Errors
+    /// The queue is missing, forbidden, or belongs to an AMQP connection.
+    pub fn remove_queue(
+        &mut self,
+        context: &mut ServiceContext<'_>,
+        user: Option<&str>,
+        name: &str,
+    ) -> Result<(usize, Ticket), WorkRefused> {
+        let queue = shared_queue(context, user, Right::Configure, name)?;
+        let if_unused = false;
+        let if_empty = false;
+        let (count, gate) = context.broker.delete_queue(context.now, queue, if_unused, if_empty)?;
+        Ok((count, context.answer_behind(gate)))
+    }
+}
+
+/// The user's own queue for a filter. Like an MQTT subscription, it needs the right to the topics alone.
+pub(super) fn queue_for_topics(
+    context: &mut ServiceContext<'_>,
+    user: Option<&str>,
+    filter: &str,
+) -> Result<QueueIndex, WorkRefused> {
+    let key = binding_key(context, user, filter)?;
+    // With the user's colons doubled, no two pairs of user and filter share a name.
+    let name = format!("{TOPIC_QUEUES}{}: {filter}", user.unwrap_or_default().replace(':', "::"));
+    if name.len() > NAME_BYTES_MAX {
+        return Err(WorkRefused::Invalid("topic: the filter is too long; declare a queue for it".to_owned()));
+    }
+    let settings = QueueSettings { expires_ms: Some(TOPIC_QUEUE_EXPIRY_MS), ..QueueSettings::default() };
+    let queue = ensure_queue(context, &name, settings)?;
+    bind_to_topics(context, queue, &key)?;
+    Ok(queue)
+}
+
+fn may_declare(context: &ServiceContext<'_>, user: Option<&str>, name: &str) -> Result<(), WorkRefused> {
+    let is_valid = (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control);
+    if !is_valid || name.starts_with("amq.") {
+        let form = "a queue name has 1 to 255 bytes, no control characters, and does not begin with amq.";
+        return Err(WorkRefused::Invalid(form.to_owned()));
+    }
+    require(context, user, Right::Configure, name)
+}
+
+fn ensure_dead_letter_queue(
+    context: &mut ServiceContext<'_>,
+    user: Option<&str>,
+    source: &str,
+    name: &str,
+) -> Result<(), WorkRefused> {
+    if name == source {
+        return Err(WorkRefused::Invalid("dead_letter: name another queue than this one".to_owned()));
+    }
+    if !context.rights(user).send_to_queue(name) {
+        return Err(WorkRefused::NotAllowed(format!("the ACL gives no write access to queue {name}")));
+    }
+    refuse_spool(context, name)?;
+    if context.broker.named_queue(name).is_none() {
+        may_declare(context, user, name)?;
+        ensure_queue(context, name, QueueSettings::default())?;
+    }
+    Ok(())
+}
+
+fn ensure_queue(
+    context: &mut ServiceContext<'_>,
+    name: &str,
+    settings: QueueSettings,
+) -> Result<QueueIndex, WorkRefused> {
+    if let Some(queue) = context.broker.named_queue(name) {
+        return Ok(queue);
+    }
+    let options = QueueOptions { durable: true, settings, ..QueueOptions::default() };
+    let (queue, _) = context.broker.create_queue(context.now, name, options, broker::Service::Workers)?;
+    context.streams.note_queue(context.broker, name);
+    Ok(queue)
+}
+
+fn bind_to_topics(
+    context: &mut ServiceContext<'_>,
+    queue: QueueIndex,
+    key: &str,
+) -> Result<Gate, TopologyRefused> {
+    context.broker.bind(
+        context.now,
+        ExchangeIndex::SHARED,
+        Target::Queue(queue),
+        key,
+        BindingArguments::default(),
+    )
+}
+
+/// The binding key for a filter that the user may subscribe with. A level `*` means `+`, as in AMQP.
+fn binding_key(
+    context: &ServiceContext<'_>,
+    user: Option<&str>,
+    filter: &str,
+) -> Result<String, WorkRefused> {
+    let with_wildcard = |wildcard| {
+        let levels = filter.split('/').map(|level| if matches!(level, "+" | "*") { wildcard } else { level });
+        levels.collect::<Vec<_>>().join("/")
+    };
+    TopicFilter::parse(filter).map_err(|error| WorkRefused::Invalid(format!("topic: {error}")))?;
+    if filter.len() > NAME_BYTES_MAX || filter.starts_with('$') {
+        return Err(WorkRefused::Invalid(
+            "topic: a filter has at most 255 bytes and no leading $".to_owned(),
+        ));
+    }
+    if !context.rights(user).subscribe(&with_wildcard("+")) {
+        return Err(WorkRefused::NotAllowed(format!("the ACL does not allow subscribing to {filter}")));
+    }
+    Ok(with_wildcard("*"))
+}
+
+impl From<TopologyRefused> for WorkRefused {
+    fn from(refused: TopologyRefused) -> Self {
+        let why = match refused {
+            TopologyRefused::TooMany => "there are too many queues or bindings; see limits.queues_max",
+            TopologyRefused::TooLarge | TopologyRefused::Crowded => {
+                "declarations take too much of limits.memory_max"
+            }
+            _ => "the queue is in use",
+        };
+        Self::Conflict(why.to_owned())
+    }
+}
