@@ -263,8 +263,9 @@ fn queues_that_reject_hold_half_of_the_quota_together() {
     }
     let dropping = declare(&mut broker, "drop", QueueSettings::default(), true);
     let body = "x".repeat(1000);
-    let taken =
-        |broker: &mut Broker, name: &str| (0..30).filter(|_| !send(broker, 1, name, &body).refused).count();
+    let taken = |broker: &mut Broker, name: &str| {
+        (0..30).map(|_| send(broker, 1, name, &body)).filter(|routed| !routed.refused).count()
+    };
     let (a, b) = (taken(&mut broker, "a"), taken(&mut broker, "b"));
     assert!((10..20).contains(&a) && b <= 1, "{a} {b}");
     // Others have the rest, and lose their oldest as ever.

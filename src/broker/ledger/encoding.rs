@@ -192,7 +192,8 @@ impl Ledger {
             let charge = held.message.charge();
             rows += rows_of(charge) + held.takers.borrow().len() / TAKERS_IN_A_ROW;
             bytes += charge;
-            first || rows <= PENDING_ROWS_MAX && bytes <= bytes_max
+            let is_within_bounds = rows <= PENDING_ROWS_MAX && bytes <= bytes_max;
+            first || is_within_bounds
         };
         self.pending.iter().take_while(fits).count()
     }

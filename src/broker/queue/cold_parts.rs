@@ -27,10 +27,11 @@ impl Queue {
             || self.consumer().is_some_and(|consumer| !consumer.blocked) && (!short || self.credit() > 0),
             |named| !named.consumers.is_empty(),
         );
-        let wanted =
-            self.cold.as_ref().is_some_and(|cold| cold.needed) || takes && (!short || self.awaits_rows());
+        let feeds_taker = || takes && (!short || self.awaits_rows());
+        let wanted = self.cold.as_ref().is_some_and(|cold| cold.needed) || feeds_taker();
         let sifts = self.cold.as_ref().is_some_and(|cold| cold.expiring || cold.lending);
-        let needs_read = sifts || wanted && self.level_running_low().is_some();
+        let runs_low = || wanted && self.level_running_low().is_some();
+        let needs_read = sifts || runs_low();
         if !needs_read {
             return;
         }

@@ -138,7 +138,8 @@ impl Entry {
         let mut delivery = Delivery::new(client, queue, Rc::clone(&self.held));
         delivery.tag = tag;
         delivery.assurance = self.assurance;
-        delivery.retained = self.retained || self.as_published && self.held.message.retain;
+        let keeps_retain = self.as_published && self.held.message.retain;
+        delivery.retained = self.retained || keeps_retain;
         delivery.identifier = self.identifier;
         delivery.expires_at = self.expires_at;
         delivery.redelivered = self.redelivered;

@@ -63,7 +63,8 @@ impl ColdRows {
 
     fn counts(&self, number: ChunkNumber) -> bool {
         let Adopted { adopted, lowest, void } = &self.adopted;
-        self.window_damaged || number <= *adopted && number >= *lowest && !void.contains(&number)
+        let is_adopted = (*lowest..=*adopted).contains(&number) && !void.contains(&number);
+        self.window_damaged || is_adopted
     }
 
     /// Chooses the chunks whose rows must be read. `tagged` names the messages outside the window that are in

@@ -113,7 +113,8 @@ impl Queue {
     ) {
         let may_repeat = |entry: &Entry| is_first || entry.order != order;
         let mut twins = BTreeSet::new();
-        if self.messages > 0 && self.durable || self.replays().any(may_repeat) {
+        let has_durable_messages = self.messages > 0 && self.durable;
+        if has_durable_messages || self.replays().any(may_repeat) {
             let added: BTreeSet<*const Held> = entries.iter().map(|entry| Rc::as_ptr(&entry.held)).collect();
             let repeats = |entry: &Entry| may_repeat(entry) && added.contains(&Rc::as_ptr(&entry.held));
             // Values that another subscription asked for stay. [MQTT-3.8.4-8] Recovered entries have no

@@ -34,11 +34,12 @@ impl SessionContext<'_> {
         if is_injected(Mutation::SubscribeBeforeKept) {
             gate = Gate::Open;
         }
+        let replays_as_new = replay == Replay::IfNew && old.is_none();
         if shared_filter(filter).is_some() {
             if old.is_none() && self.queues.get(index).is_some_and(|queue| queue.consumer().is_some()) {
                 self.on_member_joined(index, filter);
             }
-        } else if replay == Replay::Always || replay == Replay::IfNew && old.is_none() {
+        } else if replay == Replay::Always || replays_as_new {
             self.replay_retained(index, filter);
             if is_system(filter)
                 && let Some(queue) = self.queues.live(index)

@@ -56,8 +56,8 @@ impl SessionContext<'_> {
     /// that many are connected.
     pub fn has_room_for_session(&self, terms: SessionTerms) -> bool {
         let connected = || self.queues.iter().filter_map(|queue| queue.session()?.owner).count();
-        self.queues.sessions.len() < self.context.policy.sessions_max
-            || terms.expiry_s == 0 && connected() < self.context.policy.sessions_max
+        let fits_as_transient = || terms.expiry_s == 0 && connected() < self.context.policy.sessions_max;
+        self.queues.sessions.len() < self.context.policy.sessions_max || fits_as_transient()
     }
 
     fn session_user(&self, user: Option<&str>) -> SessionUser {

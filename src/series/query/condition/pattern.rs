@@ -149,6 +149,6 @@ mod tests {
     #[test]
     fn patterns_share_their_budget() {
         let mut budget = PatternBudget::new(4 * PATTERN_BYTES_MIN);
-        assert_eq!((0..10).filter(|_| budget.compile("^a+b").is_ok()).count(), 4);
+        assert_eq!((0..10).filter_map(|_| budget.compile("^a+b").ok()).count(), 4);
     }
 }
