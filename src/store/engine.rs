@@ -22,7 +22,7 @@ use super::log::sizes::Sizes;
 use super::log::{ApplyMode, Log, Marker, PiecesFrom};
 use super::recovery::copy::Copying;
 use super::recovery::essentials;
-use super::recovery::{self, Recovery, Running};
+use super::recovery::{self, DamageCause, Recovery, Running};
 use super::row::{Assembler, Piece};
 
 /// How a store is opened.
@@ -112,6 +112,7 @@ pub struct Store {
     last: BatchNumber,
     pub(super) open: Option<Files>,
     damage: Vec<String>,
+    damage_cause: Option<DamageCause>,
     /// Bytes written between batches, which the next [`Persisted`] reports.
     unreported_bytes: u64,
     pub(super) backlog: Backlog,
@@ -140,9 +141,11 @@ impl Store {
         let counters = Arc::new(Counters::default());
         super::folder::check_redb_formats(&*disk)?;
         Backlog::check_format(&disk, &counters)?;
-        let (mut files, mut recovery) = recovery::open(&*disk, &options, &counters, None)?;
+        let (mut files, mut recovery, cause) = recovery::open(&*disk, &options, &counters, None)?;
         let (backlog, found) = Backlog::open(&disk, &options, &counters)?;
         cold::number_on(&mut files, &mut recovery, &backlog)?;
+        let lacks_batches = !recovery.damage.is_empty();
+        let later_cause = if lacks_batches { Some(DamageCause::Content) } else { found.cause };
         recovery.backlog_damage = found.damage;
         let store = Self {
             disk,
@@ -152,6 +155,7 @@ impl Store {
             last: files.last,
             open: Some(files),
             damage: Vec::new(),
+            damage_cause: cause.or(later_cause),
             unreported_bytes: 0,
             backlog,
             chunks: found.chunks,
@@ -311,6 +315,13 @@ impl Store {
         self.last
     }
 
+    /// The cause of the first damage that [`Store::open`] found. Later findings may follow from it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn damage_cause(&self) -> Option<DamageCause> {
+        self.damage_cause
+    }
+
     /// True until a call fails.
     #[must_use]
     pub const fn is_open(&self) -> bool {
@@ -329,7 +340,7 @@ impl Store {
     pub fn reopen(&mut self) -> Result<Option<BatchNumber>, StoreError> {
         self.abandon();
         let running = Running { boot: self.boot, persisted: self.last };
-        let (files, recovery) = recovery::open(&*self.disk, &self.options, &self.counters, Some(running))?;
+        let (files, recovery, _) = recovery::open(&*self.disk, &self.options, &self.counters, Some(running))?;
         self.last = files.last;
         self.open = Some(files);
         self.damage.extend(recovery.damage);

@@ -88,7 +88,7 @@ impl Backlog {
         self.create_as(&fresh, Marker { chunks: 0, ..self.marker })?;
         match self.try_open(&fresh)? {
             Opened::Good(database, ..) => Ok(Compaction { database, next_key: 0, copied: BTreeSet::new() }),
-            Opened::TooNew(_) | Opened::Damaged(_) => {
+            Opened::TooNew(_) | Opened::Damaged(..) => {
                 Err(StoreError::Corrupted(format!("{fresh} is damaged as it is made")))
             }
         }

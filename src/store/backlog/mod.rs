@@ -33,6 +33,7 @@ use bytes::Bytes;
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 
+use super::DamageCause;
 use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE};
 use super::engine::{OnCorrupt, StoreOptions};
@@ -108,12 +109,14 @@ pub(super) struct BacklogContents {
     pub(super) chunks: Vec<StoredChunk>,
     /// One sentence for each finding of damage.
     pub(super) damage: Vec<String>,
+    /// The cause of the damage, if there is any.
+    pub(super) cause: Option<DamageCause>,
 }
 
 enum Opened {
     Good(Database, Marker, Vec<StoredChunk>),
     TooNew(u8),
-    Damaged(String),
+    Damaged(DamageCause, String),
 }
 
 impl Backlog {
@@ -150,7 +153,10 @@ impl Backlog {
             Opened::TooNew(version) => {
                 return Err(OpenError::TooNew { file: BACKLOG, found: version, newest: VERSION });
             }
-            Opened::Damaged(what) => what,
+            Opened::Damaged(cause, what) => {
+                found.cause = Some(cause);
+                what
+            }
         };
         if options.on_corrupt == OnCorrupt::Stop {
             return Err(OpenError::Damaged { file: BACKLOG, what });
@@ -296,7 +302,7 @@ impl Backlog {
             return match self.try_open(BACKLOG)? {
                 Opened::Good(database, marker, chunks) => Ok(self.take_into_use(database, marker, &chunks)?),
                 Opened::TooNew(_) => Err(StoreError::Corrupted(format!("{BACKLOG} changed its version"))),
-                Opened::Damaged(what) => Err(StoreError::Corrupted(what)),
+                Opened::Damaged(_, what) => Err(StoreError::Corrupted(what)),
             };
         }
         self.database = Some(self.create(self.marker)?);
@@ -313,7 +319,7 @@ impl Backlog {
         self.disk.sync_folder()?;
         match self.try_open(BACKLOG)? {
             Opened::Good(database, ..) => Ok(database),
-            Opened::TooNew(_) | Opened::Damaged(_) => {
+            Opened::TooNew(_) | Opened::Damaged(..) => {
                 Err(StoreError::Corrupted(format!("{BACKLOG} is damaged as it is made")))
             }
         }
@@ -341,7 +347,7 @@ impl Backlog {
     fn try_open(&self, name: &str) -> Result<Opened, OpenError> {
         let file = Counted::new(disk::create(&*self.disk, name)?, &self.counters);
         if file.file().len()? < PAGE {
-            return Ok(Opened::Damaged("it is cut short".into()));
+            return Ok(Opened::Damaged(DamageCause::Content, "it is cut short".into()));
         }
         // The file has its full length, of which only what was written takes room: redb never has to double
         // it.
@@ -353,8 +359,10 @@ impl Backlog {
         });
         let (database, read) = match opened {
             Ok(opened) => opened,
-            Err(StoreError::Corrupted(what)) => return Ok(Opened::Damaged(what)),
-            Err(error) if backend.read_failed() => return Ok(Opened::Damaged(error.to_string())),
+            Err(StoreError::Corrupted(what)) => return Ok(Opened::Damaged(DamageCause::Content, what)),
+            Err(error) if backend.read_failed() => {
+                return Ok(Opened::Damaged(DamageCause::Unreadable, error.to_string()));
+            }
             Err(error) => return Err(open_error(error)),
         };
         let refused = match read {
@@ -363,8 +371,10 @@ impl Backlog {
                 return Ok(Opened::Good(database, marker, chunks));
             }
             Ok(Err(version)) => Opened::TooNew(version),
-            Err(StoreError::Corrupted(what)) => Opened::Damaged(what),
-            Err(error) if backend.read_failed() => Opened::Damaged(error.to_string()),
+            Err(StoreError::Corrupted(what)) => Opened::Damaged(DamageCause::Content, what),
+            Err(error) if backend.read_failed() => {
+                Opened::Damaged(DamageCause::Unreadable, error.to_string())
+            }
             Err(error) => return Err(open_error(error)),
         };
         drop_database(database);

@@ -60,6 +60,17 @@ pub struct Recovery {
     pub live_bytes: u64,
 }
 
+/// Why a start took a file for damaged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DamageCause {
+    /// A file is missing, or what it holds is wrong.
+    Content,
+    /// The disk failed to read a file.
+    Unreadable,
+    /// An earlier start or reopening met damage, and was cut off before all was mended.
+    MendingCutOff,
+}
+
 /// Numbers skipped after damage, so that the keys of rows that were lost are never given out again.
 pub(super) const NUMBERS_SKIPPED: u64 = 1 << 16;
 
@@ -77,19 +88,20 @@ pub(super) struct Running {
     pub(super) persisted: BatchNumber,
 }
 
-/// Opens the files; `running` when this is a reopen.
+/// Opens the files; `running` when this is a reopen. The cause is that of the first finding of damage.
 pub(super) fn open(
     disk: &dyn Disk,
     options: &StoreOptions,
     counters: &Arc<Counters>,
     running: Option<Running>,
-) -> Result<(Files, Recovery), OpenError> {
+) -> Result<(Files, Recovery, Option<DamageCause>), OpenError> {
     let mut opening = Opening {
         disk,
         options,
         counters,
         sizes: Sizes::of(options),
         recovery: Recovery::default(),
+        first_cause: DamageCause::Content,
         lost_numbers: false,
         journal_damaged: false,
         highest: BatchNumber(0),
@@ -102,7 +114,8 @@ pub(super) fn open(
     let (log, salvaged) = opening.log(&journal, &known)?;
     let mut files = opening.join(journal, log, salvaged)?;
     opening.finish(&mut files, &known, running)?;
-    Ok((files, opening.recovery))
+    let cause = if opening.recovery.damage.is_empty() { None } else { Some(opening.first_cause) };
+    Ok((files, opening.recovery, cause))
 }
 
 /// The numbers that earlier boots left in the journal's header and the essentials.
@@ -133,6 +146,8 @@ struct Opening<'a> {
     counters: &'a Arc<Counters>,
     sizes: Sizes,
     recovery: Recovery,
+    /// The cause of the first finding of damage, if there is one.
+    first_cause: DamageCause,
     /// Numbers may have been given out that nothing here knows of.
     lost_numbers: bool,
     /// The journal is to be replaced once its rows are applied.
@@ -230,6 +245,7 @@ impl Opening<'_> {
                 if log.marker().rebuilt {
                     let told_before =
                         format!("an earlier start met damage in {LOG} or {JOURNAL} and was cut off");
+                    self.note_cause(DamageCause::MendingCutOff);
                     self.recovery.damage.push(told_before);
                     self.lost_numbers = true;
                 }
@@ -246,7 +262,11 @@ impl Opening<'_> {
             Err(LogError::TooNew(found)) => {
                 return Err(OpenError::TooNew { file: LOG, found, newest: LOG_VERSION });
             }
-            Err(LogError::Damaged(what) | LogError::Unreadable(what)) => what,
+            Err(LogError::Damaged(what)) => what,
+            Err(LogError::Unreadable(what)) => {
+                self.note_cause(DamageCause::Unreadable);
+                what
+            }
             Err(LogError::Failed(error)) => return Err(open_error(error)),
         };
         self.damaged(LOG, &what)?;
@@ -483,6 +503,13 @@ impl Opening<'_> {
                 Ok(journal.trim()?)
             }
             resized => Ok(resized?),
+        }
+    }
+
+    /// Notes the cause of the finding of damage that comes next.
+    const fn note_cause(&mut self, cause: DamageCause) {
+        if self.recovery.damage.is_empty() {
+            self.first_cause = cause;
         }
     }
 
