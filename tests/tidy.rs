@@ -139,10 +139,25 @@ const SERIES: Layers = Layers {
     ],
 };
 
+/// The gateway's crate opens and drives the store, on a disk that its caller brings.
+const STORE_PARTS_OF_GATEWAY: &[&str] = &[
+    "batch",
+    "chunk",
+    "DamageCause",
+    "Disk",
+    "OpenError",
+    "Recovery",
+    "Salvaged",
+    "Store",
+    "StoreError",
+    "StoreOptions",
+    "last_writer",
+];
+
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
 const PARTIAL_USES: [(&str, &str, &[&str]); 9] = [
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
-    ("src/gateway/", "gatewayd_store::", &["batch", "chunk", "Recovery", "Salvaged", "Store", "StoreError"]),
+    ("src/gateway/", "gatewayd_store::", STORE_PARTS_OF_GATEWAY),
     ("src/config/", "gatewayd_ingest::", &["route"]),
     ("src/http/", "gatewayd_uplink::", &["State"]),
     ("src/protocols/mqtt/", "gatewayd_codec::", &["mqtt"]),

@@ -1,117 +1,197 @@
-//! The first step of every start: the broker is rebuilt from the rows of an open store, and what was damaged
-//! gets a receipt. The daemon and the simulator both start this way.
+//! The start of a gateway from what its disk holds, and the way in which settings come into force. The daemon,
+//! the simulator and the tests' driver all start and reload through this file.
 
-use gatewayd_base::ids::RowKey;
-use gatewayd_base::limits;
-use gatewayd_base::message::record::{Reader, put_bytes};
+use std::fmt;
+use std::sync::Arc;
+
+use gatewayd_auth::{Acl, Users};
 use gatewayd_base::time::Now;
-use gatewayd_broker::{Broker, Policy, Recovered, RecoverySummary};
-use gatewayd_store::chunk::ChunkRead;
-use gatewayd_store::{Recovery, Store, StoreError};
+use gatewayd_broker::RecoverySummary;
+use gatewayd_config::Config;
+use gatewayd_series::{SeriesStore, Start};
+use gatewayd_store::{DamageCause, Disk, OpenError, Recovery, Store, StoreError, StoreOptions, last_writer};
 
-use super::Gateway;
+use crate::stores::series_opening::SeriesOpener;
+use crate::{
+    Facts, Gateway, GatewayPolicy, LogState, Notice, RecoveredBroker, SeriesWorker, StoreWorker,
+    broker_policy, recover_broker,
+};
 
-/// A broker that was rebuilt from flash.
-#[derive(Debug)]
-pub struct RecoveredBroker {
-    pub broker: Broker,
-    pub summary: RecoverySummary,
-    /// What was damaged, one text each. The broker has a receipt for each.
-    pub damage: Vec<String>,
+/// What an operator has set, as far as the core needs it.
+#[derive(Clone, Copy, Debug)]
+pub struct SiteSettings<'a> {
+    /// The configuration. Its uplinks hold their passwords, if they are to connect.
+    pub config: &'a Config,
+    pub users: Option<&'a Users>,
+    pub acl: Option<&'a Acl>,
+    pub uplinks: UplinkMode,
 }
 
-/// Rebuilds the broker from a store that was opened just now, with the result `found`. `policy` is given the
-/// quotas that the store grants to the window and to the backlog.
+/// Whether uplinks reach out to their far ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UplinkMode {
+    Connect,
+    /// Their spools take messages, and nothing leaves: for a repair, an import or a rehearsal.
+    SpoolOnly,
+}
+
+/// The machine on which a gateway starts.
+pub struct Host<'a> {
+    pub disk: Arc<dyn Disk>,
+    pub store_options: StoreOptions,
+    /// The broker gets no more of the window than this, whatever the store grants.
+    pub quota_bytes_max: u64,
+    /// A recovery may take long, so the time is read more than once.
+    pub clock: &'a dyn Fn() -> Now,
+    /// Tells this boot of the system from others.
+    pub system_boot: u32,
+    /// The system's monotonic clock when the gateway's was 0.
+    pub began_ms: i64,
+    /// Gives the gateway's name. That may write to the disk, so it is asked only when the stores have opened.
+    pub name: &'a mut dyn FnMut() -> String,
+    /// Decides all randomness.
+    pub seed: u64,
+}
+
+/// A gateway that is ready for its first round, and the workers that serve it.
+#[derive(Debug)]
+pub struct Started {
+    pub gateway: Gateway,
+    pub store: StoreWorker,
+    pub series: SeriesWorker,
+    pub findings: Findings,
+}
+
+/// What a start found on the disk. The broker has a receipt for each text about damage.
+#[derive(Debug)]
+pub struct Findings {
+    pub store: Recovery,
+    pub summary: RecoverySummary,
+    /// What was damaged in the window and the backlog.
+    pub damage: Vec<String>,
+    /// Why the store took a file for damaged, if it did.
+    pub damage_cause: Option<DamageCause>,
+    /// What was damaged in `series.redb`, or that the file is older than the row log.
+    pub series_damage: Vec<String>,
+    /// Says so if `series.redb` has readings of batches that the row log lacks.
+    pub series_ahead: Option<String>,
+}
+
+impl Findings {
+    /// What was found damaged in any of the files, one text each.
+    #[must_use]
+    pub fn all_damage(&self) -> Vec<String> {
+        self.damage.iter().chain(&self.series_damage).chain(&self.series_ahead).cloned().collect()
+    }
+}
+
+/// Why a gateway did not start.
+#[derive(Debug)]
+pub enum StartError {
+    /// A file has a format that this version does not read.
+    Format {
+        what: String,
+        /// The version of gatewayd that opened the folder last, and so can read it.
+        writer: Option<String>,
+    },
+    Open(OpenError),
+    Replay(StoreError),
+    Series(StoreError),
+}
+
+/// Opens the stores, rebuilds the gateway from their rows, and puts the settings in force. `notices` gets the
+/// lines for the log, also when the start fails.
 ///
 /// # Errors
-/// The disk cannot be read.
-pub fn recover_broker(
-    store: &mut Store,
-    found: &Recovery,
-    policy: impl FnOnce(u64, u64) -> Policy,
-    seed: u64,
+/// See [`StartError`].
+pub fn start(
+    host: Host<'_>,
+    settings: SiteSettings<'_>,
+    notices: &mut Vec<Notice>,
+) -> Result<Started, StartError> {
+    let Host { disk, clock, seed, .. } = host;
+    let config = settings.config;
+    let began = clock();
+    let (mut store, found) = open_store(&disk, host.store_options)?;
+    let quota_bytes = store.usage().quota_bytes.min(host.quota_bytes_max);
+    let policy = |_, backlog_quota_bytes| broker_policy(config, quota_bytes, backlog_quota_bytes);
+    let RecoveredBroker { mut broker, summary, damage } =
+        recover_broker(&mut store, &found, policy, seed, began).map_err(StartError::Replay)?;
+    notices.extend(found.notes.iter().map(|note| Notice::info("store").with("note", note)));
+    notices.extend(damage.iter().map(|what| Notice::error("the store was damaged").with("damage", what)));
+
+    let now = clock();
+    let this_start = Start {
+        number: found.boot,
+        system_boot: host.system_boot,
+        began_ms: host.began_ms,
+        estimate_ms: (!now.wall_trusted).then(|| now.wall_ahead_ms()),
+    };
+    let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes };
+    let opener = SeriesOpener::new(disk, config, this_start, log, seed);
+    let series = opener.open(config, now, &mut broker, notices).map_err(StartError::Series)?;
+
+    let now = clock();
+    let recovery_ms = u64::try_from(now.mono.since(began.mono).as_millis()).unwrap_or(u64::MAX);
+    let last_stop = match (found.created, found.clean) {
+        (true, _) => "none, the store is new",
+        (false, true) => "clean",
+        (false, false) => "not clean",
+    };
+    notices.push(Notice::info(format!(
+        "recovered {} sessions, {} queued messages, {} retained in {recovery_ms} ms; last stop: {last_stop}",
+        summary.sessions, summary.queued, summary.retained,
+    )));
+    // The spools come before the gateway, which publishes the wills of the last run.
+    gatewayd_uplink::open_spools(began, &mut broker, config, seed);
+    let policy = GatewayPolicy::new(config, (host.name)());
+    let mut gateway =
+        Gateway::new(policy, settings.users.cloned(), settings.acl.cloned(), broker, summary, seed, began);
+    gateway.set_facts(Facts { recovery_ms, last_stop, ..Facts::default() });
+    gateway.set_series_closed(series.standby_reason);
+    apply_settings(&mut gateway, now, settings, &[]);
+    notices.extend(gateway.undeclared().iter().map(|undeclared| Notice::warning(undeclared.to_string())));
+    let findings = Findings {
+        store: found,
+        summary,
+        damage,
+        damage_cause: store.damage_cause(),
+        series_damage: series.damage,
+        series_ahead: series.ahead,
+    };
+    Ok(Started { gateway, store: StoreWorker::new(store), series: series.worker, findings })
+}
+
+/// Puts settings in force, at a start and at each reload: limits, users, access rules, topology, rules and
+/// uplinks. At a reload the driver also gives the series worker its [`SeriesSettings`](crate::SeriesSettings).
+///
+/// `anonymous` and the result are those of [`Gateway::reconfigure`].
+pub fn apply_settings(
+    gateway: &mut Gateway,
     now: Now,
-) -> Result<RecoveredBroker, StoreError> {
-    let mut recovered = Recovered::new();
-    if found.clean {
-        recovered.stopped_cleanly();
+    settings: SiteSettings<'_>,
+    anonymous: &[bool],
+) -> usize {
+    let access = (settings.users.cloned(), settings.acl.cloned());
+    let ended = gateway.reconfigure(now, settings.config, access, anonymous);
+    if settings.uplinks == UplinkMode::Connect {
+        gateway.with_uplinks(now, |uplinks, context| uplinks.configure(context, settings.config));
     }
-    let mut damage = recover_window(store, found, &mut recovered)?;
-    damage.extend(recover_backlog(store, found, &mut recovered, now)?);
-    let usage = store.usage();
-    let policy = policy(usage.quota_bytes, usage.backlog_quota_bytes);
-    let (mut broker, summary) = recovered.finish(policy, seed, now, found.last_batch, found.boot);
-    broker.set_overhead(store.overhead_bytes());
-    for what in &damage {
-        broker.report_damage(now, what);
-    }
-    Ok(RecoveredBroker { broker, summary, damage })
+    ended
 }
 
-/// Hands the rows of the window to the recovery, and the essentials if they are needed. Returns what was
-/// damaged.
-fn recover_window(
-    store: &mut Store,
-    found: &Recovery,
-    recovered: &mut Recovered,
-) -> Result<Vec<String>, StoreError> {
-    let report = store.replay(&mut |span, kind, body| recovered.row(span, kind, body))?;
-    let mut essentials = Reader::new(found.essentials.as_deref().unwrap_or_default());
-    while !essentials.is_empty()
-        && let Some(row) = essentials.bytes()
-    {
-        recovered.essential(row);
+/// Opens the store, unless it or `series.redb` has a format of another version.
+fn open_store(disk: &Arc<dyn Disk>, options: StoreOptions) -> Result<(Store, Recovery), StartError> {
+    let unreadable = |error: &dyn fmt::Display| StartError::Format {
+        what: error.to_string(),
+        writer: last_writer(&**disk),
+    };
+    // Any other trouble with the file is met again when it is opened.
+    if let Err(error @ StoreError::TooNew { .. }) = SeriesStore::check_format(disk) {
+        return Err(unreadable(&error));
     }
-    if !found.damage.is_empty() {
-        recovered.window_was_damaged();
-    }
-    let mut damage = found.damage.clone();
-    if !report.lost.is_empty() {
-        damage.push(format!("{} rows did not verify and are lost", report.lost.len()));
-    }
-    Ok(damage)
-}
-
-/// Hands the chunks of the backlog to the recovery. Returns what was damaged.
-fn recover_backlog(
-    store: &mut Store,
-    found: &Recovery,
-    recovered: &mut Recovered,
-    now: Now,
-) -> Result<Vec<String>, StoreError> {
-    if !found.backlog_damage.is_empty() {
-        recovered.backlog_was_damaged();
-    }
-    let mut damage = found.backlog_damage.clone();
-    for chunk in store.take_chunks() {
-        recovered.chunk(chunk.number, chunk.charge, chunk.summary);
-    }
-    damage.extend(recovered.check_backlog_age(now, store.highest_chunk()));
-    for number in recovered.chunks_to_read(now) {
-        let mut next = Some(RowKey(0));
-        while let Some(from) = next {
-            let rows = store.fetch_chunk(ChunkRead { number, from, bytes_max: limits::BATCH_BYTES_SOFT })?;
-            if rows.damaged {
-                damage.push(format!("chunk {number} of the backlog is damaged"));
-            }
-            for (span, kind, body) in rows.rows {
-                recovered.chunk_row(number, span, kind, body);
-            }
-            next = rows.next;
-        }
-    }
-    Ok(damage)
-}
-
-impl Gateway {
-    /// The content of the file `gateway.essentials`: the [essential rows](Self::essentials), each with its
-    /// length before it.
-    #[must_use]
-    pub fn essentials_file(&self) -> Vec<u8> {
-        let mut content = Vec::new();
-        for row in self.essentials() {
-            put_bytes(&mut content, &row);
-        }
-        content
-    }
+    Store::open(Arc::clone(disk), options).map_err(|error| match error {
+        OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => unreadable(&error),
+        OpenError::Damaged { .. } | OpenError::Full(_) | OpenError::Io(_) => StartError::Open(error),
+    })
 }

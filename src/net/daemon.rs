@@ -15,26 +15,28 @@ use tokio::sync::Semaphore;
 use tokio::task::{LocalSet, spawn_local};
 
 use super::accept;
-use super::clock::Clock;
+use super::clock::{self, Clock};
 use super::guard::ban_file::BanFile;
 use super::guard::descriptors;
 use super::http::state::HttpState;
 use super::http::{self, ConnectionSource};
 use super::identity::{self, UnsavedName};
+use super::notices;
+use super::process::random_seed;
 use super::rehearsal;
 use super::reload::{ReloadedParts, Reloader};
 use super::rounds::Rounds;
 use super::socket::listeners::{BindError, Listeners, ReservedSockets};
 use super::socket::socket_path::{SocketAccess, SocketPath, unix_peer};
-use super::stores::series_opening::{self, OpenedSeries};
 use super::systemd::notify;
 use super::systemd::watch;
 use super::tasks::Tasks;
+use super::uplink::PreparedUplinks;
 use crate::settings::{Settings, SettingsSource, store_options};
 use gatewayd_config::OnCorrupt;
-use gatewayd_gateway::{Facts, Gateway, GatewayPolicy, RecoveredBroker, broker_policy, recover_broker};
+use gatewayd_gateway::{Host, SiteSettings, StartError, Started, UplinkMode};
 use gatewayd_series::SeriesStore;
-use gatewayd_store::{self as store, FileDisk, FolderError, OpenError, Store, StoreError};
+use gatewayd_store::{FileDisk, FolderError, OpenError, StoreError};
 
 /// How long a clean stop waits for the flash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -142,7 +144,8 @@ pub fn run(source: SettingsSource, settings: Settings) -> Result<(), RunError> {
         let stays = stays.map_err(|error| RunError::Rehearsal(error.to_string()))?;
         return if stays { Err(RunError::StartAgain) } else { Ok(()) };
     }
-    let mut recovered = recover(&settings, clock, Arc::new(disk))?;
+    let uplinks = PreparedUplinks::read(&settings.config);
+    let (started, unsaved_name) = recover(uplinks.site(&settings), clock, disk)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(2)
@@ -150,10 +153,11 @@ pub fn run(source: SettingsSource, settings: Settings) -> Result<(), RunError> {
         .map_err(RunError::System)?;
     let local = LocalSet::new();
     let ran = local.block_on(&runtime, async {
-        if let Some(name) = recovered.unsaved_name.take() {
+        if let Some(name) = unsaved_name {
             spawn_local(name.save_when_possible());
         }
-        let tasks = recovered.start(clock)?;
+        let tasks = Tasks::start(clock, started).map_err(RunError::System)?;
+        tasks.dialer.configure(uplinks);
         let ban_file = BanFile::load(&tasks.core, &settings.config.storage.path);
         let http = HttpState::new(
             Rc::clone(&tasks.rounds),
@@ -186,16 +190,17 @@ pub fn run(source: SettingsSource, settings: Settings) -> Result<(), RunError> {
 /// has appeared, and false when a signal has ended the run.
 fn rehearse(settings: &Settings, clock: Clock, state: &FileDisk, mark: &Path) -> Result<bool, RunError> {
     let copy = rehearsal::make_copy(state).map_err(RunError::System)?;
-    let recovered = recover(settings, clock, Arc::new(copy))?;
+    let started = recover_offline(settings, clock, copy)?;
+    let damage = started.findings.all_damage();
     // The damage may be a misreading by this version. If it is real, the previous version repairs it.
-    if !recovered.damage.is_empty() {
-        return Err(RunError::Replay(StoreError::Corrupted(recovered.damage.join("; "))));
+    if !damage.is_empty() {
+        return Err(RunError::Replay(StoreError::Corrupted(damage.join("; "))));
     }
-    if recovered.series.store.as_ref().is_ok_and(SeriesStore::is_migrating) {
+    if started.series.store().is_some_and(SeriesStore::is_migrating) {
         return Err(RunError::Series(StoreError::Full("series.redb could not be migrated".into())));
     }
     let mut stays = false;
-    let ran = without_listeners(clock, recovered, async |tasks| {
+    let ran = without_listeners(clock, started, async |tasks| {
         let control = bind_control(&settings.config.control_socket()).map_err(io::Error::other)?;
         spawn_local(watch::feed_watchdog(Rc::clone(&tasks.core)));
         let served = rehearsal::serve(&tasks.core, &control.listener, mark).await;
@@ -257,24 +262,22 @@ pub(super) fn offline(
     let clock = Clock::start();
     let disk = FileDisk::for_maintenance(&settings.config.storage.path);
     let disk = disk.map_err(|error| folder_error(settings, error))?;
-    let recovered = recover(settings, clock, Arc::new(disk))?;
-    without_listeners(clock, recovered, async |tasks| work(&tasks.rounds).await)
+    let started = recover_offline(settings, clock, disk)?;
+    without_listeners(clock, started, async |tasks| work(&tasks.rounds).await)
 }
 
 fn without_listeners(
     clock: Clock,
-    mut recovered: RecoveredGateway,
+    mut started: Started,
     work: impl AsyncFnOnce(&Tasks) -> io::Result<()>,
 ) -> Result<Vec<String>, RunError> {
     // Without clients to serve, there is no reason to go on without the collections.
-    if let Err(closed) = recovered.series.store {
-        return Err(RunError::Series(closed.error));
-    }
-    let damage = std::mem::take(&mut recovered.damage);
+    started.series = started.series.require_store().map_err(RunError::Series)?;
+    let damage = started.findings.all_damage();
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(RunError::System)?;
     LocalSet::new().block_on(&runtime, async {
-        let tasks = recovered.start(clock)?;
+        let tasks = Tasks::start(clock, started).map_err(RunError::System)?;
         tasks.core.request_round();
         work(&tasks).await.map_err(RunError::System)?;
         let stopped = tokio::time::timeout(STOP_TIMEOUT, tasks.stop()).await;
@@ -283,84 +286,46 @@ fn without_listeners(
     Ok(damage)
 }
 
-/// A gateway that was rebuilt from the state folder and does not run yet.
-struct RecoveredGateway {
-    store: Store,
-    gateway: Gateway,
-    series: OpenedSeries,
-    /// What was found damaged in any of the files, one text each.
-    damage: Vec<String>,
-    unsaved_name: Option<UnsavedName>,
+/// As [`recover`], for a gateway whose uplinks do not connect.
+fn recover_offline(settings: &Settings, clock: Clock, disk: FileDisk) -> Result<Started, RunError> {
+    let Settings { config, users, acl, .. } = settings;
+    let site =
+        SiteSettings { config, users: users.as_ref(), acl: acl.as_ref(), uplinks: UplinkMode::SpoolOnly };
+    recover(site, clock, disk).map(|(started, _)| started)
 }
 
-impl RecoveredGateway {
-    fn start(self, clock: Clock) -> Result<Tasks, RunError> {
-        Tasks::start(clock, self.store, self.gateway, self.series).map_err(RunError::System)
-    }
-}
-
-/// Opens the stores and rebuilds the gateway from their rows.
+/// Starts the core on this system, and logs what it has found.
 fn recover(
-    settings: &Settings,
+    site: SiteSettings<'_>,
     clock: Clock,
-    disk: Arc<dyn store::Disk>,
-) -> Result<RecoveredGateway, RunError> {
-    let config = &settings.config;
-    let unreadable = |what| RunError::Format { what, writer: store::last_writer(&*disk) };
-    // Any other trouble with the file is met again when it is opened.
-    if let Err(error @ StoreError::TooNew { .. }) = SeriesStore::check_format(&disk) {
-        return Err(unreadable(error.to_string()));
-    }
-    let began = clock.now();
-    let (mut store, found) =
-        Store::open(Arc::clone(&disk), store_options(config)).map_err(|error| match error {
-            OpenError::TooNew { .. } | OpenError::OtherRedbFormat { .. } => unreadable(error.to_string()),
-            OpenError::Damaged { .. } | OpenError::Full(_) | OpenError::Io(_) => RunError::Open(error),
-        })?;
-    let seed = super::process::random_seed().map_err(RunError::System)?;
-    let policy = |quota_bytes, backlog_quota_bytes| broker_policy(config, quota_bytes, backlog_quota_bytes);
-    let RecoveredBroker { mut broker, summary, mut damage } =
-        recover_broker(&mut store, &found, policy, seed, began).map_err(RunError::Replay)?;
-    for note in &found.notes {
-        tracing::info!(%note, "store");
-    }
-    for damage in &damage {
-        tracing::error!(%damage, "the store was damaged");
-    }
-    let quota_bytes = store.usage().quota_bytes;
-    let mut series = series_opening::open(config, disk, &mut broker, &found, quota_bytes, clock, seed)
-        .map_err(RunError::Series)?;
-    damage.append(&mut series.damage);
-    let took = clock.now().mono.since(began.mono);
-    let took_ms = took.as_millis();
-    let last_stop = match (found.created, found.clean) {
-        (true, _) => "none, the store is new",
-        (false, true) => "clean",
-        (false, false) => "not clean",
+    disk: FileDisk,
+) -> Result<(Started, Option<UnsavedName>), RunError> {
+    let random = random_seed().map_err(RunError::System)?;
+    let mut unsaved_name = None;
+    let host = Host {
+        disk: Arc::new(disk),
+        store_options: store_options(site.config),
+        quota_bytes_max: u64::MAX,
+        clock: &|| clock.now(),
+        system_boot: clock::system_boot(),
+        began_ms: clock.began_system_ms(),
+        name: &mut || {
+            let (name, unsaved) = identity::gateway_id(site.config, random);
+            unsaved_name = unsaved;
+            name
+        },
+        seed: random_seed().map_err(RunError::System)?,
     };
-    tracing::info!(
-        "recovered {} sessions, {} queued messages, {} retained in {took_ms} ms; last stop: {last_stop}",
-        summary.sessions,
-        summary.queued,
-        summary.retained,
-    );
-    let (id, unsaved_name) = identity::gateway_id(config).map_err(RunError::System)?;
-    let policy = GatewayPolicy::new(config, id);
-    gatewayd_uplink::open_spools(began, &mut broker, config, seed);
-    let mut gateway =
-        Gateway::new(policy, settings.users.clone(), settings.acl.clone(), broker, summary, seed, began);
-    gateway.configure_access(began, config);
-    gateway.declare_topology(began, config);
-    gateway.undeclared().iter().for_each(|undeclared| tracing::warn!("{undeclared}"));
-    gateway.configure_rules(clock.now(), config);
-    gateway.set_facts(Facts {
-        recovery_ms: u64::try_from(took_ms).unwrap_or(u64::MAX),
-        last_stop,
-        listeners: Vec::new(),
-        flash_bytes_per_day: config.storage.bytes_per_day_budget,
-    });
-    gateway.set_series_closed(series.store.as_ref().err().map(|closed| closed.error.to_string()));
-    Ok(RecoveredGateway { store, gateway, series, damage, unsaved_name })
+    let mut lines = Vec::new();
+    let started = gatewayd_gateway::start(host, site, &mut lines);
+    notices::log(lines);
+    let started = started.map_err(|error| match error {
+        StartError::Format { what, writer } => RunError::Format { what, writer },
+        StartError::Open(error) => RunError::Open(error),
+        StartError::Replay(error) => RunError::Replay(error),
+        StartError::Series(error) => RunError::Series(error),
+    })?;
+    Ok((started, unsaved_name))
 }
 
 /// Opens the listeners and the control socket, and serves until a signal comes. Returns the control socket,
@@ -381,7 +346,6 @@ async fn serve(
     let prepared = listeners.prepare_start(&settings).await.map_err(RunError::Bind)?;
     spawn_local(watch::run_periodic_tasks(Rc::clone(core)));
     spawn_local(watch::feed_watchdog(Rc::clone(core)));
-    tasks.dialer.configure(&settings.config);
     listeners.commit(prepared);
     listeners.warn_of_unused();
     core.guard().configure(&settings);

@@ -10,7 +10,6 @@ use sha2::{Digest, Sha256};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::process::random_seed;
 use gatewayd_auth::replace_private;
 use gatewayd_config::{Config, GatewayId};
 use gatewayd_store::NAME_FILE;
@@ -31,35 +30,32 @@ pub(super) struct UnsavedName {
 }
 
 /// The gateway's name in loss receipts, `status`, `$SYS` and towards the far ends of uplinks. The caller holds
-/// the state folder's lock.
-///
-/// # Errors
-/// The system gives no random numbers.
-pub(super) fn gateway_id(config: &Config) -> io::Result<(String, Option<UnsavedName>)> {
+/// the state folder's lock. A new random name is made from `random`.
+pub(super) fn gateway_id(config: &Config, random: u64) -> (String, Option<UnsavedName>) {
     if let GatewayId::Fixed(id) = &config.gateway.id {
-        return Ok((id.clone(), None));
+        return (id.clone(), None);
     }
     let machine = fs::read_to_string("/etc/machine-id").unwrap_or_default();
     if !["", NO_MACHINE_ID].contains(&machine.trim()) {
-        return Ok((name_of(machine.trim().as_bytes()), None));
+        return (name_of(machine.trim().as_bytes()), None);
     }
     let folder = config.storage.path.clone();
-    let name = name_of(&random_seed()?.to_le_bytes());
+    let name = name_of(&random.to_le_bytes());
     match fs::read(folder.join(NAME_FILE)) {
         Ok(content) => match read_name(&content) {
-            Some(kept) => return Ok((kept.to_owned(), None)),
+            Some(kept) => return (kept.to_owned(), None),
             None => tracing::warn!(%name, "{NAME_FILE} is damaged, so the gateway gets a new name"),
         },
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => {
             // The file may be readable at the next start, so it is not replaced.
             tracing::error!(%name, %error, "{NAME_FILE} cannot be read, so this run has a name of its own");
-            return Ok((name, None));
+            return (name, None);
         }
     }
-    let Err(error) = save(&folder, &name) else { return Ok((name, None)) };
+    let Err(error) = save(&folder, &name) else { return (name, None) };
     tracing::warn!(%name, %error, "the gateway's name is not saved yet, and changes with a restart until it is");
-    Ok((name.clone(), Some(UnsavedName { name, folder })))
+    (name.clone(), Some(UnsavedName { name, folder }))
 }
 
 impl UnsavedName {

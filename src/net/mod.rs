@@ -23,6 +23,7 @@ mod identity;
 mod import;
 pub mod log;
 mod loss_log;
+mod notices;
 mod process;
 mod rehearsal;
 mod reload;

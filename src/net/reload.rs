@@ -22,11 +22,11 @@ use super::socket::active_listener::ActiveListener;
 use super::socket::clients::ClientSockets;
 use super::socket::listeners::Listeners;
 use super::systemd::notify;
-use super::uplink::Dialer;
+use super::uplink::{Dialer, PreparedUplinks};
 use crate::settings::{Settings, SettingsSource};
 use gatewayd_base::time::Now;
 use gatewayd_config::{Config, ListenerKind};
-use gatewayd_gateway::ConnectionInfo;
+use gatewayd_gateway::{ConnectionInfo, SeriesSettings, apply_settings};
 
 /// How often the files of certificates are checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
@@ -168,14 +168,14 @@ impl Reloader {
         // From here on nothing fails.
         let before = self.parts.listeners.active();
         self.parts.listeners.commit(prepared);
-        let now = core.now();
-        let lists = (settings.users.clone(), settings.acl.clone());
+        let uplinks = PreparedUplinks::read(&settings.config);
         let anonymous = self.parts.listeners.anonymous();
-        let mut ended = core.gateway_mut().reconfigure(now, &settings.config, lists, &anonymous);
+        let mut ended = core
+            .with_gateway(|gateway, now| apply_settings(gateway, now, uplinks.site(&settings), &anonymous));
         let undeclared = core.gateway().undeclared().iter().map(ToString::to_string).collect();
         core.guard().configure(&settings);
-        let removals = core.series().reconfigure(&settings.config);
-        self.parts.dialer.configure(&settings.config);
+        let removals = core.series().reconfigure(SeriesSettings::of(&settings.config));
+        self.parts.dialer.configure(uplinks);
         log::set_level(settings.config.log.level);
         ended += self.check_clients(&before).await;
         self.watched.replace(stamps(&settings.config));

@@ -15,13 +15,11 @@ use super::http::followers::Followers;
 use super::rounds::Rounds;
 use super::socket::clients::ClientSockets;
 use super::stores::collections;
-use super::stores::series_opening::OpenedSeries;
 use super::stores::series_thread::SeriesThread;
 use super::stores::store_answers;
 use super::stores::store_thread::{Load, StoreThread};
 use super::uplink::Dialer;
-use gatewayd_gateway::Gateway;
-use gatewayd_store::Store;
+use gatewayd_gateway::Started;
 
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,10 +43,11 @@ pub(super) struct Tasks {
 
 impl Tasks {
     /// Starts the threads beside the core thread, the tasks that take their answers, and the rounds.
-    pub fn start(clock: Clock, store: Store, gateway: Gateway, series: OpenedSeries) -> io::Result<Self> {
-        let (store, answers) = StoreThread::start(store)?;
+    pub fn start(clock: Clock, started: Started) -> io::Result<Self> {
+        let Started { gateway, store, series, .. } = started;
+        let (store, answers) = StoreThread::start(store, clock)?;
         let guard = Guard::start()?;
-        let (series, series_answers) = SeriesThread::start(series)?;
+        let (series, series_answers) = SeriesThread::start(series, clock)?;
         let core = Core::new(gateway, clock, store, series, guard);
         let sockets = ClientSockets::start(&core);
         let passwords = Passwords::start(&core)?;

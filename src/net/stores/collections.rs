@@ -8,9 +8,9 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::errors::RequestError;
-use super::series_thread::SeriesAnswer;
 use crate::net::core::Core;
 use crate::net::rounds::Rounds;
+use gatewayd_gateway::SeriesAnswer;
 use gatewayd_http::metrics::SeriesFigures;
 
 /// The pause before a stop repeats a flush that has failed.
@@ -37,31 +37,7 @@ pub(in crate::net) async fn figures_unless_stalled(core: &Core) -> Option<Series
 /// Passes the answers of the series thread to the gateway, until the thread has closed its file.
 pub(in crate::net) async fn take_answers(core: Rc<Core>, mut answers: mpsc::Receiver<SeriesAnswer>) {
     while let Some(answer) = answers.recv().await {
-        let now = core.now();
-        match answer {
-            SeriesAnswer::Opened => core.gateway_mut().set_series_closed(None),
-            SeriesAnswer::NotOpened(why) => core.gateway_mut().set_series_closed(Some(why)),
-            SeriesAnswer::Flushed(transaction) => core.gateway_mut().series_flushed_in(now, transaction),
-            SeriesAnswer::Failing(why) => {
-                tracing::error!(%why, "collections are not stored; readings wait in the row log");
-                core.gateway_mut().series_failing(now, why);
-            }
-            SeriesAnswer::Damaged(damage) => {
-                for what in &damage {
-                    tracing::error!(damage = %what, "collections were damaged");
-                }
-                core.gateway_mut().report_damage(now, &damage);
-            }
-            SeriesAnswer::Written(bytes) => core.gateway_mut().flash_written(now, bytes),
-            SeriesAnswer::Removed(removals) => core.gateway_mut().report_removals(now, &removals),
-            SeriesAnswer::Closed(result) => {
-                if let Err(error) = result {
-                    tracing::error!(%error, "the collections did not close cleanly");
-                }
-                return;
-            }
-        }
-        core.request_round();
+        core.with_gateway(|gateway, now| answer.deliver(gateway, now));
     }
 }
 

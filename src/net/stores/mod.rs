@@ -8,8 +8,6 @@ mod query_thread;
 pub(super) mod removals;
 pub(super) mod rules;
 mod series_inbox;
-pub(super) mod series_opening;
-mod series_standby;
 pub(super) mod series_thread;
 pub(super) mod store_answers;
 pub(super) mod store_thread;

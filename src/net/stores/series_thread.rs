@@ -1,18 +1,9 @@
-//! The thread that owns the series store. It takes readings, flushes them, gives queries their snapshots, and
-//! feeds followers.
-//!
-//! A failed flush is reported to the gateway, which asks for it again. A failed opening of the file and a
-//! failed correction of times are retried here, with growing pauses, while other requests are served. A query
-//! runs on a thread of its own and asks this one only for snapshots.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what failed is tried again when it is due, by the monotonic clock"
-)]
+//! The thread of the series worker. It carries the gateway's requests and the worker's answers, gives queries
+//! their snapshots, and feeds followers. A query runs on a thread of its own and asks this one only for snapshots.
 
-use std::collections::BTreeMap;
 use std::sync::mpsc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
@@ -20,26 +11,19 @@ use tokio::sync::oneshot;
 use super::errors::{PieceError, RequestError};
 use super::removals::ProposedLimits;
 use super::series_inbox::{BusyWatch, Inbox};
-use super::series_opening::OpenedSeries;
-use super::series_standby::Standby;
-use gatewayd_base::units::DAY;
-use gatewayd_config::Config;
+use crate::net::clock::Clock;
+use crate::net::notices;
 use gatewayd_documents::{Collection, LatestReading, Page};
-use gatewayd_gateway::{SeriesRequest, collection_rules, default_limits};
+use gatewayd_gateway::{SeriesAnswer, SeriesRequest, SeriesSettings, SeriesWorker};
 use gatewayd_http::metrics::SeriesFigures;
 use gatewayd_ingest::last_values::Latest;
-use gatewayd_ingest::route::Route;
-use gatewayd_ingest::{Collector, Taken, overview};
+use gatewayd_ingest::overview;
 use gatewayd_series::copy::CopyPage;
 use gatewayd_series::{
-    DefaultLimits, Query, QueryError, Reading, Removal, Rules, SeriesStore, Snapshot, StreamPage,
-    StreamStart, put_json, wants,
+    Query, QueryError, Reading, SeriesStore, Snapshot, StreamPage, StreamStart, put_json, wants,
 };
 use gatewayd_store::StoreError;
 
-/// The first pause before a retry. It doubles up to [`PAUSE_MAX`].
-pub(super) const PAUSE_MIN: Duration = Duration::from_millis(200);
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The time within which a query must get its snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest time for which the thread pauses while a backup copies the rest of the row log.
@@ -52,15 +36,14 @@ const FOLLOWED_MAX: usize = 1024;
 /// A piece of an answer, or why it ends.
 pub(in crate::net) type Piece = Result<Vec<u8>, PieceError>;
 
-pub(super) enum Request {
+enum Request {
     /// A collection, and the time at which the write for it arrives.
     Admit(Box<str>, i64, oneshot::Sender<Result<Option<i64>, RequestError>>),
     Stream(Box<StreamRead>),
     Series(Vec<SeriesRequest>),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
     Follow(Box<Query>, to_core::Sender<Piece>),
-    /// New routes, and how long and how much of each collection is kept.
-    Reconfigure(Vec<Route>, BTreeMap<Box<str>, Rules>, DefaultLimits, oneshot::Sender<Vec<String>>),
+    Reconfigure(SeriesSettings, oneshot::Sender<Vec<String>>),
     Preview(ProposedLimits, oneshot::Sender<Vec<String>>),
     Overview(String, oneshot::Sender<Option<Collection>>),
     Latest(Latest, oneshot::Sender<Option<Page<LatestReading>>>),
@@ -82,23 +65,6 @@ pub(in crate::net) enum SeriesStep {
     End,
 }
 
-/// What the series thread reports to the core thread.
-#[derive(Debug)]
-pub(in crate::net) enum SeriesAnswer {
-    /// The store that did not open at the start is open now.
-    Opened,
-    /// Another attempt to open it has failed.
-    NotOpened(String),
-    /// A flush is synced, with the transaction of this number or an earlier one.
-    Flushed(u64),
-    Failing(String),
-    Damaged(Vec<String>),
-    Removed(Vec<Removal>),
-    /// Bytes that went to the flash since the last such answer.
-    Written(u64),
-    Closed(Result<(), StoreError>),
-}
-
 /// The core thread's handle on the series thread.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct SeriesThread {
@@ -107,16 +73,20 @@ pub(in crate::net) struct SeriesThread {
 }
 
 impl SeriesThread {
-    /// Moves the store to a thread of its own.
+    /// Moves the worker to a thread of its own.
     ///
     /// # Errors
     /// When the system makes no thread.
-    pub fn start(series: OpenedSeries) -> std::io::Result<(Self, to_core::Receiver<SeriesAnswer>)> {
+    pub fn start(
+        worker: SeriesWorker,
+        clock: Clock,
+    ) -> std::io::Result<(Self, to_core::Receiver<SeriesAnswer>)> {
         // The requests in this channel are bounded by what the broker's queues for collections may hold.
         let (requests, incoming) = mpsc::channel();
         let (incoming, watch) = Inbox::new(incoming);
         let (answers, outgoing) = to_core::channel(16);
-        thread::Builder::new().name("series".into()).spawn(move || run(series, &incoming, answers))?;
+        let server = SeriesServer { worker, followers: Vec::new(), readers: Vec::new(), answers };
+        thread::Builder::new().name("series".into()).spawn(move || server.serve(&incoming, clock))?;
         Ok((Self { requests, watch }, outgoing))
     }
 
@@ -205,14 +175,9 @@ impl SeriesThread {
 
     /// Gives the thread new routes and retention rules. It answers with warnings about the readings that they
     /// will remove, or logs those if nobody waits.
-    pub fn reconfigure(&self, config: &Config) -> oneshot::Receiver<Vec<String>> {
+    pub fn reconfigure(&self, settings: SeriesSettings) -> oneshot::Receiver<Vec<String>> {
         let (reply, answer) = oneshot::channel();
-        self.send(Request::Reconfigure(
-            config.routes.clone(),
-            collection_rules(config),
-            default_limits(config),
-            reply,
-        ));
+        self.send(Request::Reconfigure(settings, reply));
         answer
     }
 
@@ -223,7 +188,7 @@ impl SeriesThread {
         answer.await.ok()
     }
 
-    /// Has the file closed; the answer is [`SeriesAnswer::Closed`].
+    /// Has the file closed. The channel of the answers then ends.
     pub fn close(&self) {
         self.send(Request::Close);
     }
@@ -234,278 +199,166 @@ impl SeriesThread {
     }
 }
 
-/// The series thread: it waits for the store if that is not open yet, and then serves it.
-fn run(series: OpenedSeries, requests: &Inbox<Request>, answers: to_core::Sender<SeriesAnswer>) {
-    let OpenedSeries { store, mut collector, pending_correction_ms, .. } = series;
-    let opened = match store {
-        Ok(store) => Some((store, Vec::new())),
-        Err(closed) => Standby::new(closed, &mut collector, &answers).serve(requests),
-    };
-    let Some((store, missed)) = opened else { return };
-    let mut worker = SeriesWorker {
-        store,
-        collector,
-        followers: Vec::new(),
-        readers: Vec::new(),
-        reported_bytes: 0,
-        pending_correction_ms,
-        retry_at: None,
-        pause: PAUSE_MIN,
-        answers,
-    };
-    worker.correct_times();
-    missed.into_iter().for_each(|request| worker.act(request));
-    worker.serve(requests);
-}
-
 /// A reader's request for a page.
-pub(super) struct StreamRead {
+struct StreamRead {
     query: Query,
     start: StreamStart,
     wait: bool,
-    pub reply: oneshot::Sender<Result<StreamPage, QueryError>>,
+    reply: oneshot::Sender<Result<StreamPage, QueryError>>,
 }
 
-/// The state of the series thread.
-struct SeriesWorker {
-    store: SeriesStore,
-    collector: Collector,
+/// The state of the series thread: the worker, and those who wait for it.
+struct SeriesServer {
+    worker: SeriesWorker,
     followers: Vec<(Box<Query>, to_core::Sender<Piece>)>,
     /// Stream readers that have caught up and wait for new readings.
     readers: Vec<StreamRead>,
-    /// How many of the written bytes have been reported to the flash budget.
-    reported_bytes: u64,
-    /// The offset of a correction of estimated times that has not succeeded yet.
-    pending_correction_ms: Option<i64>,
-    /// When the next retry is due, however many requests come before.
-    retry_at: Option<Instant>,
-    pause: Duration,
     answers: to_core::Sender<SeriesAnswer>,
 }
 
-impl SeriesWorker {
-    fn serve(mut self, requests: &Inbox<Request>) {
+impl SeriesServer {
+    fn serve(mut self, requests: &Inbox<Request>, clock: Clock) {
         loop {
-            let request = match self.retry_at.map(|at| at.saturating_duration_since(Instant::now())) {
+            self.pass_on_answers();
+            let now = clock.now().mono;
+            let request = match self.worker.poll_timeout(now) {
                 None => requests.recv().map_err(|_| mpsc::RecvTimeoutError::Disconnected),
-                Some(Duration::ZERO) => Err(mpsc::RecvTimeoutError::Timeout),
-                Some(left) => requests.recv_timeout(left),
+                Some(at) if at <= now => Err(mpsc::RecvTimeoutError::Timeout),
+                Some(at) => requests.recv_timeout(at.since(now)),
             };
             match request {
-                Ok(Request::Series(requests)) => {
-                    requests.into_iter().for_each(|request| self.act(request));
-                    self.wake_readers();
-                }
-                Ok(Request::Admit(name, arrival_ms, reply)) => {
-                    let admitted = self.store.admit(&name).map_err(RequestError::TooManyCollections);
-                    drop(reply.send(admitted.map(|()| self.store.earliest_ms(&name, arrival_ms))));
-                }
-                Ok(Request::Stream(read)) => {
-                    self.readers.retain(|read| !read.reply.is_closed());
-                    self.read_stream(*read);
-                }
-                Ok(Request::Snapshot(query, reply)) => drop(reply.send(self.store.snapshot(&query))),
-                Ok(Request::Preview(limits, reply)) => drop(reply.send(limits.preview(&mut self.store))),
-                Ok(Request::Reconfigure(routes, rules, defaults, reply)) => {
-                    self.collector.set_routes(routes);
-                    log_warnings(self.store.take_warnings());
-                    self.store.set_default_limits(defaults);
-                    self.store.change_rules(rules);
-                    self.retry_if_needed();
-                    reply.send(self.store.take_warnings()).unwrap_or_else(log_warnings);
-                }
-                Ok(Request::Follow(query, pieces)) => {
-                    self.followers.retain(|(_, pieces)| !pieces.is_closed());
-                    self.followers.push((query, pieces));
-                }
-                Ok(Request::Overview(name, reply)) => {
-                    let shown = overview::collection(&self.store, &self.collector, &name);
-                    drop(reply.send(shown));
-                }
-                Ok(Request::Latest(latest, reply)) => drop(reply.send(latest.page(&self.store))),
-                Ok(Request::Figures(reply)) => {
-                    let shown = overview::collections(&self.store, &self.collector);
-                    drop(reply.send((shown, self.store.counters())));
-                }
-                Ok(Request::Delete(query, reply)) => drop(reply.send(self.delete(&query))),
-                Ok(Request::Copy(step, reply)) => self.copy(step, reply),
-                Ok(Request::Close) => {
-                    let closed = self.store.close();
-                    drop(self.answers.blocking_send(SeriesAnswer::Closed(closed)));
-                    return;
-                }
-                Err(mpsc::RecvTimeoutError::Timeout) => self.try_again(),
+                Ok(Request::Close) => break,
+                Ok(request) => self.handle(request),
+                Err(mpsc::RecvTimeoutError::Timeout) => self.worker.handle_timeout(),
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
             }
         }
+        if let Err(error) = self.worker.close() {
+            tracing::error!(%error, "the collections did not close cleanly");
+        }
     }
 
-    fn read_stream(&mut self, read: StreamRead) {
-        match self.store.read_stream(&read.query, read.start) {
-            Ok(page) if read.wait && page.caught_up && page.readings.is_empty() && !page.skipped => {
-                self.readers.push(StreamRead { start: StreamStart::Offset(page.next), ..read });
-            }
-            page => {
-                if let Err(QueryError::Store(error)) = &page {
-                    self.recover("a stream was not read", error);
+    fn pass_on_answers(&mut self) {
+        notices::log(self.worker.take_notices());
+        while let Some(answer) = self.worker.poll_answer() {
+            // Sending fails only when the core thread has ended.
+            drop(self.answers.blocking_send(answer));
+        }
+    }
+
+    fn handle(&mut self, request: Request) {
+        let worker = &mut self.worker;
+        match request {
+            Request::Series(requests) => {
+                for request in requests {
+                    let may_write = request.may_write();
+                    self.worker.handle(request, &mut |reading| send_to(&mut self.followers, reading));
+                    if may_write {
+                        self.pass_on_answers();
+                    }
                 }
-                drop(read.reply.send(page));
+                self.wake_readers();
             }
+            Request::Admit(name, arrival_ms, reply) => drop(reply.send(admit(worker, &name, arrival_ms))),
+            Request::Stream(read) => {
+                self.readers.retain(|read| !read.reply.is_closed());
+                self.read_stream(*read);
+            }
+            Request::Snapshot(query, reply) => {
+                let store = worker.store().ok_or(QueryError::Store(StoreError::NotOpen));
+                drop(reply.send(store.and_then(|store| store.snapshot(&query))));
+            }
+            Request::Reconfigure(settings, reply) => {
+                let unheard = reply.send(worker.reconfigure(settings)).err();
+                unheard.iter().flatten().for_each(|warning| tracing::warn!("{warning}"));
+            }
+            Request::Delete(query, reply) => {
+                drop(reply.send(worker.delete(&query).map_err(RequestError::Store)))
+            }
+            Request::Copy(step, reply) => match worker.store_mut() {
+                Some(store) => copy(store, step, reply),
+                None => drop(reply.send(Err(RequestError::Store(StoreError::NotOpen)))),
+            },
+            // The following callers take a closed channel to mean that there is nothing to show.
+            Request::Preview(limits, reply) => {
+                let Some(store) = worker.store_mut() else { return };
+                drop(reply.send(limits.preview(store)));
+            }
+            Request::Follow(query, pieces) => {
+                if worker.store().is_some() {
+                    self.followers.retain(|(_, pieces)| !pieces.is_closed());
+                    self.followers.push((query, pieces));
+                }
+            }
+            Request::Overview(name, reply) => {
+                let Some(store) = worker.store() else { return };
+                drop(reply.send(overview::collection(store, worker.collector(), &name)));
+            }
+            Request::Latest(latest, reply) => {
+                let Some(store) = worker.store() else { return };
+                drop(reply.send(latest.page(store)));
+            }
+            Request::Figures(reply) => {
+                let Some(store) = worker.store() else { return };
+                drop(reply.send((overview::collections(store, worker.collector()), store.counters())));
+            }
+            Request::Close => debug_assert!(false, "the loop ends at this request"),
+        }
+    }
+
+    fn read_stream(&mut self, mut read: StreamRead) {
+        let page = if read.wait {
+            self.worker.read_news(&read.query, &mut read.start)
+        } else {
+            Some(self.worker.read_stream(&read.query, read.start))
+        };
+        match page {
+            Some(page) => drop(read.reply.send(page)),
+            None => self.readers.push(read),
         }
     }
 
     fn wake_readers(&mut self) {
         for read in std::mem::take(&mut self.readers).into_iter().filter(|read| !read.reply.is_closed()) {
-            if read.start == StreamStart::Offset(self.store.stream_end(&read.query.collection)) {
+            let end = self.worker.store().map(|store| store.stream_end(&read.query.collection));
+            if end.map(StreamStart::Offset) == Some(read.start) {
                 self.readers.push(read);
             } else {
                 self.read_stream(read);
             }
         }
     }
+}
 
-    fn copy(&mut self, step: SeriesStep, reply: oneshot::Sender<Result<CopyPage, RequestError>>) {
-        let (bytes_max, hold) = match step {
-            SeriesStep::Begin => {
-                self.store.begin_copy();
-                drop(reply.send(Ok(CopyPage::default())));
-                return;
-            }
-            SeriesStep::End => {
-                self.store.end_copy();
-                drop(reply.send(Ok(CopyPage::default())));
-                return;
-            }
-            SeriesStep::Next(bytes_max) => (bytes_max, None),
-            SeriesStep::Last(hold) => (usize::MAX, Some(hold)),
-        };
-        let page = self.store.copy_next(bytes_max).map_err(RequestError::Store);
-        let failed = page.is_err();
-        drop(reply.send(page));
-        if let Some(hold) = hold {
-            self.store.end_copy();
-            if failed {
-                return;
-            }
-            let released = hold.recv_timeout(HOLD_MAX);
-            if released.is_err() {
-                tracing::warn!("a backup was given up: the row log was not copied in time");
-            }
-        }
+fn admit(worker: &mut SeriesWorker, name: &str, arrival_ms: i64) -> Result<Option<i64>, RequestError> {
+    if worker.admits_in_standby(name) {
+        return Ok(None);
     }
+    let store = worker.store_mut().ok_or(StoreError::NotOpen)?;
+    store.admit(name).map_err(RequestError::TooManyCollections)?;
+    Ok(store.earliest_ms(name, arrival_ms))
+}
 
-    fn act(&mut self, request: SeriesRequest) {
-        match request {
-            SeriesRequest::Take(taken) => self.take(&taken),
-            SeriesRequest::Forget { collection, before } => self.store.forget(&collection, before),
-            SeriesRequest::Flush { parts, now_ms } => {
-                let flushed = self.store.flush(now_ms, &parts);
-                self.report_to_core();
-                let answer = match flushed {
-                    Ok(()) => SeriesAnswer::Flushed(self.store.last_transaction()),
-                    Err(error) => SeriesAnswer::Failing(error.to_string()),
-                };
-                drop(self.answers.blocking_send(answer));
-                self.retry_if_needed();
-            }
-            SeriesRequest::Trim { now_ms } => {
-                if let Err(error) = self.store.trim(now_ms) {
-                    self.recover("what is too old was not removed", &error);
-                }
-                if let Some(behind_ms) = self.store.retention_behind_ms() {
-                    tracing::warn!(
-                        days = behind_ms / 1000 / DAY.as_secs().cast_signed(),
-                        "the clock has leapt ahead; retention catches up by a day each hour, so check the date"
-                    );
-                }
-                self.report_to_core();
-            }
-            SeriesRequest::Correct { ahead_ms } => {
-                tracing::info!("the clock is trusted; estimated times are corrected");
-                self.pending_correction_ms = Some(ahead_ms);
-                self.correct_times();
-            }
+fn copy(store: &mut SeriesStore, step: SeriesStep, reply: oneshot::Sender<Result<CopyPage, RequestError>>) {
+    let page = match step {
+        SeriesStep::Begin => {
+            store.begin_copy();
+            Ok(CopyPage::default())
         }
-    }
-
-    fn take(&mut self, taken: &Taken) {
-        let followers = &mut self.followers;
-        self.collector.take_and_show(taken, &mut self.store, &mut |reading| send_to(followers, reading));
-        log_warnings(self.collector.take_warnings());
-    }
-
-    /// Logs a failure and opens the file again, so that stored readings can be read at once.
-    fn recover(&mut self, what: &'static str, error: &StoreError) {
-        tracing::error!(%error, "{what}");
-        let reopened = self.store.reopen();
-        if reopened.is_ok() {
-            self.report_to_core();
+        SeriesStep::End => {
+            store.end_copy();
+            Ok(CopyPage::default())
         }
-        self.retry_if_needed();
-    }
-
-    fn retry_if_needed(&mut self) {
-        if self.store.is_open() && self.pending_correction_ms.is_none() {
-            self.retry_at = None;
-            self.pause = PAUSE_MIN;
-        } else if self.retry_at.is_none() {
-            self.retry_at = Some(Instant::now() + self.pause);
-            self.pause = (self.pause * 2).min(PAUSE_MAX);
+        SeriesStep::Next(bytes_max) => store.copy_next(bytes_max),
+        SeriesStep::Last(_) => store.copy_next(usize::MAX),
+    };
+    let is_copied = page.is_ok();
+    drop(reply.send(page.map_err(RequestError::Store)));
+    if let SeriesStep::Last(hold) = step {
+        store.end_copy();
+        if is_copied && hold.recv_timeout(HOLD_MAX).is_err() {
+            tracing::warn!("a backup was given up: the row log was not copied in time");
         }
-    }
-
-    fn try_again(&mut self) {
-        self.retry_at = None;
-        if !self.store.is_open()
-            && let Err(error) = self.store.reopen()
-        {
-            tracing::error!(%error, "the file of the collections does not open");
-            self.retry_if_needed();
-            return;
-        }
-        self.report_to_core();
-        self.correct_times();
-    }
-
-    fn correct_times(&mut self) {
-        let Some(ahead_ms) = self.pending_correction_ms else {
-            self.retry_if_needed();
-            return;
-        };
-        match self.store.correct_times(ahead_ms) {
-            Ok(()) => {
-                self.pending_correction_ms = None;
-                self.retry_if_needed();
-            }
-            Err(error) => self.recover("estimated times were not corrected", &error),
-        }
-    }
-
-    fn report_to_core(&mut self) {
-        log_warnings(self.store.take_warnings());
-        let written = self.store.counters().bytes_written;
-        let unreported = written - self.reported_bytes;
-        self.reported_bytes = written;
-        if unreported > 0 {
-            drop(self.answers.blocking_send(SeriesAnswer::Written(unreported)));
-        }
-        let removals = self.store.take_removals();
-        if !removals.is_empty() {
-            drop(self.answers.blocking_send(SeriesAnswer::Removed(removals)));
-        }
-        let damage = self.store.take_damage();
-        if !damage.is_empty() {
-            drop(self.answers.blocking_send(SeriesAnswer::Damaged(damage)));
-        }
-    }
-
-    fn delete(&mut self, query: &Query) -> Result<u64, RequestError> {
-        let wanted = |origin: &gatewayd_series::Origin| query.takes_all_of(origin);
-        let span = query.since.unwrap_or(i64::MIN)..query.until.unwrap_or(i64::MAX);
-        self.store.delete(&query.collection, &wanted, span).map_err(|error| {
-            self.recover("readings were not deleted", &error);
-            RequestError::Store(error)
-        })
     }
 }
 
@@ -522,10 +375,4 @@ fn send_to(followers: &mut Vec<(Box<Query>, to_core::Sender<Piece>)>, reading: &
         // A follower that is too slow misses readings; the collection has them.
         !matches!(pieces.try_send(Ok(line)), Err(to_core::error::TrySendError::Closed(_)))
     });
-}
-
-fn log_warnings(warnings: Vec<String>) {
-    for warning in warnings {
-        tracing::warn!("{warning}");
-    }
 }

@@ -1,8 +1,4 @@
-//! The thread that owns the store. It appends a batch, answers when that is on flash, and recovers when the
-//! flash fails.
-//!
-//! Each batch costs one hand-off and one wake-up. A failed batch is appended again, with growing pauses,
-//! until it is on flash. The core thread goes on meanwhile and holds back the acknowledgements.
+//! The thread of the store worker. It carries requests and answers; each batch costs one hand-off and one wake-up.
 //!
 //! The store has one owner at any time, usually this thread. While one publisher sends one message after
 //! another and a sync is quick, the thread lends the store to the core thread, which appends each lone batch
@@ -21,16 +17,12 @@ use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
 
 use super::errors::RequestError;
+use crate::net::clock::Clock;
+use crate::net::notices;
 use gatewayd_broker::BacklogRequest;
-use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
+use gatewayd_gateway::{StoreAnswer, StoreRequest, StoreWorker};
 use gatewayd_store::copy::{CopiedPage, CopiedState};
-use gatewayd_store::{Batch, Persisted, Salvaged, Store, StoreError};
-
-/// Pause before the first attempt to recover; it doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(100);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// Idle time after which the journal is put in order.
-const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
+use gatewayd_store::{Batch, Persisted, Store, StoreError};
 
 /// The core appends a lone batch itself while that takes no longer than this, because nothing else is done
 /// meanwhile.
@@ -38,18 +30,14 @@ const QUICK_APPEND_MAX: Duration = Duration::from_micros(500);
 
 /// A piece of work for the thread. It brings the store back if the core thread had it.
 struct Request {
-    store: Option<Box<Store>>,
+    store: Option<Box<StoreWorker>>,
     work: Work,
 }
 
 enum Work {
-    Append {
-        batch: Batch,
-        load: Load,
-    },
-    Backlog(BacklogRequest),
+    /// A request for the worker. Under light load the store is lent with the answer.
+    Store(StoreRequest, Load),
     Copy(CopyStep, oneshot::Sender<Result<Copied, StoreError>>),
-    WriteEssentials(Vec<u8>),
     Close(Vec<u8>),
     /// No work. The request only brings the store back.
     ReturnStore,
@@ -88,7 +76,7 @@ pub struct Copied {
 /// The store on its way to the core.
 #[derive(Debug)]
 pub struct Lent {
-    store: Box<Store>,
+    store: Box<StoreWorker>,
     /// How many requests the thread had received when it lent the store.
     received: u64,
     /// How long the last append took.
@@ -98,20 +86,10 @@ pub struct Lent {
 /// What the store thread reports to the core thread.
 #[derive(Debug)]
 pub enum Answer {
-    Persisted(Persisted, Option<Lent>),
+    /// An answer for the gateway, and the store if it is lent.
+    Store(StoreAnswer, Option<Lent>),
     /// The answer to a ping.
     Alive,
-    /// The batch is not on flash yet; the text says why.
-    Failing(String),
-    /// The flash works again, and holds what it held.
-    Recovered,
-    /// The flash works again, but a file had to be set aside. The batch under way is void, and the gateway
-    /// writes its state anew.
-    Damaged(Salvaged),
-    /// The result of a change of the backlog. `None` when it failed and nothing was changed.
-    BacklogChanged(Option<BacklogChanged>),
-    /// Rows of the backlog. `None` when they cannot be read now.
-    BacklogRead(Option<ChunkRows>),
     /// Files are closed; the thread has ended.
     Closed(Result<(), StoreError>),
 }
@@ -121,7 +99,7 @@ pub enum Answer {
 pub struct StoreThread {
     requests: mpsc::SyncSender<Request>,
     /// The store, while it is lent.
-    lent: RefCell<Option<Box<Store>>>,
+    lent: RefCell<Option<Box<StoreWorker>>>,
     /// How many requests were sent, not counting pings.
     sent: Cell<u64>,
     /// Whether a ping waits for its answer.
@@ -134,25 +112,25 @@ pub struct StoreThread {
 }
 
 impl StoreThread {
-    /// Moves the store to a thread of its own.
+    /// Moves the worker to a thread of its own.
     ///
     /// # Errors
     /// When the system makes no thread.
-    pub fn start(store: Store) -> std::io::Result<(Self, to_core::Receiver<Answer>)> {
+    pub fn start(worker: StoreWorker, clock: Clock) -> std::io::Result<(Self, to_core::Receiver<Answer>)> {
         // The channel has room for one batch, one change and one read of the backlog, and the few rare
         // requests beside them.
         let (requests, incoming) = mpsc::sync_channel(8);
         let (answers, outgoing) = to_core::channel(16);
         thread::Builder::new().name("store".into()).spawn(move || {
             let _guard = AbortOnPanic;
-            StoreWorker {
-                store: Some(Box::new(store)),
-                incoming,
+            StoreServer {
+                store: Some(Box::new(worker)),
                 waiting: VecDeque::new(),
                 received: 0,
                 answers,
+                clock,
             }
-            .serve();
+            .serve(&incoming);
         })?;
         let handle = Self {
             requests,
@@ -166,11 +144,11 @@ impl StoreThread {
     }
 
     /// Appends a batch. The caller hands over one at a time. Under light load, with the store lent, the batch
-    /// is appended here and the result is returned. Otherwise the result comes as [`Answer::Persisted`].
+    /// is appended here and the result is returned. Otherwise the result comes as [`Answer::Store`].
     pub fn append(&self, batch: Batch, load: Load) -> Option<Persisted> {
         let persisted = if load == Load::Light { self.append_here(&batch) } else { None };
         if persisted.is_none() {
-            self.send(Work::Append { batch, load });
+            self.send(Work::Store(StoreRequest::Append(batch), load));
         }
         persisted
     }
@@ -187,7 +165,7 @@ impl StoreThread {
 
     /// Asks for a change or a read of the backlog. At most one of each is under way.
     pub fn backlog(&self, request: BacklogRequest) {
-        self.send(Work::Backlog(request));
+        self.send(Work::Store(StoreRequest::Backlog(request), Load::Busy));
     }
 
     /// Does a step of a copy of the store. The caller waits for each step before it asks for the next.
@@ -224,7 +202,7 @@ impl StoreThread {
 
     /// Has the essentials file written.
     pub fn write_essentials(&self, bytes: Vec<u8>) {
-        self.send(Work::WriteEssentials(bytes));
+        self.send(Work::Store(StoreRequest::WriteEssentials(bytes), Load::Busy));
     }
 
     /// Has the files closed; the answer is [`Answer::Closed`].
@@ -237,11 +215,11 @@ impl StoreThread {
     fn append_here(&self, batch: &Batch) -> Option<Persisted> {
         let mut lent = self.lent.borrow_mut();
         let store = lent.as_mut()?;
-        if self.append_time.get() > QUICK_APPEND_MAX || !store.append_is_one_write(batch) {
+        if self.append_time.get() > QUICK_APPEND_MAX {
             return None;
         }
         let begun = Instant::now();
-        let persisted = store.append(batch.clone()).ok()?;
+        let persisted = store.append_at_once(batch)?;
         self.appended_in(begun.elapsed());
         Some(persisted)
     }
@@ -272,30 +250,27 @@ impl Drop for AbortOnPanic {
 }
 
 /// The state of the store thread.
-struct StoreWorker {
+struct StoreServer {
     /// `None` while the store is lent to the core thread.
-    store: Option<Box<Store>>,
-    incoming: mpsc::Receiver<Request>,
+    store: Option<Box<StoreWorker>>,
     /// Work that came while the store was on its way to the core thread and back.
     waiting: VecDeque<Work>,
     received: u64,
     answers: to_core::Sender<Answer>,
+    clock: Clock,
 }
 
-impl StoreWorker {
-    fn serve(mut self) {
-        let mut idle = false;
+impl StoreServer {
+    fn serve(mut self, incoming: &mpsc::Receiver<Request>) {
         loop {
-            let request = if idle || self.store.is_none() {
-                self.incoming.recv().map_err(|_| mpsc::RecvTimeoutError::Disconnected)
-            } else {
-                self.incoming.recv_timeout(IDLE_TIMEOUT)
+            let request = match self.store.as_mut().and_then(|worker| time_left(worker, self.clock)) {
+                None => incoming.recv().map_err(|_| mpsc::RecvTimeoutError::Disconnected),
+                Some(left) => incoming.recv_timeout(left),
             };
             match request {
                 // A ping is no work, so it does not restart the idle timer.
-                Ok(Request { work: Work::Ping, .. }) => send_answer(&self.answers, Answer::Alive),
+                Ok(Request { work: Work::Ping, .. }) => self.answer(Answer::Alive),
                 Ok(Request { store, work }) => {
-                    idle = false;
                     self.received += 1;
                     self.store = store.or(self.store);
                     self.waiting.push_back(work);
@@ -305,8 +280,10 @@ impl StoreWorker {
                     }
                 }
                 Err(mpsc::RecvTimeoutError::Timeout) => {
-                    idle = true;
-                    self.apply_if_idle();
+                    if let Some(mut worker) = self.store.take() {
+                        worker.handle_timeout();
+                        self.finish_work(worker);
+                    }
                 }
                 Err(mpsc::RecvTimeoutError::Disconnected) => return,
             }
@@ -315,148 +292,74 @@ impl StoreWorker {
 
     /// Does the waiting work for as long as the store is here. Returns true when the store was closed.
     fn do_waiting(&mut self) -> bool {
-        while let Some(mut store) = self.store.take() {
+        while let Some(mut worker) = self.store.take_if(|_| !self.waiting.is_empty()) {
             match self.waiting.pop_front() {
-                Some(Work::Append { batch, load }) => self.append(store, &batch, load),
-                Some(Work::Backlog(request)) => self.serve_backlog(store, request),
-                Some(Work::Copy(step, reply)) => self.serve_copy(store, step, reply),
-                Some(Work::WriteEssentials(bytes)) => {
-                    if let Err(error) = store.write_essentials(&bytes) {
-                        tracing::warn!(%error, "essentials file not written");
+                Some(Work::Store(request, load)) => {
+                    let begun = Instant::now();
+                    worker.handle(request);
+                    let may_lend = load == Load::Light && self.waiting.is_empty() && worker.is_ready();
+                    if may_lend && let Some(answer) = worker.poll_answer() {
+                        let lent = Lent { store: worker, received: self.received, took: begun.elapsed() };
+                        self.answer(Answer::Store(answer, Some(lent)));
+                        return false;
                     }
-                    self.store = Some(store);
+                }
+                // The backup may have been given up.
+                Some(Work::Copy(step, reply)) => {
+                    drop(reply.send(worker.with_store(|store| copy(store, step))))
                 }
                 Some(Work::Close(essentials)) => {
-                    let closed = store.close(Some(&essentials));
-                    send_answer(&self.answers, Answer::Closed(closed));
+                    self.answer(Answer::Closed(worker.close(&essentials)));
                     return true;
                 }
-                Some(Work::ReturnStore | Work::Ping) => self.store = Some(store),
-                None => {
-                    self.store = Some(store);
-                    return false;
-                }
+                Some(Work::ReturnStore | Work::Ping) | None => {}
             }
+            self.finish_work(worker);
         }
         false
     }
 
-    /// Changes or reads the backlog. A failure stops nothing: the rows stay in the window, or are asked for
-    /// again.
-    fn serve_backlog(&mut self, mut store: Box<Store>, request: BacklogRequest) {
-        match request {
-            BacklogRequest::Change(change) => {
-                let changed = store.change_backlog(&change);
-                if let Err(error) = &changed {
-                    tracing::warn!(%error, "the backlog was not changed");
-                }
-                send_answer(&self.answers, Answer::BacklogChanged(changed.ok()));
+    /// Passes on the worker's answers, and waits until it has recovered from a failure.
+    fn finish_work(&mut self, mut worker: Box<StoreWorker>) {
+        loop {
+            notices::log(worker.take_notices());
+            while let Some(answer) = worker.poll_answer() {
+                self.answer(Answer::Store(answer, None));
             }
-            BacklogRequest::Read(read) => {
-                let rows = store.fetch_chunk(read);
-                if let Err(error) = &rows {
-                    tracing::warn!(%error, "the backlog was not read");
-                }
-                send_answer(&self.answers, Answer::BacklogRead(rows.ok()));
+            if worker.is_ready() {
+                break;
             }
+            if let Some(left) = time_left(&mut worker, self.clock) {
+                thread::sleep(left);
+            }
+            worker.handle_timeout();
         }
-        if !store.is_open() {
-            recover(&mut store, &StoreError::NotOpen, &self.answers);
-        }
-        self.store = Some(store);
+        self.store = Some(worker);
     }
 
-    fn serve_copy(
-        &mut self,
-        mut store: Box<Store>,
-        step: CopyStep,
-        reply: oneshot::Sender<Result<Copied, StoreError>>,
-    ) {
-        let copied = match step {
-            CopyStep::Begin => {
-                store.begin_copy();
-                Ok(Copied::default())
-            }
-            CopyStep::Next(bytes_max) => {
-                store.copy_next(bytes_max).map(|page| Copied { page, ..Copied::default() })
-            }
-            CopyStep::Last => store.copy_last().map(|(entries, state)| Copied {
-                page: CopiedPage { entries, caught_up: true },
-                state: Some(state),
-            }),
-            CopyStep::End => {
-                store.end_copy();
-                Ok(Copied::default())
-            }
-        };
-        // The backup may have been given up.
-        drop(reply.send(copied));
-        if !store.is_open() {
-            recover(&mut store, &StoreError::NotOpen, &self.answers);
-        }
-        self.store = Some(store);
-    }
-
-    /// Appends until the batch is on flash, or until a file is found damaged, which makes the batch void.
-    fn append(&mut self, mut store: Box<Store>, batch: &Batch, load: Load) {
-        let (persisted, took) = loop {
-            let begun = Instant::now();
-            match store.append(batch.clone()) {
-                Ok(persisted) => break (persisted, begun.elapsed()),
-                Err(error) => {
-                    let is_intact = recover(&mut store, &error, &self.answers);
-                    if !is_intact {
-                        self.store = Some(store);
-                        return;
-                    }
-                }
-            }
-        };
-        let lent = if load == Load::Light && self.waiting.is_empty() {
-            Some(Lent { store, received: self.received, took })
-        } else {
-            self.store = Some(store);
-            None
-        };
-        send_answer(&self.answers, Answer::Persisted(persisted, lent));
-    }
-
-    fn apply_if_idle(&mut self) {
-        if let Some(store) = &mut self.store
-            && let Err(error) = store.apply_if_idle()
-        {
-            recover(store, &error, &self.answers);
-        }
+    fn answer(&self, answer: Answer) {
+        // Sending fails only when the core thread has ended.
+        drop(self.answers.blocking_send(answer));
     }
 }
 
-/// Reopens the store, with growing pauses, until that succeeds. Returns false when a file was damaged.
-fn recover(store: &mut Store, error: &StoreError, answers: &to_core::Sender<Answer>) -> bool {
-    send_answer(answers, Answer::Failing(error.to_string()));
-    let mut pause = PAUSE_MIN;
-    loop {
-        thread::sleep(pause);
-        pause = (pause * 2).min(PAUSE_MAX);
-        match store.reopen() {
-            Ok(Some(_)) => {
-                send_answer(answers, Answer::Recovered);
-                return true;
-            }
-            Ok(None) => match store.salvaged() {
-                Ok(salvaged) => {
-                    send_answer(answers, Answer::Damaged(salvaged));
-                    return false;
-                }
-                Err(error) => send_answer(answers, Answer::Failing(error.to_string())),
-            },
-            Err(error) => send_answer(answers, Answer::Failing(error.to_string())),
-        }
-    }
+/// The time until the worker's deadline, if it has one.
+fn time_left(worker: &mut StoreWorker, clock: Clock) -> Option<Duration> {
+    let now = clock.now().mono;
+    worker.poll_timeout(now).map(|at| at.since(now))
 }
 
-fn send_answer(answers: &to_core::Sender<Answer>, answer: Answer) {
-    // Sending fails only when the core thread has ended.
-    drop(answers.blocking_send(answer));
+fn copy(store: &mut Store, step: CopyStep) -> Result<Copied, StoreError> {
+    match step {
+        CopyStep::Begin => store.begin_copy(),
+        CopyStep::End => store.end_copy(),
+        CopyStep::Next(bytes_max) => return Ok(Copied { page: store.copy_next(bytes_max)?, state: None }),
+        CopyStep::Last => {
+            let (entries, state) = store.copy_last()?;
+            return Ok(Copied { page: CopiedPage { entries, caught_up: true }, state: Some(state) });
+        }
+    }
+    Ok(Copied::default())
 }
 
 #[cfg(test)]
@@ -480,7 +383,7 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("gatewayd-store-thread-{}", std::process::id()));
         let disk = FileDisk::new(&folder).unwrap();
         let (store, _) = Store::open(Arc::new(disk), StoreOptions::default()).unwrap();
-        let (handle, mut answers) = StoreThread::start(store).unwrap();
+        let (handle, mut answers) = StoreThread::start(StoreWorker::new(store), Clock::start()).unwrap();
         let (mut here, mut there) = (0, 0);
         for number in 1..=400u64 {
             // Resetting the estimate keeps a slow disk from deciding what is tested.
@@ -498,7 +401,7 @@ mod tests {
                 // This request crosses the store on its way to the core thread.
                 handle.write_essentials(number.to_le_bytes().to_vec());
             }
-            let Some(Answer::Persisted(persisted, lent)) = answers.blocking_recv() else {
+            let Some(Answer::Store(StoreAnswer::Persisted(persisted), lent)) = answers.blocking_recv() else {
                 panic!("no answer")
             };
             assert_eq!(persisted.number, BatchNumber(number));

@@ -19,11 +19,13 @@ use std::{env, fs, io};
 use tokio::task::spawn_local;
 
 use super::core::Core;
+use crate::settings::Settings;
 use connection::Connection;
 use dial::Transport;
 use gatewayd_config::uplink::{Password, Uplink};
 use gatewayd_config::{Config, Secret};
 use gatewayd_documents::UplinkTest;
+use gatewayd_gateway::{SiteSettings, UplinkMode};
 use gatewayd_uplink::{Dial, UplinkOutput, Uplinks};
 
 /// Owns the connections of all uplinks and bridges, and the settings with which they are made.
@@ -37,6 +39,31 @@ pub(super) struct Dialer {
     is_replaying: Cell<bool>,
 }
 
+/// The uplinks of a configuration, with what their files and variables hold.
+pub(super) struct PreparedUplinks {
+    /// The configuration with the passwords of its uplinks.
+    pub config: Config,
+    transports: BTreeMap<String, Transport>,
+}
+
+impl PreparedUplinks {
+    pub fn read(config: &Config) -> Self {
+        let mut with_secrets = config.clone();
+        let mut transports = BTreeMap::new();
+        for uplink in with_secrets.all_uplinks_mut() {
+            let missing_secret = read_passwords(uplink).err();
+            transports.insert(uplink.name.clone(), Transport::new(config, uplink, missing_secret));
+        }
+        Self { config: with_secrets, transports }
+    }
+
+    /// The settings for a gateway whose uplinks connect.
+    pub fn site<'a>(&'a self, settings: &'a Settings) -> SiteSettings<'a> {
+        let (users, acl) = (settings.users.as_ref(), settings.acl.as_ref());
+        SiteSettings { config: &self.config, users, acl, uplinks: UplinkMode::Connect }
+    }
+}
+
 impl Dialer {
     pub fn new(core: &Rc<Core>) -> Rc<Self> {
         Rc::new(Self {
@@ -48,19 +75,10 @@ impl Dialer {
         })
     }
 
-    /// Gives the uplinks their configuration, at the start and at each reload.
-    pub fn configure(&self, config: &Config) {
-        let mut with_secrets = config.clone();
-        let mut transports = BTreeMap::new();
-        for uplink in with_secrets.all_uplinks_mut() {
-            let missing_secret = read_passwords(uplink).err();
-            transports.insert(uplink.name.clone(), Transport::new(config, uplink, missing_secret));
-        }
-        self.transports.replace(transports);
-        self.core.with_gateway(|gateway, now| {
-            gateway.with_uplinks(now, |uplinks, context| uplinks.configure(context, &with_secrets));
-        });
-        if config.all_uplinks().any(|uplink| uplink.enabled) && !self.watches_routes.get() {
+    /// Takes the ways to connect, at the start and at each reload.
+    pub fn configure(&self, uplinks: PreparedUplinks) {
+        self.transports.replace(uplinks.transports);
+        if uplinks.config.all_uplinks().any(|uplink| uplink.enabled) && !self.watches_routes.get() {
             self.watches_routes.set(true);
             spawn_local(routes::watch(Rc::clone(&self.core)));
         }

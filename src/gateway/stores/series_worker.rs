@@ -1,0 +1,425 @@
+//! The owner of the series store. It takes readings and flushes them.
+//!
+//! A failed flush is reported to the gateway, which asks for it again. A failed opening of the file and a failed
+//! correction of times are retried here, with growing pauses, while other requests are served.
+//!
+//! Until `series.redb` has opened for the first time, the worker stands by: it fails every flush, and keeps the
+//! readings for the store. The broker's bounds on waiting readings apply to them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::units::DAY;
+use gatewayd_config::Config;
+use gatewayd_ingest::route::Route;
+use gatewayd_ingest::{Collector, Taken};
+use gatewayd_series::{
+    DefaultLimits, FlushTo, Origin, Query, QueryError, Reading, Removal, Rules, SeriesStore, StreamPage,
+    StreamStart,
+};
+use gatewayd_store::StoreError;
+
+use super::series_opening::{SeriesOpener, damage_notice};
+use super::timer::{RetryPauses, Timer};
+use crate::{Gateway, Notice, SeriesRequest, collection_rules, default_limits};
+
+/// The pauses before retries.
+const PAUSES: RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
+
+/// What the [`SeriesWorker`] reports to the gateway.
+#[derive(Debug)]
+pub enum SeriesAnswer {
+    /// The store that did not open at the start is open now.
+    Opened,
+    /// Another attempt to open it has failed.
+    NotOpened(String),
+    /// A flush is synced, with the transaction of this number or an earlier one.
+    Flushed(u64),
+    Failing(String),
+    Damaged(Vec<String>),
+    Removed(Vec<Removal>),
+    /// Bytes that went to the flash since the last such answer.
+    Written(u64),
+}
+
+impl SeriesAnswer {
+    /// Gives the answer to the gateway.
+    pub fn deliver(self, gateway: &mut Gateway, now: Now) {
+        match self {
+            Self::Opened => gateway.set_series_closed(None),
+            Self::NotOpened(why) => gateway.set_series_closed(Some(why)),
+            Self::Flushed(transaction) => gateway.series_flushed_in(now, transaction),
+            Self::Failing(why) => gateway.series_failing(now, why),
+            Self::Damaged(damage) => gateway.report_damage(now, &damage),
+            Self::Written(bytes) => gateway.flash_written(now, bytes),
+            Self::Removed(removals) => gateway.report_removals(now, &removals),
+        }
+    }
+}
+
+impl SeriesRequest {
+    /// Whether the request may write to the flash, and so may take long.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn may_write(&self) -> bool {
+        !matches!(self, Self::Take(_) | Self::Forget { .. })
+    }
+}
+
+/// The worker's part of a configuration: the routes, and how long and how much of each collection is kept.
+#[derive(Debug)]
+pub struct SeriesSettings {
+    routes: Vec<Route>,
+    rules: BTreeMap<Box<str>, Rules>,
+    defaults: DefaultLimits,
+}
+
+impl SeriesSettings {
+    #[must_use]
+    pub fn of(config: &Config) -> Self {
+        Self {
+            routes: config.routes.clone(),
+            rules: collection_rules(config),
+            defaults: default_limits(config),
+        }
+    }
+}
+
+/// The series store, or what waits for it.
+#[derive(Debug)]
+pub(super) enum SeriesState {
+    Serving(Box<SeriesStore>),
+    Standby(Box<Standby>),
+}
+
+/// A series store that has not opened yet.
+#[derive(Debug)]
+pub(super) struct Standby {
+    pub opener: SeriesOpener,
+    /// Why the last attempt failed.
+    pub error: StoreError,
+    /// The readings of each collection, oldest first.
+    pub readings: BTreeMap<Arc<str>, VecDeque<Taken>>,
+}
+
+/// The series store, the collector that makes its readings, and what is to be tried again.
+#[derive(Debug)]
+pub struct SeriesWorker {
+    state: SeriesState,
+    collector: Collector,
+    /// How many of the written bytes have been reported to the flash budget.
+    reported_bytes: u64,
+    /// The offset of a correction of estimated times that has not succeeded yet.
+    pending_correction_ms: Option<i64>,
+    /// The next retry, however many requests come before.
+    timer: Timer,
+    pauses: RetryPauses,
+    answers: VecDeque<SeriesAnswer>,
+    notices: Vec<Notice>,
+}
+
+impl SeriesWorker {
+    pub(super) fn new(state: SeriesState, routes: Vec<Route>, pending_correction_ms: Option<i64>) -> Self {
+        let mut worker = Self {
+            state,
+            collector: Collector::new(routes),
+            reported_bytes: 0,
+            pending_correction_ms,
+            timer: Timer::Off,
+            pauses: RetryPauses::new(PAUSES),
+            answers: VecDeque::new(),
+            notices: Vec::new(),
+        };
+        worker.correct_times();
+        worker
+    }
+
+    /// The store. `None` while the worker stands by.
+    #[must_use]
+    pub fn store(&self) -> Option<&SeriesStore> {
+        match &self.state {
+            SeriesState::Serving(store) => Some(store),
+            SeriesState::Standby(_) => None,
+        }
+    }
+
+    /// As [`Self::store`], for a change.
+    pub fn store_mut(&mut self) -> Option<&mut SeriesStore> {
+        match &mut self.state {
+            SeriesState::Serving(store) => Some(store),
+            SeriesState::Standby(_) => None,
+        }
+    }
+
+    #[must_use]
+    pub const fn collector(&self) -> &Collector {
+        &self.collector
+    }
+
+    /// The worker, if it has its store.
+    ///
+    /// # Errors
+    /// Why the store did not open.
+    pub fn require_store(self) -> Result<Self, StoreError> {
+        match self.state {
+            SeriesState::Serving(_) => Ok(self),
+            SeriesState::Standby(standby) => Err(standby.error),
+        }
+    }
+
+    /// Whether a write to this collection is taken although the worker stands by. Only the file knows how many
+    /// collections exist without configuration.
+    #[must_use]
+    pub fn admits_in_standby(&self, collection: &str) -> bool {
+        matches!(&self.state, SeriesState::Standby(standby) if standby.opener.options.collections.contains_key(collection))
+    }
+
+    /// Carries out a request of the gateway. `show` is given each new reading.
+    pub fn handle(&mut self, request: SeriesRequest, show: &mut dyn FnMut(&Reading)) {
+        match (request, &mut self.state) {
+            (SeriesRequest::Take(taken), SeriesState::Serving(store)) => {
+                self.collector.take_and_show(&taken, store, show);
+                for warning in self.collector.take_warnings() {
+                    self.notices.push(Notice::warning(warning));
+                }
+            }
+            (SeriesRequest::Take(taken), SeriesState::Standby(standby)) => {
+                standby.readings.entry(Arc::clone(&taken.collection)).or_default().push_back(taken);
+            }
+            (SeriesRequest::Forget { collection, before }, SeriesState::Serving(store)) => {
+                store.forget(&collection, before);
+            }
+            (SeriesRequest::Forget { collection, before }, SeriesState::Standby(standby)) => {
+                if let Some(readings) = standby.readings.get_mut(&collection) {
+                    readings.drain(..readings.partition_point(|taken| taken.sequence < before));
+                }
+            }
+            (SeriesRequest::Flush { parts, now_ms }, _) => self.flush(now_ms, &parts),
+            (SeriesRequest::Trim { now_ms }, _) => self.trim(now_ms),
+            (SeriesRequest::Correct { ahead_ms }, _) => {
+                self.notices.push(Notice::info("the clock is trusted; estimated times are corrected"));
+                self.pending_correction_ms = Some(ahead_ms);
+                self.correct_times();
+            }
+        }
+    }
+
+    /// Takes new settings. Returns warnings about the readings that they will remove.
+    pub fn reconfigure(&mut self, settings: SeriesSettings) -> Vec<String> {
+        self.collector.set_routes(settings.routes);
+        match &mut self.state {
+            SeriesState::Standby(standby) => {
+                standby.opener.options.collections = settings.rules;
+                standby.opener.defaults = settings.defaults;
+                Vec::new()
+            }
+            SeriesState::Serving(store) => {
+                self.notices.extend(store.take_warnings().into_iter().map(Notice::warning));
+                store.set_default_limits(settings.defaults);
+                store.change_rules(settings.rules);
+                let warnings = store.take_warnings();
+                self.retry_if_needed();
+                warnings
+            }
+        }
+    }
+
+    /// Reads a page of a collection as a stream.
+    ///
+    /// # Errors
+    /// See [`QueryError`].
+    pub fn read_stream(&mut self, query: &Query, start: StreamStart) -> Result<StreamPage, QueryError> {
+        let page = self.store_mut().ok_or(QueryError::Store(StoreError::NotOpen))?.read_stream(query, start);
+        if let Err(QueryError::Store(error)) = &page {
+            self.recover("a stream was not read", error);
+        }
+        page
+    }
+
+    /// As [`Self::read_stream`], for a reader that waits for a reading or a gap. While there is neither, the
+    /// result is `None`, and `start` moves to where the next attempt begins.
+    pub fn read_news(
+        &mut self,
+        query: &Query,
+        start: &mut StreamStart,
+    ) -> Option<Result<StreamPage, QueryError>> {
+        match self.read_stream(query, *start) {
+            Ok(page) if page.caught_up && page.readings.is_empty() && !page.skipped => {
+                *start = StreamStart::Offset(page.next);
+                None
+            }
+            page => Some(page),
+        }
+    }
+
+    /// Deletes readings by collection, topic, tags and time. Returns how many.
+    ///
+    /// # Errors
+    /// See [`StoreError`].
+    pub fn delete(&mut self, query: &Query) -> Result<u64, StoreError> {
+        let wanted = |origin: &Origin| query.takes_all_of(origin);
+        let span = query.since.unwrap_or(i64::MIN)..query.until.unwrap_or(i64::MAX);
+        let deleted = self.store_mut().ok_or(StoreError::NotOpen)?.delete(&query.collection, &wanted, span);
+        deleted.inspect_err(|error| self.recover("readings were not deleted", error))
+    }
+
+    /// When [`Self::handle_timeout`] has something to do. A pause begins at the `now` of the first poll.
+    pub fn poll_timeout(&mut self, now: Mono) -> Option<Mono> {
+        self.timer.poll(now)
+    }
+
+    /// Tries again what has failed.
+    pub fn handle_timeout(&mut self) {
+        self.timer = Timer::Off;
+        let Some(store) = self.store_mut() else {
+            self.leave_standby();
+            return;
+        };
+        if !store.is_open()
+            && let Err(error) = store.reopen()
+        {
+            self.notices
+                .push(Notice::error("the file of the collections does not open").with("error", &error));
+            self.retry_if_needed();
+            return;
+        }
+        self.report();
+        self.correct_times();
+    }
+
+    /// The next answer for the gateway.
+    pub fn poll_answer(&mut self) -> Option<SeriesAnswer> {
+        self.answers.pop_front()
+    }
+
+    /// The lines for the log since the last call.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
+    }
+
+    /// Closes the file, if it has opened.
+    ///
+    /// # Errors
+    /// See [`SeriesStore::close`].
+    pub fn close(self) -> Result<(), StoreError> {
+        match self.state {
+            SeriesState::Serving(store) => store.close(),
+            SeriesState::Standby(_) => Ok(()),
+        }
+    }
+
+    /// Tries to open the store, and gives it the readings that have waited.
+    fn leave_standby(&mut self) {
+        let SeriesState::Standby(standby) = &mut self.state else { return };
+        let (store, found) = standby.opener.attempt();
+        let readings = match store {
+            Ok(store) => {
+                let readings = std::mem::take(&mut standby.readings);
+                self.state = SeriesState::Serving(Box::new(store));
+                self.pauses.reset();
+                self.notices.push(Notice::info("the collections are open"));
+                self.answers.push_back(SeriesAnswer::Opened);
+                readings
+            }
+            Err(error) => {
+                self.answers.push_back(SeriesAnswer::NotOpened(error.to_string()));
+                standby.error = error;
+                BTreeMap::new()
+            }
+        };
+        self.report_damage(found.damage);
+        self.correct_times();
+        for taken in readings.into_values().flatten() {
+            self.handle(SeriesRequest::Take(taken), &mut |_| {});
+        }
+    }
+
+    fn flush(&mut self, now_ms: Option<i64>, parts: &[FlushTo]) {
+        let flushed = match &mut self.state {
+            SeriesState::Serving(store) => match store.flush(now_ms, parts) {
+                Ok(()) => Ok(store.last_transaction()),
+                Err(error) => Err(error.to_string()),
+            },
+            SeriesState::Standby(standby) => Err(standby.error.to_string()),
+        };
+        self.report();
+        if let Err(why) = &flushed {
+            let notice = Notice::error("collections are not stored; readings wait in the row log");
+            self.notices.push(notice.with("why", why));
+        }
+        self.answers.push_back(flushed.map_or_else(SeriesAnswer::Failing, SeriesAnswer::Flushed));
+        self.retry_if_needed();
+    }
+
+    fn trim(&mut self, now_ms: i64) {
+        // After a standby, the first flush removes what is too old, and so does the next trim.
+        let Some(store) = self.store_mut() else { return };
+        if let Err(error) = store.trim(now_ms) {
+            self.recover("what is too old was not removed", &error);
+        }
+        if let Some(behind_ms) = self.store().and_then(SeriesStore::retention_behind_ms) {
+            let days = behind_ms / 1000 / DAY.as_secs().cast_signed();
+            let message =
+                "the clock has leapt ahead; retention catches up by a day each hour, so check the date";
+            self.notices.push(Notice::warning(message).with("days", &days));
+        }
+        self.report();
+    }
+
+    fn correct_times(&mut self) {
+        if let (Some(ahead_ms), SeriesState::Serving(store)) = (self.pending_correction_ms, &mut self.state) {
+            match store.correct_times(ahead_ms) {
+                Ok(()) => self.pending_correction_ms = None,
+                Err(error) => self.recover("estimated times were not corrected", &error),
+            }
+        }
+        self.retry_if_needed();
+    }
+
+    /// Notes a failure and opens the file again, so that stored readings can be read at once.
+    fn recover(&mut self, what: &'static str, error: &StoreError) {
+        self.notices.push(Notice::error(what).with("error", error));
+        if let Some(store) = self.store_mut()
+            && store.reopen().is_ok()
+        {
+            self.report();
+        }
+        self.retry_if_needed();
+    }
+
+    fn retry_if_needed(&mut self) {
+        if self.store().is_some_and(SeriesStore::is_open) && self.pending_correction_ms.is_none() {
+            self.timer = Timer::Off;
+            self.pauses.reset();
+        } else if self.timer == Timer::Off {
+            self.timer = self.pauses.next_timer();
+        }
+    }
+
+    /// Reports what the store has written, removed and found damaged since the last report.
+    fn report(&mut self) {
+        let SeriesState::Serving(store) = &mut self.state else { return };
+        self.notices.extend(store.take_warnings().into_iter().map(Notice::warning));
+        let written = store.counters().bytes_written;
+        if written > self.reported_bytes {
+            self.answers.push_back(SeriesAnswer::Written(written - self.reported_bytes));
+        }
+        self.reported_bytes = written;
+        let removals = store.take_removals();
+        if !removals.is_empty() {
+            self.answers.push_back(SeriesAnswer::Removed(removals));
+        }
+        let damage = store.take_damage();
+        self.report_damage(damage);
+    }
+
+    fn report_damage(&mut self, damage: Vec<String>) {
+        if !damage.is_empty() {
+            self.notices.extend(damage.iter().map(|what| damage_notice(what)));
+            self.answers.push_back(SeriesAnswer::Damaged(damage));
+        }
+    }
+}

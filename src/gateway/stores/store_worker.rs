@@ -1,0 +1,249 @@
+//! The owner of the store. It appends a batch, answers when that is on flash, and recovers when the flash fails.
+//!
+//! After a failure it opens the files again, with growing pauses, and then appends the failed batch again. The
+//! gateway goes on meanwhile and holds back the acknowledgements.
+
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::BacklogRequest;
+use gatewayd_store::batch::{Batch, Persisted};
+use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
+use gatewayd_store::{Salvaged, Store, StoreError};
+
+use super::timer::{RetryPauses, Timer};
+use crate::{Gateway, Notice, StoreCondition};
+
+/// The pauses before the attempts to recover.
+const PAUSES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(5);
+/// Idle time after which the journal is put in order.
+const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A piece of work for the [`StoreWorker`].
+#[derive(Debug)]
+pub enum StoreRequest {
+    Append(Batch),
+    Backlog(BacklogRequest),
+    WriteEssentials(Vec<u8>),
+}
+
+/// What the [`StoreWorker`] reports to the gateway.
+#[derive(Debug)]
+pub enum StoreAnswer {
+    Persisted(Persisted),
+    /// The flash fails; the text says why.
+    Failing(String),
+    /// The flash works again, and holds what it held.
+    Recovered,
+    /// The flash works again, but a file had to be set aside. The batch under way is void, and the gateway
+    /// writes its state anew.
+    Damaged(Salvaged),
+    /// The result of a change of the backlog. `None` when it failed and nothing was changed.
+    BacklogChanged(Option<BacklogChanged>),
+    /// Rows of the backlog. `None` when they cannot be read now.
+    BacklogRead(Option<ChunkRows>),
+}
+
+impl StoreAnswer {
+    /// Gives the answer to the gateway.
+    pub fn deliver(self, gateway: &mut Gateway, now: Now) {
+        match self {
+            Self::Persisted(persisted) => gateway.persisted(now, persisted),
+            Self::Failing(why) => gateway.store_condition(StoreCondition::Failing(why)),
+            Self::Recovered => gateway.store_condition(StoreCondition::Working),
+            Self::Damaged(salvaged) => {
+                gateway.store_condition(StoreCondition::Working);
+                gateway.write_anew(now, salvaged);
+            }
+            Self::BacklogChanged(changed) => gateway.backlog_changed(now, changed),
+            Self::BacklogRead(rows) => gateway.backlog_read(now, rows),
+        }
+    }
+}
+
+/// The store, and how far it has recovered from a failure.
+#[derive(Debug)]
+pub struct StoreWorker {
+    store: Store,
+    /// True from a failure until the files are open again.
+    is_failing: bool,
+    /// The batch whose append has failed.
+    unwritten: Option<Batch>,
+    /// Batches up to this number were closed before the gateway learned of damage.
+    void_through: BatchNumber,
+    timer: Timer,
+    pauses: RetryPauses,
+    answers: VecDeque<StoreAnswer>,
+    notices: Vec<Notice>,
+}
+
+impl StoreWorker {
+    #[must_use]
+    pub const fn new(store: Store) -> Self {
+        Self {
+            store,
+            is_failing: false,
+            unwritten: None,
+            void_through: BatchNumber(0),
+            timer: Timer::After(IDLE_TIMEOUT),
+            pauses: RetryPauses::new(PAUSES),
+            answers: VecDeque::new(),
+            notices: Vec::new(),
+        }
+    }
+
+    /// True from a failure until the files are open again.
+    #[must_use]
+    pub const fn is_failing(&self) -> bool {
+        self.is_failing
+    }
+
+    /// Whether the worker takes requests. Otherwise they wait, and only its deadlines bring it on.
+    #[must_use]
+    pub const fn is_ready(&self) -> bool {
+        !self.is_failing && self.unwritten.is_none()
+    }
+
+    /// Carries out a request. The worker must be [ready](Self::is_ready).
+    pub fn handle(&mut self, request: StoreRequest) {
+        debug_assert!(self.is_ready(), "requests wait while the store recovers");
+        self.timer = Timer::After(IDLE_TIMEOUT);
+        match request {
+            // The store would take the number for that of a batch which it holds.
+            StoreRequest::Append(batch) if batch.number <= self.void_through => {}
+            StoreRequest::Append(batch) => self.append(batch),
+            StoreRequest::Backlog(request) => self.serve_backlog(request),
+            StoreRequest::WriteEssentials(bytes) => {
+                if let Err(error) = self.store.write_essentials(&bytes) {
+                    self.notices.push(Notice::warning("essentials file not written").with("error", &error));
+                }
+            }
+        }
+    }
+
+    /// Appends a batch if that takes one write and one sync. With `None` the batch has to go to
+    /// [`Self::handle`], which also deals with a failure.
+    pub fn append_at_once(&mut self, batch: &Batch) -> Option<Persisted> {
+        if self.store.append_is_one_write(batch) { self.store.append(batch.clone()).ok() } else { None }
+    }
+
+    /// Lends the store for other work, such as a backup, and recovers if that has closed it.
+    pub fn with_store<T>(&mut self, work: impl FnOnce(&mut Store) -> T) -> T {
+        let result = work(&mut self.store);
+        if self.is_ready() {
+            self.timer = Timer::After(IDLE_TIMEOUT);
+            if !self.store.is_open() {
+                self.fail(&StoreError::NotOpen);
+            }
+        }
+        result
+    }
+
+    /// When [`Self::handle_timeout`] has something to do. A pause begins at the `now` of the first poll.
+    pub fn poll_timeout(&mut self, now: Mono) -> Option<Mono> {
+        self.timer.poll(now)
+    }
+
+    /// Does the next step of a recovery, or else puts the journal in order.
+    pub fn handle_timeout(&mut self) {
+        self.timer = Timer::Off;
+        if self.is_failing {
+            self.reopen();
+        } else if let Some(batch) = self.unwritten.take() {
+            self.handle(StoreRequest::Append(batch));
+        } else if let Err(error) = self.store.apply_if_idle() {
+            self.fail(&error);
+        }
+    }
+
+    /// The next answer for the gateway.
+    pub fn poll_answer(&mut self) -> Option<StoreAnswer> {
+        self.answers.pop_front()
+    }
+
+    /// The lines for the log since the last call.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
+    }
+
+    /// Writes the essentials and closes the files.
+    ///
+    /// # Errors
+    /// See [`Store::close`].
+    pub fn close(self, essentials: &[u8]) -> Result<(), StoreError> {
+        self.store.close(Some(essentials))
+    }
+
+    fn append(&mut self, batch: Batch) {
+        match self.store.append(batch.clone()) {
+            Ok(persisted) => self.answers.push_back(StoreAnswer::Persisted(persisted)),
+            Err(error) => {
+                self.unwritten = Some(batch);
+                self.fail(&error);
+            }
+        }
+    }
+
+    /// Changes or reads the backlog. A failure stops nothing: the rows stay in the window, or are asked for
+    /// again.
+    fn serve_backlog(&mut self, request: BacklogRequest) {
+        let mut warn =
+            |what, error: &StoreError| self.notices.push(Notice::warning(what).with("error", error));
+        let answer = match request {
+            BacklogRequest::Change(change) => {
+                let changed = self.store.change_backlog(&change);
+                StoreAnswer::BacklogChanged(
+                    changed.inspect_err(|error| warn("the backlog was not changed", error)).ok(),
+                )
+            }
+            BacklogRequest::Read(read) => {
+                let rows = self.store.fetch_chunk(read);
+                StoreAnswer::BacklogRead(
+                    rows.inspect_err(|error| warn("the backlog was not read", error)).ok(),
+                )
+            }
+        };
+        self.answers.push_back(answer);
+        if !self.store.is_open() {
+            self.fail(&StoreError::NotOpen);
+        }
+    }
+
+    fn fail(&mut self, error: &StoreError) {
+        self.is_failing = true;
+        self.timer = self.pauses.next_timer();
+        self.notices.push(Notice::error("the flash fails; acknowledgements wait").with("why", error));
+        self.answers.push_back(StoreAnswer::Failing(error.to_string()));
+    }
+
+    fn reopen(&mut self) {
+        let reopened = self.store.reopen().and_then(|last| match last {
+            Some(_) => Ok(None),
+            None => self.store.salvaged().map(Some),
+        });
+        match reopened {
+            Ok(None) => {
+                self.notices.push(Notice::warning("the flash works again"));
+                self.answers.push_back(StoreAnswer::Recovered);
+            }
+            Ok(Some(salvaged)) => {
+                let notice =
+                    |damage| Notice::error("the store is damaged and written anew").with("damage", damage);
+                self.notices.extend(salvaged.damage.iter().map(|damage| notice(damage)));
+                self.unwritten = None;
+                self.void_through = salvaged.last;
+                self.answers.push_back(StoreAnswer::Damaged(salvaged));
+            }
+            Err(error) => {
+                self.fail(&error);
+                return;
+            }
+        }
+        self.is_failing = false;
+        self.pauses.reset();
+        self.timer = Timer::After(if self.is_ready() { IDLE_TIMEOUT } else { Duration::ZERO });
+    }
+}
