@@ -9,3 +9,4 @@ mod named_queues_large;
 mod reading_accounts;
 mod readings;
 mod rules;
+mod workers;

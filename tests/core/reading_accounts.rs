@@ -9,7 +9,6 @@ use gatewayd_config::Collection;
 use gatewayd_ingest::route::{Filter, Path, Route};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
-use gatewayd_test_support::series::Series;
 
 const COLLECTIONS: u64 = 8;
 
@@ -32,10 +31,6 @@ fn world(seed: u64) -> World {
     }))
 }
 
-fn series(world: &mut World) -> &mut Series {
-    world.series.as_mut().unwrap()
-}
-
 /// Queues a reading that only its `number` tells from others.
 fn publish(world: &mut World, client: &str, topic: &str, qos: u64, number: u64, bytes: u64) {
     if !world.is_connected(client) {
@@ -51,8 +46,8 @@ fn acknowledged(world: &mut World) -> u64 {
     world.lines().iter().filter(|line| line.contains("PUBACK")).count() as u64
 }
 
-fn stored(world: &mut World) -> u64 {
-    (0..COLLECTIONS).map(|number| series(world).readings(&format!("c{number}")).len() as u64).sum()
+fn stored(world: &World) -> u64 {
+    (0..COLLECTIONS).map(|number| world.workers.readings(&format!("c{number}")).len() as u64).sum()
 }
 
 fn in_receipts(world: &World) -> u64 {
@@ -62,7 +57,7 @@ fn in_receipts(world: &World) -> u64 {
 #[test]
 fn a_reading_above_the_bounds_pushes_out_none_and_outlives_a_power_cut() {
     let mut world = world(1);
-    series(&mut world).held = true;
+    world.hold_series = true;
     for number in 0..100 {
         publish(&mut world, "p", "c0/t", 1, number, 10);
     }
@@ -70,38 +65,38 @@ fn a_reading_above_the_bounds_pushes_out_none_and_outlives_a_power_cut() {
     world.settle();
     assert_eq!(acknowledged(&mut world), 101);
     world.cut_power();
-    assert_eq!((stored(&mut world), in_receipts(&world)), (101, 0));
+    assert_eq!((stored(&world), in_receipts(&world)), (101, 0));
 }
 
 #[test]
 fn publishers_wait_for_the_flush_that_makes_room() {
     let mut world = world(2);
-    series(&mut world).held = true;
+    world.hold_series = true;
     for number in 0..50 {
         publish(&mut world, &format!("p{number}"), "c0/t", 1, number, 10_000);
     }
     world.settle();
     let early = acknowledged(&mut world);
     assert!((1..20).contains(&early), "{early}");
-    series(&mut world).held = false;
+    world.hold_series = false;
     world.settle();
-    assert_eq!((early + acknowledged(&mut world), stored(&mut world), in_receipts(&world)), (50, 50, 0));
+    assert_eq!((early + acknowledged(&mut world), stored(&world), in_receipts(&world)), (50, 50, 0));
 }
 
 #[test]
 fn a_flood_of_qos_0_loses_only_its_own_and_the_receipt_counts_them() {
     let mut world = world(3);
-    series(&mut world).held = true;
+    world.hold_series = true;
     publish(&mut world, "p", "c0/t", 1, 0, 10);
     for number in 1..200 {
         publish(&mut world, "p", "c0/t", 0, number, 2000);
         world.pass(Duration::from_millis(100));
     }
-    series(&mut world).held = false;
+    world.hold_series = false;
     world.stop();
     assert!(in_receipts(&world) > 100);
-    assert_eq!(stored(&mut world) + in_receipts(&world), 200);
-    assert_eq!(series(&mut world).readings("c0")[0]["n"], 0);
+    assert_eq!(stored(&world) + in_receipts(&world), 200);
+    assert_eq!(world.workers.readings("c0")[0]["n"], 0);
 }
 
 /// Syncs and flushes are slow at random. With odd seeds, flushes also fail for a while.
@@ -123,19 +118,19 @@ fn acknowledged_readings_are_stored_or_repeats_or_in_receipts() {
             match random.below(12) {
                 0 => world.hold(),
                 1..=3 => world.release(),
-                4 => series(&mut world).held = true,
-                5 | 6 => series(&mut world).held = false,
-                7 => series(&mut world).refuses = seed % 2 == 1 && !random.one_in(3),
+                4 => world.hold_series = true,
+                5 | 6 => world.hold_series = false,
+                7 => world.refuse_flushes(seed % 2 == 1 && !random.one_in(3)),
                 _ => world.pass(Duration::from_millis(random.below(300))),
             }
         }
-        series(&mut world).held = false;
-        series(&mut world).refuses = false;
+        world.hold_series = false;
+        world.refuse_flushes(false);
         world.release();
         world.pass(Duration::from_secs(70));
-        let repeats = series(&mut world).store.counters().repeated;
+        let repeats = world.workers.series_store().counters().repeated;
         assert_eq!(acknowledged(&mut world), sent, "seed {seed}");
-        assert_eq!(stored(&mut world) + repeats + in_receipts(&world), sent, "seed {seed}");
+        assert_eq!(stored(&world) + repeats + in_receipts(&world), sent, "seed {seed}");
         assert!(seed % 2 == 1 || in_receipts(&world) == 0, "seed {seed}");
         lost += in_receipts(&world);
     }

@@ -55,7 +55,7 @@ fn publish(world: &mut World, topic: &str, qos: u64, number: u64) {
 /// How often each number is there.
 fn found(world: &World) -> BTreeMap<u64, usize> {
     let mut found = BTreeMap::new();
-    for reading in world.series.as_ref().unwrap().readings("readings") {
+    for reading in world.workers.readings("readings") {
         *found.entry(reading["n"].as_u64().unwrap()).or_default() += 1;
     }
     found
@@ -114,7 +114,7 @@ fn readings_are_there_once_when_their_rows_were_written_anew_during_a_flush() {
         connect(&mut world);
         publish(&mut world, "a/x", 1, 1);
         publish(&mut world, "b/x", 1, 2);
-        world.series.as_mut().unwrap().held = true;
+        world.hold_series = true;
         world.pass(Duration::from_secs(61));
         world.fail(Fault::Io);
         publish(&mut world, "a/x", 1, 3);
@@ -123,7 +123,7 @@ fn readings_are_there_once_when_their_rows_were_written_anew_during_a_flush() {
         }
         world.heal();
         assert!(!world.damage.is_empty(), "it was found damaged");
-        world.series.as_mut().unwrap().held = false;
+        world.hold_series = false;
         world.settle();
         if stops {
             world.stop();
@@ -146,19 +146,19 @@ fn a_flush_that_failed_is_tried_again_whatever_comes() {
         sent += 1;
         sent
     };
-    world.series.as_mut().unwrap().refuses = true;
+    world.refuse_flushes(true);
     for _ in 0..120 {
         one(&mut world);
     }
-    assert_eq!(world.gateway.series_failure(), Some("held"));
-    world.series.as_mut().unwrap().refuses = false;
+    assert!(world.gateway.series_failure().is_some_and(|why| why.contains("takes no writes")));
+    world.refuse_flushes(false);
     let (mut seconds, mut sent) = (0, 0);
     while world.gateway.series_failure().is_some() {
         seconds += 1;
         assert!(seconds <= 11, "it is not tried again");
         sent = one(&mut world);
     }
-    assert!(world.series.as_ref().unwrap().store.pending_of("readings") < 10);
+    assert!(world.workers.series_store().pending_of("readings") < 10);
     world.cut_power();
     assert_eq!(found(&world), (0..sent).map(|number| (number, 1)).collect());
 }
@@ -172,7 +172,7 @@ fn losses_while_flushes_fail_are_forgotten_and_true() {
         setup.store = StoreOptions { reserve_free: 0, gateway_bytes_max: 2 << 20, ..StoreOptions::default() };
         let mut world = World::new(setup);
         connect(&mut world);
-        world.series.as_mut().unwrap().refuses = true;
+        world.refuse_flushes(true);
         let filling = "x".repeat(1000);
         for number in 0..3000u64 {
             let topic = if number % 3 == 0 { "b/x" } else { "a/x" };
@@ -184,11 +184,11 @@ fn losses_while_flushes_fail_are_forgotten_and_true() {
             }
             if number == 2800 {
                 // One that is under way for a while, and fails in the end or not.
-                world.series.as_mut().unwrap().held = held;
+                world.hold_series = held;
             }
         }
         world.pass(SECOND);
-        let pending = world.series.as_ref().unwrap().store.pending_of("readings");
+        let pending = world.workers.series_store().pending_of("readings");
         let waiting: u32 = world
             .gateway
             .broker()
@@ -197,9 +197,8 @@ fn losses_while_flushes_fail_are_forgotten_and_true() {
             .sum();
         assert!(waiting < 1500, "{waiting}");
         assert!(pending <= waiting as usize + 20, "{pending} in memory, {waiting} in the window");
-        let series = world.series.as_mut().unwrap();
-        series.refuses = false;
-        series.held = false;
+        world.refuse_flushes(false);
+        world.hold_series = false;
         world.settle();
         world.pass(Duration::from_secs(11));
         assert_eq!(world.gateway.series_failure(), None);
@@ -217,6 +216,7 @@ struct Plant {
     /// By number: from when on it may not be lost any more.
     sent: BTreeMap<u64, Mono>,
     next: u64,
+    is_held: bool,
 }
 
 impl Plant {
@@ -226,7 +226,7 @@ impl Plant {
         world.send("s", "CONNECT client=s clean=0");
         world.send("s", "SUBSCRIBE id=1 filter=b/0/# qos=1");
         connect(&mut world);
-        Self { world, random: Random::new(seed), sent: BTreeMap::new(), next: 0 }
+        Self { world, random: Random::new(seed), sent: BTreeMap::new(), next: 0, is_held: false }
     }
 
     fn publish(&mut self) {
@@ -244,13 +244,15 @@ impl Plant {
 
     /// The series store takes no flush for a while.
     fn hold(&mut self) {
-        self.world.series.as_mut().unwrap().refuses = true;
+        self.is_held = true;
+        self.world.refuse_flushes(true);
         self.world.gateway.want_series_flush();
         self.world.settle();
     }
 
     fn release(&mut self) {
-        self.world.series.as_mut().unwrap().refuses = false;
+        self.is_held = false;
+        self.world.refuse_flushes(false);
         self.world.gateway.want_series_flush();
         self.world.settle();
         self.world.pass(SECOND);
@@ -263,6 +265,7 @@ impl Plant {
             self.world.stop();
             self.check();
         } else {
+            self.is_held = false;
             self.world.cut_power();
             let found = found(&self.world);
             for (number, safe_from) in &self.sent {
@@ -276,7 +279,11 @@ impl Plant {
         connect(&mut self.world);
     }
 
-    fn check(&self) {
+    fn check(&mut self) {
+        // A failed flush leaves the file closed until it takes writes again.
+        self.world.refuse_flushes(false);
+        self.world.workers.series_mut().handle_timeout();
+        self.world.refuse_flushes(self.is_held);
         let expected: BTreeMap<u64, usize> = self.sent.keys().map(|number| (*number, 1)).collect();
         assert_eq!(found(&self.world), expected);
     }
@@ -310,7 +317,7 @@ fn readings_are_there_once_whatever_is_cut() {
             }
         }
         plant.check();
-        flushes += plant.world.series.as_ref().unwrap().flushes;
+        flushes += plant.world.workers.flushes;
     }
     assert!(flushes > 10, "{flushes}");
 }
@@ -341,7 +348,7 @@ fn estimated_times_are_marked_and_corrected_once_the_clock_is_trusted() {
     world.pass(SECOND * 70);
     one(&mut world, &mut expected);
     let marks = |world: &World| -> Vec<bool> {
-        let readings = world.series.as_ref().unwrap().readings("readings");
+        let readings = world.workers.readings("readings");
         readings.iter().map(|reading| reading["_time"] == "estimated").collect()
     };
     assert_eq!(marks(&world), [true; 3], "two in a chunk, one on its way");
@@ -357,7 +364,7 @@ fn estimated_times_are_marked_and_corrected_once_the_clock_is_trusted() {
     world.settle();
     one(&mut world, &mut expected);
     let times = |world: &World| -> Vec<u64> {
-        let readings = world.series.as_ref().unwrap().readings("readings");
+        let readings = world.workers.readings("readings");
         readings.iter().map(|reading| reading["_received_at"].as_u64().unwrap()).collect()
     };
     assert_eq!(times(&world), expected);
@@ -396,7 +403,7 @@ fn flash_bytes(series: u64, filter: char, minutes: u64) -> u64 {
     let mut before = (0, 0);
     for second in 0..60 + minutes * 60 {
         if second == 60 {
-            before = (world.disk.bytes_written(), world.series.as_ref().unwrap().flushes);
+            before = (world.disk.bytes_written(), world.workers.flushes);
         }
         for n in 0..series {
             let value = 200 + random.below(90);
@@ -408,7 +415,7 @@ fn flash_bytes(series: u64, filter: char, minutes: u64) -> u64 {
         world.pass(SECOND);
     }
     let readings = series * minutes * 60;
-    let flushes = world.series.as_ref().unwrap().flushes - before.1;
+    let flushes = world.workers.flushes - before.1;
     assert!(flushes.abs_diff(minutes) <= 1, "about one a minute: {flushes}");
     (world.disk.bytes_written() - before.0) / readings
 }

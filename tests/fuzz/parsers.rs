@@ -85,7 +85,7 @@ pub fn question(input: &[u8]) -> bool {
     let Some((choice, text)) = input.split_first() else { return false };
     let Ok(text) = str::from_utf8(text) else { return false };
     WORLD.with(|world| {
-        let store = &world.series.as_ref().expect("the world keeps collections").store;
+        let store = world.workers.series_store();
         match choice {
             0 => influxql(text, store, world.now),
             1 => Condition::parse(text).is_ok_and(|condition| matches_a_reading(condition, store)),

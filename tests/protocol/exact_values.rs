@@ -50,7 +50,7 @@ fn the_error_lane_keeps_the_beginning_of_the_newest_sixteen_examples() {
         world.send("p", &format!("PUBLISH topic=sensors/a payload={}", payload(number)));
     }
     world.pass(Duration::from_secs(2));
-    let lane = world.series.as_ref().unwrap().collector.lane("readings");
+    let lane = world.workers.series().collector().lane("readings");
     let kept: Vec<_> = lane.examples.iter().map(|example| example.payload.to_string()).collect();
     let expected: Vec<String> = (4..20).map(|number| payload(number).chars().take(256).collect()).collect();
     assert_eq!((kept, lane.counts["not_json"]), (expected, 20));

@@ -299,7 +299,7 @@ impl AmqpClient {
         let done = matches!(verdict, Verdict::Ack | Verdict::AckMultiple | Verdict::Discard);
         let from = if multiple { 0 } else { at };
         for unsettled in self.unsettled.drain(from..=at).collect::<Vec<_>>() {
-            let back = unsettled.number.filter(|_| !done);
+            let back = if done { None } else { unsettled.number };
             if let Some(consumer) = self.consumers.get_mut(&unsettled.consumer).filter(|c| c.synced) {
                 consumer.settled.push_back(back);
             }

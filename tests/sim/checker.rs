@@ -68,7 +68,7 @@ pub fn recovered(world: &World, expected: &Snapshot) -> Check {
     // Wills of those that were connected are published at start, and may replace values or fill queues. What
     // dies at the start fills one, too, and may push others out for a common bound.
     let died = world.machine.gateway.broker().status().counters.dead_lettered > 0;
-    let published = world.machine.findings.summary.wills > 0 || died;
+    let published = world.machine.workers.findings.summary.wills > 0 || died;
     let narrowed = world.plan.narrowing;
     if found.queues.keys().ne(expected.queues.keys()) {
         return Err(format!("sessions {:?} where {:?} were kept", found.queues, expected.queues));
@@ -117,7 +117,7 @@ pub fn at_rest(world: &World) -> Check {
         client.unfinished()?;
     }
     for (number, queue) in world.model.queues.iter().enumerate() {
-        let grave = world.model.queues.last().filter(|_| world.plan.buries && number == 0);
+        let grave = if world.plan.buries && number == 0 { world.model.queues.last() } else { None };
         let missing = queue.missing(grave, &world.model.messages);
         let receipts = world.machine.gateway.broker().loss_receipts();
         // What may have expired is not owed, so its receipts account for nothing.

@@ -6,8 +6,8 @@
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_broker::LossReason;
+use gatewayd_store::DamageCause;
 
-use crate::machine::Writing;
 use crate::model::Check;
 use crate::world::World;
 
@@ -19,12 +19,14 @@ const BATCHES_MAX: u32 = 20;
 /// Judges the start that has just been made, and tells whether the run ends with it. The last machine knew
 /// all batches up to `persisted` to be on flash.
 pub fn ends_run(world: &mut World, persisted: BatchNumber) -> Result<bool, String> {
-    let findings = &world.machine.findings;
-    let is_last_record_gone = findings.unfinished.is_some_and(|batch| batch <= persisted);
+    let findings = &world.machine.workers.findings;
+    let is_last_record_gone = findings.store.unfinished.is_some_and(|batch| batch <= persisted);
     if findings.damage.is_empty() && !is_last_record_gone {
-        return Ok(false);
+        return findings.series_ahead.clone().map_or(Ok(false), Err);
     }
-    if world.outcome.damages == 0 && !(world.outcome.faults > 0 && is_of_failing_disk(&findings.damage)) {
+    let is_of_failing_disk = world.outcome.faults > 0
+        && matches!(findings.damage_cause, Some(DamageCause::Unreadable | DamageCause::MendingCutOff));
+    if world.outcome.damages == 0 && !is_of_failing_disk {
         return Err(format!("the start found damage where none was done: {findings:?}"));
     }
     if findings.damage.is_empty() {
@@ -36,13 +38,6 @@ pub fn ends_run(world: &mut World, persisted: BatchNumber) -> Result<bool, Strin
         receipt_stays(world)?;
     }
     Ok(true)
-}
-
-/// True if the start itself met an error of the disk, or went on with mending that the power had cut off.
-fn is_of_failing_disk(damage: &[String]) -> bool {
-    damage
-        .first()
-        .is_some_and(|cause| cause.contains("injected") || cause.starts_with("an earlier start met damage"))
 }
 
 fn receipt_stays(world: &mut World) -> Check {
@@ -72,7 +67,7 @@ fn has_receipt(world: &World) -> Check {
     if receipts.any(|receipt| receipt.reason == LossReason::Damage) {
         return Ok(());
     }
-    Err(format!("a start found damage, and there is no receipt: {:?}", world.machine.findings))
+    Err(format!("a start found damage, and there is no receipt: {:?}", world.machine.workers.findings))
 }
 
 /// Writes batches until none is left, or the power goes.
@@ -80,13 +75,16 @@ fn write_everything(world: &mut World) -> Check {
     let World { machine, trace, now, .. } = world;
     for _ in 0..BATCHES_MAX {
         machine.close_batch_now(trace, *now)?;
-        let is_done = matches!(machine.writing, Writing::Idle);
-        if is_done || !machine.reopen(trace, *now)? || !machine.write(trace)? {
+        if !machine.is_writing() {
+            return Ok(());
+        }
+        machine.workers.write_batch();
+        if machine.disk.power_is_off() {
             return Ok(());
         }
         machine.report(trace, *now);
         machine.check_conservation()?;
-        if machine.failing {
+        if machine.workers.store().is_failing() {
             machine.disk.set_capacity(u64::MAX);
         }
     }

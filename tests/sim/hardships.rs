@@ -2,6 +2,7 @@
 //! what it is.
 
 use gatewayd_base::random::Random;
+use gatewayd_test_support::workers::SERIES_FILE;
 
 use crate::model::Check;
 use crate::plan::Plan;
@@ -21,6 +22,8 @@ pub struct Hardships {
     scarce_descriptors: bool,
     abandoned_queries: bool,
     short_turns: bool,
+    /// Starts at which the series store does not open, so that its worker stands by.
+    standbys: bool,
 }
 
 impl Hardships {
@@ -28,18 +31,23 @@ impl Hardships {
         let mut random = Random::new(seed.rotate_left(32));
         // A seed of the list is there for the very course that it once took.
         let is_fresh = crate::listed_seeds().all(|(listed, hard)| listed != seed || hard);
-        let [many_sizes, wrong_years, scarce_descriptors, abandoned_queries, short_turns] =
+        let [many_sizes, wrong_years, scarce_descriptors, abandoned_queries, short_turns, standbys] =
             std::array::from_fn(|_| is_fresh && random.below(4) == 0);
         if many_sizes {
             plan.policy.memory_max = 40_000 + random.below(120_000);
         }
-        Self { random, many_sizes, wrong_years, scarce_descriptors, abandoned_queries, short_turns }
+        Self { random, many_sizes, wrong_years, scarce_descriptors, abandoned_queries, short_turns, standbys }
     }
 
     /// The size of the next body, where this run decides it.
     pub fn body_bytes(&mut self) -> Option<u64> {
         let order = self.random.below(16);
         self.many_sizes.then(|| self.random.below(1 << order))
+    }
+
+    /// The file that takes no writes during the next start and for a while after it.
+    pub fn unwritable_at_start(&mut self) -> Option<&'static str> {
+        (self.standbys && self.random.below(2) == 0).then_some(SERIES_FILE)
     }
 
     /// How far an untrusted clock is off, where this run decides it.
@@ -57,9 +65,10 @@ impl World {
                 self.machine.disk.set_out_of_descriptors(true);
             }
             1..=2 => self.machine.disk.set_out_of_descriptors(false),
+            3 => self.machine.disk.set_unwritable(None),
             4..=6 if hardships.abandoned_queries => {
                 let wanted = 1 + hardships.random.below(5);
-                return self.machine.series.as_ref().map_or(Ok(()), |series| series.abandon_query(wanted));
+                return self.machine.abandon_query(wanted);
             }
             7..12 if hardships.short_turns => self.machine.gateway.set_turn_work(hardships.random.below(8)),
             _ => {}

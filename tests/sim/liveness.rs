@@ -1,7 +1,6 @@
 //! The end of a run: misfortune stops, everybody comes back, and all must come to rest.
 
 use crate::client::{Client, Stage};
-use crate::machine::Writing;
 use crate::model::{Check, Session};
 use crate::world::World;
 use crate::{checker, workload};
@@ -49,6 +48,7 @@ fn keep_power_on(world: &mut World) -> Check {
         world.cut_power()?;
     }
     world.machine.disk.power_cut_at(u64::MAX);
+    world.machine.disk.set_unwritable(None);
     Ok(())
 }
 
@@ -66,31 +66,15 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
         }
         moved |= crate::amqp_workload::come_back(world);
         moved |= carry_everything(world)?;
-        if world.machine.failing {
-            world.machine.reopen(&mut world.trace, world.now)?;
-            moved = true;
+        moved |= world.machine.is_writing();
+        if world.machine.workers.store_answers.is_empty() {
+            world.machine.workers.write_batch();
+        } else {
+            world.report();
         }
-        match world.machine.writing {
-            Writing::Idle => {
-                moved |= world.machine.has_unwritten();
-                world.machine.write(&mut world.trace)?;
-            }
-            Writing::Handed(_) => {
-                if !world.machine.write(&mut world.trace)? {
-                    return Err("the power went in quiet times".into());
-                }
-                moved = true;
-            }
-            Writing::Written(_) => {
-                world.report();
-                moved = true;
-            }
-        }
-        if world.machine.has_requests() && !world.machine.failing {
-            world.serve_backlog()?;
-            moved = true;
-        }
-        if !world.series_step() {
+        moved |= world.machine.workers.serve_backlog();
+        let has_series_moved = world.series_step();
+        if world.machine.disk.power_is_off() {
             return Err("the power went in quiet times".into());
         }
         let mut pause_us = 50;
@@ -103,7 +87,7 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
         }
         world.round()?;
         checker::always(world)?;
-        if moved {
+        if moved || has_series_moved {
             quiet = 0;
             world.advance(pause_us);
             continue;
@@ -188,7 +172,12 @@ fn audit_flash(world: &mut World) -> Check {
             *count += 1;
         }
     };
-    world.machine.store()?.replay(rows).map_err(|error| error.to_string())?;
+    world
+        .machine
+        .workers
+        .store_mut()
+        .with_store(|store| store.replay(rows))
+        .map_err(|error| error.to_string())?;
     match kinds {
         [_, 0, 0, ..] => Ok(()),
         [_, messages, sets, ..] => {

@@ -1,42 +1,25 @@
-//! The real gateway and its real store on the simulated disk, driven as the daemon drives them.
+//! The real gateway and its two workers on the simulated disk, a step at a time.
 //!
 //! A batch takes its time: it is handed over, later written, later still reported, and the next one fills
-//! meanwhile. At each of these moments the power may go.
+//! meanwhile. A flush of readings does the same. At each of these moments, and inside each write, the power may go.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{BacklogRequest, Policy, QueueKind, QueueStatus, RecoverySummary};
-use gatewayd_gateway::{Gateway, GatewayPolicy, LogState, RecoveredBroker, StoreCondition, recover_broker};
-use gatewayd_protocols::mqtt::connection::ServerPolicy;
-use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
-use gatewayd_store::{Batch, OnCorrupt, Persisted, Store, StoreOptions};
+use gatewayd_broker::{Policy, QueueKind, QueueStatus};
+use gatewayd_gateway::{Gateway, StartError, StoreAnswer};
+use gatewayd_store::{Batch, Persisted};
 use gatewayd_test_support::accounts;
+use gatewayd_test_support::workers::Workers;
 
+use crate::configuration;
 use crate::disk::SimDisk;
 use crate::mistakes::{self, Mistake};
 use crate::model::Check;
 use crate::plan::Plan;
-use crate::series::Series;
+use crate::series::COLLECTION;
 use crate::trace::Trace;
-
-/// Where the batch under way is.
-#[derive(Debug)]
-pub enum Writing {
-    Idle,
-    /// The store has it and has not begun.
-    Handed(Batch),
-    /// It is on flash, and the gateway does not know yet.
-    Written(Persisted),
-}
-
-/// What the backlog answered, and the gateway does not know yet.
-#[derive(Debug)]
-enum Answer {
-    Changed(Option<BacklogChanged>),
-    Read(Option<ChunkRows>),
-}
 
 /// What recovery must find again: the durable state at the moment a batch was closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,15 +31,6 @@ pub struct Snapshot {
     pub retained_bytes: u64,
 }
 
-/// What a start found on the disk.
-#[derive(Debug)]
-pub struct Findings {
-    pub summary: RecoverySummary,
-    pub damage: Vec<String>,
-    /// The batch whose record in the journal is not whole, although no whole one follows.
-    pub unfinished: Option<BatchNumber>,
-}
-
 /// A stop waits for the disk so many attempts long.
 const STOP_TRIES_MAX: u32 = 40;
 
@@ -64,140 +38,54 @@ const STOP_TRIES_MAX: u32 = 40;
 pub struct Machine {
     pub disk: SimDisk,
     pub gateway: Gateway,
-    /// `None` once the machine has ended.
-    store: Option<Store>,
-    pub series: Option<Series>,
-    pub writing: Writing,
-    pub findings: Findings,
+    pub workers: Workers,
     /// Newest last; the store is at most one batch ahead of what was reported.
     snapshots: Vec<Snapshot>,
-    /// Steps at which batches were closed, for those not reported yet.
-    closed: Vec<(BatchNumber, u64)>,
+    /// The step at which the batch under way was closed.
+    closed: Option<u64>,
     /// What the conservation of copies starts from.
     baseline: u64,
     mistake: Option<Mistake>,
-    /// Batches that were reported before they were written, by mistake.
-    reported: VecDeque<Batch>,
-    /// What is asked of the backlog, and what it answered.
-    requests: VecDeque<BacklogRequest>,
-    answers: VecDeque<Answer>,
     /// Chunks that were moved to the backlog, and read back.
     pub moved: u64,
     pub read_back: u64,
-    /// The disk failed: the store is to be opened again before anything else.
-    pub failing: bool,
     pub written_anew: u64,
 }
 
-/// What stopped a start.
-#[derive(Debug)]
-pub enum StartError {
-    /// The power went again.
-    PowerCut,
-    /// The disk failed.
-    Disk(String),
-    /// Something is damaged that no misfortune touches.
-    Damaged(String),
-}
-
 impl Machine {
-    /// Opens the store on `disk` and makes a gateway of what it holds.
+    /// Starts a gateway on what `disk` holds. Each start is of another boot of the system.
     pub fn start(
-        disk: SimDisk,
-        plan: &Plan,
-        policy: &Policy,
-        seed: u64,
-        now: Now,
-    ) -> Result<Self, (SimDisk, StartError)> {
-        match Self::open(&disk, plan, policy, seed, now) {
-            Ok((store, series, gateway, findings)) => {
-                let mut machine = Self {
-                    disk,
-                    gateway,
-                    store: Some(store),
-                    series,
-                    writing: Writing::Idle,
-                    findings,
-                    snapshots: Vec::new(),
-                    closed: Vec::new(),
-                    baseline: 0,
-                    mistake: plan.mistake,
-                    reported: VecDeque::new(),
-                    requests: VecDeque::new(),
-                    answers: VecDeque::new(),
-                    moved: 0,
-                    read_back: 0,
-                    failing: false,
-                    written_anew: 0,
-                };
-                machine.baseline = machine.balance();
-                Ok(machine)
-            }
-            Err(_) if disk.power_is_off() => Err((disk, StartError::PowerCut)),
-            Err(error) => Err((disk, error)),
-        }
-    }
-
-    fn open(
         disk: &SimDisk,
         plan: &Plan,
         policy: &Policy,
         seed: u64,
         now: Now,
-    ) -> Result<(Store, Option<Series>, Gateway, Findings), StartError> {
-        let options = StoreOptions {
-            backlog_bytes_max: plan.backlog_bytes_max,
-            gateway_bytes_max: plan.gateway_bytes_max,
-            journal_bytes: plan.journal_bytes,
-            reserve_free: 0,
-            on_corrupt: OnCorrupt::Quarantine,
+    ) -> Result<Self, StartError> {
+        let is_silent = plan.mistake == Some(Mistake::IgnoreWriteErrors);
+        let folder = if is_silent { mistakes::silent(disk.disk()) } else { disk.disk() };
+        let setup = configuration::setup(plan, policy, crate::world::crc32(&seed.to_le_bytes()));
+        let (gateway, workers) = Workers::start(folder, &setup, now, seed)?;
+        let found = &workers.findings;
+        assert_eq!(found.summary.unreadable, 0, "rows are unreadable");
+        assert!(
+            found.series_damage.is_empty(),
+            "no misfortune touches series.redb: {:?}",
+            found.series_damage
+        );
+        let mut machine = Self {
+            disk: disk.clone(),
+            gateway,
+            workers,
+            snapshots: Vec::new(),
+            closed: None,
+            baseline: 0,
+            mistake: plan.mistake,
+            moved: 0,
+            read_back: 0,
+            written_anew: 0,
         };
-        let folder = if plan.mistake == Some(Mistake::IgnoreWriteErrors) {
-            mistakes::silent(disk.disk())
-        } else {
-            disk.disk()
-        };
-        let failed = |error: String| StartError::Disk(error);
-        let (mut store, found) = Store::open(folder, options).map_err(|error| failed(error.to_string()))?;
-        let quota = store.usage().quota_bytes.min(policy.flash_quota_bytes);
-        let policy = |_, backlog_quota_bytes| Policy {
-            flash_quota_bytes: quota,
-            backlog_quota_bytes,
-            ..policy.clone()
-        };
-        let RecoveredBroker { mut broker, summary, damage } =
-            recover_broker(&mut store, &found, policy, seed, now)
-                .map_err(|error| failed(error.to_string()))?;
-        if summary.unreadable > 0 {
-            return Err(StartError::Damaged(format!("{} rows are unreadable", summary.unreadable)));
-        }
-        let findings = Findings { summary, damage, unfinished: found.unfinished };
-        let series = if plan.ingest {
-            let log = LogState { created: found.created, last_batch: found.last_batch, quota_bytes: quota };
-            let series = Series::open(disk, &mut broker, log, (now, found.boot, seed), plan);
-            Some(series.map_err(
-                |(damaged, why)| {
-                    if damaged { StartError::Damaged(why) } else { StartError::Disk(why) }
-                },
-            )?)
-        } else {
-            None
-        };
-        let policy = GatewayPolicy {
-            connections_max: 64,
-            message_bytes_max: 1 << 20,
-            mqtt: ServerPolicy {
-                inflight_max: plan.inflight_max,
-                keep_alive_max_s: 0,
-                packet_bytes_max: 1 << 20,
-                message_bytes_max: 1 << 20,
-            },
-            memory_max: 128 << 20,
-            id: "sim".into(),
-            timestamp_header: false,
-            ..GatewayPolicy::new(&crate::series::config(plan), String::new())
-        };
-        Ok((store, series, Gateway::new(policy, None, None, broker, summary, seed, now), findings))
+        machine.baseline = machine.balance();
+        Ok(machine)
     }
 
     /// Hands the open batch to the store when it is due and the store is idle.
@@ -217,14 +105,13 @@ impl Machine {
     }
 
     fn hand_over(&mut self, trace: &mut Trace, now: Now, batch: Batch) -> Check {
-        if !matches!(self.writing, Writing::Idle) {
+        if self.closed.is_some() {
             return Err("a batch was closed while another was under way".into());
         }
         trace.note(format_args!("batch {} closed, {} rows", batch.number, batch.pieces.len()));
         self.snapshots.push(self.snapshot(batch.number));
         let old = self.snapshots.len().saturating_sub(2);
         self.snapshots.drain(..old);
-        self.closed.push((batch.number, trace.step));
         if self.mistake == Some(Mistake::ReportEarly) {
             let persisted = Persisted {
                 number: batch.number,
@@ -234,189 +121,88 @@ impl Machine {
                 overhead_bytes: 0,
             };
             self.gateway.persisted(now, persisted);
-            self.reported.push_back(batch);
-            return Ok(());
+        } else {
+            self.closed = Some(trace.step);
         }
-        self.writing = Writing::Handed(batch);
+        self.workers.batches.push_back(batch);
         Ok(())
     }
 
-    /// The store writes what it was handed. False when the power went.
-    pub fn write(&mut self, trace: &mut Trace) -> Result<bool, String> {
-        if let Some(batch) = self.reported.pop_front() {
-            return match self.store()?.append(batch) {
-                Ok(_) => Ok(!self.disk.power_is_off()),
-                Err(_) if self.disk.power_is_off() => Ok(false),
-                Err(error) => Err(format!("a batch was not written: {error}")),
-            };
-        }
-        let batch = match std::mem::replace(&mut self.writing, Writing::Idle) {
-            Writing::Handed(batch) => batch,
-            other => {
-                self.writing = other;
-                return Ok(true);
-            }
-        };
-        let number = batch.number;
-        match self.store()?.append(batch.clone()) {
-            Ok(persisted) => {
-                trace.note(format_args!("batch {number} written, {} bytes", persisted.bytes_written));
-                self.writing = Writing::Written(persisted);
-                Ok(!self.disk.power_is_off())
-            }
-            Err(_) if self.disk.power_is_off() => Ok(false),
-            Err(error) => {
-                self.fail(trace, &error.to_string());
-                self.writing = Writing::Handed(batch);
-                Ok(true)
-            }
-        }
-    }
-
-    fn fail(&mut self, trace: &mut Trace, why: &str) {
-        trace.note(format_args!("the store fails: {why}"));
-        self.gateway.store_condition(StoreCondition::Failing(why.into()));
-        self.failing = true;
-    }
-
-    /// Opens the store again after a failure, as often as it takes. False when the power went.
-    pub fn reopen(&mut self, trace: &mut Trace, now: Now) -> Result<bool, String> {
-        if !std::mem::take(&mut self.failing) {
-            return Ok(true);
-        }
-        match self.store()?.reopen() {
-            Ok(Some(last)) => {
-                trace.note(format_args!("the store works again after batch {last}"));
-                self.gateway.store_condition(StoreCondition::Working);
-            }
-            Ok(None) => match self.store()?.salvaged() {
-                Ok(salvaged) => {
-                    trace.note(format_args!("the store is written anew: {salvaged:?}"));
-                    self.written_anew += 1;
-                    // The batch under way is void; one that was handed over meanwhile is, too.
-                    self.writing = Writing::Idle;
-                    self.snapshots.clear();
-                    self.closed.clear();
-                    self.gateway.store_condition(StoreCondition::Working);
-                    self.gateway.write_anew(now, salvaged);
-                }
-                Err(_) if self.disk.power_is_off() => return Ok(false),
-                Err(error) => self.fail(trace, &error.to_string()),
-            },
-            Err(_) if self.disk.power_is_off() => return Ok(false),
-            Err(error) => self.fail(trace, &error.to_string()),
-        }
-        Ok(!self.disk.power_is_off())
-    }
-
-    /// The store takes what the gateway asks of the backlog.
+    /// The workers take what the gateway has for them.
     pub fn take_requests(&mut self, now: Now) {
-        while let Some(request) = self.gateway.backlog_request(now) {
-            self.requests.push_back(request);
+        self.workers.take_requests(&mut self.gateway, now);
+        if self.mistake == Some(Mistake::FlushEarly) && self.workers.has_series_write() {
+            self.gateway.series_flushed(now);
         }
     }
 
-    /// Something is asked of the backlog, or was answered.
-    pub fn has_requests(&self) -> bool {
-        !self.requests.is_empty() || !self.answers.is_empty()
+    /// True while the store worker has a batch to write, a failure to recover from, or an answer to give.
+    pub fn is_writing(&self) -> bool {
+        self.workers.has_batch() || !self.workers.store_answers.is_empty()
     }
 
-    /// The gateway learns what the backlog answered, or the backlog does what is asked next. False when the
-    /// power went.
-    pub fn serve_backlog(&mut self, trace: &mut Trace, now: Now) -> Result<bool, String> {
-        match self.answers.pop_front() {
-            Some(Answer::Changed(changed)) => {
-                trace.note(format_args!("the backlog was changed: {changed:?}"));
-                self.moved += changed.as_ref().map_or(0, |changed| changed.added.len() as u64);
-                self.gateway.backlog_changed(now, changed);
-                return Ok(true);
+    /// The gateway learns what the store worker has answered; without an answer, the worker writes or recovers.
+    pub fn store_step(&mut self, trace: &mut Trace, now: Now) {
+        if self.workers.store_answers.is_empty() {
+            self.workers.write_batch();
+        } else {
+            self.report(trace, now);
+        }
+    }
+
+    /// The gateway learns what the store worker has answered. If a batch is on flash, the result is the step at
+    /// which it was closed.
+    pub fn report(&mut self, trace: &mut Trace, now: Now) -> Option<u64> {
+        let mut closed_at = None;
+        while let Some(answer) = self.workers.store_answers.pop_front() {
+            match &answer {
+                StoreAnswer::BacklogRead(Some(rows)) => {
+                    trace.note(format_args!("{} rows came back", rows.rows.len()))
+                }
+                answer => trace.note(format_args!("the store answers {answer:?}")),
             }
-            Some(Answer::Read(rows)) => {
-                trace.note(format_args!("rows came back: {:?}", rows.as_ref().map(|rows| rows.rows.len())));
-                self.read_back += u64::from(rows.is_some());
-                self.gateway.backlog_read(now, rows);
-                return Ok(true);
+            match &answer {
+                StoreAnswer::Persisted(_) if self.mistake == Some(Mistake::ReportEarly) => continue,
+                StoreAnswer::Persisted(_) => closed_at = self.closed.take(),
+                StoreAnswer::Damaged(_) => {
+                    self.written_anew += 1;
+                    self.snapshots.clear();
+                    self.closed = None;
+                }
+                StoreAnswer::BacklogChanged(Some(changed)) => self.moved += changed.added.len() as u64,
+                StoreAnswer::BacklogRead(Some(_)) => self.read_back += 1,
+                _ => {}
             }
-            None => {}
+            answer.deliver(&mut self.gateway, now);
         }
-        let store = self.store.as_mut().ok_or("the machine has ended")?;
-        let answer = match self.requests.pop_front() {
-            None => return Ok(true),
-            Some(BacklogRequest::Change(change)) => {
-                trace.note(format_args!("{} chunks to the backlog", change.add.len()));
-                Answer::Changed(store.change_backlog(&change).ok())
-            }
-            Some(BacklogRequest::Read(read)) => Answer::Read(store.fetch_chunk(read).ok()),
-        };
-        let open = store.is_open();
-        if self.disk.power_is_off() {
-            return Ok(false);
-        }
-        self.answers.push_back(answer);
-        if !open {
-            self.fail(trace, "a file is closed");
-        }
-        Ok(true)
+        closed_at
     }
 
-    /// The series store takes what the gateway has for it.
-    pub fn serve_series(&mut self, now: Now) {
-        if let Some(series) = &mut self.series {
-            series.serve(&mut self.gateway, now);
-        }
-    }
-
-    /// The series store does its next step. False when the power went.
+    /// The gateway learns what the series worker has answered. Without an answer, the worker tries again what has
+    /// failed, without its pause, and does its next write. False when it had nothing to do.
     pub fn series_step(&mut self, trace: &mut Trace, now: Now) -> bool {
-        if let Some(series) = &mut self.series
-            && series.step(&mut self.gateway, now)
-        {
-            trace.note(format_args!("a step of the series store"));
+        if self.workers.deliver_series_answers(&mut self.gateway, now) {
+            trace.note(format_args!("the series worker answers"));
+            return true;
         }
-        !self.disk.power_is_off()
+        let has_retry = self.workers.series_mut().poll_timeout(now.mono).is_some();
+        if has_retry {
+            trace.note(format_args!("the series worker tries again"));
+            self.workers.series_mut().handle_timeout();
+        }
+        self.workers.write_series() || has_retry
     }
 
     /// Readings wait to be stored, or a message that made none waits to be settled by a flush.
     pub fn has_readings(&self) -> bool {
         let broker = self.gateway.broker();
         let has_unsettled = broker.collections().any(|(index, _)| broker.unsettled_readings(index).0 > 0);
-        self.series.as_ref().is_some_and(|series| series.is_pending() || has_unsettled)
-    }
-
-    /// Batches wait that were reported already.
-    pub fn has_unwritten(&self) -> bool {
-        !self.reported.is_empty()
-    }
-
-    /// The gateway learns that its batch is on flash. Answers the step at which the batch was closed.
-    pub fn report(&mut self, trace: &mut Trace, now: Now) -> Option<u64> {
-        let Writing::Written(persisted) = &self.writing else { return None };
-        let persisted = *persisted;
-        self.writing = Writing::Idle;
-        trace.note(format_args!("batch {} reported", persisted.number));
-        self.gateway.persisted(now, persisted);
-        let closed_at = self.closed.iter().find(|(number, _)| *number == persisted.number)?.1;
-        self.closed.retain(|(number, _)| *number > persisted.number);
-        Some(closed_at)
-    }
-
-    /// The store has nothing else to do. False when the power went.
-    pub fn idle(&mut self, trace: &mut Trace) -> Result<bool, String> {
-        match self.store()?.apply_if_idle() {
-            Ok(_) => Ok(!self.disk.power_is_off()),
-            Err(_) if self.disk.power_is_off() => Ok(false),
-            Err(error) => {
-                self.fail(trace, &error.to_string());
-                Ok(true)
-            }
-        }
+        has_unsettled || self.workers.series().store().is_some_and(|store| store.pending_of(COLLECTION) > 0)
     }
 
     /// The power is off: what is left of it. Also the batches' snapshots, to compare with what is found.
     pub fn cut(&mut self) -> (SimDisk, Vec<Snapshot>) {
         self.disk.cut_power();
-        self.store = None;
-        self.series = None;
         (self.disk.reboot(), std::mem::take(&mut self.snapshots))
     }
 
@@ -424,24 +210,16 @@ impl Machine {
     pub fn kill(&mut self, seed: u64) -> (SimDisk, Vec<Snapshot>) {
         let left = self.disk.copy(seed);
         self.disk.cut_power();
-        self.store = None;
-        self.series = None;
         (left, std::mem::take(&mut self.snapshots))
     }
 
     /// A clean stop; everything is written before.
     pub fn stop(&mut self, trace: &mut Trace, now: Now) -> Result<(SimDisk, Vec<Snapshot>), String> {
         self.gateway.shut_down(now);
-        if self.series.is_some() {
-            self.gateway.want_series_flush();
-        }
-        let mut tries = 0..STOP_TRIES_MAX;
-        loop {
-            if tries.next().is_none() {
-                // The disk is full for longer than a stop waits.
-                return Ok(self.kill(now.mono.0));
-            }
-            if !self.reopen(trace, now)? || !self.write(trace)? {
+        self.gateway.want_series_flush();
+        for _ in 0..STOP_TRIES_MAX {
+            self.workers.write_batch();
+            if self.disk.power_is_off() {
                 return Ok(self.cut());
             }
             self.report(trace, now);
@@ -449,34 +227,28 @@ impl Machine {
             if self.has_readings() && !self.gateway.is_series_flushing() {
                 self.gateway.want_series_flush();
             }
-            self.serve_series(now);
-            if !self.series_step(trace, now) {
+            self.take_requests(now);
+            self.series_step(trace, now);
+            if self.disk.power_is_off() {
                 return Ok(self.cut());
             }
-            if matches!(self.writing, Writing::Idle)
-                && !self.failing
-                && !self.has_unwritten()
-                && !self.has_readings()
-                && !self.gateway.is_series_flushing()
-            {
-                break;
+            if !self.is_writing() && !self.has_readings() && !self.gateway.is_series_flushing() {
+                return Ok(self.close(now));
             }
         }
-        let snapshot = self.snapshot(self.gateway.persisted_batch());
-        if self.series.take().is_some_and(|series| !series.close()) && self.disk.power_is_off() {
-            return Ok(self.cut());
-        }
-        let store = self.store.take().ok_or("the machine has ended")?;
-        match store.close(Some(&self.gateway.essentials_file())) {
-            Ok(()) => Ok((self.disk.clone(), vec![snapshot])),
-            Err(_) if self.disk.power_is_off() => Ok(self.cut()),
-            // The process ends all the same.
-            Err(_) => Ok(self.kill(now.mono.0)),
-        }
+        // The disk is full for longer than a stop waits.
+        Ok(self.kill(now.mono.0))
     }
 
-    pub fn store(&mut self) -> Result<&mut Store, String> {
-        self.store.as_mut().ok_or_else(|| "the machine has ended".into())
+    fn close(&mut self, now: Now) -> (SimDisk, Vec<Snapshot>) {
+        let snapshot = self.snapshot(self.gateway.persisted_batch());
+        let [_, store_closed] = self.workers.close(&self.gateway);
+        match store_closed {
+            Ok(()) => (self.disk.clone(), vec![snapshot]),
+            Err(_) if self.disk.power_is_off() => self.cut(),
+            // The process ends all the same.
+            Err(_) => self.kill(now.mono.0),
+        }
     }
 
     /// The durable state now.

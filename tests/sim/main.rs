@@ -18,6 +18,7 @@ mod amqp;
 mod amqp_workload;
 mod checker;
 mod client;
+mod configuration;
 mod damage;
 mod expiry;
 mod hardships;
@@ -53,6 +54,9 @@ use world::Outcome;
 /// A second run only shows that the core is deterministic, so one seed in so many gets one.
 const SEEDS_PER_SECOND_RUN: usize = 8;
 
+/// A run that ends with damage at a start skips the last checks, so at most one run in so many may end that way.
+const RUNS_PER_EXCUSED_RUN: u64 = 8;
+
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
@@ -84,7 +88,9 @@ fn run_twice(seed: u64, shown: bool) -> Result<Outcome, String> {
 fn hold(seeds: impl Iterator<Item = u64>) {
     let mut failures = Vec::new();
     let mut total = Outcome::default();
+    let mut runs: u64 = 0;
     for (index, seed) in seeds.enumerate() {
+        runs += 1;
         let run = if index % SEEDS_PER_SECOND_RUN == 0 { run_twice } else { run_once };
         match run(seed, false) {
             Ok(outcome) => total.add(&outcome),
@@ -96,6 +102,11 @@ fn hold(seeds: impl Iterator<Item = u64>) {
     }
     show(format_args!("{total:?}"));
     assert!(failures.is_empty(), "{} seeds failed, the first: {}", failures.len(), failures[0]);
+    let excused = total.damage_reported + total.last_record_damaged;
+    assert!(
+        excused <= runs.div_ceil(RUNS_PER_EXCUSED_RUN),
+        "{excused} of {runs} runs ended with damage at a start"
+    );
 }
 
 #[test]

@@ -88,7 +88,7 @@ impl Sending {
 
     /// Nothing of it happens after this, and each time that it was sent it was to expire.
     pub fn timed_end_us(&self) -> Option<u64> {
-        self.end().filter(|_| !self.for_ever).map(|_| self.end_us)
+        (self.end().is_some() && !self.for_ever).then_some(self.end_us)
     }
 
     /// Nothing of it happens after this; `None` while it may.

@@ -34,7 +34,7 @@ fn acknowledging_before_the_batch_is_written_is_found() {
 
 #[test]
 fn ignoring_that_a_write_failed_is_found() {
-    find("ignoring a failed write", Some(Mistake::IgnoreWriteErrors), 113);
+    find("ignoring a failed write", Some(Mistake::IgnoreWriteErrors), 114);
 }
 
 #[test]
@@ -56,26 +56,26 @@ macro_rules! mutations {
 
 #[cfg(debug_assertions)]
 mutations! {
-    completing_a_release_before_it_is_kept_is_found => CompleteBeforeKept by 9
+    completing_a_release_before_it_is_kept_is_found => CompleteBeforeKept by 59
     forgetting_an_owed_release_is_found => ForgetOwedRelease by 1
     releasing_before_the_receipt_is_kept_is_found => ReleaseBeforeKept by 24
-    delivering_once_before_the_identifier_is_kept_is_found => DeliverBeforeKept by 1
+    delivering_once_before_the_identifier_is_kept_is_found => DeliverBeforeKept by 6
     dropping_the_newest_is_found => DropNewest by 144
     recovering_beyond_the_bounds_is_found => RecoverBeyondBounds by 38
     settling_by_content_is_found => SettleByContent by 1
     a_reply_that_overtakes_is_found => ReplyOvertakes by 1
     granting_before_the_subscription_is_kept_is_found => SubscribeBeforeKept by 37
-    forgetting_the_mark_of_an_empty_queue_is_found => ForgetEmptyMarks by 22
+    forgetting_the_mark_of_an_empty_queue_is_found => ForgetEmptyMarks by 27
     forgetting_what_may_have_been_sent_is_found => ForgetSentMarks by 36
     forgetting_that_a_value_was_replaced_is_found => ForgetReplacedValues by 6
-    forgetting_a_chunk_is_found => ForgetChunk by 22
-    adopting_a_chunk_unseen_is_found => AdoptUnseen by 10
-    requeueing_behind_what_waits_is_found => RequeueBehind by 19
+    forgetting_a_chunk_is_found => ForgetChunk by 56
+    adopting_a_chunk_unseen_is_found => AdoptUnseen by 56
+    requeueing_behind_what_waits_is_found => RequeueBehind by 45
     ignoring_credit_is_found => IgnoreCredit by 2
-    link_credit_that_comes_back_by_settling_is_found => CreditBySettling by 10
-    confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept by 10
+    link_credit_that_comes_back_by_settling_is_found => CreditBySettling by 18
+    confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept by 37
     forgetting_queues_in_the_gate_is_found => ForgetQueuesInGate by 45
-    forgetting_that_a_message_came_back_is_found => ForgetReturned by 10
+    forgetting_that_a_message_came_back_is_found => ForgetReturned by 18
     delivering_to_two_consumers_is_found => DeliverTwice by 15
     keeping_what_has_expired_is_found => KeepExpired by 86
     forgetting_that_messages_were_purged_is_found => ForgetPurge by 77

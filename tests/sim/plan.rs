@@ -98,6 +98,10 @@ pub struct Plan {
     pub ingest: bool,
     /// Only readings of two levels are waited for; the others have a route with an interval.
     pub has_interval: bool,
+    /// There is an ACL file.
+    pub has_acl: bool,
+    /// A rule publishes summaries of the readings.
+    pub has_rule: bool,
     pub retained: bool,
     pub wills: bool,
     pub wipes: bool,
@@ -137,6 +141,13 @@ impl Plan {
         self.amqp.iter_mut().for_each(|profile| profile.keeps_dead = profile.buries && has_room);
     }
 
+    /// Adds access rules, and a rule unless a queue would take its messages, which the model does not know.
+    pub fn add_rules(&mut self) {
+        let mut bindings = self.amqp.iter().flat_map(|profile| profile.bindings.iter().flatten());
+        self.has_acl = true;
+        self.has_rule = self.ingest && bindings.all(|(_, pattern)| *pattern != "#");
+    }
+
     /// The plan of a seed. `buries`, from a sequence of its own, counts where there are queues.
     pub fn of(random: &mut Random, buries: bool) -> Self {
         let overflowing = random.below(3) == 0;
@@ -156,7 +167,7 @@ impl Plan {
         let flash_quota_bytes =
             if cold { flash_quota_bytes.min(window + random.below(window)) } else { flash_quota_bytes };
         amqp.iter_mut().for_each(|profile| profile.sees_cold = cold);
-        let polled = queues.checked_sub(1).filter(|_| random.below(3) == 0);
+        let polled = if queues > 0 && random.below(3) == 0 { Some(queues - 1) } else { None };
         amqp.iter_mut().for_each(|profile| profile.consumes.retain(|queue| Some(*queue) != polled));
         let buries = buries && queues > 0;
         if buries {
@@ -201,6 +212,8 @@ impl Plan {
             inflight_max,
             ingest: random.below(2) == 0,
             has_interval: false,
+            has_acl: false,
+            has_rule: false,
             retained: random.below(2) == 0,
             wills: random.below(2) == 0,
             wipes: random.below(2) == 0,

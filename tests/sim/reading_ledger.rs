@@ -12,7 +12,6 @@ use gatewayd_ingest::route::{Filter, Path, Route};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
-use gatewayd_test_support::series::Series;
 
 const COLLECTIONS: u64 = 3;
 const TOPICS: u64 = 40;
@@ -76,10 +75,6 @@ impl Site {
         }
     }
 
-    fn series(&mut self) -> &mut Series {
-        self.world.series.as_mut().expect("the site has collections")
-    }
-
     fn send(&mut self, sample: Sample) {
         if !self.world.is_connected("p") {
             self.world.send("p", "CONNECT client=p clean=1");
@@ -107,9 +102,9 @@ impl Site {
             match self.random.below(12) {
                 0 => self.world.hold(),
                 1..=3 => self.world.release(),
-                4 => self.series().held = true,
-                5 | 6 => self.series().held = false,
-                7 => self.series().refuses = self.flushes_fail && !self.random.one_in(4),
+                4 => self.world.hold_series = true,
+                5 | 6 => self.world.hold_series = false,
+                7 => self.world.refuse_flushes(self.flushes_fail && !self.random.one_in(4)),
                 _ => self.world.pass(Duration::from_millis(self.random.below(300))),
             }
         }
@@ -132,17 +127,17 @@ impl Site {
 
     /// Lets everything come to rest, and checks each collection against the readings that were acknowledged.
     fn balance(&mut self) -> Sums {
-        self.series().held = false;
-        self.series().refuses = false;
+        self.world.hold_series = false;
+        self.world.refuse_flushes(false);
         self.world.release();
         self.world.pass(Duration::from_secs(70));
         self.take_acknowledgements();
         assert_eq!(self.acknowledgements, self.sent.len());
-        let repeats = self.series().store.counters().repeated;
+        let repeats = self.world.workers.series_store().counters().repeated;
         let mut sums = Sums { acknowledged: self.sent.len() as u64, stored: 0, repeats, in_receipts: 0 };
         for collection in 0..COLLECTIONS {
             let name = format!("c{collection}");
-            let found = self.series().readings(&name);
+            let found = self.world.workers.readings(&name);
             let stored: BTreeSet<u64> = found.iter().filter_map(|reading| reading["n"].as_u64()).collect();
             assert_eq!(stored.len(), found.len(), "{name} has a reading twice");
             let own = self.acknowledged.iter().filter(|sample| sample.collection == collection);

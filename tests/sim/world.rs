@@ -6,14 +6,15 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::Policy;
-use gatewayd_gateway::Output;
+use gatewayd_gateway::{Output, StartError};
+use gatewayd_store::{OpenError, StoreError};
 
 use crate::amqp::AmqpClient;
 use crate::checker;
 use crate::client::Client;
 use crate::disk::SimDisk;
 use crate::hardships::Hardships;
-use crate::machine::{Machine, Snapshot, StartError, Writing};
+use crate::machine::{Machine, Snapshot};
 use crate::mistakes::Mistake;
 use crate::model::{Check, Model};
 use crate::network::Link;
@@ -50,6 +51,12 @@ pub struct Outcome {
     /// Chunks that were moved to the backlog, and read back.
     pub moved: u64,
     pub read_back: u64,
+    /// Starts that left the series worker in standby.
+    pub standbys: u64,
+    /// Power cuts inside a write of the series worker.
+    pub series_cuts: u64,
+    /// Messages that rules have published.
+    pub summaries: u64,
 }
 
 impl Outcome {
@@ -73,6 +80,9 @@ impl Outcome {
         self.written_anew += other.written_anew;
         self.moved += other.moved;
         self.read_back += other.read_back;
+        self.standbys += other.standbys;
+        self.series_cuts += other.series_cuts;
+        self.summaries += other.summaries;
     }
 }
 
@@ -109,6 +119,9 @@ pub struct World {
 /// The world's time when a run begins, milliseconds since 1970.
 const WALL_BEGAN_MS: u64 = 1_791_700_000_000;
 
+/// Few operations of the disk are the series worker's, so a cut is aimed at one of its writes in so many.
+const SERIES_WRITES_PER_CUT: u64 = 12;
+
 /// A start may be cut off or meet a full disk, but not for ever.
 const START_TRIES_MAX: u32 = 40;
 
@@ -119,6 +132,9 @@ pub fn plan_of(seed: u64) -> (Plan, Hardships, Random) {
     let hardships = Hardships::of(seed, &mut plan);
     if seed % 2 == 1 {
         plan.keep_dead_letters();
+    }
+    if !seed.is_multiple_of(3) {
+        plan.add_rules();
     }
     (plan, hardships, random)
 }
@@ -135,8 +151,8 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
     let now = Now { mono: Mono(5_000_000), wall: Wall(WALL_BEGAN_MS), wall_trusted: true };
     let disk = SimDisk::new(random.next());
     let policy = plan.policy.clone();
-    let machine = Machine::start(disk, &plan, &policy, random.next(), now)
-        .map_err(|(_, error)| format!("the first start failed: {error:?}"))?;
+    let machine = Machine::start(&disk, &plan, &policy, random.next(), now)
+        .map_err(|error| format!("the first start failed: {error:?}"))?;
     let clients = (0..plan.clients.len()).map(|number| Client::new(number, plan.inflight_max)).collect();
     let amqp = plan.amqp.iter().cloned().enumerate();
     let amqp: Vec<_> = amqp.map(|(number, profile)| AmqpClient::new(number, profile)).collect();
@@ -233,7 +249,7 @@ impl World {
                 true
             }
             55..78 => self.carry_to_client().map(|()| true)?,
-            78..90 => self.store_step()?,
+            78..90 => self.store_step(),
             90..98 => {
                 self.pass_time();
                 true
@@ -257,9 +273,11 @@ impl World {
     /// What follows the handling of inputs: batch, outputs.
     pub fn round(&mut self) -> Check {
         self.kicked = false;
-        self.machine.close_batch(&mut self.trace, self.now)?;
-        self.machine.take_requests(self.now);
-        self.machine.serve_series(self.now);
+        let machine = &mut self.machine;
+        machine.workers.run_rules(&mut machine.gateway, self.now);
+        machine.close_batch(&mut self.trace, self.now)?;
+        machine.take_requests(self.now);
+        machine.workers.serve_pages(&mut machine.gateway, self.now);
         loop {
             self.after_call();
             match self.outputs.pop_front() {
@@ -305,69 +323,53 @@ impl World {
         Ok(())
     }
 
-    fn store_step(&mut self) -> Result<bool, String> {
+    /// One of the workers does a step. False when the power went.
+    fn store_step(&mut self) -> bool {
         if self.plan.ingest && self.random.below(4) == 0 {
             if self.random.below(6) == 0 {
                 self.machine.gateway.want_series_flush();
             }
-            return Ok(self.series_step());
-        }
-        if self.random.below(self.plan.store_delay_max) != 0 {
-            return Ok(true);
-        }
-        if self.machine.failing {
-            return self.machine.reopen(&mut self.trace, self.now);
-        }
-        if self.machine.has_requests() && self.random.below(2) == 0 {
-            return self.serve_backlog();
-        }
-        match &self.machine.writing {
-            Writing::Idle => {
-                if self.machine.has_unwritten() {
-                    return self.machine.write(&mut self.trace);
-                }
-                if self.random.below(8) == 0 {
-                    return self.machine.idle(&mut self.trace);
-                }
-                Ok(true)
+            if self.machine.workers.has_series_write() && self.random.below(SERIES_WRITES_PER_CUT) == 0 {
+                self.machine.disk.power_cut_at(self.machine.disk.operations() + self.random.below(10));
             }
-            Writing::Handed(_) => self.machine.write(&mut self.trace),
-            Writing::Written(_) => {
+            self.series_step();
+        } else if self.random.below(self.plan.store_delay_max) == 0 {
+            let workers = &mut self.machine.workers;
+            if !workers.backlog_requests.is_empty() && self.random.below(2) == 0 {
+                workers.serve_backlog();
+            } else if !workers.store_answers.is_empty() {
                 self.report();
-                Ok(true)
+            } else if workers.has_batch() {
+                workers.write_batch();
+            } else if self.random.below(8) == 0 {
+                workers.store_timeout();
             }
         }
+        !self.machine.disk.power_is_off()
     }
 
-    /// The backlog does its next step. False when the power went.
-    pub fn serve_backlog(&mut self) -> Result<bool, String> {
-        self.kicked = true;
-        let alive = self.machine.serve_backlog(&mut self.trace, self.now)?;
-        self.after_call();
-        Ok(alive)
-    }
-
-    /// The series store does its next step. False when the power went.
+    /// The series worker does its next step. False when it had nothing to do.
     pub fn series_step(&mut self) -> bool {
         self.kicked = true;
-        let alive = self.machine.series_step(&mut self.trace, self.now);
+        let was_on = !self.machine.disk.power_is_off();
+        let has_moved = self.machine.series_step(&mut self.trace, self.now);
+        self.outcome.series_cuts += u64::from(was_on && self.machine.disk.power_is_off());
         self.after_call();
-        alive
+        has_moved
     }
 
     /// Every reading that was acknowledged can be queried.
     pub fn check_readings(&self) -> Check {
-        let series = self.machine.series.as_ref();
-        series.map_or(Ok(()), |series| series.check(&self.model, &self.machine.gateway))
+        if self.plan.ingest { self.machine.check_readings(&self.model) } else { Ok(()) }
     }
 
-    /// The gateway learns that its batch is on flash.
+    /// The gateway learns what the store worker has answered.
     pub fn report(&mut self) {
         if let Some(closed_at) = self.machine.report(&mut self.trace, self.now) {
             self.wills.persisted(closed_at, &mut self.model);
             self.outcome.batches += 1;
-            self.kicked = true;
         }
+        self.kicked = true;
         self.after_call();
     }
 
@@ -442,7 +444,7 @@ impl World {
             return Ok(());
         }
         self.kicked = true;
-        self.machine.serve_series(self.now);
+        self.machine.take_requests(self.now);
         self.check_readings()?;
         self.compare(&snapshots)
     }
@@ -455,6 +457,8 @@ impl World {
         self.outcome.written_anew += self.machine.written_anew;
         self.outcome.moved += self.machine.moved;
         self.outcome.read_back += self.machine.read_back;
+        let rules = self.machine.gateway.rules().status(self.now);
+        self.outcome.summaries += rules.iter().map(|rule| rule.messages).sum::<u64>();
         self.full_until = 0;
         checker::note_drops(self);
         if self.plan.narrowing && self.random.below(2) == 0 {
@@ -470,39 +474,44 @@ impl World {
         let trusted = self.random.below(2) == 0;
         self.wall_off_ms = self.hardships.clock_error_ms().unwrap_or(self.wall_off_ms);
         disk.set_out_of_descriptors(false);
+        disk.set_unwritable(self.hardships.unwritable_at_start());
         self.tell_time(began, trusted);
         for _ in 0..START_TRIES_MAX {
             if self.random.below(4) == 0 {
                 disk.power_cut_at(self.random.below(40));
             }
-            match Machine::start(disk, &self.plan, &self.policy, self.random.next(), self.now) {
+            match Machine::start(&disk, &self.plan, &self.policy, self.random.next(), self.now) {
                 Ok(machine) => {
                     self.machine = machine;
-                    let found = self.machine.store()?.last_batch();
-                    self.trace.note(format_args!("started after batch {found}: {:?}", self.machine.findings));
+                    let workers = &self.machine.workers;
+                    self.outcome.standbys +=
+                        u64::from(workers.series().store().is_none() && !disk.power_is_off());
+                    self.trace.note(format_args!("started: {:?}", workers.findings));
                     return Ok(());
                 }
-                Err((cut, StartError::PowerCut)) => {
+                Err(_) if disk.power_is_off() => {
                     self.trace.note(format_args!("the power goes during the start"));
-                    disk = cut.reboot();
+                    disk = disk.reboot();
                 }
-                Err((left, StartError::Disk(why))) => {
+                Err(error) => {
+                    self.trace.note(format_args!("the start failed: {error:?}"));
+                    disk.set_unwritable(None);
                     // As long as the disk is full a start may need more than there is; then somebody makes
                     // room.
-                    self.trace.note(format_args!("the start failed: {why}"));
-                    disk = left;
-                    if why.contains("no room on the flash") {
+                    if let StartError::Open(OpenError::Full(_))
+                    | StartError::Replay(StoreError::Full(_))
+                    | StartError::Series(StoreError::Full(_)) = error
+                    {
                         disk.set_capacity(u64::MAX);
                     }
                 }
-                Err((_, StartError::Damaged(why))) => return Err(format!("the start found damage: {why}")),
             }
         }
         Err("the gateway does not start".into())
     }
 
     fn compare(&mut self, snapshots: &[Snapshot]) -> Check {
-        let found = self.machine.store()?.last_batch();
+        let found = self.machine.workers.findings.store.last_batch;
         let Some(expected) = snapshots.iter().find(|snapshot| snapshot.batch == found) else {
             return Ok(());
         };

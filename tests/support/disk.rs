@@ -79,6 +79,8 @@ struct State {
     pending_names: Vec<NameStep>,
     capacity: u64,
     out_of_descriptors: bool,
+    /// The file whose changes and syncs fail.
+    unwritable: Option<&'static str>,
     operations: u64,
     reads: u64,
     power_cut_at: Option<u64>,
@@ -133,6 +135,7 @@ impl SimDisk {
             pending_names: Vec::new(),
             capacity: u64::MAX,
             out_of_descriptors: false,
+            unwritable: None,
             operations: 0,
             reads: 0,
             power_cut_at: None,
@@ -292,6 +295,11 @@ impl SimDisk {
     /// While this is set no file can be opened; those that are open work.
     pub fn set_out_of_descriptors(&self, out: bool) {
         self.state().out_of_descriptors = out;
+    }
+
+    /// Every change of the file with this name fails, and changes nothing. `None` ends that.
+    pub fn set_unwritable(&self, name: Option<&'static str>) {
+        self.state().unwritable = name;
     }
 
     /// What is left after the power was off: a new disk with counters at zero, no faults, no bound.
@@ -563,9 +571,18 @@ impl SimFile {
         call(node, &mut state.random, state.sector)
     }
 
+    /// Counts an operation on the file; says what happens to it.
+    fn begin_operation(&self) -> io::Result<Option<Fault>> {
+        let mut state = self.disk.state();
+        if state.unwritable.is_some_and(|name| state.names.get(name) == Some(&self.id)) {
+            return Err(io::Error::other("the file takes no writes"));
+        }
+        state.operation()
+    }
+
     /// An operation that changes the file, unless it meets a fault.
     fn operation(&self, change: impl FnOnce(&mut Node)) -> io::Result<()> {
-        let fault = self.disk.state().operation()?;
+        let fault = self.begin_operation()?;
         if let Some(fault) = fault {
             return Err(fault.error());
         }
@@ -604,7 +621,7 @@ impl File for SimFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let fault = self.disk.state().operation()?;
+        let fault = self.begin_operation()?;
         if let Some(fault) = fault {
             // Some of it may have reached the cache.
             let part = self.with(|_, random, _| random.below(data.len() as u64 + 1)) as usize;
@@ -638,7 +655,7 @@ impl File for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let fault = self.disk.state().operation()?;
+        let fault = self.begin_operation()?;
         if let Some(fault) = fault {
             self.with(|node, _, _| node.fail_sync());
             return Err(fault.error());
@@ -652,7 +669,7 @@ impl File for SimFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        let fault = self.disk.state().operation()?;
+        let fault = self.begin_operation()?;
         if let Some(fault) = fault {
             return Err(fault.error());
         }

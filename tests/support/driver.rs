@@ -8,23 +8,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::IoSlice;
 use std::time::Duration;
 
-use gatewayd_auth::{Acl, Users};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::READ_BYTES_MAX;
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_broker::{BacklogRequest, RecoverySummary};
-use gatewayd_config::{Config, GatewayId};
-use gatewayd_gateway::{
-    Accept, End, Gateway, GatewayPolicy, LogState, LoginCheck, Output, Protocol, RecoveredBroker,
-    StoreCondition, broker_policy, recover_broker,
-};
-use gatewayd_series::Start;
-use gatewayd_store::{Batch, Store, StoreOptions};
+use gatewayd_broker::RecoverySummary;
+use gatewayd_config::Config;
+use gatewayd_gateway::{Accept, End, Gateway, LoginCheck, Output, Protocol, StoreAnswer};
 
 use super::disk::{Fault, SimDisk};
 use super::packet;
-use super::rules::RuleDriver;
-use super::series::Series;
+pub use super::setup::Setup;
+use super::workers::{SERIES_FILE, Workers};
 
 /// 2026-03-01 12:00:00 UTC.
 const BEGIN: Wall = Wall(1_772_366_400_000);
@@ -32,65 +26,6 @@ const BEGIN: Wall = Wall(1_772_366_400_000);
 const BOOT: Mono = Mono(5_000_000);
 /// Rounds without an input before the driver says that the gateway spins.
 const ROUNDS_MAX: usize = 20_000;
-
-/// How a world is made.
-#[derive(Clone)]
-pub struct Setup {
-    pub config: Config,
-    pub users: Option<Users>,
-    pub acl: Option<Acl>,
-    pub allow_anonymous: bool,
-    pub seed: u64,
-    pub store: StoreOptions,
-    /// Collections are kept, and the clock is trusted at the start or not.
-    pub series: bool,
-    pub clock_trusted: bool,
-    /// Changes with each boot of the system, not with each start of the gateway.
-    pub system_boot: u32,
-    /// The system's monotonic clock when the gateway's was 0, milliseconds.
-    pub began_ms: i64,
-}
-
-impl Default for Setup {
-    fn default() -> Self {
-        let mut config = Config::default();
-        config.gateway.id = GatewayId::Fixed("gw".into());
-        // Commits are spread only where a test is about that.
-        config.storage.bytes_per_day_budget = None;
-        let store = StoreOptions {
-            gateway_bytes_max: 8 << 20,
-            journal_bytes: 256 << 10,
-            backlog_bytes_max: 0,
-            reserve_free: 0,
-            ..StoreOptions::default()
-        };
-        Self {
-            config,
-            users: None,
-            acl: None,
-            allow_anonymous: true,
-            seed: 1,
-            store,
-            series: false,
-            clock_trusted: true,
-            system_boot: 1,
-            began_ms: 0,
-        }
-    }
-}
-
-impl Setup {
-    pub fn with(change: impl FnOnce(&mut Self)) -> Self {
-        let mut setup = Self::default();
-        change(&mut setup);
-        setup
-    }
-
-    /// With this ACL file.
-    pub fn with_acl(text: &str) -> Self {
-        Self::with(|setup| setup.acl = Some(Acl::parse(text.as_bytes()).expect("the rules are right")))
-    }
-}
 
 /// What the store does with the batches it is given.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -123,13 +58,12 @@ pub struct World {
     pub now: Now,
     pub disk: SimDisk,
     pub gateway: Gateway,
-    pub series: Option<Series>,
-    store: Option<Store>,
+    pub workers: Workers,
     flash: Flash,
-    under_way: Option<Batch>,
-    backlog_requests: VecDeque<BacklogRequest>,
-    /// Changes of the backlog wait while this is set.
-    pub hold_backlog: bool,
+    /// The series worker does not get past its next write while this is set.
+    pub hold_series: bool,
+    /// No page is answered while this is set, as when the series thread is busy.
+    pub hold_pages: bool,
     wires: BTreeMap<String, Wire>,
     lines: Vec<String>,
     /// A line for each connection, in place of the packets it is sent.
@@ -162,43 +96,23 @@ impl World {
 
     /// A gateway on what is on `disk`.
     fn start(setup: Setup, disk: SimDisk, now: Now, boots: u64) -> Self {
-        let (mut store, found) =
-            Store::open(disk.disk(), setup.store.clone()).expect("the store always opens");
         let seed = setup.seed.wrapping_add(boots);
-        let policy = |quota, backlog_quota| broker_policy(&setup.config, quota, backlog_quota);
-        let RecoveredBroker { mut broker, summary: recovery, damage } =
-            recover_broker(&mut store, &found, policy, seed, now).expect("the disk can be read");
-        let has_lost_rows = damage.iter().any(|what| what.contains("did not verify"));
-        assert!(!has_lost_rows || !found.damage.is_empty(), "rows are lost only to damage");
-        let series = setup.series.then(|| {
-            let log = LogState {
-                created: found.created,
-                last_batch: found.last_batch,
-                quota_bytes: store.usage().quota_bytes,
-            };
-            let start = Start {
-                number: found.boot,
-                system_boot: setup.system_boot,
-                began_ms: setup.began_ms,
-                estimate_ms: (!now.wall_trusted).then(|| now.wall_ahead_ms()),
-            };
-            Series::open(&setup.config, &disk, &mut broker, log, (now, start, seed))
-        });
-        let policy = GatewayPolicy::new(&setup.config, "gw".into());
-        let (users, acl) = (setup.users.clone(), setup.acl.clone());
-        let mut gateway = Gateway::new(policy, users, acl, broker, recovery, seed, now);
-        gateway.configure_rules(now, &setup.config);
+        let (gateway, workers) =
+            Workers::start(disk.disk(), &setup, now, seed).expect("the gateway always starts");
+        let found = &workers.findings;
+        let has_lost_rows = found.damage.iter().any(|what| what.contains("did not verify"));
+        assert!(!has_lost_rows || !found.store.damage.is_empty(), "rows are lost only to damage");
+        assert_eq!(found.series_damage, Vec::<String>::new());
+        let (recovery, damage) = (found.summary, found.damage.clone());
         let mut world = Self {
             setup,
             now,
             disk,
             gateway,
-            series,
-            store: Some(store),
+            workers,
             flash: Flash::Works,
-            under_way: None,
-            backlog_requests: VecDeque::new(),
-            hold_backlog: false,
+            hold_series: false,
+            hold_pages: false,
             wires: BTreeMap::new(),
             lines: Vec::new(),
             counts_only: false,
@@ -206,7 +120,7 @@ impl World {
             received: BTreeMap::new(),
             recovery,
             batches: 0,
-            damage: found.damage.into_iter().chain(found.backlog_damage).collect(),
+            damage,
             boots,
             hold_passwords: false,
             passwords: Vec::new(),
@@ -351,13 +265,11 @@ impl World {
 
     /// The store, while held, persists the batch it was given. False when there is none.
     pub fn persist(&mut self) -> bool {
-        if self.flash != Flash::Held {
-            return false;
+        let is_written = self.flash == Flash::Held && self.write_batch();
+        if is_written {
+            self.settle();
         }
-        let Some(batch) = self.under_way.take() else { return false };
-        self.append(batch);
-        self.settle();
-        true
+        is_written
     }
 
     /// The store is not held any more.
@@ -368,7 +280,7 @@ impl World {
 
     /// True when a batch waits at the store.
     pub fn has_batch(&self) -> bool {
-        self.under_way.is_some()
+        self.workers.has_batch()
     }
 
     /// Every write to the flash fails from now on.
@@ -376,7 +288,7 @@ impl World {
         self.flash = Flash::Fails(fault);
     }
 
-    /// The flash works again: the store recovers in place, as the daemon's thread does.
+    /// The flash works again: the store worker recovers.
     pub fn heal(&mut self) {
         self.heal_to(Flash::Works);
     }
@@ -388,15 +300,23 @@ impl World {
 
     fn heal_to(&mut self, flash: Flash) {
         self.flash = flash;
-        let store = self.store.as_mut().expect("the store is open");
-        let intact = store.reopen().expect("the flash works again").is_some();
-        let salvaged = (!intact).then(|| store.salvaged().expect("the flash works again"));
-        self.gateway.store_condition(StoreCondition::Working);
-        if let Some(salvaged) = salvaged {
-            self.under_way = None;
-            self.damage.clone_from(&salvaged.damage);
-            self.gateway.write_anew(self.now, salvaged);
+        if self.workers.store().is_failing() {
+            self.workers.store_timeout();
+            assert!(!self.workers.store().is_failing(), "the flash works again");
+            self.deliver_store_answers();
         }
+        self.settle();
+    }
+
+    /// Every write to the series store fails, or works again.
+    pub fn refuse_flushes(&self, refuses: bool) {
+        self.disk.set_unwritable(refuses.then_some(SERIES_FILE));
+    }
+
+    /// A reload with this configuration.
+    pub fn reload(&mut self, config: Config) {
+        self.setup.config = config;
+        self.workers.reload(&mut self.gateway, &self.setup, self.now);
         self.settle();
     }
 
@@ -413,17 +333,14 @@ impl World {
         self.flash = Flash::Works;
         self.settle();
         self.gateway.shut_down(self.now);
-        if self.series.is_some() {
-            self.gateway.want_series_flush();
-        }
+        self.gateway.want_series_flush();
         self.settle();
         while let Some(batch) = self.gateway.close_batch_now() {
-            self.append(batch);
+            self.workers.batches.push_back(batch);
             self.settle();
         }
-        self.store.take().expect("the store is open").close(None).expect("the disk works");
-        if let Some(series) = self.series.take() {
-            series.store.close().expect("the disk works");
+        for closed in self.workers.close(&self.gateway) {
+            closed.expect("the disk works");
         }
         let disk = self.disk.clone();
         self.restart_on(disk);
@@ -506,20 +423,14 @@ impl World {
 
     /// Closes the batch and sends.
     fn round(&mut self) -> bool {
-        let series = self.series.as_ref();
-        let mut moved =
-            series.is_some_and(|series| RuleDriver::run(&mut self.gateway, &series.store, self.now));
+        let mut moved = self.workers.run_rules(&mut self.gateway, self.now);
         if let Some(batch) = self.gateway.close_batch(self.now) {
-            assert!(self.under_way.replace(batch).is_none(), "one batch at a time");
+            assert!(!self.has_batch(), "one batch at a time");
+            self.workers.batches.push_back(batch);
             moved = true;
         }
-        while let Some(request) = self.gateway.backlog_request(self.now) {
-            self.backlog_requests.push_back(request);
-            moved = true;
-        }
-        if let Some(series) = &mut self.series {
-            moved |= series.serve(&mut self.gateway, self.now);
-        }
+        moved |= self.workers.take_requests(&mut self.gateway, self.now);
+        moved |= self.serve_series();
         loop {
             moved |= self.flush();
             let Some(output) = self.gateway.poll_output() else { return moved };
@@ -603,75 +514,70 @@ impl World {
         self.gateway.remove(id);
     }
 
-    fn serve_store(&mut self) -> bool {
-        let served = self.serve_backlog();
-        served | self.serve_batch()
+    /// The series worker does what waits or is due. True when there was something.
+    fn serve_series(&mut self) -> bool {
+        let Self { workers, gateway, now, .. } = self;
+        if workers.series_mut().poll_timeout(now.mono).is_some_and(|at| at <= now.mono) {
+            workers.series_mut().handle_timeout();
+        }
+        while !self.hold_series && workers.write_series() {}
+        let has_answered = workers.deliver_series_answers(gateway, *now);
+        let has_paged = !self.hold_pages && workers.serve_pages(gateway, *now);
+        has_answered || has_paged
     }
 
-    /// Does what is asked of the backlog. True when something was.
-    fn serve_backlog(&mut self) -> bool {
-        if self.flash != Flash::Works || self.hold_backlog {
+    /// The store worker does a request to the backlog and a batch, as far as the flash lets it.
+    fn serve_store(&mut self) -> bool {
+        let has_served = self.flash == Flash::Works && self.workers.serve_backlog();
+        self.deliver_store_answers();
+        let has_written = match self.flash {
+            Flash::Held => false,
+            Flash::Works => self.write_batch(),
+            Flash::Fails(fault) => self.fail_batch(fault),
+        };
+        has_served || has_written
+    }
+
+    /// The store puts its batch on flash, and says so. False when it has none.
+    fn write_batch(&mut self) -> bool {
+        if !self.has_batch() {
             return false;
         }
-        let Some(request) = self.backlog_requests.pop_front() else { return false };
-        let store = self.store.as_mut().expect("the store is open");
-        match request {
-            BacklogRequest::Change(change) => {
-                let changed = store.change_backlog(&change).ok();
-                if self.disk.power_is_off() {
-                    self.flash = Flash::Held;
-                    return false;
-                }
-                self.gateway.backlog_changed(self.now, changed);
-            }
-            BacklogRequest::Read(read) => {
-                let rows = store.fetch_chunk(read).ok();
-                self.gateway.backlog_read(self.now, rows);
-            }
+        self.workers.write_batch();
+        self.deliver_store_answers();
+        if !self.disk.power_is_off() {
+            assert!(self.workers.store().is_ready(), "the disk takes it");
+            // The batch that was filled meanwhile, and what is due now.
+            self.round();
         }
         true
-    }
-
-    fn serve_batch(&mut self) -> bool {
-        match self.flash {
-            Flash::Held => false,
-            Flash::Works => match self.under_way.take() {
-                Some(batch) => {
-                    self.append(batch);
-                    true
-                }
-                None => false,
-            },
-            Flash::Fails(fault) => self.fail_batch(fault),
-        }
-    }
-
-    /// The store has the batch on flash, and says so.
-    fn append(&mut self, batch: Batch) {
-        let persisted = match self.store.as_mut().expect("the store is open").append(batch) {
-            Err(_) if self.disk.power_is_off() => {
-                // The machine is dead; what clients still send reaches nobody.
-                self.flash = Flash::Held;
-                return;
-            }
-            persisted => persisted.expect("the disk takes it"),
-        };
-        self.batches += 1;
-        self.gateway.persisted(self.now, persisted);
-        // The batch that was filled meanwhile, and what is due now.
-        self.round();
     }
 
     /// The store tries in vain. True when it tried.
     fn fail_batch(&mut self, fault: Fault) -> bool {
-        let Some(batch) = &self.under_way else { return false };
-        let store = self.store.as_mut().expect("the store is open");
-        if !store.is_open() {
+        if !self.has_batch() || self.workers.store().is_failing() {
             return false;
         }
         self.disk.fail_at(self.disk.operations(), fault);
-        let error = store.append(batch.clone()).expect_err("the disk fails");
-        self.gateway.store_condition(StoreCondition::Failing(error.to_string()));
+        self.workers.write_batch();
+        assert!(self.workers.store().is_failing(), "the disk fails");
+        self.deliver_store_answers();
         true
+    }
+
+    fn deliver_store_answers(&mut self) {
+        while let Some(answer) = self.workers.store_answers.pop_front() {
+            match &answer {
+                // The machine is dead; what clients still send reaches nobody.
+                StoreAnswer::Failing(_) | StoreAnswer::BacklogChanged(_) if self.disk.power_is_off() => {
+                    self.flash = Flash::Held;
+                    continue;
+                }
+                StoreAnswer::Persisted(_) => self.batches += 1,
+                StoreAnswer::Damaged(salvaged) => self.damage.clone_from(&salvaged.damage),
+                _ => {}
+            }
+            answer.deliver(&mut self.gateway, self.now);
+        }
     }
 }

@@ -15,8 +15,8 @@ mod effort;
 pub mod model;
 pub mod packet;
 pub mod packet5;
-pub mod rules;
-pub mod series;
+pub mod setup;
 pub mod transcript;
+pub mod workers;
 
 pub use effort::effort;

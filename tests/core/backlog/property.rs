@@ -141,7 +141,9 @@ impl Life {
     fn take_deliveries(&mut self) {
         for delivery in self.world.deliveries() {
             let session = SESSIONS.iter().find(|(_, connection)| delivery.client == (*connection).into());
-            if let Some((name, _)) = session.filter(|_| delivery.tag != 0) {
+            if delivery.tag != 0
+                && let Some((name, _)) = session
+            {
                 let body = text(&delivery.held.message.body);
                 self.take(name, delivery.tag, &body);
                 self.assert_marked(name, &delivery);

@@ -63,7 +63,9 @@ fn the_hour_of_traffic_has_each_message_in_its_minute_and_needs_no_timer() {
     let publish = gatewayd_test_support::packet::encode_for("PUBLISH topic=a payload=1", false);
     for (wait_minutes, count) in [(0, 9), (30, 2), (1, 3), (44, 4)] {
         machine.pass(wait_minutes * 60_000);
-        assert_eq!(machine.gateway.poll_timeout().filter(|_| wait_minutes > 0), None);
+        if wait_minutes > 0 {
+            assert_eq!(machine.gateway.poll_timeout(), None);
+        }
         (0..count).for_each(|_| machine.send(client, &publish));
     }
     machine.pass(20_000);

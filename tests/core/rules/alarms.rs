@@ -82,11 +82,11 @@ fn a_device_that_died_is_missed_after_a_restart_and_can_be_forgotten() {
 fn a_reading_that_waits_in_the_store_is_no_silence() {
     let mut site = Site::new(WARM);
     site.temperature("a", -20);
-    site.world.series.as_mut().unwrap().rules.is_stalled = true;
+    site.world.hold_pages = true;
     site.hold("a", -20, 20);
     assert_eq!(site.rule("warm").state, "stalled");
     assert!(site.world.gateway.status(site.world.now).warnings.iter().any(|one| one.contains("rule warm")));
-    site.world.series.as_mut().unwrap().rules.is_stalled = false;
+    site.world.hold_pages = false;
     site.world.pass(14 * MINUTE);
     assert_eq!(site.states(), NOTHING);
     site.world.pass(MINUTE);
@@ -166,10 +166,10 @@ fn a_rule_that_retention_overtakes_has_a_receipt() {
     let mut site = Site::with(AT_ONCE, |setup| {
         setup.config.collections.get_mut("readings").unwrap().retention = Some(10 * MINUTE);
     });
-    site.world.series.as_mut().unwrap().rules.is_stalled = true;
+    site.world.hold_pages = true;
     site.hold("a", -10, 2);
     site.world.pass(2 * HOUR);
-    site.world.series.as_mut().unwrap().rules.is_stalled = false;
+    site.world.hold_pages = false;
     site.world.pass(5 * MINUTE);
     let receipts =
         site.world.gateway.broker().loss_receipts().filter(|receipt| &*receipt.queue == "rule.warm");

@@ -47,9 +47,8 @@ fn two_thousand_sensors_that_fall_silent_at_once_are_reported_in_short_turns() {
     // From here on the test is the driver, to see each turn.
     let world = &mut site.world;
     world.now.mono = world.now.mono + SECOND;
-    let series = world.series.as_mut().unwrap();
     world.gateway.run_rules(world.now);
-    series.rules.serve(&mut world.gateway, &mut series.store, world.now);
+    world.workers.serve_pages(&mut world.gateway, world.now);
     let before = world.gateway.broker().published();
     world.gateway.run_rules(world.now);
     let published = world.gateway.broker().published() - before;

@@ -10,14 +10,13 @@ mod deadbands;
 mod presence;
 mod summaries;
 
-use std::io;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use gatewayd_config::{Config, ConfigSource};
+use gatewayd_config::Config;
 use gatewayd_documents::{Alarm, RuleStatus, Selection};
 use gatewayd_rules::{AlarmFilter, Rules};
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::setup::parse_config;
 use serde_json::Value;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -54,21 +53,8 @@ silent = "15m"
 publish = "alarms/{room}/warm"
 "#;
 
-/// The only file of a configuration.
-struct File(String);
-
-impl ConfigSource for File {
-    fn read(&self, _: &Path) -> io::Result<Vec<u8>> {
-        Ok(self.0.clone().into_bytes())
-    }
-
-    fn list(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
-        Ok(Vec::new())
-    }
-}
-
 fn config(rules: &str) -> Config {
-    Config::load(None, &File(format!("{ROUTES}{rules}"))).unwrap()
+    parse_config(&format!("{ROUTES}{rules}")).unwrap()
 }
 
 /// A gateway with rules, and one device that publishes for all sensors.
@@ -121,13 +107,7 @@ impl Site {
     }
 
     fn reload(&mut self, rules: &str) {
-        let world = &mut self.world;
-        world.setup.config = config(rules);
-        let series = world.series.as_mut().unwrap();
-        series.collector.set_routes(world.setup.config.routes.clone());
-        series.store.set_rules(gatewayd_gateway::collection_rules(&world.setup.config));
-        world.gateway.reconfigure(world.now, &world.setup.config, (None, None), &[true]);
-        world.settle();
+        self.world.reload(config(rules));
     }
 
     /// The power is off for a while.
@@ -138,12 +118,12 @@ impl Site {
     }
 
     fn stored(&self, collection: &str) -> Vec<Value> {
-        self.world.series.as_ref().unwrap().readings(collection)
+        self.world.workers.readings(collection)
     }
 
     /// The messages that rules have published since the last call, in the order of their publication.
     fn published(&mut self) -> Vec<(String, Value)> {
-        let store = &mut self.world.series.as_mut().unwrap().store;
+        let store = self.world.workers.series_mut().store_mut().unwrap();
         let query = gatewayd_series::Query { collection: "out".into(), ..Default::default() };
         let page = store.read_stream(&query, gatewayd_series::StreamStart::First).unwrap();
         assert!(page.caught_up);

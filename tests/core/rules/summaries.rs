@@ -66,7 +66,7 @@ fn summaries_equal_the_query_with_late_and_shuffled_readings_on_days_of_23_and_2
             ..Query::default()
         };
         let mut expected = Table::default();
-        run(&query, &mut &site.world.series.as_ref().unwrap().store, &mut expected).unwrap();
+        run(&query, &mut site.world.workers.series_store(), &mut expected).unwrap();
         let stored = site.stored("daily");
         let summaries = stored.iter().map(|summary| {
             let topic = summary["_topic"].as_str().unwrap().replace("daily/", "");
@@ -151,5 +151,5 @@ fn more_windows_than_one_job_holds_are_summarised_once_each_across_a_cut() {
     site.power_off(0);
     assert_eq!(site.stored("fine").len(), 1100);
     assert!((1..1100).contains(&site.rule("fine").messages), "only that part is made again");
-    assert_eq!(site.world.series.as_ref().unwrap().store.counters().repeated, 0);
+    assert_eq!(site.world.workers.series_store().counters().repeated, 0);
 }

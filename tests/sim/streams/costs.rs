@@ -99,17 +99,16 @@ impl Counted {
             requests.partition(|(_, request)| request.waits && request.start == end);
         self.waiting = waiting;
         self.asked_max = self.asked_max.max(due.iter().filter(|(_, request)| !request.waits).count());
-        let Site { machine, trace, now, .. } = &mut self.site;
         for (id, request) in due {
             self.reads += 1;
-            let page = machine.series.as_mut().unwrap().read_stream(&request);
+            let page = self.site.read_page(&request);
+            let Site { machine, now, .. } = &mut self.site;
             let work = machine.gateway.stream_work();
             machine.gateway.stream_answered(*now, id, page);
             self.step_work_max = self.step_work_max.max((machine.gateway.stream_work() - work) / 2);
         }
-        machine.take_requests(*now);
-        machine.serve_backlog(trace, *now).unwrap();
-        self.reads += std::mem::take(&mut machine.read_back);
+        self.site.backlog_step();
+        self.reads += std::mem::take(&mut self.site.machine.read_back);
     }
 
     /// Serves the readers for so many steps, and as long as any gets something.

@@ -70,14 +70,6 @@ impl StreamSite {
         self.site.published - count..self.site.published
     }
 
-    fn backlog_step(&mut self) {
-        let Site { machine, trace, now, .. } = &mut self.site;
-        machine.take_requests(*now);
-        if machine.reopen(trace, *now).unwrap() {
-            machine.serve_backlog(trace, *now).unwrap();
-        }
-    }
-
     fn one_step(&mut self) {
         let site = &mut self.site;
         let choice = site.random.below(400);
@@ -93,7 +85,7 @@ impl StreamSite {
             70..150 => _ = reader.read(gateway, site.now),
             150..180 => self.publisher.read(gateway, site.now),
             180..250 => site.store_step(),
-            250..320 => self.backlog_step(),
+            250..320 => site.backlog_step(),
             320..390 => site.pass(size.saturating_sub(30).pow(3)),
             390..396 => reader.link.take().into_iter().for_each(|(id, _)| gateway.peer_closed(site.now, id)),
             396 if site.plan.fault_one_in > 0 => disk.fail_at(disk.operations() + size, Fault::Io),
@@ -116,7 +108,7 @@ impl StreamSite {
         let Site { machine, trace, now, plan, readers, .. } = &mut self.site;
         let (disk, _) = machine.stop(trace, *now).unwrap();
         change(&disk);
-        *machine = Machine::start(disk, plan, &plan.policy, 1, *now).unwrap();
+        *machine = Machine::start(&disk, plan, &plan.policy, 1, *now).unwrap();
         readers.iter_mut().for_each(|reader| reader.link = None);
         self.publisher.link = None;
     }
@@ -126,7 +118,7 @@ impl StreamSite {
         for _ in 0..4 {
             self.site.round();
             self.site.store_step();
-            self.backlog_step();
+            self.site.backlog_step();
             self.site.pass(step_ms);
         }
         self.publisher.read(&mut self.site.machine.gateway, self.site.now);
@@ -209,8 +201,10 @@ impl StreamSite {
             assert!(has_retention || lost > 0 || missed.count() == 0, "a reader has missed a message");
             let newest = stored.iter().rfind(is_wanted).map(|seen| seen.offset);
             assert!(seen.last().map(|seen| seen.offset) >= newest, "a reader has not caught up");
-            for pair in seen.windows(2).filter(|_| filter.is_none()) {
-                assert_eq!(pair[1].follows_gap, pair[1].offset > pair[0].offset + 1, "{pair:?}");
+            if filter.is_none() {
+                for pair in seen.windows(2) {
+                    assert_eq!(pair[1].follows_gap, pair[1].offset > pair[0].offset + 1, "{pair:?}");
+                }
             }
             gaps += seen.iter().filter(|seen| seen.follows_gap).count();
         }

@@ -16,7 +16,7 @@ use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_gateway::{DirectPublish, Output, Ticket};
 use gatewayd_protocols::stream::{PageRequest, ReaderId, Selector};
-use gatewayd_series::{Query, Rules, SeriesStore, StreamPage, StreamStart};
+use gatewayd_series::{DefaultLimits, Query, Rules, SeriesStore, StreamPage, StreamStart};
 use gatewayd_test_support::effort;
 
 use crate::disk::{Fault, SimDisk};
@@ -68,7 +68,7 @@ impl Site {
         });
         Self {
             readers: readers.collect(),
-            machine: Machine::start(SimDisk::new(seed), &plan, &plan.policy, seed, START).unwrap(),
+            machine: Machine::start(&SimDisk::new(seed), &plan, &plan.policy, seed, START).unwrap(),
             plan,
             random,
             trace: Trace::new(number("SIM_TRACE").is_some()),
@@ -99,13 +99,15 @@ impl Site {
         let ticket = self.machine.gateway.publish(self.now, publish).ok();
         let is_promised =
             assurance != Assurance::AtMostOnce && !(self.plan.has_interval && topic_of(number) == TOPICS[2]);
-        self.tickets.extend(ticket.filter(|_| is_promised).zip(Some(number)));
+        if is_promised {
+            self.tickets.extend(ticket.zip(Some(number)));
+        }
     }
 
     /// What the daemon does after every input.
     fn round(&mut self) {
         self.machine.close_batch(&mut self.trace, self.now).unwrap();
-        self.machine.serve_series(self.now);
+        self.machine.take_requests(self.now);
         let gateway = &mut self.machine.gateway;
         self.requests
             .extend(gateway.stream_requests().into_iter().filter_map(|(id, request)| Some((id, request?))));
@@ -119,22 +121,30 @@ impl Site {
     }
 
     fn store(&mut self) -> &mut SeriesStore {
-        &mut self.machine.series.as_mut().unwrap().store
+        self.machine.workers.series_mut().store_mut().unwrap()
     }
 
     fn store_step(&mut self) {
-        if self.machine.reopen(&mut self.trace, self.now).unwrap()
-            && self.machine.report(&mut self.trace, self.now).is_none()
-        {
-            self.machine.write(&mut self.trace).unwrap();
-        }
+        self.machine.store_step(&mut self.trace, self.now);
+    }
+
+    /// The gateway learns what the store worker has answered, and the worker takes a request to the backlog.
+    fn backlog_step(&mut self) {
+        self.machine.take_requests(self.now);
+        self.machine.report(&mut self.trace, self.now);
+        self.machine.workers.serve_backlog();
+    }
+
+    /// A page for a reader; `None` when the disk fails.
+    fn read_page(&mut self, request: &PageRequest) -> Option<StreamPage> {
+        self.machine.workers.series_mut().read_stream(&request.query, request.start).ok()
     }
 
     fn page_step(&mut self) {
         if let Some((id, page)) = self.answer.take() {
             self.machine.gateway.stream_answered(self.now, id, page);
         } else if let Some((id, request)) = self.requests.pop_front() {
-            self.answer = Some((id, self.machine.series.as_mut().unwrap().read_stream(&request)));
+            self.answer = Some((id, self.read_page(&request)));
         }
     }
 
@@ -180,7 +190,7 @@ impl Site {
         let behind_ms = [0, 0, 3, 86_400_000][usize::try_from(self.random.below(4)).unwrap()];
         self.set_clock(behind_ms);
         self.machine =
-            Machine::start(disk, &self.plan, &self.plan.policy, self.random.next(), self.now).unwrap();
+            Machine::start(&disk, &self.plan, &self.plan.policy, self.random.next(), self.now).unwrap();
         self.requests.clear();
         self.answer = None;
         self.tickets.clear();
@@ -309,6 +319,7 @@ fn retention_overtakes_a_sleeping_reader_and_marks_the_gap() {
     }
     site.work();
     let rules = Rules { retention_ms: Some(10_000), bytes_max: 1 << 30, series_max: 9 };
+    site.store().set_default_limits(DefaultLimits::default());
     site.store().set_rules([(COLLECTION.into(), rules)].into());
     site.pass(20_000);
     let now_ms = site.now.wall.0.cast_signed();

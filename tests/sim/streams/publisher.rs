@@ -116,7 +116,9 @@ impl Publisher {
                     _ => continue,
                 };
             let end = usize::try_from(tag).unwrap();
-            self.confirmed.extend(self.sent[self.answered..end].iter().filter(|_| is_confirmed));
+            if is_confirmed {
+                self.confirmed.extend(&self.sent[self.answered..end]);
+            }
             self.answered = end;
         }
     }

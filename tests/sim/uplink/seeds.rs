@@ -249,14 +249,14 @@ fn seeds_hold_and_repeat_themselves() {
 #[cfg(debug_assertions)]
 #[test]
 fn each_mutation_of_the_uplink_is_found() {
-    use gatewayd_broker::mutation::{Mutation, make};
+    use gatewayd_broker::mutation::{Mutation, inject};
     for (mutation, likely) in
         [(Mutation::SettleBeforeConfirm, 1), (Mutation::CountOldAnswers, 139), (Mutation::NoWatchdog, 31)]
     {
-        make(Some(mutation));
+        inject(Some(mutation));
         let found = crate::mutations::seeds_from(likely)
             .find(|seed| std::panic::catch_unwind(|| run(*seed)).is_err());
-        make(None);
+        inject(None);
         let seed = found.unwrap_or_else(|| panic!("{mutation:?} was not found"));
         run(seed);
         crate::trace::show(format_args!("{mutation:?} was found by seed {seed}"));

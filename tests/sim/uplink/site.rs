@@ -1,13 +1,13 @@
 //! A site: the real gateway on a simulated disk, a sensor, and a line to the model of the cloud.
 
-use std::io::{self, IoSlice};
-use std::path::{Path, PathBuf};
+use std::io::IoSlice;
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
-use gatewayd_config::{Config, ConfigSource};
+use gatewayd_config::Config;
 use gatewayd_documents::UplinkStatus;
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::setup::parse_config;
 use gatewayd_uplink::link::Step;
 use gatewayd_uplink::{Dial, DialEvent, Order, UplinkOutput, Uplinks};
 
@@ -33,23 +33,9 @@ pub struct Site {
     pub log: Vec<String>,
 }
 
-struct Text<'a>(&'a str);
-
-impl ConfigSource for Text<'_> {
-    fn read(&self, _: &Path) -> io::Result<Vec<u8>> {
-        Ok(self.0.into())
-    }
-
-    fn list(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
-        Ok(Vec::new())
-    }
-}
-
 /// The configuration, or its mistakes.
 pub fn parse(text: &str) -> Result<Config, String> {
-    let text = format!("{text}\n[storage]\nbytes_per_day_budget = ''");
-    Config::load(None, &Text(&text))
-        .map_err(|errors| errors.iter().map(|error| format!("{error}\n")).collect())
+    parse_config(&format!("{text}\n[storage]\nbytes_per_day_budget = ''"))
 }
 
 impl Site {
@@ -67,6 +53,7 @@ impl Site {
 
     pub fn with(config: &str, mut setup: Setup) -> Self {
         setup.config = parse(config).unwrap();
+        setup.series = config.contains("[ingest.");
         setup.store.backlog_bytes_max = 512 << 20;
         let (world, cloud) = (World::new(setup), Cloud::default());
         let mut site = Self {
@@ -88,17 +75,11 @@ impl Site {
         self.line = None;
         self.abandoned = None;
         self.world.send("sensor", "CONNECT client=sensor");
-        self.configure();
+        self.round();
     }
 
     pub fn reload(&mut self, config: &str) {
-        self.world.setup.config = parse(config).unwrap();
-        self.configure();
-    }
-
-    fn configure(&mut self) {
-        let World { gateway, setup, now, .. } = &mut self.world;
-        gateway.with_uplinks(*now, |uplinks, context| uplinks.configure(context, &setup.config));
+        self.world.reload(parse(config).unwrap());
         self.round();
     }
 

@@ -237,7 +237,9 @@ fn qos_2_delivers_once_whatever_is_lost() {
                 world.send("sub", "CONNECT client=sub clean=0");
                 world.send("pub", "CONNECT client=pub clean=0");
             }
-            if let Some(text) = publisher.clone().filter(|_| step == 0 || step >= cut_after) {
+            if (step == 0 || step >= cut_after)
+                && let Some(text) = publisher.clone()
+            {
                 world.send("pub", &text);
             }
             for line in world.lines() {
