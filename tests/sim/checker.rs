@@ -144,7 +144,8 @@ pub fn at_rest(world: &World) -> Check {
 fn memory_follows_what_is_alive(world: &World) -> Check {
     const SHELL_BYTES_MAX: u64 = 640;
     let status = world.machine.gateway.broker().status();
-    if status.memory_bytes > status.retained_bytes + status.retained as u64 * SHELL_BYTES_MAX {
+    if world.machine.message_memory_bytes() > status.retained_bytes + status.retained as u64 * SHELL_BYTES_MAX
+    {
         return Err(format!("settled messages stay in memory: {status:?}"));
     }
     Ok(())

@@ -148,7 +148,7 @@ fn audit_retained(world: &mut World) -> Check {
         come_to_rest(world, &[])?;
     }
     let status = world.machine.gateway.broker().status();
-    if status.memory_bytes > 0 || status.retained > 0 || status.retained_bytes > 0 {
+    if world.machine.message_memory_bytes() > 0 || status.retained > 0 || status.retained_bytes > 0 {
         return Err(format!("all is empty, and yet: {status:?}"));
     }
     leave(world, newcomer)

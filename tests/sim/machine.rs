@@ -251,6 +251,15 @@ impl Machine {
         }
     }
 
+    /// The memory that the broker counts, without what it charges for the saved state of rules.
+    pub fn message_memory_bytes(&self) -> u64 {
+        const MEMO_BYTES: u64 = 256;
+        let broker = self.gateway.broker();
+        let memo_bytes: u64 =
+            broker.memos(..).map(|(_, content)| 2 * content.len() as u64 + MEMO_BYTES).sum();
+        broker.status().memory_bytes - memo_bytes
+    }
+
     /// The durable state now.
     pub fn snapshot(&self, batch: BatchNumber) -> Snapshot {
         let status = self.gateway.broker().status();

@@ -10,6 +10,9 @@ use crate::client::{Content, Stage, tell_ended};
 use crate::model::Check;
 use crate::world::{World, crc32};
 
+/// More input than the connections of a run ever keep together.
+const INPUT_BYTES_MAX: u64 = 64 << 20;
+
 /// Whose connection it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Party {
@@ -39,6 +42,8 @@ pub struct Link {
     pub ends: bool,
     /// The gateway does not want to be given anything until it says so.
     pub parked: bool,
+    /// Its bytes came when they and the input that the gateway kept were more than `memory_max`.
+    pub has_exceeded_memory: bool,
     /// The gateway said that there is output.
     pub has_output: bool,
     /// The client reads nothing before this step.
@@ -58,6 +63,7 @@ impl Link {
             left_at_us: None,
             ends: false,
             parked: false,
+            has_exceeded_memory: false,
             has_output: false,
             slow_until: 0,
             carried: Vec::new(),
@@ -233,6 +239,10 @@ impl World {
         }
         let count = most.min(link.to_gateway.len()).min(64 * 1024);
         let bytes: Vec<u8> = link.to_gateway.drain(..count).collect();
+        if self.policy.memory_max < INPUT_BYTES_MAX {
+            let kept_bytes = self.machine.gateway.figures(self.now).input_bytes;
+            link.has_exceeded_memory |= (kept_bytes + count) as u64 > self.policy.memory_max;
+        }
         self.kicked = true;
         if bytes.is_empty() {
             self.break_link(number);

@@ -308,10 +308,13 @@ impl World {
         let client = self.links.get(&number).and_then(|link| link.client);
         // The way in which MQTT 3 refuses a message that a shared bound has dropped.
         let is_refusal = why == "out_of_memory" && self.machine.gateway.broker().counters().lost > 0;
+        let is_too_much_input =
+            why == "out_of_memory" && self.links.get(&number).is_some_and(|link| link.has_exceeded_memory);
         let timeouts = ["keep_alive_timeout", "connect_timeout", "heartbeat_timeout", "handshake_timeout"];
         if let Some(client) = client
             && !timeouts.contains(&why)
             && !is_refusal
+            && !is_too_much_input
         {
             return Err(format!("{client:?}: its connection was closed: {why}"));
         }
