@@ -1,9 +1,10 @@
-//! The two workers alone: their pauses, the standby, and batches that damage has made void.
+//! The start and the two workers: pauses, the standby, the causes of damage, and batches that it has made void.
 
 use std::time::Duration;
 
 use gatewayd_base::time::Mono;
 use gatewayd_gateway::StoreAnswer;
+use gatewayd_store::{BatchBuilder, DamageCause};
 use gatewayd_test_support::disk::Fault;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::workers::SERIES_FILE;
@@ -56,7 +57,7 @@ fn a_batch_that_waits_while_damage_is_found_is_not_reported_as_persisted() {
     assert!(world.has_batch());
     // Other work than the batch meets the failure.
     world.disk.fail_at(world.disk.operations(), Fault::Io);
-    let mut other = gatewayd_store::BatchBuilder::new(world.gateway.persisted_batch().next());
+    let mut other = BatchBuilder::new(world.gateway.persisted_batch().next());
     other.push(1, b"row");
     let workers = &mut world.workers;
     assert!(workers.store_mut().with_store(|store| store.append(other.finish())).is_err());
@@ -71,4 +72,18 @@ fn a_batch_that_waits_while_damage_is_found_is_not_reported_as_persisted() {
     assert!(world.lines().is_empty(), "nothing is acknowledged before the state is written anew");
     world.release();
     assert_eq!(world.lines(), ["< p PUBACK id=1"]);
+}
+
+#[test]
+fn a_start_names_the_cause_of_damage() {
+    let mut world = world_with_reading();
+    world.stop();
+    assert_eq!(world.workers.findings.damage_cause, None);
+    world.disk.cut_power();
+    let disk = world.disk.reboot();
+    disk.take_away("gateway.redb");
+    world.restart_on(disk);
+    assert_eq!(world.workers.findings.damage_cause, Some(DamageCause::Content));
+    world.cut_power();
+    assert_eq!(world.workers.findings.damage_cause, Some(DamageCause::MendingCutOff));
 }

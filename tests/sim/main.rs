@@ -85,7 +85,8 @@ fn run_twice(seed: u64, shown: bool) -> Result<Outcome, String> {
     if first == second { Ok(first) } else { Err(format!("SIM_SEED={seed} differs: {first:?} {second:?}")) }
 }
 
-fn hold(seeds: impl Iterator<Item = u64>) {
+/// Runs seeds that must all hold. Returns the sum of their outcomes.
+fn hold(seeds: impl Iterator<Item = u64>) -> Outcome {
     let mut failures = Vec::new();
     let mut total = Outcome::default();
     let mut runs: u64 = 0;
@@ -107,6 +108,7 @@ fn hold(seeds: impl Iterator<Item = u64>) {
         excused <= runs.div_ceil(RUNS_PER_EXCUSED_RUN),
         "{excused} of {runs} runs ended with damage at a start"
     );
+    total
 }
 
 #[test]
@@ -114,7 +116,8 @@ fn seeds_of_the_list_hold() {
     if number("SIM_SEED").is_some() {
         return;
     }
-    hold(listed_seeds().map(|(seed, _)| seed));
+    let total = hold(listed_seeds().map(|(seed, _)| seed));
+    assert!(total.standbys > 0 && total.series_cuts > 0 && total.summaries > 0, "{total:?}");
 }
 
 /// Few seeds have a quorum queue, so these are picked out.
