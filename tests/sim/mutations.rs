@@ -78,6 +78,6 @@ mutations! {
     forgetting_that_a_message_came_back_is_found => ForgetReturned by 18
     delivering_to_two_consumers_is_found => DeliverTwice by 15
     keeping_what_has_expired_is_found => KeepExpired by 151
-    forgetting_that_messages_were_purged_is_found => ForgetPurge by 77
-    telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 18
+    forgetting_that_messages_were_purged_is_found => ForgetPurge by 172
+    telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 222
 }
