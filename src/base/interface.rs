@@ -10,7 +10,7 @@ pub enum Interface {
     Http,
     Rule,
     Presence,
-    /// The commands and messages that the far end of an uplink or a bridge sends.
+    /// The far ends of uplinks and bridges.
     Uplink,
 }
 
@@ -31,12 +31,12 @@ impl Interface {
         }
     }
 
-    /// Whether it is a protocol that clients speak.
+    /// Whether messages leave by it too.
     #[must_use]
-    pub const fn has_clients(self) -> bool {
+    pub const fn takes_messages(self) -> bool {
         match self {
-            Self::Mqtt | Self::Amqp | Self::Http => true,
-            Self::Rule | Self::Presence | Self::Uplink => false,
+            Self::Mqtt | Self::Amqp | Self::Http | Self::Uplink => true,
+            Self::Rule | Self::Presence => false,
         }
     }
 

@@ -6,12 +6,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_AMQP10, PROPERTIES_AMQP091};
 use gatewayd_base::time::Now;
 
 use crate::{
-    Broker, Client, Envelope, ExchangeIndex, Gate, HashOn, Held, QueueIndex, Routed, Source, TopologyRefused,
+    Broker, Client, Envelope, ExchangeIndex, Gate, HashOn, Held, QueueIndex, Routed, TopologyRefused,
 };
 
 /// A fanout exchange that hashes on this property is a random exchange.
@@ -169,9 +168,7 @@ impl Broker {
         message: Message,
         waiter: Client,
     ) -> Routed {
-        let name = self.queue(session).map(|queue| queue.name.clone()).unwrap_or_default();
-        let source = Source::own(Interface::Mqtt, &name);
-        self.publish_once_from(now, source, (session, identifier), message, waiter).routed
+        self.unless_repeated(now, (session, identifier), waiter, |broker, envelope| broker.publish(now, message, envelope))
     }
 
     /// Names the publisher of the messages that [`Broker::publish`] has just received.

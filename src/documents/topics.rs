@@ -93,7 +93,7 @@ documents! {
         pub received: u64,
         /// Published messages that no session, queue, collection or uplink wanted.
         pub unrouted: u64,
-        /// Copies that were sent to MQTT, AMQP and HTTP clients.
+        /// Copies that were sent to MQTT, AMQP and HTTP clients, and over uplinks.
         pub sent: u64,
         /// Copies that queues dropped, each with a loss receipt.
         pub lost: u64,

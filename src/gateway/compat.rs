@@ -141,11 +141,13 @@ impl Gateway {
     pub fn figures(&self, now: Now) -> Figures<'_> {
         let figures = self.view().figures(now);
         let sent = figures.traffic.sent;
+        // Uplinks ask for each of their messages, as `basic.get` does.
+        let asked_by_amqp = figures.broker.counters.fetched.saturating_sub(sent[Interface::Uplink]);
         let tally = Tally {
             received: [Interface::Mqtt, Interface::Amqp, Interface::Http]
                 .map(|by| figures.traffic.received[by]),
             sent_mqtt: sent[Interface::Mqtt],
-            sent_amqp: sent[Interface::Amqp].saturating_sub(figures.broker.counters.fetched),
+            sent_amqp: sent[Interface::Amqp].saturating_sub(asked_by_amqp),
             sent_http: sent[Interface::Http],
             closed: figures.closed.clone(),
             flash_failures: figures.flash_failures,

@@ -44,7 +44,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_clock_trusted", Gauge, &[], "1 while the clock is trusted"),
     Family("gatewayd_certificate_expiry_timestamp_seconds", Gauge, &["certificate"], "Server certificate expiry"),
     Family("gatewayd_messages_received_total", Counter, &["protocol"], "Publishes, also those of rule, presence and uplink"),
-    Family("gatewayd_messages_sent_total", Counter, &["protocol"], "Deliveries, including repeats"),
+    Family("gatewayd_messages_sent_total", Counter, &["protocol"], "Deliveries, including repeats and those to an uplink"),
     Family("gatewayd_messages_dropped_total", Counter, &["class", "reason"], "Copies dropped"),
     Family("gatewayd_losses_unacknowledged_messages", Gauge, &[], "Losses awaiting `losses ack`"),
     Family("gatewayd_queues_dropping", Gauge, &[], "Queues with a loss in the last minute"),
@@ -243,7 +243,7 @@ fn message_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
         received.with(&[interface.name()], figures.traffic.received[interface]);
     }
     let mut sent = scrape.family(named!("gatewayd_messages_sent_total"));
-    for interface in Interface::ALL.into_iter().filter(|interface| interface.has_clients()) {
+    for interface in Interface::ALL.into_iter().filter(|interface| interface.takes_messages()) {
         sent.with(&[interface.name()], figures.traffic.sent[interface]);
     }
     let mut dropped = scrape.family(named!("gatewayd_messages_dropped_total"));

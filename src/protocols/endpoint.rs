@@ -30,7 +30,7 @@ pub struct Peer {
     /// The name that the client gives itself.
     pub client_identifier: Box<str>,
     connect_timeout_ms: u32,
-    /// The messages that it has published and has been sent. The counts wrap around.
+    /// The messages that it has published and that were pushed to it. The counts wrap around.
     messages_in: u32,
     messages_out: u32,
     explanation: Option<Box<str>>,
@@ -65,7 +65,7 @@ impl Peer {
         self.connect_timeout_ms = milliseconds(timeout);
     }
 
-    /// How many messages the peer has published, and how many it has been sent.
+    /// How many messages the peer has published, and how many were pushed to it.
     #[doc(hidden)]
     #[must_use]
     pub const fn messages(&self) -> [u32; 2] {
@@ -77,7 +77,7 @@ impl Peer {
         self.messages_in = self.messages_in.wrapping_add(1);
     }
 
-    /// Counts and traces a message that was put into the peer's output.
+    /// Counts and traces a message that was pushed to the peer.
     #[doc(hidden)]
     #[inline]
     pub fn note_sent(&mut self, now: Now, broker: &mut Broker, interface: Interface, held: &Held) {

@@ -8,16 +8,17 @@ use crate::memo::Group;
 
 /// The number of changes that are kept.
 const CHANGES_MAX: u32 = 1000;
+const FULL_PERCENT: u64 = 100;
 
 pub(crate) fn add(broker: &mut Broker, now: Now, change: &Alarm) {
     let last = broker.memos(Group::HISTORY.memos()).next_back().map(|(memo, _)| Group::of(memo).1);
     let index = last.map_or(0, |last| last.saturating_add(1));
     broker.put_memo(now, Group::HISTORY.memo(index), Some(change.to_json().as_bytes()));
-    let oldest = broker.memos(Group::HISTORY.memos()).next().map(|(memo, _)| Group::of(memo).1);
+    let oldest = broker.memos(Group::HISTORY.memos()).next().map_or(index, |(memo, _)| Group::of(memo).1);
+    let count = index - oldest;
     // Without room for memos the history does not grow, but it goes on.
-    let is_full =
-        |oldest: &u32| index - oldest >= CHANGES_MAX || *oldest != index && !broker.memos_are_below(100);
-    if let Some(oldest) = oldest.filter(is_full) {
+    let lacks_room = count > 0 && !broker.memos_are_below(FULL_PERCENT);
+    if count >= CHANGES_MAX || lacks_room {
         broker.put_memo(now, Group::HISTORY.memo(oldest), None);
     }
 }

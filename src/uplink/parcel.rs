@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::swap_separators;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Got, Held, QueueIndex};
@@ -83,6 +84,7 @@ impl Item {
     pub fn take(now: Now, broker: &mut Broker, queue: QueueIndex) -> Option<Self> {
         let settled = false;
         let Got { number: tag, held, redelivered, .. } = broker.get(now, queue, settled)?;
+        broker.count_sent(Interface::Uplink);
         Some(Self { queue, tag, held, redelivered, key: String::new() })
     }
 

@@ -157,21 +157,33 @@ impl Broker {
         if !source.may_publish(&message.address) {
             return Published::DENIED;
         }
+        let source = Source { rights: None, ..source };
+        let publish = |broker: &mut Self, envelope| broker.publish_from(now, source, message, envelope).routed;
+        Published { is_allowed: true, routed: self.unless_repeated(now, (session, identifier), waiter, publish) }
+    }
+
+    /// Claims the identifier of an exactly-once publish, and calls `publish` if it was free.
+    pub(crate) fn unless_repeated(
+        &mut self,
+        now: Now,
+        (session, identifier): (QueueIndex, u16),
+        waiter: Client,
+        publish: impl FnOnce(&mut Self, Envelope<'static>) -> Routed,
+    ) -> Routed {
         let is_new = self.session_context(now).claim_identifier(session, identifier);
         if !is_new {
             // The message was routed when it first came.
-            let routed = Routed { gate: self.window_gate(session), queues: 1, ..Routed::nowhere() };
-            return Published { is_allowed: true, routed };
+            return Routed { gate: self.window_gate(session), queues: 1, ..Routed::nowhere() };
         }
         let envelope = Envelope { session: Some(session), ..Envelope::default().awaited_by(waiter) };
-        let mut published = self.publish_from(now, Source { rights: None, ..source }, message, envelope);
+        let mut routed = publish(self, envelope);
         let kept_by = self.with_queue(now, session, |queue, context| {
             queue.keep_step(context, WindowChange::Published(queue.id, identifier))
         });
         if let Some(batch) = kept_by.flatten() {
-            published.routed.gate = Gate::Batch(batch);
+            routed.gate = Gate::Batch(batch);
         }
-        published
+        routed
     }
 
     /// The publisher releases the identifier of an exactly-once publish; the answer waits for the gate.

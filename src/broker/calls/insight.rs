@@ -41,11 +41,18 @@ impl Broker {
         self.insight.traces.note(now, step, message, name, why);
     }
 
-    /// The way out for every message: counts and traces a copy that has left for the client `name`.
+    /// Counts a copy that has left by an interface. Every delivery is counted here.
+    #[doc(hidden)]
+    #[inline]
+    pub fn count_sent(&mut self, interface: Interface) {
+        self.traffic.sent[interface] += 1;
+    }
+
+    /// Counts and traces a copy that was pushed to the client `name`. One that was asked for is traced by its queue.
     #[doc(hidden)]
     #[inline]
     pub fn note_sent(&mut self, now: Now, interface: Interface, held: &Held, name: &str) {
-        self.traffic.sent[interface] += 1;
+        self.count_sent(interface);
         self.insight.traces.step(now, TraceStep::Delivered, held, name, "");
     }
 
@@ -160,10 +167,13 @@ impl Broker {
     /// The queue or session of this name; of both, the queue unless `kind` says otherwise.
     #[must_use]
     pub fn find_queue(&self, name: &str, kind: Option<QueueKind>) -> Option<QueueIndex> {
-        let named = self.queues.named.get(name).filter(|_| kind.is_none_or(|kind| kind == QueueKind::Named));
-        let session =
-            self.queues.sessions.get(name).filter(|_| kind.is_none_or(|kind| kind == QueueKind::Session));
-        named.or(session).copied()
+        let (named, session) = (self.queues.named.get(name), self.queues.sessions.get(name));
+        match kind {
+            None => named.or(session).copied(),
+            Some(QueueKind::Named) => named.copied(),
+            Some(QueueKind::Session) => session.copied(),
+            Some(QueueKind::Collection) => None,
+        }
     }
 
     /// The messages of a queue that are in memory, those in flight first. Each comes with

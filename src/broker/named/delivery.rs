@@ -235,6 +235,7 @@ impl Queue {
         let number = self.put_in_flight(context, entry, 0, settled);
         context.counters.delivered += 1;
         context.counters.fetched += 1;
+        context.trace(TraceStep::Delivered, &self.name, &held, "asked for");
         self.need_rows(context.backlog, context.is_memory_short());
         self.set_front_timer(context);
         Some(Got { number, held, redelivered, returns, ready: self.ready_len() })

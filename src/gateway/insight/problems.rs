@@ -33,7 +33,9 @@ impl View<'_> {
                 CHECK_DISK,
             ));
         }
-        problems.extend(self.services.problems(figures.now, self.broker));
+        let of_services = self.services.problems(figures.now, self.broker).into_iter();
+        let (critical_of_services, warnings_of_services): (Vec<_>, _) = of_services.partition(|one| one.critical);
+        problems.extend(critical_of_services);
         problems.extend(
             self.insight.unbound_listeners.iter().map(|why| critical("listener", why.clone(), FREE_ADDRESS)),
         );
@@ -42,6 +44,7 @@ impl View<'_> {
         );
         problems.extend(self.loss_problems(figures.now));
         problems.extend(self.broker.shortages().map(|what| warning("flash", what.to_owned(), MAKE_ROOM)));
+        problems.extend(warnings_of_services);
         if figures.now.wall_trusted {
             problems.extend(self.certificate_problems(figures.now));
         } else {

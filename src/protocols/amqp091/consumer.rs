@@ -135,7 +135,7 @@ impl Channel {
             self.unsettled.push_back(Unsettled { tag, queue, number: got.number, credited: false });
         }
         super::delivery::send_got(transport, self.number, tag, &got, context.properties);
-        transport.peer.note_sent(context.now, context.broker, Interface::Amqp, &got.held);
+        context.broker.count_sent(Interface::Amqp);
         Ok(())
     }
 

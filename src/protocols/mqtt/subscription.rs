@@ -1,6 +1,5 @@
 //! SUBSCRIBE and UNSUBSCRIBE. MQTT 3.1.1 and 5 sections 3.8 to 3.11.
 
-use gatewayd_auth::Denied;
 use gatewayd_base::invariant::Sure;
 use gatewayd_broker::{Gate, QueueIndex, Replay, SubscribeOptions};
 
@@ -96,8 +95,7 @@ impl Connection {
         // refused its packet.
         let shared = request.filter.shared().map_err(|_| ReasonCode::TopicFilterInvalid)?;
         let filter = shared.map_or(request.filter, |(_, filter)| filter).as_str();
-        if context.acl.is_some_and(|acl| !acl.may_subscribe(self.identity(), filter)) {
-            context.denials.note(context.now.wall, Denied::Subscribe, self.identity(), filter);
+        if !self.rights(context).subscribe(filter) {
             return Err(ReasonCode::NotAuthorized);
         }
         if !context.broker.may_subscribe(queue, request.filter.as_str()) {

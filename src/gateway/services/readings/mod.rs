@@ -283,7 +283,7 @@ impl Readings {
         let replayed = self.recovered.get(&index).is_some_and(|first| delivery.tag < *first);
         let by = if replayed { EstimatedBy::EarlierStart } else { EstimatedBy::ThisStart };
         let estimated = (!message.received_trusted).then_some(by);
-        // After another restart it would no longer be known which start estimated the time, so flush context.now.
+        // After another restart it would no longer be known which start estimated the time, so flush now.
         self.wanted |= estimated == Some(EstimatedBy::EarlierStart);
         if context.broker.is_watched(&message.address) {
             trace_parsed(context, &collection, message);
