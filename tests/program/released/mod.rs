@@ -1,7 +1,7 @@
-//! What was released stays. Each folder here holds the state that a release wrote and the names that it
-//! offered, and this build must open the one and still have the other.
+//! What was released stays. Each folder here holds the state that a release wrote, which this build must open.
+//! The newest also lists the names that it offered, which include those of all earlier releases.
 //!
-//! To add the folder of a release, or of a new format version:
+//! To add the folder of a release, or of a new format version, record it and make it [`NEWEST`]:
 //!
 //! ```text
 //! GATEWAYD_PROGRAM=FILE RECORD_INTO=tests/program/released/VERSION cargo test --test program released::a_fresh
@@ -20,6 +20,8 @@ use std::process::Command;
 use gateway_bench::ledger::Broker as _;
 
 use crate::daemon::Daemon;
+
+const NEWEST: &str = "tests/program/released/0.4.0";
 
 /// Continues `[storage]`. The row log is so small that most messages wait in `backlog.redb`.
 const CONFIG: &str = r#"gateway_bytes_max = "17MiB"
@@ -64,14 +66,12 @@ fn a_backup_is_restored_whole() {
 
 #[test]
 fn no_verb_flag_route_parameter_field_metric_or_key_is_gone() {
-    for release in releases() {
-        let mut daemon = unpacked(&release.join("killed.tar.gz"));
-        daemon.start_listening();
-        let offered = interface::names(&daemon);
-        let released = fs::read_to_string(release.join("interface.txt")).unwrap();
-        let gone: Vec<_> = released.lines().filter(|name| !offered.contains(*name)).collect();
-        assert!(gone.is_empty(), "released in {}, and gone:\n{}", release.display(), gone.join("\n"));
-    }
+    let mut daemon = unpacked(&Path::new(NEWEST).join("killed.tar.gz"));
+    daemon.start_listening();
+    let offered = interface::names(&daemon);
+    let released = fs::read_to_string(Path::new(NEWEST).join("interface.txt")).unwrap();
+    let gone: Vec<_> = released.lines().filter(|name| !offered.contains(*name)).collect();
+    assert!(gone.is_empty(), "released, and gone:\n{}", gone.join("\n"));
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn record(daemon: &mut Daemon, folder: &Path) {
 fn releases() -> Vec<PathBuf> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/released");
     let entries = fs::read_dir(here).unwrap().map(|entry| entry.unwrap().path());
-    let releases: Vec<_> = entries.filter(|path| path.join("interface.txt").exists()).collect();
+    let releases: Vec<_> = entries.filter(|path| path.is_dir()).collect();
     assert!(!releases.is_empty());
     releases
 }
