@@ -168,7 +168,9 @@ impl Broker {
         message: Message,
         waiter: Client,
     ) -> Routed {
-        self.unless_repeated(now, (session, identifier), waiter, |broker, envelope| broker.publish(now, message, envelope))
+        self.unless_repeated(now, (session, identifier), waiter, |broker, envelope| {
+            broker.publish(now, message, envelope)
+        })
     }
 
     /// Names the publisher of the messages that [`Broker::publish`] has just received.
@@ -211,8 +213,8 @@ impl Broker {
     pub fn exchange_options(&self, index: ExchangeIndex) -> Option<&ExchangeOptions> {
         // The answer is a reference, so the exchange keeps the converted options. Its options never change.
         let exchange = self.routing.exchanges.get(index)?;
-        let convert = || Box::new(ExchangeOptions::from_current(exchange.options.clone())) as _;
-        exchange.released_options.get_or_init(convert).downcast_ref()
+        let convert = || Box::new(ExchangeOptions::from_current(exchange.options.clone()));
+        Some(exchange.released_options.get_or_init(convert))
     }
 
     /// All exchanges, in no particular order.

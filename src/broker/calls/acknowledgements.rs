@@ -158,8 +158,12 @@ impl Broker {
             return Published::DENIED;
         }
         let source = Source { rights: None, ..source };
-        let publish = |broker: &mut Self, envelope| broker.publish_from(now, source, message, envelope).routed;
-        Published { is_allowed: true, routed: self.unless_repeated(now, (session, identifier), waiter, publish) }
+        let publish =
+            |broker: &mut Self, envelope| broker.publish_from(now, source, message, envelope).routed;
+        Published {
+            is_allowed: true,
+            routed: self.unless_repeated(now, (session, identifier), waiter, publish),
+        }
     }
 
     /// Claims the identifier of an exactly-once publish, and calls `publish` if it was free.

@@ -33,7 +33,7 @@ impl Broker {
     /// The options that an exchange was declared with.
     #[doc(hidden)]
     #[must_use]
-    pub fn options_of(&self, index: ExchangeIndex) -> Option<&ExchangeOptions> {
+    pub fn options_of_exchange(&self, index: ExchangeIndex) -> Option<&ExchangeOptions> {
         self.routing.exchanges.get(index).map(|exchange| &exchange.options)
     }
 

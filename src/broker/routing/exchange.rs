@@ -3,7 +3,6 @@
 //! This file owns the table, matching and the guard against loops. `named` writes the records and decides the
 //! gates. The default exchange is a direct one to which each named queue is bound under its own name.
 
-use std::any::Any;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -157,7 +156,8 @@ pub(crate) struct Exchange {
     pub record_batch: BatchNumber,
     pub options: ExchangeOptions,
     /// The options in the shape that the released library lends out. Only `compat` fills and reads this.
-    pub released_options: OnceCell<Box<dyn Any>>,
+    #[cfg_attr(clippy, expect(deprecated, reason = "it is kept for `compat`"))]
+    pub released_options: OnceCell<Box<crate::compat::ExchangeOptions>>,
     pub bindings: BTreeMap<(Target, Box<str>), Vec<Binding>>,
     /// The queue that holds back delayed messages.
     pub delay_queue: Option<QueueIndex>,

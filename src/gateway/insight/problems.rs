@@ -34,7 +34,8 @@ impl View<'_> {
             ));
         }
         let of_services = self.services.problems(figures.now, self.broker).into_iter();
-        let (critical_of_services, warnings_of_services): (Vec<_>, _) = of_services.partition(|one| one.critical);
+        let (critical_of_services, warnings_of_services): (Vec<_>, _) =
+            of_services.partition(|one| one.critical);
         problems.extend(critical_of_services);
         problems.extend(
             self.insight.unbound_listeners.iter().map(|why| critical("listener", why.clone(), FREE_ADDRESS)),

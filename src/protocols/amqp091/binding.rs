@@ -108,7 +108,7 @@ fn bind_to(
     arguments: FieldTable<'_>,
 ) -> Result<Gate, Fault> {
     let source_index = exchange_for_binding(context, source)?;
-    let kind = context.broker.options_of(source_index).map(|options| options.kind);
+    let kind = context.broker.options_of_exchange(source_index).map(|options| options.kind);
     if kind == Some(ExchangeKind::Random) && !key.is_empty() {
         return Err(Fault::precondition(format!("a binding of a random exchange takes no key: '{key}'")));
     }

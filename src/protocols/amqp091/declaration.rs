@@ -171,7 +171,7 @@ impl Channel {
                     options.durable = declare.durable;
                     options.auto_delete = declare.auto_delete;
                     options.internal = declare.internal;
-                    if let Some(existing) = context.broker.options_of(index) {
+                    if let Some(existing) = context.broker.options_of_exchange(index) {
                         arguments::check_exchange(&name, &options, existing)?;
                     }
                 }
