@@ -8,6 +8,7 @@
 mod acl;
 mod address;
 mod bans;
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod denials;
 mod history;

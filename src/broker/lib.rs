@@ -27,6 +27,7 @@ mod batch;
 mod borrows;
 mod bounds;
 mod calls;
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod context;
 mod dead_letters;

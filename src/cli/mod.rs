@@ -8,6 +8,7 @@ mod backup;
 mod cell;
 mod check_config;
 mod collection;
+#[cfg_attr(clippy, deprecated)]
 mod compat;
 mod control;
 mod doctor;

@@ -49,7 +49,11 @@ impl Layout {
                 render_table(&rows, names, usize::MAX, &mut text);
             }
             Self::Document(shape) => render_document(shape, &object()?, &mut text),
-            Self::Count(member, words) => text = words.replace('#', &cell(member, &object()?[member])) + "\n",
+            Self::Count(member, words) => {
+                let object = object()?;
+                let count = object.get(member).ok_or_else(|| serde::de::Error::missing_field(member))?;
+                text = words.replace('#', &cell(member, count)) + "\n";
+            }
             Self::Text(render) => text = render(answer)?,
             Self::Raw | Self::Export | Self::TableOnTerminal | Self::Table | Self::Plot => {}
         }
@@ -153,7 +157,10 @@ impl<'o> Printer<'o> {
     }
 
     /// Prints what is left at the end of the answer, or that the answer cannot be read.
-    pub(crate) fn end(self) -> io::Result<Exit> {
+    pub(crate) fn end(mut self) -> io::Result<Exit> {
+        if matches!(self.layout, Layout::Table | Layout::Plot) && !self.rest.is_empty() {
+            self.piece(b"\n")?;
+        }
         match self.layout {
             Layout::Export if self.progress => writeln!(self.err)?,
             Layout::Table => self.table.finish(self.out)?,
@@ -333,6 +340,7 @@ mod tests {
         let mut printer = Printer::of(Layout::Text(rule::alarms_text), &mut out, &mut err, (false, false));
         printer.piece(b"{}").unwrap();
         assert_eq!(printer.end().unwrap(), Exit::Failed);
+        assert!(shown(Layout::Count("a", "#"), (false, false), &["{}"]).1.contains("missing field `a`"));
         assert_eq!(shown(Layout::Text(rule::alarms_text), (false, false), &["[]"]).0, "no alarms\n");
     }
 
@@ -359,6 +367,7 @@ mod tests {
         assert_eq!(err, "");
         let told = "1 results could not be shown here: --format jsonl has them\n";
         assert_eq!(shown(Layout::TableOnTerminal, (true, true), &["{\"a\": \n"]).1, told);
+        assert_eq!(shown(Layout::Table, (true, true), &["{\"a\": "]).1, told, "a last line without its end");
         assert_eq!(shown(Layout::Plot, (true, true), &[line]).1, told, "a plot has no place for it");
     }
 

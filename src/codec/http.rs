@@ -21,26 +21,15 @@ pub enum HeadError {
     NotHttp,
 }
 
-/// What happens to a head with malformed lines.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum MalformedLines {
-    Refuse,
-    /// For a reader that needs only the status.
-    Tolerate,
-}
-
 impl<'a> ResponseHead<'a> {
     /// Reads the head at the front of `input`; `None` until all of it has come.
     ///
     /// # Errors
     /// No further bytes can make a head of `input`.
-    pub fn read(input: &'a [u8], malformed: MalformedLines) -> Result<Option<Self>, HeadError> {
-        let mut parser = httparse::ParserConfig::default();
-        parser.ignore_invalid_headers_in_responses(malformed == MalformedLines::Tolerate);
-        parser.allow_multiple_spaces_in_response_status_delimiters(malformed == MalformedLines::Tolerate);
+    pub fn read(input: &'a [u8]) -> Result<Option<Self>, HeadError> {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut response = httparse::Response::new(&mut headers);
-        match parser.parse_response(&mut response, &input[..input.len().min(HEAD_BYTES_MAX)]) {
+        match response.parse(&input[..input.len().min(HEAD_BYTES_MAX)]) {
             Ok(httparse::Status::Complete(length)) => Ok(Some(Self {
                 length,
                 is_version_1_1: response.version == Some(1),
@@ -68,16 +57,39 @@ impl<'a> ResponseHead<'a> {
     }
 }
 
+/// The status of a proxy's answer and its text, such as `200 OK`, once `input` is a whole head. A tunnel needs
+/// nothing else, so any version and any header lines pass.
+///
+/// # Errors
+/// No further bytes can make a head of `input`.
+pub fn proxy_status(input: &[u8]) -> Result<Option<(Option<u16>, String)>, HeadError> {
+    if !input.iter().zip(b"HTTP/").all(|(found, expected)| found == expected) {
+        return Err(HeadError::NotHttp);
+    }
+    if !input.ends_with(b"\n\r\n") && !input.ends_with(b"\n\n") {
+        return if input.len() < HEAD_BYTES_MAX { Ok(None) } else { Err(HeadError::TooLong) };
+    }
+    let head = String::from_utf8_lossy(input);
+    let line = head.lines().next().unwrap_or_default();
+    let text = line.split_once(' ').map_or("", |(_, text)| text.trim());
+    let status = text.split(' ').next().and_then(|code| code.parse().ok());
+    Ok(Some((status, text.to_owned())))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn malformed_lines_pass_only_where_they_are_tolerated() {
-        let sloppy = b"HTTP/1.0  200 OK\nProxy agent : x\n\nrest";
-        let head = ResponseHead::read(sloppy, MalformedLines::Tolerate).unwrap().unwrap();
-        assert_eq!((head.status_text().as_str(), &sloppy[head.length..]), ("200 OK", &b"rest"[..]));
-        assert_eq!(ResponseHead::read(sloppy, MalformedLines::Refuse).unwrap_err(), HeadError::NotHttp);
-        assert_eq!(ResponseHead::read(b"S", MalformedLines::Tolerate).unwrap_err(), HeadError::NotHttp);
+    fn only_a_proxy_may_answer_sloppily() {
+        let many = format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(HEADERS_MAX + 1));
+        let lines = ["HTTP/1.0  200 OK\nProxy agent : x\n\n", "HTTP/1.1 200 OK\r\r\na: \0\r\n\r\n"];
+        for head in ["HTTP/2 200 OK\r\n\r\n", "HTTP/1.2 200 OK\r\n\r\n", &many].into_iter().chain(lines) {
+            let head = head.as_bytes();
+            assert_eq!(proxy_status(head), Ok(Some((Some(200), "200 OK".into()))));
+            assert_eq!(proxy_status(&head[..head.len() - 1]), Ok(None));
+            assert!(ResponseHead::read(head).is_err());
+        }
+        assert_eq!(proxy_status(b"S"), Err(HeadError::NotHttp));
     }
 }

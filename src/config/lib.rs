@@ -7,6 +7,7 @@
 //! `reference` prints.
 
 mod address;
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod error;
 mod findings;

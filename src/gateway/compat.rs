@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use gatewayd_auth::{Denials, Identity};
+use gatewayd_auth::{Acl, Denials, Identity, Users};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
@@ -22,7 +22,7 @@ use crate::services::Service;
 use crate::services::readings::unflushed;
 use crate::{
     CertificateFacts, ClassFigures, ConnectionInfo, Declaration, End, Facts, Gateway, GatewayCounters,
-    StoreFigures, TakeId, Ticket, Verdict, WorkRefused, WorkSource,
+    SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict, apply_settings, WorkRefused, WorkSource,
 };
 
 /// A protocol with all its versions, as counters and lists name it.
@@ -389,13 +389,19 @@ impl Gateway {
         self.services.workers.expects_messages(&self.broker, id)
     }
 
+    /// [`apply_settings`] for all but the uplinks.
+    pub fn reconfigure(&mut self, now: Now, config: &Config, access: (Option<Users>, Option<Acl>), anonymous: &[bool]) -> usize {
+        let (users, acl) = (access.0.as_ref(), access.1.as_ref());
+        apply_settings(self, now, SiteSettings { config, users, acl, uplinks: UplinkMode::SpoolOnly }, anonymous)
+    }
+
     /// Makes the rules and the presence those of the configuration.
     pub fn configure_rules(&mut self, now: Now, config: &Config) {
-        let was_idle = self.rules().is_idle();
-        self.with_services(now, |services, context| services.rules.configure(context, config));
-        if was_idle && !self.rules().is_idle() && self.unflushed_readings() > 0 {
-            self.want_series_flush();
-        }
+        let settings = SiteSettings { config, users: None, acl: None, uplinks: UplinkMode::SpoolOnly };
+        self.with_services(now, |services, context| {
+            services.readings.configure(context, settings);
+            services.rules.configure(context, settings);
+        });
     }
 
     /// Makes a rule forget the series whose topics match a filter. `None` when there is no such rule.

@@ -8,6 +8,7 @@
 mod access_rules;
 mod admission;
 mod backlog;
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod connections;
 mod deadlines;
@@ -65,7 +66,8 @@ pub use services::readings::{Readings, SeriesRequest};
 pub use services::rules::RuleService;
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};
-pub use start::{Findings, Host, SiteSettings, StartError, Started, UplinkMode, apply_settings, start};
+pub use reconfigure::apply_settings;
+pub use start::{Findings, Host, SiteSettings, StartError, Started, UplinkMode, start};
 pub use stores::recovery::{RecoveredBroker, recover_broker};
 pub use stores::series_worker::{SeriesAnswer, SeriesSettings, SeriesWorker};
 pub use stores::store_worker::{StoreAnswer, StoreRequest, StoreWorker};

@@ -1,37 +1,45 @@
 //! Applies new limits, bounds, routes, users and rules to a running gateway, and decides which connections
 //! may stay. Listeners and certificates are left to the driver.
 
-use gatewayd_auth::{Acl, Users};
+use gatewayd_auth::Users;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
-use gatewayd_config::Config;
 use gatewayd_protocols::endpoint::Cause;
 
-use super::services::Service;
-use super::{Gateway, GatewayPolicy, broker_policy};
+use crate::services::readings::collections::collection_plans;
+use crate::{Gateway, GatewayPolicy, SiteSettings, broker_policy};
+
+/// Puts settings in force, at a start and at each reload: limits, users, access rules, topology and services.
+/// At a reload the driver also gives the series worker its [`SeriesSettings`](crate::SeriesSettings).
+///
+/// `anonymous` says for each listener's number whether clients without a name may log in; a listener that is
+/// gone allows none.
+///
+/// A connection is ended if its user is gone or has another password, or if it has no name and that is no
+/// longer allowed. Returns the number of these. All others stay, and the new rules hold from their next
+/// message on.
+pub fn apply_settings(gateway: &mut Gateway, now: Now, settings: SiteSettings<'_>, anonymous: &[bool]) -> usize {
+    let config = settings.config;
+    // The rules come first, because new bounds may cause deliveries.
+    gateway.set_acl(now, settings.acl.cloned());
+    gateway.policy = GatewayPolicy::new(config, gateway.policy.id.clone());
+    let quota = gateway.broker.flash_quota_bytes();
+    // The quotas of the files do not change until the next start.
+    gateway.broker.set_policy(now, broker_policy(config, quota, 0));
+    gateway.insight.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
+    // The routes come before the users, because an ended connection publishes its will.
+    gateway.services.readings.retain(&gateway.broker);
+    gateway.broker.reconcile_collections(now, &collection_plans(config, quota));
+    let revoked = gateway.replace_users(now, settings.users.cloned(), anonymous);
+    gateway.configure_access(now, config);
+    gateway.declare_topology(now, config);
+    gateway.with_services(now, |services, context| services.configure(context, settings));
+    revoked
+}
 
 impl Gateway {
-    /// Applies new settings. `anonymous` says for each listener's number whether clients without a name may
-    /// log in; a listener that is gone allows none.
-    ///
-    /// A connection is ended if its user is gone or has another password, or if it has no name and that is no
-    /// longer allowed. Returns the number of these. All others stay, and the new rules hold from their next
-    /// message on.
-    pub fn reconfigure(
-        &mut self,
-        now: Now,
-        config: &Config,
-        access: (Option<Users>, Option<Acl>),
-        anonymous: &[bool],
-    ) -> usize {
-        let (users, acl) = access;
-        // The rules come first, because new bounds may cause deliveries.
-        self.set_acl(now, acl);
-        self.policy = GatewayPolicy::new(config, self.policy.id.clone());
-        let quota = self.broker.flash_quota_bytes();
-        // The quotas of the files do not change until the next start.
-        self.broker.set_policy(now, broker_policy(config, quota, 0));
-        self.insight.facts.flash_bytes_per_day = config.storage.bytes_per_day_budget;
+    /// Returns the number of connections that were ended.
+    fn replace_users(&mut self, now: Now, users: Option<Users>, anonymous: &[bool]) -> usize {
         let before = std::mem::replace(&mut self.users, users);
         for (users, other) in [(&before, &self.users), (&self.users, &before)] {
             for user in users.iter().flat_map(|users| users.differing(other.as_ref())) {
@@ -59,12 +67,6 @@ impl Gateway {
                 self.revoke(now, id);
             }
         }
-        self.configure_access(now, config);
-        self.declare_topology(now, config);
-        self.with_services(now, |services, context| {
-            services.readings.configure(context, config);
-            services.rules.configure(context, config);
-        });
         revoked
     }
 

@@ -1,5 +1,5 @@
-//! The start of a gateway from what its disk holds, and the way in which settings come into force. The daemon,
-//! the simulator and the tests' driver all start and reload through this file.
+//! The start of a gateway from what its disk holds. The daemon, the simulator and the tests' driver all start
+//! through this file.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use gatewayd_store::{DamageCause, Disk, OpenError, Recovery, Store, StoreError, 
 use crate::stores::series_opening::SeriesOpener;
 use crate::{
     Facts, Gateway, GatewayPolicy, LogState, Notice, RecoveredBroker, SeriesWorker, StoreWorker,
-    broker_policy, recover_broker,
+    apply_settings, broker_policy, recover_broker,
 };
 
 /// What an operator has set, as far as the core needs it.
@@ -160,24 +160,6 @@ pub fn start(
         series_ahead: series.ahead,
     };
     Ok(Started { gateway, store: StoreWorker::new(store), series: series.worker, findings })
-}
-
-/// Puts settings in force, at a start and at each reload: limits, users, access rules, topology, rules and
-/// uplinks. At a reload the driver also gives the series worker its [`SeriesSettings`](crate::SeriesSettings).
-///
-/// `anonymous` and the result are those of [`Gateway::reconfigure`].
-pub fn apply_settings(
-    gateway: &mut Gateway,
-    now: Now,
-    settings: SiteSettings<'_>,
-    anonymous: &[bool],
-) -> usize {
-    let access = (settings.users.cloned(), settings.acl.cloned());
-    let ended = gateway.reconfigure(now, settings.config, access, anonymous);
-    if settings.uplinks == UplinkMode::Connect {
-        gateway.with_uplinks(now, |uplinks, context| uplinks.configure(context, settings.config));
-    }
-    ended
 }
 
 /// Opens the store, unless it or `series.redb` has a format of another version.

@@ -3,6 +3,7 @@
 
 pub mod admission;
 pub mod collections;
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod console;
 pub mod influx;

@@ -1,6 +1,7 @@
 //! The verbs that ask a running gateway, this machine's or another: each sends its request and shows the
 //! answer.
 
+#[cfg_attr(clippy, deprecated)]
 mod compat;
 
 use std::io::{self, IsTerminal};

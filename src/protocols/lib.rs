@@ -8,6 +8,7 @@ pub mod amqp;
 pub mod amqp091;
 pub mod amqp10;
 mod batches;
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 pub mod endpoint;
 pub mod mqtt;

@@ -14,6 +14,7 @@
 //! | `query` | snapshots, conditions, aggregates, the pages of a stream |
 //! | `output` | results as text |
 
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod encoding;
 mod output;

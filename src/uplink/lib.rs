@@ -10,6 +10,7 @@
 //! The driver reports what happens to a connection with [`Uplinks::handle`], calls [`Uplinks::poll`] in every
 //! round, and does what [`Uplinks::poll_output`] says.
 
+#[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod connector;
 mod forwarded;

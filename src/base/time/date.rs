@@ -134,7 +134,8 @@ fn zone_word(after: &str) -> (&str, &str) {
         return ("", after);
     }
     // Go and JavaScript follow an offset with the zone's name.
-    let is_name = offset(word).is_some() && !rest.contains(|sign: char| sign.is_ascii_digit());
+    let is_half_of_day = ["am", "pm", "a.m.", "p.m."].contains(&rest);
+    let is_name = offset(word).is_some() && !is_half_of_day && !rest.contains(|sign: char| sign.is_ascii_digit());
     (word, if is_name { "" } else { rest })
 }
 
@@ -150,7 +151,9 @@ fn offset(word: &str) -> Option<Offset> {
         None if digits.len() == 4 => digits.split_at_checked(2)?,
         None => (digits, "0"),
     };
-    let seconds = i32::from(hours.parse::<u8>().ok()?) * 3600 + i32::from(minutes.parse::<u8>().ok()?) * 60;
+    let hours = hours.parse::<u8>().ok().filter(|_| hours.len() <= 2)?;
+    let minutes = minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?;
+    let seconds = i32::from(hours) * 3600 + i32::from(minutes) * 60;
     match sign {
         "+" => Offset::from_seconds(seconds).ok(),
         "-" => Offset::from_seconds(-seconds).ok(),
@@ -174,7 +177,7 @@ pub(super) fn day(text: &str) -> Result<Date, Unread> {
             (Some(month), _) => (year, month, number(other)?),
             (_, Some(month)) => (year, month, number(one)?),
             (None, None) => match (number(one)?, number(other)?) {
-                (day, month) if text.contains('.') || day > 12 || day == month => (year, month, day),
+                (day, month) if text.contains(&format!("{one}.")) || day > 12 || day == month => (year, month, day),
                 (month, day) if day > 12 => (year, month, day),
                 _ => return Err(Unread::Ambiguous),
             },

@@ -11,11 +11,10 @@ pub(crate) mod workers;
 
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker, Delivery, Gate};
-use gatewayd_config::Config;
 use gatewayd_documents::Problem;
 use gatewayd_uplink::Uplinks;
 
-use crate::{Gateway, GatewayPolicy, StoreCondition, Ticket};
+use crate::{Gateway, GatewayPolicy, SiteSettings, StoreCondition, Ticket};
 pub use context::ServiceContext;
 use readings::Readings;
 use rules::RuleService;
@@ -48,8 +47,8 @@ pub(crate) trait Service {
 
     fn new(setup: &mut Setup<'_>) -> Self;
 
-    /// Takes the configuration of a start or a reload.
-    fn configure(&mut self, _context: &mut ServiceContext<'_>, _config: &Config) {}
+    /// Takes the settings of a start or a reload.
+    fn configure(&mut self, _context: &mut ServiceContext<'_>, _settings: SiteSettings<'_>) {}
 
     /// Takes an event for [`Service::CLIENT`].
     fn handle_event(&mut self, _context: &mut ServiceContext<'_>, _event: ServiceEvent) {}
@@ -85,9 +84,8 @@ macro_rules! services {
                 Self { $($name: <$service as Service>::new(setup),)* }
             }
 
-            /// Gives every service the configuration of a start or a reload, whose secrets have been read.
-            pub fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
-                $(Service::configure(&mut self.$name, context, config);)*
+            pub(crate) fn configure(&mut self, context: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {
+                $(Service::configure(&mut self.$name, context, settings);)*
             }
 
             #[inline]

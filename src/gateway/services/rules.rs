@@ -15,7 +15,7 @@ use gatewayd_rules::{Feed, Presence, Rules, SummaryJob, SummaryPage, Trial, Visi
 use gatewayd_series::{StreamPage, StreamStart};
 
 use super::{Service, ServiceContext, Setup};
-use crate::Gateway;
+use crate::{Gateway, SiteSettings};
 use crate::problem::warning;
 
 /// The gateway's own publishers.
@@ -85,7 +85,7 @@ impl Service for RuleService {
     }
 
     /// Until the first call there are no rules, and their saved state is left alone.
-    fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
+    fn configure(&mut self, context: &mut ServiceContext<'_>, SiteSettings { config, .. }: SiteSettings<'_>) {
         let id = &context.policy.id;
         let (rules, feed) = &mut self.rules_and_feed(context.streams);
         rules.configure(context.now, context.broker, feed, config, id);

@@ -4,7 +4,6 @@ use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker};
 use gatewayd_codec::batch::ID_HEADER;
-use gatewayd_config::Config;
 use gatewayd_config::uplink::Protocol;
 use gatewayd_documents::{Problem, UplinkStatus};
 use gatewayd_ingest::Forwarded;
@@ -16,7 +15,7 @@ use gatewayd_uplink::link::{Link, LinkSetup};
 use gatewayd_uplink::{Context, Protocols, UplinkOutput, Uplinks};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
-use crate::Gateway;
+use crate::{Gateway, SiteSettings, UplinkMode};
 use crate::problem::{FILL_WARNING, warning, with_remedies};
 use crate::protocols::{containers, interop};
 
@@ -58,8 +57,10 @@ impl Service for Uplinks {
         Self::new(setup.policy.id.clone(), PROTOCOLS, !setup.seed)
     }
 
-    fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
-        self.configure(&mut context.for_uplinks(), config);
+    fn configure(&mut self, context: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {
+        if settings.uplinks == UplinkMode::Connect {
+            self.configure(&mut context.for_uplinks(), settings.config);
+        }
     }
 
     fn handle_event(&mut self, context: &mut ServiceContext<'_>, event: ServiceEvent) {

@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::dial::describe;
-use gatewayd_codec::http::{HEAD_BYTES_MAX, MalformedLines, ResponseHead};
+use gatewayd_codec::http::proxy_status;
 use gatewayd_config::uplink::{Uplink, Url};
 
 /// The proxy of an uplink.
@@ -34,8 +34,8 @@ impl Proxy {
         let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", self.authorization);
         tcp.write_all(request.as_bytes()).await.map_err(|error| describe(&error))?;
         match read_status(tcp).await? {
-            (200..300, _) => Ok(()),
-            (401 | 407, status) => Err(format!("it answers {status}; check proxy_user and proxy_password")),
+            (Some(200..300), _) => Ok(()),
+            (Some(401 | 407), status) => Err(format!("it answers {status}; check proxy_user and proxy_password")),
             (_, status) => Err(format!("it answers {status} when asked for {target}")),
         }
     }
@@ -43,16 +43,12 @@ impl Proxy {
 
 /// The status of the answer, as a number and with its reason. The head is read byte by byte, because whatever
 /// follows it belongs to the tunnel.
-async fn read_status(tcp: &mut TcpStream) -> Result<(u16, String), String> {
+async fn read_status(tcp: &mut TcpStream) -> Result<(Option<u16>, String), String> {
     let mut input = Vec::new();
     loop {
         input.push(tcp.read_u8().await.map_err(|error| describe(&error))?);
-        // The first bytes show another protocol, and only the end of a line can end the head.
-        if input.len() <= "HTTP/".len() || input.ends_with(b"\n") || input.len() >= HEAD_BYTES_MAX {
-            let head = ResponseHead::read(&input, MalformedLines::Tolerate);
-            if let Some(head) = head.map_err(|_| "it does not answer as an HTTP proxy")? {
-                return Ok((head.status, head.status_text()));
-            }
+        if let Some(status) = proxy_status(&input).map_err(|_| "it does not answer as an HTTP proxy")? {
+            return Ok(status);
         }
     }
 }

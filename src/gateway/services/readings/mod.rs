@@ -17,14 +17,13 @@ use std::time::Duration;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker, Delivery, QueueIndex, TraceStep};
-use gatewayd_config::Config;
 use gatewayd_documents::Problem;
 use gatewayd_ingest::{self as ingest, Taken};
 use gatewayd_series::document::Payload;
 use gatewayd_series::{EstimatedBy, FlushTo};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
-use crate::GatewayPolicy;
+use crate::{GatewayPolicy, SiteSettings};
 use crate::problem::{CHECK_DISK, critical};
 use crate::protocols::streams::filter_tag;
 
@@ -139,10 +138,7 @@ impl Service for Readings {
         Self { recovered, renumbered, ..Self::default() }
     }
 
-    fn configure(&mut self, context: &mut ServiceContext<'_>, config: &Config) {
-        self.retain(context.broker);
-        let plans = collections::collection_plans(config, context.broker.flash_quota_bytes());
-        context.broker.reconcile_collections(context.now, &plans);
+    fn configure(&mut self, context: &mut ServiceContext<'_>, SiteSettings { config, .. }: SiteSettings<'_>) {
         let has_first_rule = !self.feeds_rules && !config.rules.is_empty();
         self.feeds_rules = !config.rules.is_empty();
         if has_first_rule && unflushed(context.broker) > 0 {
@@ -177,7 +173,7 @@ impl Service for Readings {
 
 impl Readings {
     /// Forgets the collections that are gone, since a new one may get the same index.
-    fn retain(&mut self, broker: &Broker) {
+    pub(crate) fn retain(&mut self, broker: &Broker) {
         let lives: BTreeSet<QueueIndex> = broker.collections().map(|(index, _)| index).collect();
         self.names.retain(|index, _| lives.contains(index));
         self.due.retain(|index, _| lives.contains(index));

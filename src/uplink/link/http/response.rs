@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_base::time::Wall;
-use gatewayd_codec::http::{HEAD_BYTES_MAX, HeadError, MalformedLines, ResponseHead};
+use gatewayd_codec::http::{HEAD_BYTES_MAX, HeadError, ResponseHead};
 use jiff::fmt::rfc2822::DateTimeParser;
 
 /// A connection is given up rather than reading more of a body than this.
@@ -46,7 +46,7 @@ enum Part {
 impl Head {
     /// Reads the head at the front of `input`; `None` until all of it has come.
     pub fn read(input: &[u8], now: Wall) -> Result<Option<Self>, &'static str> {
-        let head = ResponseHead::read(input, MalformedLines::Refuse).map_err(|error| match error {
+        let head = ResponseHead::read(input).map_err(|error| match error {
             HeadError::TooLong => "the head of the far end's answer is too long",
             HeadError::NotHttp => "the far end does not speak HTTP here; check scheme and port",
         })?;
