@@ -3,6 +3,8 @@
 //! When an item moves, is renamed or is replaced by its old shape from a `compat` module, only the source of its
 //! name changes here. docs/decisions/0037-frozen-library.md says why.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "the list offers the old shapes"))]
+
 pub mod amqp {
     pub use gatewayd_protocols::amqp::{
         ALSO_MAX, Context, End, GENERATED, Next, PropertiesOf, REPLY_TO, Reserve, Reserved,

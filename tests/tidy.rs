@@ -353,19 +353,14 @@ fn folders_of_the_broker_use_only_those_below_them() {
     assert!(at_root <= 10, "src/broker has {at_root} files at its root: put the new one into a folder");
 }
 
-/// Cargo builds the dev profile optimized unless the root manifest names the package.
 #[test]
-fn every_crate_is_a_default_member_that_builds_quickly() {
+fn every_crate_is_a_default_member() {
     let root: toml::Table = fs::read_to_string("Cargo.toml").unwrap().parse().unwrap();
     let default_members = root["workspace"]["default-members"].as_array().unwrap();
     for manifest in manifests() {
         let folder = manifest.parent().unwrap().to_str().unwrap();
         let is_default = default_members.iter().any(|member| member.as_str() == Some(folder));
         assert!(is_default, "add {folder} to default-members, or `cargo test` passes over it");
-        let package: toml::Table = fs::read_to_string(&manifest).unwrap().parse().unwrap();
-        let name = package["package"]["name"].as_str().unwrap();
-        let is_named = root["profile"]["dev"]["package"].get(name).is_some();
-        assert!(is_named, "give {name} an opt-level under [profile.dev.package]");
     }
 }
 

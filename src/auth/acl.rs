@@ -410,6 +410,7 @@ fn column_of(line: &str, part: &str) -> usize {
 }
 
 #[cfg(test)]
+#[cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 mod tests {
     use super::*;
 

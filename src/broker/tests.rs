@@ -1,5 +1,7 @@
 //! Named queues and exchanges as their callers see them, without any protocol.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
+
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -1,6 +1,8 @@
 //! The released forms of the command line's types and functions, and their conversions. The program itself
 //! uses [`Command`], [`ApiRequest`] and `Layout`, which may grow.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
+
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;

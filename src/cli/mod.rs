@@ -50,6 +50,7 @@ pub use acl_test::{AclTest, acl_test};
 pub use backup::{Online, backup};
 pub use check_config::check_config;
 pub use collection::{IngestTest, ingest_test};
+#[cfg_attr(clippy, expect(deprecated, reason = "the library offers it"))]
 pub use compat::{Invocation, Request, Show, parse, run_local};
 pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
 pub(crate) use doctor::show_findings_as_json;
@@ -300,6 +301,7 @@ fn completions(shell: &str) -> Vec<u8> {
 }
 
 #[cfg(test)]
+#[cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 mod tests {
     use std::ffi::OsString;
 

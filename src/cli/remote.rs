@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 
+#[cfg_attr(clippy, expect(deprecated, reason = "the library offers it"))]
 pub use super::compat::{invocation, request};
 use super::printer::Layout;
 use super::verbs::{Argument, Kind, option};

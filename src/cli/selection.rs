@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::Io;
+#[cfg_attr(clippy, expect(deprecated, reason = "the library offers it"))]
 pub use super::compat::announce;
 use super::request::ApiRequest;
 use gatewayd_base::text::excerpt;

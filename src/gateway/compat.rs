@@ -1,6 +1,8 @@
 //! What the library of 0.4.0 offers of this crate, and the daemon no longer uses: the figures in their released
 //! shape, and the methods of `Gateway` that its view and its services have now.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
+
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -22,7 +24,7 @@ use crate::services::Service;
 use crate::services::readings::unflushed;
 use crate::{
     CertificateFacts, ClassFigures, ConnectionInfo, Declaration, End, Facts, Gateway, GatewayCounters,
-    SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict, apply_settings, WorkRefused, WorkSource,
+    SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict, WorkRefused, WorkSource, apply_settings,
 };
 
 /// A protocol with all its versions, as counters and lists name it.
@@ -390,9 +392,20 @@ impl Gateway {
     }
 
     /// [`apply_settings`] for all but the uplinks.
-    pub fn reconfigure(&mut self, now: Now, config: &Config, access: (Option<Users>, Option<Acl>), anonymous: &[bool]) -> usize {
+    pub fn reconfigure(
+        &mut self,
+        now: Now,
+        config: &Config,
+        access: (Option<Users>, Option<Acl>),
+        anonymous: &[bool],
+    ) -> usize {
         let (users, acl) = (access.0.as_ref(), access.1.as_ref());
-        apply_settings(self, now, SiteSettings { config, users, acl, uplinks: UplinkMode::SpoolOnly }, anonymous)
+        apply_settings(
+            self,
+            now,
+            SiteSettings { config, users, acl, uplinks: UplinkMode::SpoolOnly },
+            anonymous,
+        )
     }
 
     /// Makes the rules and the presence those of the configuration.

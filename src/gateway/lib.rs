@@ -56,6 +56,7 @@ pub use operator::peek::PendingPeek;
 pub use policy::{GatewayPolicy, broker_policy};
 pub use protocols::endpoint::{End, Protocol};
 pub use protocols::topology::{Undeclared, check_topology};
+pub use reconfigure::apply_settings;
 pub use refusal::Refusal;
 use services::Setup;
 pub use services::readings::collections::{
@@ -66,7 +67,6 @@ pub use services::readings::{Readings, SeriesRequest};
 pub use services::rules::RuleService;
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};
-pub use reconfigure::apply_settings;
 pub use start::{Findings, Host, SiteSettings, StartError, Started, UplinkMode, start};
 pub use stores::recovery::{RecoveredBroker, recover_broker};
 pub use stores::series_worker::{SeriesAnswer, SeriesSettings, SeriesWorker};
@@ -156,6 +156,7 @@ pub struct Gateway {
     insight: Insight,
     /// Bytes of input that connections keep.
     input_bytes: usize,
+    #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
     lent_tallies: compat::LentTallies,
 }
 
@@ -196,6 +197,7 @@ impl Gateway {
             tickets: Tickets::default(),
             random: gatewayd_base::random::Random::new(seed),
             input_bytes: 0,
+            #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
             lent_tallies: compat::LentTallies::default(),
         };
         gateway.set_acl(now, acl);

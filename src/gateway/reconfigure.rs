@@ -18,7 +18,12 @@ use crate::{Gateway, GatewayPolicy, SiteSettings, broker_policy};
 /// A connection is ended if its user is gone or has another password, or if it has no name and that is no
 /// longer allowed. Returns the number of these. All others stay, and the new rules hold from their next
 /// message on.
-pub fn apply_settings(gateway: &mut Gateway, now: Now, settings: SiteSettings<'_>, anonymous: &[bool]) -> usize {
+pub fn apply_settings(
+    gateway: &mut Gateway,
+    now: Now,
+    settings: SiteSettings<'_>,
+    anonymous: &[bool],
+) -> usize {
     let config = settings.config;
     // The rules come first, because new bounds may cause deliveries.
     gateway.set_acl(now, settings.acl.cloned());

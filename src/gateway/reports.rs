@@ -62,6 +62,7 @@ impl Gateway {
         let mut samples = std::mem::take(&mut self.insight.samples);
         samples.take(now, self.view());
         self.insight.samples = samples;
+        #[cfg_attr(clippy, expect(deprecated, reason = "it frees what `compat` has lent"))]
         self.lent_tallies.clear();
     }
 }

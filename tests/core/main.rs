@@ -1,5 +1,7 @@
 //! The broker with its store on a simulated disk: acknowledgements, bounds, queues, backlog, readings.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
+
 mod backlog;
 mod endurance;
 mod flash_cost;

@@ -2,6 +2,8 @@
 //!
 //! The times are CPU times of the test's thread, so other processes do not count.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
+
 use std::hint::black_box;
 use std::io;
 use std::path::{Path as FilePath, PathBuf};

@@ -12,6 +12,7 @@
 //! `seeds.txt` holds seeds that are run each time, one a line, with what they are there for. That text
 //! begins with `hard:` for a seed that is to meet its `hardships`, as every fresh seed does.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 #![allow(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
 
 mod amqp;

@@ -377,7 +377,7 @@ impl World {
 
     /// A figure of the gateway's status by its path, `flash.elided`.
     pub fn figure(&self, path: &str) -> u64 {
-        let status = serde_json::json!(self.gateway.status(self.now));
+        let status = serde_json::json!(self.gateway.view().status(self.now));
         let pointer = format!("/{}", path.replace('.', "/"));
         status
             .pointer(&pointer)
@@ -387,7 +387,7 @@ impl World {
 
     /// Bytes of input that all connections keep.
     pub fn input_bytes(&self) -> usize {
-        self.gateway.figures(self.now).input_bytes
+        self.gateway.view().figures(self.now).input_bytes
     }
 
     /// Rounds until nothing moves.

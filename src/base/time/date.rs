@@ -135,7 +135,8 @@ fn zone_word(after: &str) -> (&str, &str) {
     }
     // Go and JavaScript follow an offset with the zone's name.
     let is_half_of_day = ["am", "pm", "a.m.", "p.m."].contains(&rest);
-    let is_name = offset(word).is_some() && !is_half_of_day && !rest.contains(|sign: char| sign.is_ascii_digit());
+    let is_name =
+        offset(word).is_some() && !is_half_of_day && !rest.contains(|sign: char| sign.is_ascii_digit());
     (word, if is_name { "" } else { rest })
 }
 
@@ -177,7 +178,9 @@ pub(super) fn day(text: &str) -> Result<Date, Unread> {
             (Some(month), _) => (year, month, number(other)?),
             (_, Some(month)) => (year, month, number(one)?),
             (None, None) => match (number(one)?, number(other)?) {
-                (day, month) if text.contains(&format!("{one}.")) || day > 12 || day == month => (year, month, day),
+                (day, month) if text.contains(&format!("{one}.")) || day > 12 || day == month => {
+                    (year, month, day)
+                }
                 (month, day) if day > 12 => (year, month, day),
                 _ => return Err(Unread::Ambiguous),
             },

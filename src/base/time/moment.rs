@@ -308,6 +308,8 @@ mod tests {
     fn a_refusal_names_its_cause_and_a_form_that_works() {
         for (text, cause) in [
             ("01/02/2026 10:00", "may have day, month and year in several orders: write the year first"),
+            ("Fri. 01/02/2026", "may have day, month and year in several orders: write the year first"),
+            ("01/02/2026.", "may have day, month and year in several orders: write the year first"),
             ("24 Dec 26", "may have day, month and year in several orders: write the year first"),
             ("30 Feb 2026", "is no day of the calendar: write "),
             ("24 Dec 2026 10:00 CST", "has a word for its zone that is unknown or names several: write "),
@@ -334,7 +336,8 @@ mod tests {
         for text in ["2026", "2026122410", "179810640000", "17981064000000", "-1"] {
             assert!(utc(text).unwrap().for_deletion().is_err(), "{text}");
         }
-        let refused = "|-|3600|24.12|01/02/2026|24.12.26|1M|1y|1798106400s|2026-02-29|2026-12-24T25:00|10:00|now 1h|\
+        let refused = "|-|3600|24.12|2026-12-24 10:00 +010|2026-12-24 10:00 +01:99|2026-12-24 02:00 +01:00 pm|\
+            01/02/2026|24.12.26|1M|1y|1798106400s|2026-02-29|2026-12-24T25:00|10:00|now 1h|\
                        2026-12-24 10:00 CET|2026-12-24T10:00[Europe/Berlin]|é";
         for text in refused.split('|') {
             assert!(utc(text).is_err_and(|why| why.contains("write ")), "{text}");

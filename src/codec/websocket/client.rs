@@ -6,7 +6,7 @@ use gatewayd_base::random::Random;
 
 use super::frames::{self, CloseCode, Frames};
 use super::handshake::accept_value;
-use crate::http::{ResponseHead};
+use crate::http::ResponseHead;
 
 /// The client's side of one WebSocket with the sub-protocol `mqtt`.
 #[derive(Debug)]
@@ -41,8 +41,7 @@ impl Client {
     /// # Errors
     /// What the server did instead of the upgrade.
     pub fn read_answer(&self, input: &[u8]) -> Result<Option<usize>, String> {
-        let head =
-            ResponseHead::read(input).map_err(|_| "does not answer in HTTP")?;
+        let head = ResponseHead::read(input).map_err(|_| "does not answer in HTTP")?;
         let Some(head) = head else { return Ok(None) };
         if head.status != 101 {
             return Err(format!("answers {}", head.status_text()));

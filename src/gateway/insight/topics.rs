@@ -234,7 +234,7 @@ impl View<'_> {
         bytes_max: usize,
     ) -> RetainedMessage {
         let (payload, encoding) = payload::shown(&message.body, message.body.len(), bytes_max);
-        let publisher = role.and(message.publisher());
+        let publisher = role.and_then(|_| message.publisher());
         RetainedMessage {
             topic: message.address.to_string(),
             payload,

@@ -99,6 +99,10 @@ impl fmt::Display for End {
 
 /// A connection's state in its protocol.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "most connections are MQTT's, and a box would cost each a lookup"
+)]
 pub(crate) enum ProtocolEndpoint {
     Mqtt(mqtt::connection::Connection),
     /// On a listener for AMQP, before the first bytes have told the version.

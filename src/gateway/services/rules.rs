@@ -15,8 +15,8 @@ use gatewayd_rules::{Feed, Presence, Rules, SummaryJob, SummaryPage, Trial, Visi
 use gatewayd_series::{StreamPage, StreamStart};
 
 use super::{Service, ServiceContext, Setup};
-use crate::{Gateway, SiteSettings};
 use crate::problem::warning;
+use crate::{Gateway, SiteSettings};
 
 /// The gateway's own publishers.
 #[derive(Debug)]

@@ -15,9 +15,9 @@ use gatewayd_uplink::link::{Link, LinkSetup};
 use gatewayd_uplink::{Context, Protocols, UplinkOutput, Uplinks};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
-use crate::{Gateway, SiteSettings, UplinkMode};
 use crate::problem::{FILL_WARNING, warning, with_remedies};
 use crate::protocols::{containers, interop};
+use crate::{Gateway, SiteSettings, UplinkMode};
 
 const PROTOCOLS: Protocols = Protocols { open_link, header };
 

@@ -1,5 +1,7 @@
 //! The released methods of [`Target`], which take the released forms of a command and of a request.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
+
 use std::io;
 
 use super::Target;

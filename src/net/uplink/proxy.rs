@@ -35,7 +35,9 @@ impl Proxy {
         tcp.write_all(request.as_bytes()).await.map_err(|error| describe(&error))?;
         match read_status(tcp).await? {
             (Some(200..300), _) => Ok(()),
-            (Some(401 | 407), status) => Err(format!("it answers {status}; check proxy_user and proxy_password")),
+            (Some(401 | 407), status) => {
+                Err(format!("it answers {status}; check proxy_user and proxy_password"))
+            }
             (_, status) => Err(format!("it answers {status} when asked for {target}")),
         }
     }

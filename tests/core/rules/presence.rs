@@ -63,3 +63,14 @@ fn a_rule_raises_an_alarm_for_a_client_that_stays_away() {
     }
     assert_eq!(site.states(), ["alarms/pump raised"]);
 }
+
+#[test]
+fn the_will_of_a_client_that_a_reload_ends_reaches_a_route_of_that_reload() {
+    let mut site = Site::new("");
+    site.world.send("pump", "CONNECT client=pump clean=1 will_topic=wills/pump will_payload=1 will_qos=1");
+    site.world.setup.allow_anonymous = false;
+    site.reload("[ingest.wills]\ntopics = 'wills/#'");
+    site.world.pass(2 * MINUTE);
+    assert!(!site.world.is_connected("pump"));
+    assert_eq!(site.world.workers.readings("wills").len(), 1);
+}

@@ -61,6 +61,8 @@ fn readings_keep_their_first_time_and_a_repeat_is_stored_once_even_after_a_kill(
             edge.start_listening();
             verb(&edge, "uplink resume cloud").unwrap();
             wait_until(&edge, |uplink| uplink["confirmed"] == 20);
+            let metrics = get(&edge, "/metrics").body;
+            assert!(metrics.contains("gatewayd_messages_sent_total{protocol=\"uplink\"} 20\n"), "{table}");
             let sent = stored(&edge, &topic);
             assert_eq!((sent.len(), &stored(&far, &topic)), (20, &sent), "{table}");
             if !is_repeat {

@@ -23,9 +23,9 @@ use gatewayd_series::document::Payload;
 use gatewayd_series::{EstimatedBy, FlushTo};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
-use crate::{GatewayPolicy, SiteSettings};
 use crate::problem::{CHECK_DISK, critical};
 use crate::protocols::streams::filter_tag;
+use crate::{GatewayPolicy, SiteSettings};
 
 /// Readings are flushed when one has waited so long.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
