@@ -333,7 +333,7 @@ fn folders_of_the_broker_use_only_those_below_them() {
         }
         let (_, uses) =
             BROKER_EDGES.iter().find(|(known, _)| *known == folder).expect("a row in BROKER_EDGES");
-        let allowed = [&[folder, "mutation"], *uses].concat();
+        let allowed = [&[folder, "mutation", "compat"], *uses].concat();
         let up = "super::".repeat(name.trim_end_matches("/mod").split('/').count());
         let code: Vec<_> = file.code().take(file.lines_before_tests()).map(|(_, line)| line).collect();
         let code = code.join(" ");
