@@ -13,6 +13,7 @@ use gatewayd_ingest::route::{Durability, Filter, Route};
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::{Fault, Random};
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::effort;
 
 const SECOND: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -292,7 +293,7 @@ impl Plant {
 #[test]
 fn readings_are_there_once_whatever_is_cut() {
     let mut flushes = 0;
-    for seed in 0..40 {
+    for seed in 0..effort(15, 40) {
         let mut plant = Plant::new(seed);
         for _ in 0..300 {
             match plant.random.below(20) {

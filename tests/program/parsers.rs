@@ -23,6 +23,7 @@ use gatewayd::{influx, stream, websocket};
 use gatewayd_codec::amqp10::Sections;
 use gatewayd_codec::amqp091::FieldTable;
 use gatewayd_codec::mqtt::{self, ProtocolVersion};
+use gatewayd_test_support::effort;
 use rustix::time::{ClockId, clock_gettime};
 
 /// Ten times the input takes a linear parser ten times as long, and a quadratic one a hundred times.
@@ -169,7 +170,8 @@ const CASES: &[Case] = &[
 #[test]
 fn ten_times_the_input_takes_about_ten_times_as_long() {
     let is_linear = |(_, parse, input, repeats): &&Case| {
-        let [small, large] = [*repeats, 10 * repeats].map(input);
+        let repeats = effort(repeats.div_ceil(3), *repeats);
+        let [small, large] = [repeats, 10 * repeats].map(input);
         (0..ATTEMPTS).any(|_| cpu_time(*parse, &large) <= cpu_time(*parse, &small).max(NOISE) * RATIO_MAX)
     };
     let slow: Vec<_> = CASES.iter().filter(|case| !is_linear(case)).map(|case| case.0).collect();

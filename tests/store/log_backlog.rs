@@ -10,6 +10,7 @@ use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::effort;
 
 fn options() -> StoreOptions {
     StoreOptions {
@@ -161,9 +162,10 @@ fn life(seed: u64) -> u64 {
 
 #[test]
 fn chunks_survive_power_cuts_at_any_operation() {
-    let cuts: u64 = (0..30).map(life).sum();
+    let lives = effort(10, 30);
+    let cuts: u64 = (0..lives).map(life).sum();
     println!("{cuts} power cuts");
-    assert!(cuts > 100);
+    assert!(cuts > lives * 10 / 3);
 }
 
 /// A store with chunks of several sizes, closed.
@@ -309,7 +311,7 @@ fn a_compaction_returns_blocks_and_survives_a_cut_or_fault_at_any_point() {
     let changes =
         [change_of(row, 0..0, 1..160), change_of(row, 200..202, 160..165), change_of(row, 202..203, 0..0)];
     let states = [1..200, 160..200, 165..202, 165..203];
-    for at in (0..).step_by(5) {
+    for at in (0..).step_by(effort(15, 5)) {
         let disk = full.copy(at);
         let (mut store, _) = Store::open(disk.disk(), options.clone()).unwrap();
         if at % 2 == 0 {

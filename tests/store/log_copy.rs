@@ -11,6 +11,7 @@ use gatewayd_store::copy::{CopiedEntry, Table};
 use gatewayd_store::restore::Restoring;
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::effort;
 
 fn options() -> StoreOptions {
     StoreOptions {
@@ -111,7 +112,7 @@ fn backlog_marker(store: &mut Store) -> CopiedEntry {
 
 #[test]
 fn what_is_made_of_a_copy_is_the_store_at_its_end() {
-    for seed in 0..3 {
+    for seed in 0..effort(1, 3) {
         let mut random = Random::new(seed);
         let disk = SimDisk::new(seed);
         let (mut store, _) = Store::open(disk.disk(), options()).unwrap();

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreOptions, stored_bytes};
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::effort;
 
 const MIB: u64 = 1 << 20;
 
@@ -92,7 +93,7 @@ fn churn(total: u64, goes: Goes, mut size: impl FnMut(&mut Random) -> usize) {
     let quota = store.usage().quota_bytes;
     let mut live: VecDeque<(RowSpan, u64)> = VecDeque::new();
     let (mut charged, mut measured, mut through) = (0, 0, 0);
-    while through < 3 * total {
+    while through < effort(3, 6) * total / 2 {
         let mut builder = BatchBuilder::new(store.last_batch().next());
         let batch_end = through + (16 << 10);
         while through < batch_end {

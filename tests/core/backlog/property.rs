@@ -15,6 +15,7 @@ use gatewayd_broker::{
 };
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::Random;
+use gatewayd_test_support::effort;
 
 use crate::backlog::world::{ME, World, body, text};
 
@@ -453,7 +454,8 @@ fn life(seed: u64, cycles: u64) -> (u64, u64) {
 
 #[test]
 fn nothing_is_lost_twice_or_out_of_order_over_power_cuts_at_any_operation() {
-    let seeds: u64 = std::env::var("COLD_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(3);
+    let seeds: u64 =
+        std::env::var("COLD_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or_else(|| effort(1, 3));
     let first: u64 = std::env::var("COLD_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
     let (mut cuts, mut moved) = (0, 0);
     for seed in first..first + seeds {

@@ -6,6 +6,7 @@ use gatewayd_broker::{Broker, RecoverySummary};
 use gatewayd_config::Config;
 use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, Protocol, StoreCondition, broker_policy};
 use gatewayd_store::Persisted;
+use gatewayd_test_support::effort;
 
 use super::*;
 
@@ -293,7 +294,7 @@ fn damaged_conversations_get_well_formed_answers_and_leave_nothing_in_flight() {
     ];
     let mut random = Random::new(10);
     let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).unwrap();
-    for _ in 0..2000 {
+    for _ in 0..effort(500, 2000) {
         let mut bench = Bench::accepted(true, None);
         bench.say(&opening(&Open::default()));
         for at in 0..16 {

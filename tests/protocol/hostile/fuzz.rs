@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use gatewayd_test_support::disk::{Fault, Random};
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::effort;
 use gatewayd_test_support::packet;
 
 use crate::hostile::bystanders::{exchange, world};
@@ -17,7 +18,7 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
             let seed = seed.parse().expect("a seed is a number");
             seed..seed + 1
         }
-        None => 0..count,
+        None => 0..effort(count / 2, count),
     }
 }
 

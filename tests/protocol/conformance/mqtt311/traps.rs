@@ -2,6 +2,7 @@
 //! memory and floods are in tests/protocol/hostile, the flash in tests/core/gates.
 
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::effort;
 use gatewayd_test_support::packet;
 use gatewayd_test_support::transcript::{check, check_in};
 
@@ -604,7 +605,7 @@ fn a_will_survives_a_stop_of_the_gateway() {
 /// one.
 #[test]
 fn a_retained_value_is_there_at_every_moment() {
-    for cut in 0..400 {
+    for cut in (0..400).step_by(effort(4, 1)) {
         let mut world = World::default();
         world.send("pub", "CONNECT client=pub");
         world.send("pub", "PUBLISH topic=t qos=1 retain=1 id=1 payload=0");
