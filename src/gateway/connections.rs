@@ -15,7 +15,7 @@ pub struct Accept {
     pub allow_anonymous: bool,
     /// The other end, for logs and `status`.
     pub peer: Box<str>,
-    /// The listener's number, by which [`crate::Gateway::reconfigure`] refers to it.
+    /// The listener's number, by which [`crate::apply_settings`] refers to it.
     pub listener: u16,
     /// The user name that its certificate proves: no password is asked for.
     pub user: Option<Box<str>>,

@@ -50,6 +50,21 @@ fn an_idle_store_worker_wakes_once() {
 }
 
 #[test]
+fn a_journal_that_cannot_be_applied_is_left_alone_until_the_next_request() {
+    let mut world = world_with_reading();
+    world.hold();
+    world.send("p", "PUBLISH topic=sensors/a qos=1 id=2 payload=x*140000");
+    world.workers.write_batch();
+    world.disk.fail_at(world.disk.operations(), Fault::Io);
+    let store = world.workers.store_mut();
+    for is_failing in [true, false] {
+        store.handle_timeout();
+        assert_eq!(store.is_failing(), is_failing);
+    }
+    assert_eq!(store.poll_timeout(Mono(0)), None);
+}
+
+#[test]
 fn a_batch_that_waits_while_damage_is_found_is_not_reported_as_persisted() {
     let mut world = world_with_reading();
     world.hold();

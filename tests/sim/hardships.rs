@@ -29,7 +29,7 @@ pub struct Hardships {
 impl Hardships {
     pub fn of(seed: u64, plan: &mut Plan) -> Self {
         let mut random = Random::new(seed.rotate_left(32));
-        // A seed of the list is there for the very course that it once took.
+        // A seed of the list keeps the plan with which it found a fault.
         let is_fresh = crate::listed_seeds().all(|(listed, hard)| listed != seed || hard);
         let [many_sizes, wrong_years, scarce_descriptors, abandoned_queries, short_turns, standbys] =
             std::array::from_fn(|_| is_fresh && random.below(4) == 0);

@@ -9,8 +9,9 @@
 //! SIM_SEEDS=10000 cargo test --profile sim --test sim   many fresh seeds; SIM_FIRST=n: from n on
 //! ```
 //!
-//! `seeds.txt` holds seeds that are run each time, one a line, with what they are there for. That text
-//! begins with `hard:` for a seed that is to meet its `hardships`, as every fresh seed does.
+//! `seeds.txt` holds seeds that are run each time, one a line, with the fault that each once found. That
+//! text begins with `hard:` for a seed that is to meet its `hardships`, as every fresh seed does. A change of the
+//! gateway moves a seed's course, so a mended fault also needs a test of its own.
 
 #![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 #![allow(clippy::disallowed_methods, reason = "the environment chooses the seeds")]

@@ -152,7 +152,10 @@ fn offset(word: &str) -> Option<Offset> {
         None if digits.len() == 4 => digits.split_at_checked(2)?,
         None => (digits, "0"),
     };
-    let hours = hours.parse::<u8>().ok().filter(|_| hours.len() <= 2)?;
+    if hours.len() > 2 {
+        return None;
+    }
+    let hours = hours.parse::<u8>().ok()?;
     let minutes = minutes.parse::<u8>().ok().filter(|minutes| *minutes < 60)?;
     let seconds = i32::from(hours) * 3600 + i32::from(minutes) * 60;
     match sign {
@@ -169,6 +172,7 @@ pub(super) fn day(text: &str) -> Result<Date, Unread> {
     let words: Vec<&str> = words.filter(|word| !WEEKDAYS.iter().any(|day| abbreviates(word, day))).collect();
     let number = |word: &str| word.parse::<i8>().map_err(|_| Unread::NoTime);
     let is_year = |word: &str| word.len() == 4 && word.parse::<i16>().is_ok();
+    let is_before_point = |word: &str| text.split_once(word).is_some_and(|(_, rest)| rest.starts_with('.'));
     let (year, month, day) = match *words.as_slice() {
         [whole] if whole.len() == 8 => return whole.parse().map_err(|_| Unread::NoTime),
         [year, name, day] if is_year(year) => {
@@ -178,9 +182,7 @@ pub(super) fn day(text: &str) -> Result<Date, Unread> {
             (Some(month), _) => (year, month, number(other)?),
             (_, Some(month)) => (year, month, number(one)?),
             (None, None) => match (number(one)?, number(other)?) {
-                (day, month) if text.contains(&format!("{one}.")) || day > 12 || day == month => {
-                    (year, month, day)
-                }
+                (day, month) if is_before_point(one) || day > 12 || day == month => (year, month, day),
                 (month, day) if day > 12 => (year, month, day),
                 _ => return Err(Unread::Ambiguous),
             },

@@ -309,7 +309,7 @@ mod tests {
         for (text, cause) in [
             ("01/02/2026 10:00", "may have day, month and year in several orders: write the year first"),
             ("Fri. 01/02/2026", "may have day, month and year in several orders: write the year first"),
-            ("01/02/2026.", "may have day, month and year in several orders: write the year first"),
+            ("6/7/2026.", "may have day, month and year in several orders: write the year first"),
             ("24 Dec 26", "may have day, month and year in several orders: write the year first"),
             ("30 Feb 2026", "is no day of the calendar: write "),
             ("24 Dec 2026 10:00 CST", "has a word for its zone that is unknown or names several: write "),

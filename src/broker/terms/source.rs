@@ -42,6 +42,6 @@ impl<'a> Source<'a> {
 pub struct Traffic {
     /// Messages that publishers handed over, and were allowed to.
     pub received: ByInterface,
-    /// Copies that left for clients and far ends, repeats included.
+    /// Copies that left for clients, or that an uplink took from its spool, repeats included.
     pub sent: ByInterface,
 }

@@ -74,6 +74,8 @@ pub struct StoreWorker {
     unwritten: Option<Batch>,
     /// Batches up to this number were closed before the gateway learned of damage.
     void_through: BatchNumber,
+    /// True when the store was used since the journal was last looked at.
+    is_journal_due: bool,
     timer: Timer,
     pauses: RetryPauses,
     answers: VecDeque<StoreAnswer>,
@@ -88,6 +90,7 @@ impl StoreWorker {
             is_failing: false,
             unwritten: None,
             void_through: BatchNumber(0),
+            is_journal_due: true,
             timer: Timer::After(IDLE_TIMEOUT),
             pauses: RetryPauses::new(PAUSES),
             answers: VecDeque::new(),
@@ -110,7 +113,7 @@ impl StoreWorker {
     /// Carries out a request. The worker must be [ready](Self::is_ready).
     pub fn handle(&mut self, request: StoreRequest) {
         debug_assert!(self.is_ready(), "requests wait while the store recovers");
-        self.timer = Timer::After(IDLE_TIMEOUT);
+        self.note_use();
         match request {
             // The store would take the number for that of a batch which it holds.
             StoreRequest::Append(batch) if batch.number <= self.void_through => {}
@@ -134,7 +137,7 @@ impl StoreWorker {
     pub fn with_store<T>(&mut self, work: impl FnOnce(&mut Store) -> T) -> T {
         let result = work(&mut self.store);
         if self.is_ready() {
-            self.timer = Timer::After(IDLE_TIMEOUT);
+            self.note_use();
             if !self.store.is_open() {
                 self.fail(&StoreError::NotOpen);
             }
@@ -154,8 +157,11 @@ impl StoreWorker {
             self.reopen();
         } else if let Some(batch) = self.unwritten.take() {
             self.handle(StoreRequest::Append(batch));
-        } else if let Err(error) = self.store.apply_if_idle() {
-            self.fail(&error);
+        } else {
+            self.is_journal_due = false;
+            if let Err(error) = self.store.apply_if_idle() {
+                self.fail(&error);
+            }
         }
     }
 
@@ -175,6 +181,11 @@ impl StoreWorker {
     /// See [`Store::close`].
     pub fn close(self, essentials: &[u8]) -> Result<(), StoreError> {
         self.store.close(Some(essentials))
+    }
+
+    const fn note_use(&mut self) {
+        self.is_journal_due = true;
+        self.timer = Timer::After(IDLE_TIMEOUT);
     }
 
     fn append(&mut self, batch: Batch) {
@@ -244,6 +255,10 @@ impl StoreWorker {
         }
         self.is_failing = false;
         self.pauses.reset();
-        self.timer = Timer::After(if self.is_ready() { IDLE_TIMEOUT } else { Duration::ZERO });
+        if !self.is_ready() {
+            self.timer = Timer::After(Duration::ZERO);
+        } else if self.is_journal_due {
+            self.timer = Timer::After(IDLE_TIMEOUT);
+        }
     }
 }
