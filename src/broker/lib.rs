@@ -240,6 +240,12 @@ impl Broker {
         self.ledger.set_overhead(bytes);
     }
 
+    /// While batches are paused none is due, and acknowledgements wait.
+    #[doc(hidden)]
+    pub const fn pause_batches(&mut self, is_paused: bool) {
+        self.ledger.is_paused = is_paused;
+    }
+
     /// Sets whether more readings wait for a flush than memory should hold.
     pub const fn set_readings_congested(&mut self, congested: bool) {
         self.readings_congested = congested;

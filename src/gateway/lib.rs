@@ -322,7 +322,7 @@ impl Gateway {
     /// from them.
     pub fn write_anew(&mut self, now: Now, salvaged: Salvaged) {
         self.broker.write_anew(now, salvaged);
-        self.services.readings.rows_were_rekeyed();
+        self.services.readings.before_rekeying(&mut self.broker);
     }
 
     /// Does everything that is due by `now`, and gives one waiting connection its turn.

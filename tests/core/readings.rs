@@ -110,7 +110,7 @@ fn readings_of_messages_that_expire_stay() {
 /// that the flush notes as stored.
 #[test]
 fn readings_are_there_once_when_their_rows_were_written_anew_during_a_flush() {
-    for stops in [false, true] {
+    for end in ["a cut after the flush", "a later cut", "a clean stop"] {
         let mut world = World::new(setup(2));
         connect(&mut world);
         publish(&mut world, "a/x", 1, 1);
@@ -124,14 +124,23 @@ fn readings_are_there_once_when_their_rows_were_written_anew_during_a_flush() {
         }
         world.heal();
         assert!(!world.damage.is_empty(), "it was found damaged");
+        if end == "a cut after the flush" {
+            assert!(world.workers.write_series());
+            world.cut_power();
+            let unacknowledged = 3;
+            let mut found = found(&world);
+            found.remove(&unacknowledged);
+            assert_eq!(found, BTreeMap::from([(1, 1), (2, 1)]));
+            continue;
+        }
         world.hold_series = false;
         world.settle();
-        if stops {
+        if end == "a clean stop" {
             world.stop();
         } else {
             world.cut_power();
         }
-        assert_eq!(found(&world), BTreeMap::from([(1, 1), (2, 1), (3, 1)]), "after a clean stop: {stops}");
+        assert_eq!(found(&world), BTreeMap::from([(1, 1), (2, 1), (3, 1)]), "{end}");
     }
 }
 

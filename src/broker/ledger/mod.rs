@@ -96,6 +96,8 @@ pub(crate) struct Ledger {
     open: BatchNumber,
     persisted: BatchNumber,
     in_flight: Option<BatchNumber>,
+    /// No batch is due while this is set.
+    pub is_paused: bool,
     last_id: u64,
 
     pending: Vec<Rc<Held>>,
@@ -155,6 +157,7 @@ impl Ledger {
             open: last.next(),
             persisted: last,
             in_flight: None,
+            is_paused: false,
             last_id: 0,
             pending: Vec::new(),
             settled_pending: 0,
@@ -371,7 +374,7 @@ impl Ledger {
 
     /// When the open batch closes, if nothing else happens.
     pub fn deadline(&self) -> Option<Mono> {
-        let may_close = self.in_flight.is_none() && (self.has_work() || self.urgent);
+        let may_close = self.in_flight.is_none() && !self.is_paused && (self.has_work() || self.urgent);
         if !may_close {
             return None;
         }

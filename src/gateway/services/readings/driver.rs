@@ -86,6 +86,6 @@ impl Gateway {
     #[must_use]
     pub const fn is_series_flushing(&self) -> bool {
         let readings = &self.services.readings;
-        readings.flushing.is_some() || readings.wanted || readings.rekeyed
+        readings.flushing.is_some() || readings.wanted
     }
 }

@@ -103,9 +103,6 @@ pub struct Readings {
     trim_due: Mono,
     /// A flush of all waiting readings has been requested.
     wanted: bool,
-    /// The rows of readings that may be stored already got new keys. A flush must record those keys before
-    /// the rows may be deleted.
-    rekeyed: bool,
     /// Some readings may have estimated times, because the wall clock is or was not trusted.
     estimates: bool,
     /// For each collection the sequences below which readings were in the row log at the start.
@@ -183,14 +180,10 @@ impl Readings {
         self.recovered.retain(|index, _| lives.contains(index));
     }
 
-    /// Notes that the row log was written anew. A flush under way records keys that its rows no longer have,
-    /// so it must settle nothing: after a power cut its readings would be taken for new ones. The next flush
-    /// records the new keys.
-    pub(crate) fn rows_were_rekeyed(&mut self) {
-        if let Some(flushing) = &mut self.flushing {
-            flushing.clear();
-            self.rekeyed = true;
-        }
+    /// The row log is about to be written anew. A flush under way notes the keys that its readings have now, and a
+    /// start would take them for new readings under any other. So no row is written until that flush has ended.
+    pub(crate) fn before_rekeying(&self, broker: &mut Broker) {
+        broker.pause_batches(self.flushing.is_some());
     }
 
     /// Why the series store does not store, if it does not.
@@ -217,6 +210,7 @@ impl Readings {
 
     /// The flush that was asked for is synced: its readings need no row any more.
     fn flushed(&mut self, context: &mut ServiceContext<'_>) {
+        context.broker.pause_batches(false);
         self.failing = None;
         self.retry_pause = Duration::ZERO;
         for (index, through) in self.flushing.take().unwrap_or_default() {
@@ -234,6 +228,7 @@ impl Readings {
     /// The flush that was asked for failed, and stored nothing; the text says why. Readings wait in the row
     /// log meanwhile, all of them, and what a bound drops of them is lost.
     fn flush_failed(&mut self, context: &mut ServiceContext<'_>, why: String) {
+        context.broker.pause_batches(false);
         self.failing = Some(why);
         for (index, _) in self.flushing.take().into_iter().flatten() {
             self.keep_due.insert(index, context.now.mono);
@@ -363,7 +358,7 @@ impl Readings {
         self.due.retain(|index, _| context.broker.unsettled_readings(*index).0 > 0);
         let is_due = self.due.values().any(|at| *at <= context.now.mono);
         let is_retried = self.retry_due.take().is_some();
-        let is_wanted = self.wanted || self.rekeyed || is_retried;
+        let is_wanted = self.wanted || is_retried;
         if !is_due && !is_wanted && !is_under_pressure {
             return;
         }
@@ -383,8 +378,6 @@ impl Readings {
             parts.push(FlushTo { collection, through: flushable.through, row_key: flushable.row_key });
         }
         if parts.is_empty() {
-            // Nothing to flush; what was dropped meanwhile is not noted any more.
-            self.rekeyed &= !self.due.is_empty();
             if self.due.is_empty() {
                 self.failing = None;
                 context.broker.set_storing_readings(true);
@@ -396,7 +389,6 @@ impl Readings {
         self.flushing = Some(flushing);
         // The flush may store any of its readings, so none of them may get a loss receipt from now on.
         context.broker.set_storing_readings(true);
-        self.rekeyed = false;
         let now_ms = context.now.wall_trusted.then(|| i64::try_from(context.now.wall.0).unwrap_or(i64::MAX));
         requests.push(SeriesRequest::Flush { parts, now_ms });
     }
