@@ -57,7 +57,7 @@ impl Broker {
     /// The way in for every message: checks the source's right to the topic, counts and traces the message, and
     /// routes it. The acknowledgement leaves with the gate.
     #[doc(hidden)]
-    #[inline]
+    #[inline(always)] // Otherwise the source and the message are copied for the call.
     pub fn publish_from(
         &mut self,
         now: Now,

@@ -32,6 +32,7 @@ impl<'a> Source<'a> {
         Self::allowed(interface, Identity { username: None, client_identifier: name })
     }
 
+    #[inline]
     pub(crate) fn may_publish(&self, topic: &str) -> bool {
         self.rights.is_none_or(|rights| rights.may_publish(topic))
     }

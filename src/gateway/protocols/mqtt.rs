@@ -142,11 +142,13 @@ impl Gateway {
     pub(super) fn deliver_packet(&mut self, now: Now, id: ConnectionId, delivery: &Delivery) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         let Some(connection) = endpoint.protocol.as_mqtt_mut().sure(SPEAKS_MQTT) else { return };
-        let client = connection.identity();
-        let rights = Rights { acl: self.acl.as_ref(), denials: &self.insight.denials, at: now.wall, client };
-        if !rights.may_see(Shown::Subscribed(&delivery.held.message)) {
-            // The right may have been narrower than the subscription: the copy is not for this client.
-            return self.withdraw(now, id, delivery);
+        if let Some(acl) = &self.acl {
+            let client = connection.identity();
+            let rights = Rights { acl: Some(acl), denials: &self.insight.denials, at: now.wall, client };
+            if !rights.may_see(Shown::Subscribed(&delivery.held.message)) {
+                // The right may have been narrower than the subscription: the copy is not for this client.
+                return self.withdraw(now, id, delivery);
+            }
         }
         let properties = interop::for_mqtt5(self.policy.timestamp_header);
         match connection.deliver(delivery, Delivering { now, broker: &self.broker, properties }) {

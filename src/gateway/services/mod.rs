@@ -139,6 +139,7 @@ impl Gateway {
 
     /// Runs while the broker's events are drained, so the events that a service causes here follow by
     /// themselves.
+    #[inline(never)]
     pub(crate) fn serve(&mut self, now: Now, client: broker::Service, event: ServiceEvent) {
         if client == broker::Service::Direct {
             return self.tickets.release(self.broker.persisted_batch(), &mut self.outputs);
