@@ -73,6 +73,7 @@ impl Broker {
         let is_transient = message.assurance == Assurance::AtMostOnce;
         let held = Held::new(message, &self.memory);
         held.is_never_acknowledged.set(is_transient && !interface.confirms_transient_messages());
+        held.is_refusal_a_loss.set(!source.hears_refusals);
         let routed = self.take_in(now, held, envelope);
         if self.is_tracing() {
             self.insight.traces.name_publisher(
@@ -103,8 +104,11 @@ impl Broker {
         let RouteOutcome { queues, refused, refused_by, unkept, elision, is_appended } =
             self.route(now, &held, &envelope, &[]);
         let is_promised = held.message.assurance != Assurance::AtMostOnce || envelope.waiter.is_some();
-        let gate = if is_appended && is_promised {
-            // A stream confirms only what is on flash, and no consumer can spare it that.
+        let awaits_receipt = refused_by.is_some()
+            && held.is_refusal_a_loss.get()
+            && held.message.assurance != Assurance::AtMostOnce;
+        let gate = if is_appended && is_promised || awaits_receipt {
+            // No consumer can spare the write of a stream's message, or of a receipt.
             self.ledger.demand_commit();
             Gate::Batch(self.ledger.open_batch())
         } else {

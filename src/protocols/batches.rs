@@ -111,22 +111,35 @@ pub(crate) fn publish_for_amqp(
         return Routed::nowhere();
     }
     let messages = messages.into_iter().map(|message| Message { retain: false, ..message });
-    publish(broker, now, (Interface::Amqp, peer), messages, Envelope::default())
+    publish(
+        broker,
+        now,
+        Publisher { interface: Interface::Amqp, peer, hears_refusals: true },
+        messages,
+        Envelope::default(),
+    )
+}
+
+/// The connection that a batch came by.
+pub(crate) struct Publisher<'a> {
+    pub interface: Interface,
+    pub peer: &'a mut Peer,
+    pub hears_refusals: bool,
 }
 
 /// Routes the messages of a batch. One gate stands for all of them, and a refusal of one for the batch.
 pub(crate) fn publish(
     broker: &mut Broker,
     now: Now,
-    (interface, peer): (Interface, &mut Peer),
+    Publisher { interface, peer, hears_refusals }: Publisher<'_>,
     messages: impl Iterator<Item = Message>,
     envelope: Envelope<'_>,
 ) -> Routed {
     let mut all = Routed::nowhere();
     let mut last_batch = None;
     for message in messages {
-        let one =
-            broker.publish_from(now, Source::allowed(interface, peer.identity()), message, envelope).routed;
+        let source = Source::allowed(interface, peer.identity()).hearing_refusals(hears_refusals);
+        let one = broker.publish_from(now, source, message, envelope).routed;
         peer.count_published();
         last_batch = last_batch.max(one.gate.batch());
         all.queues += one.queues;

@@ -89,6 +89,8 @@ pub struct Held {
     pub(crate) dropped: Cell<bool>,
     /// No acknowledgement is ever sent for it, as for MQTT's QoS 0, so its publisher cannot be held back.
     pub(crate) is_never_acknowledged: Cell<bool>,
+    /// Its publisher learns of no refusal, as in MQTT 3.
+    pub(crate) is_refusal_a_loss: Cell<bool>,
     /// The publisher, when its acknowledgement waits for this message.
     pub(crate) waiter: Cell<Option<Client>>,
     /// The chunk that its row lies in.
@@ -163,6 +165,7 @@ impl Held {
             set: RefCell::new(None),
             dropped: Cell::new(false),
             is_never_acknowledged: Cell::new(false),
+            is_refusal_a_loss: Cell::new(false),
             waiter: Cell::new(None),
             converted: OnceCell::new(),
             chunk: None,
@@ -187,6 +190,7 @@ impl Held {
             set: RefCell::new(None),
             dropped: Cell::new(false),
             is_never_acknowledged: Cell::new(false),
+            is_refusal_a_loss: Cell::new(false),
             waiter: Cell::new(None),
             converted: OnceCell::new(),
             chunk: Some(Rc::clone(chunk)),

@@ -103,7 +103,9 @@ impl Queue {
                 return;
             }
         }
-        if let Some(key) = context.agenda.rerouted_key {
+        let rerouted_key = context.agenda.rerouted_key;
+        if rerouted_key.is_some() || entry.held.is_refusal_a_loss.get() {
+            let key = rerouted_key.unwrap_or_else(|| entry.held.key());
             self.count_lost(context, LossReason::QueueBound, LostRun::of(&entry.held.message, key));
         }
     }

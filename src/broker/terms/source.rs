@@ -10,26 +10,34 @@ pub struct Source<'a> {
     /// The names under which a trace shows the publisher.
     pub(crate) client: Identity<'a>,
     pub(crate) rights: Option<&'a Rights<'a>>,
+    /// Whether the publisher learns that a queue has refused its message.
+    pub(crate) hears_refusals: bool,
 }
 
 impl<'a> Source<'a> {
     /// A publisher whose messages are routed only if `rights` allow their topics.
     #[must_use]
     pub const fn bound_by(interface: Interface, rights: &'a Rights<'a>) -> Self {
-        Self { interface, client: rights.client, rights: Some(rights) }
+        Self { interface, client: rights.client, rights: Some(rights), hears_refusals: true }
     }
 
     /// A publisher that was asked for its rights earlier, because its protocol refuses before the body comes,
     /// or refuses several messages as one.
     #[must_use]
     pub const fn allowed(interface: Interface, client: Identity<'a>) -> Self {
-        Self { interface, client, rights: None }
+        Self { interface, client, rights: None, hears_refusals: true }
     }
 
     /// A part of the gateway, which no access rule binds.
     #[must_use]
     pub const fn own(interface: Interface, name: &'a str) -> Self {
         Self::allowed(interface, Identity { username: None, client_identifier: name })
+    }
+
+    /// With `false`, what a queue refuses is a loss and has a receipt.
+    #[must_use]
+    pub const fn hearing_refusals(self, hears_refusals: bool) -> Self {
+        Self { hears_refusals, ..self }
     }
 
     #[inline]

@@ -78,7 +78,8 @@ impl Connection {
             return self.route_batch(context, publish, &message, envelope);
         }
         let rights = self.rights(context);
-        let source = Source::bound_by(Interface::Mqtt, &rights);
+        let hears_refusals = self.version5.is_some() && publish.packet_identifier.is_some();
+        let source = Source::bound_by(Interface::Mqtt, &rights).hearing_refusals(hears_refusals);
         let once =
             if publish.qos == QualityOfService::ExactlyOnce { publish.packet_identifier } else { None };
         let Published { is_allowed, routed } = match once.map(PacketIdentifier::number) {
@@ -136,7 +137,11 @@ impl Connection {
                 for message in &mut messages {
                     message.note_publisher(self.peer.user.as_deref(), &self.peer.client_identifier);
                 }
-                let sender = (Interface::Mqtt, &mut self.peer);
+                let sender = batches::Publisher {
+                    interface: Interface::Mqtt,
+                    peer: &mut self.peer,
+                    hears_refusals: self.version5.is_some(),
+                };
                 let routed =
                     batches::publish(context.broker, context.now, sender, messages.into_iter(), envelope);
                 // MQTT 3 acknowledges what a full queue has refused, as it does for a single message.

@@ -3,6 +3,8 @@
 
 use gatewayd_broker::{LossReason, LossReceipt, ReadyOverflow, Replay, SubscribeOptions};
 use gatewayd_test_support::accounts;
+use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::setup::parse_config;
 
 use super::delays::{delayed, delaying};
 use super::*;
@@ -154,4 +156,27 @@ fn dead_letters_that_nobody_takes_leave_a_receipt() {
     assert_eq!(send(&mut broker, "full", 0..1), 1);
     assert_eq!(told(&broker)[3..], [("e".to_owned(), LossReason::Unrouted, 1)]);
     assert_eq!((broker.counters().lost, broker.counters().unrouted), (6, 5));
+}
+
+#[test]
+fn what_a_queue_refuses_has_a_receipt_unless_its_publisher_is_told() {
+    let queue =
+        "[queue.work]\nmessages_max = 1\noverflow = 'reject'\nbind = [{ exchange = 'amq.topic', key = 't' }]";
+    for (version, qos, lost) in [
+        ("", "qos=1 id=1", 1),
+        ("", "qos=2 id=2", 1),
+        ("version=5", "qos=0", 1),
+        ("version=5", "qos=1 id=1", 0),
+    ] {
+        let mut world = World::new(Setup::of(parse_config(queue).unwrap()));
+        world.send("p", &format!("CONNECT {version} client=p"));
+        world.send("p", "PUBLISH topic=t qos=1 id=9");
+        world.lines();
+        world.hold();
+        world.send("p", &format!("PUBLISH topic=t {qos}"));
+        assert_eq!(world.lines().len(), 1 - lost, "an acknowledgement waits for the receipt");
+        world.release();
+        world.stop();
+        assert_eq!(world.gateway.broker().loss_receipts().count(), lost, "{version} {qos}");
+    }
 }
