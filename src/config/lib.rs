@@ -45,7 +45,7 @@ pub use queues::{Overflow, QueueBounds, QueueClasses};
 pub use reader::{Reader, Written};
 pub use secret::{Secret, SecretError, SecretForm};
 pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
-pub use warnings::warnings;
+pub use warnings::{futile_bindings, warnings};
 
 pub use gatewayd_base::units::{show_bytes, show_duration};
 

@@ -10,6 +10,7 @@ use gatewayd_base::units::{MINUTE, show_bytes, show_duration};
 use super::findings::{KeyLocations, join};
 use super::ingest::{BUILT_IN_FILTER, BUILT_IN_ROUTE, Collection, readings_bytes_max};
 use super::spelling::nearest;
+use super::topology::Binding;
 use super::{ClientCert, Config, ConfigSource, DEFAULT_PATH, ListenerKind, drop_in_folder, is_drop_in};
 
 /// A line for each doubt about `config`, which was read from `path`.
@@ -26,6 +27,7 @@ pub fn warnings(
     collections(config, &mut warn);
     super::rules::warnings(config, &mut warn);
     origins(config, &mut warn);
+    futile_bindings(config).into_iter().for_each(|(key, text)| warn(&key, text));
     for name in config.queues.named.keys() {
         if let Some(meant) = nearest(name, &["default", "session"])
             && !name.contains('*')
@@ -42,6 +44,30 @@ pub fn warnings(
         }
     }
     lines
+}
+
+/// The bindings to a topic exchange that are written like MQTT's filters, each as its key and a sentence.
+#[must_use]
+pub fn futile_bindings(config: &Config) -> Vec<(String, String)> {
+    let is_topic_exchange = |name: &str| {
+        name == "amq.topic" || config.exchanges.iter().any(|one| one.name == name && one.kind == "topic")
+    };
+    let of_exchanges = config.exchanges.iter().map(|one| (join("exchange", &one.name), &one.bind));
+    let of_queues = config.queues.named.iter().map(|(name, queue)| (join("queue", name), &queue.bind));
+    let mut found = Vec::new();
+    for (table, bindings) in of_exchanges.chain(of_queues) {
+        for Binding { key, .. } in bindings.iter().filter(|one| is_topic_exchange(&one.exchange)) {
+            let levels = || key.split(['.', '/']);
+            let has_slashed_wildcard = key.contains('/') && levels().any(|level| ["#", "*"].contains(&level));
+            let is_literal = has_slashed_wildcard && key.split('.').all(|word| !["#", "*"].contains(&word));
+            if is_literal || levels().any(|level| level == "+") {
+                let meant: Vec<_> = levels().map(|level| if level == "+" { "*" } else { level }).collect();
+                let text = format!("the key \"{key}\" is matched literally: write \"{}\"", meant.join("."));
+                found.push((format!("{table}.bind"), text));
+            }
+        }
+    }
+    found
 }
 
 /// Files in `gateway.d` that are passed over and that no key names, but for those that editors and people set

@@ -141,6 +141,11 @@ impl Deadband {
         self.bands = plan.settings.deadband.iter().map(|(name, band)| (watched(name), band.0)).collect();
     }
 
+    /// True when the last reading had none of the watched fields.
+    pub fn has_sampled_nothing(&self) -> bool {
+        self.samples.iter().all(|one| one.kind == Type::Missing)
+    }
+
     pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>) {
         self.samples.clear();
         self.samples.extend(self.bands.iter().map(|(watched, _)| watched.sample(item)));

@@ -17,6 +17,7 @@ mod clock;
 mod deadband;
 mod history;
 mod memo;
+mod missing_fields;
 mod plan;
 mod presence;
 mod reader;

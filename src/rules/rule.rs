@@ -12,6 +12,7 @@ use gatewayd_series::{Condition, Item, Query, wants};
 use crate::alarm::{Alarms, Timers};
 use crate::deadband::Deadband;
 use crate::memo::Group;
+use crate::missing_fields::MissingFields;
 use crate::plan::Plan;
 use crate::step::{Counters, Moment, Output, Step};
 use crate::summary::{Progress, Summaries};
@@ -33,6 +34,7 @@ pub(crate) struct Rule {
     /// The group of the memos of its series.
     pub group: Group,
     pub counters: Counters,
+    pub missing_fields: MissingFields,
     pub machine: Machine,
     /// A query that has only the rule's `where`, so that rules and queries agree on every reading.
     selection: Option<Query>,
@@ -74,7 +76,14 @@ impl Rule {
             }
         };
         let counters = Counters::default();
-        let mut rule = Self { plan: Arc::clone(&plan), group, counters, machine, selection: None };
+        let mut rule = Self {
+            plan: Arc::clone(&plan),
+            group,
+            counters,
+            missing_fields: MissingFields::default(),
+            machine,
+            selection: None,
+        };
         rule.configure(plan);
         rule
     }
@@ -85,6 +94,9 @@ impl Rule {
             plan.settings.condition.as_ref().map(|parsed| parsed.value.clone());
         self.selection = condition.is_some().then(|| Query { condition, ..Query::default() });
         self.counters.fault = None;
+        if plan.settings != self.plan.settings {
+            self.missing_fields = MissingFields::default();
+        }
         match &mut self.machine {
             Machine::Filter => {}
             Machine::Deadband(deadband) => deadband.configure(&plan),
@@ -112,12 +124,22 @@ impl Rule {
         }
         self.counters.readings += 1;
         self.counters.readings_bytes += (item.origin.topic.len() + item.payload.len()) as u64;
+        let Counters { unreadable, late, .. } = self.counters;
         let (machine, mut step) = self.step(around);
         match machine {
             Machine::Filter => drop(step.pass_on(item)),
             Machine::Deadband(deadband) => deadband.read(&mut step, item),
             Machine::Alarms(alarms) => alarms.read(&mut step, item),
             Machine::Summaries(summaries) => summaries.read(&mut step, item),
+        }
+        let is_missing = match &self.machine {
+            Machine::Deadband(deadband) => deadband.has_sampled_nothing(),
+            _ => self.counters.unreadable > unreadable,
+        };
+        if is_missing {
+            self.missing_fields.note_missing(item.payload);
+        } else if self.counters.late == late {
+            self.missing_fields.note_found();
         }
     }
 

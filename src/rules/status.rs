@@ -45,6 +45,14 @@ impl Rules {
         all
     }
 
+    /// A sentence about each rule that has found its fields in no reading.
+    #[doc(hidden)]
+    pub fn without_fields(&self) -> impl Iterator<Item = String> {
+        self.rules().filter_map(|(_, rule)| {
+            Some(format!("rule {} {}", rule.plan.name, rule.missing_fields.complaint()?))
+        })
+    }
+
     fn status_of(&self, now: Now, reader: &Reader, rule: &Rule) -> RuleStatus {
         let Rule { plan, counters, machine, .. } = rule;
         let uptime_ms = self.uptime.ms(now.mono);

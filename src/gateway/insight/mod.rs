@@ -67,6 +67,8 @@ pub(crate) struct Insight {
     pub unbound_listeners: Vec<String>,
     /// The exchanges, queues and bindings of the configuration that were refused.
     pub undeclared: Vec<Undeclared>,
+    /// The configuration's bindings that no message is likely to match, each as its key and a sentence.
+    pub futile_bindings: Vec<(String, String)>,
     pub losses: LossWatch,
     pub samples: Samples,
     disconnects: Disconnects,
@@ -85,6 +87,7 @@ impl Insight {
             denials: Denials::default(),
             unbound_listeners: Vec::new(),
             undeclared: Vec::new(),
+            futile_bindings: Vec::new(),
             losses: LossWatch::new(broker),
             samples: Samples { load: Load::new(now.mono), activity: Activity::default() },
             disconnects: Disconnects::default(),

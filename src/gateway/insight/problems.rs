@@ -43,6 +43,9 @@ impl View<'_> {
         problems.extend(
             self.insight.undeclared.iter().map(|what| warning("topology", what.to_string(), REDECLARE)),
         );
+        for (key, text) in self.insight.futile_bindings.iter().take(NAMED_MAX) {
+            problems.push(warning("topology", format!("{key}: {text}"), "change the key and reload"));
+        }
         problems.extend(self.loss_problems(figures.now));
         problems.extend(self.broker.shortages().map(|what| warning("flash", what.to_owned(), MAKE_ROOM)));
         problems.extend(warnings_of_services);

@@ -10,7 +10,7 @@ use gatewayd_broker::Broker;
 use gatewayd_codec::amqp091::method::{exchange, queue};
 use gatewayd_codec::amqp091::{FieldTableBuilder, FieldValue};
 use gatewayd_config::topology::{Argument, Arguments, Binding, Exchange};
-use gatewayd_config::{Config, QueueBounds, key_path};
+use gatewayd_config::{Config, QueueBounds, futile_bindings, key_path};
 use gatewayd_protocols::amqp::Context;
 use gatewayd_protocols::amqp091::{Fault, Topology};
 use gatewayd_protocols::endpoint::Peer;
@@ -38,6 +38,7 @@ impl Gateway {
     /// that exists with other settings stays as it is, and is a problem in `status`.
     pub fn declare_topology(&mut self, now: Now, config: &Config) {
         self.insight.undeclared = declare(now, &mut self.broker, &mut self.streams, config);
+        self.insight.futile_bindings = futile_bindings(config);
         self.drain(now);
     }
 

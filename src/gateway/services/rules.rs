@@ -127,6 +127,12 @@ impl Service for RuleService {
                 add(format!("rule {name}: {fault}"), "gatewayd reload clears this warning");
             }
         }
+        for what in self.rules.without_fields() {
+            add(
+                what,
+                "compare the rule's fields with these, capitals included; gatewayd rule test tries a change",
+            );
+        }
         problems
     }
 }
