@@ -1,8 +1,6 @@
 //! The topics of InfluxDB's writes. A message on `influx/DATABASE` holds lines of several measurements, and
 //! rules name each of these as `influx/DATABASE/MEASUREMENT`.
 
-#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
-
 /// Whether messages on this topic are lines for a database.
 pub(super) fn is_database(topic: &str) -> bool {
     topic.strip_prefix("influx/").is_some_and(|name| !name.contains('/'))
@@ -26,6 +24,7 @@ pub(super) fn topics<'a>(database: &'a str, lines: &'a str) -> impl Iterator<Ite
 }
 
 #[cfg(test)]
+#[cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
 mod tests {
     use crate::{Acl, Identity};
 

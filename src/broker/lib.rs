@@ -240,10 +240,16 @@ impl Broker {
         self.ledger.set_overhead(bytes);
     }
 
-    /// While batches are paused none is due, and acknowledgements wait.
+    /// While batches are paused none is closed, and acknowledgements wait.
     #[doc(hidden)]
     pub const fn pause_batches(&mut self, is_paused: bool) {
         self.ledger.is_paused = is_paused;
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn are_batches_paused(&self) -> bool {
+        self.ledger.is_paused
     }
 
     /// Sets whether more readings wait for a flush than memory should hold.
@@ -263,7 +269,7 @@ impl Broker {
 
     /// The next batch, due or not: for a clean stop.
     pub fn close_batch_now(&mut self) -> Option<Batch> {
-        if self.ledger.is_idle() { self.write_batch() } else { None }
+        if self.ledger.is_idle() && !self.ledger.is_paused { self.write_batch() } else { None }
     }
 
     /// Takes the news that a batch is on flash, and releases the replies and QoS 2 steps that waited for it.

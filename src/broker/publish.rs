@@ -73,7 +73,7 @@ impl Broker {
         let is_transient = message.assurance == Assurance::AtMostOnce;
         let held = Held::new(message, &self.memory);
         held.is_never_acknowledged.set(is_transient && !interface.confirms_transient_messages());
-        held.is_refusal_a_loss.set(!source.hears_refusals);
+        held.is_refusal_a_loss.set(source.is_refusal_a_loss);
         let routed = self.take_in(now, held, envelope);
         if self.is_tracing() {
             self.insight.traces.name_publisher(

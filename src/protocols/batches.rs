@@ -114,7 +114,7 @@ pub(crate) fn publish_for_amqp(
     publish(
         broker,
         now,
-        Publisher { interface: Interface::Amqp, peer, hears_refusals: true },
+        Publisher { interface: Interface::Amqp, peer, is_refusal_a_loss: false },
         messages,
         Envelope::default(),
     )
@@ -124,21 +124,21 @@ pub(crate) fn publish_for_amqp(
 pub(crate) struct Publisher<'a> {
     pub interface: Interface,
     pub peer: &'a mut Peer,
-    pub hears_refusals: bool,
+    pub is_refusal_a_loss: bool,
 }
 
 /// Routes the messages of a batch. One gate stands for all of them, and a refusal of one for the batch.
 pub(crate) fn publish(
     broker: &mut Broker,
     now: Now,
-    Publisher { interface, peer, hears_refusals }: Publisher<'_>,
+    Publisher { interface, peer, is_refusal_a_loss }: Publisher<'_>,
     messages: impl Iterator<Item = Message>,
     envelope: Envelope<'_>,
 ) -> Routed {
     let mut all = Routed::nowhere();
     let mut last_batch = None;
     for message in messages {
-        let source = Source::allowed(interface, peer.identity()).hearing_refusals(hears_refusals);
+        let source = Source::allowed(interface, peer.identity()).losing_refusals(is_refusal_a_loss);
         let one = broker.publish_from(now, source, message, envelope).routed;
         peer.count_published();
         last_batch = last_batch.max(one.gate.batch());

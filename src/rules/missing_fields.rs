@@ -11,18 +11,15 @@ const NAMES_MAX: usize = 8;
 /// What a rule has seen of its fields since it got its settings.
 #[derive(Debug, Default)]
 pub(crate) struct MissingFields {
-    was_found: bool,
+    pub was_found: bool,
     readings: u64,
     /// The fields that the first readings had instead.
     names: Vec<String>,
 }
 
 impl MissingFields {
-    pub fn note_found(&mut self) {
-        self.was_found = true;
-    }
-
-    pub fn note_missing(&mut self, payload: &[u8]) {
+    pub fn note(&mut self, has_fields: bool, payload: &[u8]) {
+        self.was_found |= has_fields;
         self.readings += 1;
         if self.was_found || self.readings > READINGS_MIN {
             return;
@@ -40,11 +37,7 @@ impl MissingFields {
         if self.was_found || self.readings < READINGS_MIN {
             return None;
         }
-        let instead =
-            if self.names.is_empty() { "no named fields".to_owned() } else { self.names.join(", ") };
-        Some(format!(
-            "has found no value that it can use in {} readings, which have {instead}",
-            self.readings
-        ))
+        let instead = if self.names.is_empty() { "bare values".to_owned() } else { self.names.join(", ") };
+        Some(format!("can judge none of {} readings, which have only {instead}", self.readings))
     }
 }

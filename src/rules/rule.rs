@@ -124,7 +124,6 @@ impl Rule {
         }
         self.counters.readings += 1;
         self.counters.readings_bytes += (item.origin.topic.len() + item.payload.len()) as u64;
-        let Counters { unreadable, late, .. } = self.counters;
         let (machine, mut step) = self.step(around);
         match machine {
             Machine::Filter => drop(step.pass_on(item)),
@@ -132,14 +131,23 @@ impl Rule {
             Machine::Alarms(alarms) => alarms.read(&mut step, item),
             Machine::Summaries(summaries) => summaries.read(&mut step, item),
         }
-        let is_missing = match &self.machine {
-            Machine::Deadband(deadband) => deadband.has_sampled_nothing(),
-            _ => self.counters.unreadable > unreadable,
-        };
-        if is_missing {
-            self.missing_fields.note_missing(item.payload);
-        } else if self.counters.late == late {
-            self.missing_fields.note_found();
+        if !self.missing_fields.was_found {
+            let has_fields = self.has_fields(item);
+            self.missing_fields.note(has_fields, item.payload);
+        }
+    }
+
+    /// Whether the reading that was just judged has what the rule needs. A summary reads the store, not readings.
+    fn has_fields(&self, item: &Item<'_>) -> bool {
+        let settings = &self.plan.settings;
+        let is_mapped = || settings.fields.is_empty() || self.plan.mapped(item).is_some();
+        match &self.machine {
+            Machine::Filter => is_mapped(),
+            Machine::Deadband(deadband) => !deadband.has_sampled_nothing() && is_mapped(),
+            Machine::Alarms(_) => {
+                settings.raise.as_ref().is_none_or(|raise| raise.value.judge(item).is_some())
+            }
+            Machine::Summaries(_) => true,
         }
     }
 

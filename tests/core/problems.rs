@@ -26,17 +26,18 @@ fn publish(world: &mut World, field: &str, count: u32) {
 
 #[test]
 fn a_rule_that_finds_its_field_in_no_reading_is_a_problem_until_it_does() {
-    for keys in ["raise = 'temp > 8'", "deadband = { temp = 1 }\npublish = 'out/{topic}'"] {
+    for keys in [
+        "raise = 'temp > 8'",
+        "deadband = { temp = 1 }\npublish = 'out/{topic}'",
+        "fields = { t = 'temp' }\npublish = 'out/{topic}'",
+    ] {
         let text = format!("[rule.warm]\n{keys}");
         let mut world = world(&text);
         publish(&mut world, "Temp", 19);
         assert_eq!(warnings(&world), [""; 0]);
         publish(&mut world, "door", 1);
         world.reload(parse_config(&text).unwrap());
-        assert_eq!(
-            warnings(&world),
-            ["rule warm has found no value that it can use in 20 readings, which have Temp, door"]
-        );
+        assert_eq!(warnings(&world), ["rule warm can judge none of 20 readings, which have only Temp, door"]);
         publish(&mut world, "temp", 1);
         publish(&mut world, "door", 30);
         assert_eq!(warnings(&world), [""; 0]);

@@ -125,6 +125,7 @@ fn readings_are_there_once_when_their_rows_were_written_anew_during_a_flush() {
         world.heal();
         assert!(!world.damage.is_empty(), "it was found damaged");
         if end == "a cut after the flush" {
+            assert!(world.gateway.close_batch_now().is_none(), "a stop waits for the flush too");
             assert!(world.workers.write_series());
             world.cut_power();
             let unacknowledged = 3;

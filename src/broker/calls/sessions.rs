@@ -196,7 +196,7 @@ impl Broker {
             Message { received_at: now.wall, received_trusted: now.wall_trusted, ..will.message };
         message.note_publisher(will.user.as_deref(), &will.client);
         let client = Identity { username: will.user.as_deref(), client_identifier: &will.client };
-        let source = Source::allowed(Interface::Mqtt, client).hearing_refusals(false);
+        let source = Source::allowed(Interface::Mqtt, client).losing_refusals(true);
         self.publish_from(now, source, message, Envelope { session, ..Envelope::default() });
     }
 }

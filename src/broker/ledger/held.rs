@@ -89,7 +89,7 @@ pub struct Held {
     pub(crate) dropped: Cell<bool>,
     /// No acknowledgement is ever sent for it, as for MQTT's QoS 0, so its publisher cannot be held back.
     pub(crate) is_never_acknowledged: Cell<bool>,
-    /// Its publisher learns of no refusal, as in MQTT 3.
+    /// It is acknowledged even if a queue refuses it, as in MQTT 3, or it is a will.
     pub(crate) is_refusal_a_loss: Cell<bool>,
     /// The publisher, when its acknowledgement waits for this message.
     pub(crate) waiter: Cell<Option<Client>>,

@@ -96,7 +96,7 @@ pub(crate) struct Ledger {
     open: BatchNumber,
     persisted: BatchNumber,
     in_flight: Option<BatchNumber>,
-    /// No batch is due while this is set.
+    /// No batch is closed while this is set.
     pub is_paused: bool,
     last_id: u64,
 

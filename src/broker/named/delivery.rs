@@ -92,7 +92,7 @@ impl Queue {
             || self.named().is_some_and(|named| named.would_overflow(self.ready_len() as u64, charge))
     }
 
-    /// Refuses a newcomer. It counts as lost when no publisher can be told.
+    /// Refuses a newcomer. It counts as lost when the gateway has promised to keep it.
     fn refuse(&mut self, context: &mut QueueContext<'_>, entry: &Entry) {
         context.counters.refused += 1;
         context.trace(TraceStep::Refused, &self.name, &entry.held, "");

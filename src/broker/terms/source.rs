@@ -10,22 +10,22 @@ pub struct Source<'a> {
     /// The names under which a trace shows the publisher.
     pub(crate) client: Identity<'a>,
     pub(crate) rights: Option<&'a Rights<'a>>,
-    /// Whether the publisher learns that a queue has refused its message.
-    pub(crate) hears_refusals: bool,
+    /// Whether the publisher takes a message for kept although a queue has refused it.
+    pub(crate) is_refusal_a_loss: bool,
 }
 
 impl<'a> Source<'a> {
     /// A publisher whose messages are routed only if `rights` allow their topics.
     #[must_use]
     pub const fn bound_by(interface: Interface, rights: &'a Rights<'a>) -> Self {
-        Self { interface, client: rights.client, rights: Some(rights), hears_refusals: true }
+        Self { interface, client: rights.client, rights: Some(rights), is_refusal_a_loss: false }
     }
 
     /// A publisher that was asked for its rights earlier, because its protocol refuses before the body comes,
     /// or refuses several messages as one.
     #[must_use]
     pub const fn allowed(interface: Interface, client: Identity<'a>) -> Self {
-        Self { interface, client, rights: None, hears_refusals: true }
+        Self { interface, client, rights: None, is_refusal_a_loss: false }
     }
 
     /// A part of the gateway, which no access rule binds.
@@ -34,10 +34,10 @@ impl<'a> Source<'a> {
         Self::allowed(interface, Identity { username: None, client_identifier: name })
     }
 
-    /// With `false`, what a queue refuses is a loss and has a receipt.
+    /// With `true`, what a queue refuses is a loss and has a receipt.
     #[must_use]
-    pub const fn hearing_refusals(self, hears_refusals: bool) -> Self {
-        Self { hears_refusals, ..self }
+    pub const fn losing_refusals(self, is_refusal_a_loss: bool) -> Self {
+        Self { is_refusal_a_loss, ..self }
     }
 
     #[inline]

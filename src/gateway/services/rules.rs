@@ -128,10 +128,7 @@ impl Service for RuleService {
             }
         }
         for what in self.rules.without_fields() {
-            add(
-                what,
-                "compare the rule's fields with these, capitals included; gatewayd rule test tries a change",
-            );
+            add(what, "compare the rule's fields with these, capitals included, or narrow its topics");
         }
         problems
     }

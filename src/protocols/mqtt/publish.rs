@@ -78,8 +78,8 @@ impl Connection {
             return self.route_batch(context, publish, &message, envelope);
         }
         let rights = self.rights(context);
-        let hears_refusals = self.version5.is_some() && publish.packet_identifier.is_some();
-        let source = Source::bound_by(Interface::Mqtt, &rights).hearing_refusals(hears_refusals);
+        let is_refusal_a_loss = self.version5.is_none() && publish.packet_identifier.is_some();
+        let source = Source::bound_by(Interface::Mqtt, &rights).losing_refusals(is_refusal_a_loss);
         let once =
             if publish.qos == QualityOfService::ExactlyOnce { publish.packet_identifier } else { None };
         let Published { is_allowed, routed } = match once.map(PacketIdentifier::number) {
@@ -140,7 +140,7 @@ impl Connection {
                 let sender = batches::Publisher {
                     interface: Interface::Mqtt,
                     peer: &mut self.peer,
-                    hears_refusals: self.version5.is_some(),
+                    is_refusal_a_loss: self.version5.is_none(),
                 };
                 let routed =
                     batches::publish(context.broker, context.now, sender, messages.into_iter(), envelope);

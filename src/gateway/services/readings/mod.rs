@@ -162,8 +162,9 @@ impl Service for Readings {
         self.due.values().min().copied().into_iter().chain(keep).min()
     }
 
-    fn problems(&self, _: Now, _: &Broker) -> Vec<Problem> {
-        let what = self.outage().map(|why| format!("collections are not stored, readings wait: {why}"));
+    fn problems(&self, _: Now, broker: &Broker) -> Vec<Problem> {
+        let waiting = if broker.are_batches_paused() { "readings and acknowledgements" } else { "readings" };
+        let what = self.outage().map(|why| format!("collections are not stored, {waiting} wait: {why}"));
         what.into_iter().map(|what| critical("flash", what, CHECK_DISK)).collect()
     }
 }
