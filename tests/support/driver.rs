@@ -330,6 +330,12 @@ impl World {
 
     /// A clean stop and a start.
     pub fn stop(&mut self) {
+        self.shut_down();
+        self.restart_on(self.disk.clone());
+    }
+
+    /// A clean stop.
+    pub fn shut_down(&mut self) {
         self.flash = Flash::Works;
         self.settle();
         self.gateway.shut_down(self.now);
@@ -342,8 +348,6 @@ impl World {
         for closed in self.workers.close(&self.gateway) {
             closed.expect("the disk works");
         }
-        let disk = self.disk.clone();
-        self.restart_on(disk);
     }
 
     /// A start on another disk.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use gatewayd_base::time::Now;
+use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::BacklogRequest;
 use gatewayd_gateway::{
     Findings, Gateway, Host, SeriesAnswer, SeriesRequest, SeriesSettings, SeriesWorker, StartError, Started,
@@ -31,7 +31,8 @@ pub struct Workers {
     pub backlog_requests: VecDeque<BacklogRequest>,
     pub store_answers: VecDeque<StoreAnswer>,
     series_requests: VecDeque<SeriesRequest>,
-    page_requests: BTreeMap<ReaderId, PageRequest>,
+    /// Each with the time at which it is due.
+    page_requests: BTreeMap<ReaderId, (Mono, PageRequest)>,
     /// The flushes that the gateway has been told of.
     pub flushes: u64,
 }
@@ -209,11 +210,15 @@ impl Workers {
         let mut requests = std::mem::take(&mut self.page_requests);
         for (reader, request) in gateway.stream_requests() {
             requests.remove(&reader);
-            requests.extend(request.map(|request| (reader, request)));
+            requests.extend(
+                request.map(|request| (reader, (now.mono + request.delay.unwrap_or_default(), request))),
+            );
         }
         let mut has_answered = false;
-        for (reader, mut request) in requests {
-            let page = if request.waits {
+        for (reader, (due, mut request)) in requests {
+            let page = if due > now.mono {
+                None
+            } else if request.waits {
                 self.series_mut().read_news(&request.query, &mut request.start)
             } else {
                 Some(self.series_mut().read_stream(&request.query, request.start))
@@ -221,7 +226,7 @@ impl Workers {
             has_answered |= page.is_some();
             match page {
                 Some(page) => gateway.stream_answered(now, reader, page.ok()),
-                None => drop(self.page_requests.insert(reader, request)),
+                None => drop(self.page_requests.insert(reader, (due, request))),
             }
         }
         has_answered

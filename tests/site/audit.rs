@@ -1,0 +1,288 @@
+//! The checks that look at the gateway as its operator does: after each step, at a restart, and at the end.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use gatewayd_auth::Identity;
+use gatewayd_documents::Selection;
+use gatewayd_gateway::{Inspector, Listing};
+use gatewayd_http::metrics::{self, ProcessFigures};
+use gatewayd_series::{Bucket, Item, Query, QueryError, Sink, Snapshot, Source, StreamStart, run};
+use gatewayd_test_support::driver::World;
+
+use crate::books::{End, Place};
+use crate::finding::Check;
+use crate::settings::MIB;
+use crate::site::Site;
+use crate::story::{Class, Step, Traffic};
+
+/// The heap that the manual allows beside `limits.memory_max`: for the tables of a small site, and for each session.
+const TABLES_BYTES: u64 = 2 * MIB;
+const SESSION_BYTES: u64 = 4096;
+/// After so many readings the manual has a rule complain that it finds no field.
+const BLIND_READINGS_MAX: u64 = 20;
+
+impl Site {
+    /// The checks after each step.
+    pub fn audit(&mut self) {
+        let now = self.moment();
+        if let Some(line) = &self.line {
+            self.books.take_receipts(
+                End::Far,
+                line.far.gateway.broker().loss_receipts(),
+                now,
+                &mut self.findings,
+            );
+        }
+        let receipts = self.near.gateway.broker().loss_receipts();
+        let has_lost = self.books.take_receipts(End::Near, receipts, now, &mut self.findings);
+        let status = self.near.gateway.view().status(self.near.now);
+        if has_lost && status.lost.unacknowledged == 0 {
+            self.findings
+                .note(Check::Health, "acknowledged messages were dropped, and no problem says so".to_owned());
+        }
+        self.note_empty_places();
+        self.compare_counters();
+        self.look_through_every_door();
+    }
+
+    fn note_empty_places(&mut self) {
+        if self.are_sessions_online {
+            (0..self.settings.sessions).for_each(|session| self.books.note_empty(Place::Session(session)));
+        }
+        let is_spool_empty = self.spooled().is_none_or(|waiting| waiting == 0);
+        if is_spool_empty {
+            self.books.note_empty(Place::Spool);
+        }
+        for end in [End::Near, End::Far] {
+            let broker = self.world(end).map(|world| world.gateway.broker());
+            let queue = broker.and_then(|broker| broker.status_of_queue(broker.named_queue("work")?));
+            if queue.is_some_and(|queue| queue.messages == 0) && (end == End::Near || is_spool_empty) {
+                self.books.note_empty(Place::Queue(end));
+            }
+        }
+    }
+
+    /// The devices, `status` and the metrics must agree on what was published.
+    fn compare_counters(&mut self) {
+        let World { gateway, now, .. } = &self.near;
+        let traffic = gateway.view().status(*now).traffic;
+        let scrape = metrics::render(gateway, *now, None, ProcessFigures::default(), false);
+        let total = |family: &str| -> u64 {
+            let samples = scrape.lines().filter(|line| line.starts_with(family));
+            samples.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+        };
+        for (what, one, other) in [
+            ("published by the devices", self.published, traffic.published_mqtt),
+            ("received, in the metrics", total("gatewayd_messages_received_total"), traffic.published),
+            ("sent, in the metrics", total("gatewayd_messages_sent_total"), traffic.delivered),
+        ] {
+            if one != other {
+                self.findings.note(Check::Disagreement, format!("{one} were {what}, and status has {other}"));
+            }
+        }
+    }
+
+    /// An anonymous user peeks into the queue and a session, and lists topics and retained values.
+    fn look_through_every_door(&mut self) {
+        let anybody = Identity { username: None, client_identifier: "" };
+        for name in ["work", "session0"] {
+            let Some(peek) = self.near.gateway.start_peek(name, None, 100) else { continue };
+            self.settle();
+            for message in self.near.gateway.end_peek(&peek, Some(anybody)).unwrap_or_default() {
+                self.note_shown(&message.address, "a peek");
+            }
+        }
+        let secrets = Some("secret/#");
+        let topics =
+            self.complete(Listing::topics(secrets, Selection::default(), Inspector::default()).unwrap());
+        topics.rows.iter().for_each(|row| self.note_shown(&row.topic, "the list of topics"));
+        let retained =
+            self.complete(Listing::retained(secrets, Selection::default(), Inspector::default()).unwrap());
+        retained.rows.iter().for_each(|row| self.note_shown(&row.topic, "the list of retained values"));
+    }
+
+    fn complete<T>(&mut self, mut listing: Listing<T>) -> T {
+        std::iter::repeat_with(|| listing.step(&mut self.near.gateway, self.near.now))
+            .flatten()
+            .next()
+            .unwrap()
+    }
+
+    /// Somebody was shown a message of this topic.
+    pub fn note_shown(&mut self, topic: &str, door: &str) {
+        if self.settings.denies_secrets && topic.starts_with("secret/") {
+            self.findings.note(Check::Rights, format!("{door} shows {topic}, which the rules deny"));
+        }
+    }
+
+    /// Drops the gateway, which has stopped, and counts the heap that this frees.
+    pub fn weigh_gateway(&mut self) {
+        let status = self.near.gateway.view().status(self.near.now);
+        let gateway = std::mem::replace(&mut self.near.gateway, World::default().gateway);
+        let heap_bytes = allocation_counter::measure(|| drop(gateway)).bytes_current.unsigned_abs();
+        let allowed =
+            self.settings.memory_max + TABLES_BYTES + SESSION_BYTES * u64::from(self.settings.sessions);
+        if heap_bytes > allowed {
+            let text = format!(
+                "the heap has {heap_bytes} bytes of {allowed}, and status shows {}",
+                status.memory_bytes
+            );
+            self.findings.note(Check::Heap, text);
+        }
+    }
+
+    /// An export must have every reading that was there when it began and still is when it ends, once.
+    pub fn export_slowly(&mut self, traffic: Traffic) {
+        let before = self.stored(End::Near, "readings");
+        let rows = RefCell::default();
+        let mut source = Meanwhile { site: self, traffic: Some(traffic), exported: &rows };
+        run(&query("readings"), &mut source, &mut Payloads(&rows)).unwrap_or_default();
+        let exported = rows.into_inner();
+        self.await_acknowledgements();
+        let after = BTreeSet::from_iter(self.stored(End::Near, "readings"));
+        let distinct = BTreeSet::from_iter(&exported);
+        let missed =
+            before.iter().filter(|payload| after.contains(*payload) && !distinct.contains(payload)).count();
+        let repeated = exported.len() - distinct.len();
+        if missed + repeated > 0 {
+            let text = format!(
+                "a paused export misses {missed} of {} readings, and repeats {repeated}",
+                before.len()
+            );
+            self.findings.note(Check::Disagreement, text);
+        }
+    }
+
+    /// The payloads that a query finds in a collection.
+    fn stored(&mut self, end: End, collection: &str) -> Vec<String> {
+        let payloads = RefCell::default();
+        if let Some(world) = self.world(end) {
+            match run(&query(collection), &mut world.workers.series_store(), &mut Payloads(&payloads)) {
+                Ok(_) | Err(QueryError::NoCollection(_)) => {}
+                Err(error) => panic!("{collection} is not read: {error}"),
+            }
+        }
+        payloads.into_inner()
+    }
+
+    /// The checks after the calm.
+    pub fn close_books(&mut self) {
+        let now = self.moment();
+        for (end, collection, place) in [
+            (End::Near, "readings", Place::Readings(End::Near)),
+            (End::Near, "copies", Place::Copies),
+            (End::Far, "readings", Place::Readings(End::Far)),
+        ] {
+            for payload in self.stored(end, collection) {
+                self.books.arrive(place, &payload, now, &mut self.findings);
+            }
+        }
+        let stream = self.near.gateway.broker().queue_status().find_map(|queue| queue.stream);
+        self.books.arrive_in_stream(stream.map_or(0, |stream| stream.next_offset - stream.first_offset));
+        self.books.balance(&mut self.findings);
+        self.compare_query_and_stream();
+        self.check_retained();
+        self.step(Step::AcknowledgeLosses);
+        self.check_problems();
+    }
+
+    fn compare_query_and_stream(&mut self) {
+        let queried = self.stored(End::Near, "readings").len();
+        let mut streamed = 0;
+        let mut start = StreamStart::First;
+        while let Ok(page) = self.near.workers.series_mut().read_stream(&query("readings"), start) {
+            streamed += page.readings.len();
+            start = StreamStart::Offset(page.next);
+            if page.caught_up {
+                break;
+            }
+        }
+        if queried != streamed {
+            self.findings.note(
+                Check::Disagreement,
+                format!("a query has {queried} readings, and a stream {streamed}"),
+            );
+        }
+    }
+
+    /// Each topic must retain its last acknowledged state, or a later one.
+    fn check_retained(&mut self) {
+        let states = self
+            .books
+            .sent
+            .iter()
+            .enumerate()
+            .filter(|(_, sent)| sent.class == Class::State && sent.is_acknowledged);
+        let last: BTreeMap<_, _> = states.map(|(number, sent)| (sent.topic(), number)).collect();
+        for (topic, number) in last {
+            let value = self.near.gateway.broker().retained_value(&topic);
+            let retained =
+                value.and_then(|held| self.books.number_of(str::from_utf8(&held.message.body).ok()?));
+            if retained < Some(number) {
+                self.findings.note(
+                    Check::Missing,
+                    format!("{topic} retains {retained:?}, and {number} was acknowledged"),
+                );
+            }
+        }
+    }
+
+    /// In the calm, only a part of the configuration that has no effect is a problem.
+    fn check_problems(&mut self) {
+        let mut problems = self.near.gateway.view().status(self.near.now).warnings;
+        let has_blind_rule = self.settings.has_blind_rule();
+        let has_futile_binding = self.settings.has_futile_binding;
+        for (name, is_futile, is_known) in [
+            ("rule warm", has_blind_rule, self.readings >= BLIND_READINGS_MAX),
+            ("queue.futile", has_futile_binding, true),
+        ] {
+            let told = problems.extract_if(.., |problem| is_futile && problem.contains(name)).count();
+            if is_futile && is_known && told == 0 {
+                self.findings.note(Check::Health, format!("{name} has no effect, and no problem says so"));
+            }
+        }
+        if !problems.is_empty() {
+            self.findings.note(Check::Health, format!("nothing is wrong, and status says {problems:?}"));
+        }
+    }
+}
+
+fn query(collection: &str) -> Query {
+    Query { collection: collection.into(), ..Query::default() }
+}
+
+struct Payloads<'p>(&'p RefCell<Vec<String>>);
+
+impl Sink for Payloads<'_> {
+    fn item(&mut self, item: &Item<'_>) -> bool {
+        self.0.borrow_mut().push(String::from_utf8_lossy(item.payload).into_owned());
+        true
+    }
+
+    fn bucket(&mut self, _: &Bucket<'_>) -> bool {
+        true
+    }
+}
+
+/// The site as a query's source: once the first rows are out, traffic comes and is flushed.
+struct Meanwhile<'s> {
+    site: &'s mut Site,
+    traffic: Option<Traffic>,
+    exported: &'s RefCell<Vec<String>>,
+}
+
+impl Source for Meanwhile<'_> {
+    fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        Source::snapshot(&mut self.site.near.workers.series_store(), query)
+    }
+
+    fn check(&mut self) -> Result<(), QueryError> {
+        if let Some(traffic) = self.traffic.take_if(|_| !self.exported.borrow().is_empty()) {
+            self.site.publish(traffic);
+            self.site.near.gateway.want_series_flush();
+            self.site.settle();
+        }
+        Ok(())
+    }
+}

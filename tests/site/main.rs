@@ -1,0 +1,115 @@
+//! A whole site under simulation: a gateway, its devices and its operator, and a second gateway as the far end.
+//!
+//! A seed draws a *story*: the configuration of both gateways, and steps that take seconds or years. Every message
+//! carries its own number, so the checks need no example and no knowledge of the gateway's insides.
+//!
+//! | module | job |
+//! |---|---|
+//! | `story`, `settings`, `keys` | what a seed draws |
+//! | `site`, `line`, `clients` | playing a story |
+//! | `books`, `audit`, `finding` | what is owed to each place, and the checks |
+//! | `shrink` | the shortest story that still fails |
+//!
+//! ```text
+//! SITE_STORY=17 cargo test --profile sim --test site one_story -- --nocapture   one seed, shrunk if it fails
+//! SITE_STORIES=500 cargo test --profile sim --test site fresh -- --nocapture    many seeds; SITE_FIRST=n: from n on
+//! SITE_EFFORT_MAX=100000 cargo test --profile sim --test site                    with the large stories
+//! ```
+//!
+//! `seeds.txt` has one story for each fault that is known, with the checks that it fails, and for each that was mended.
+//! Other seeds meet the known faults too, so a long run fails until they are mended.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+#![expect(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
+#![expect(clippy::print_stderr, reason = "findings and stories are the test's report")]
+
+mod audit;
+mod books;
+mod clients;
+mod finding;
+mod keys;
+mod line;
+mod settings;
+mod shrink;
+mod site;
+mod story;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use gatewayd_test_support::effort;
+
+use story::Story;
+
+fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
+}
+
+/// The seeds of `seeds.txt`, each with the names of the checks that it is known to fail.
+fn listed() -> BTreeMap<u64, BTreeSet<&'static str>> {
+    let rows = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
+    let row = |line: &'static str| {
+        let mut words = line.split_whitespace();
+        let seed = words.next()?.parse().unwrap();
+        let known = words.next()?.strip_prefix("known:");
+        Some((seed, known.into_iter().flat_map(|checks| checks.split(',')).collect()))
+    };
+    rows.filter_map(row).collect()
+}
+
+/// Plays the stories. Each must fail exactly the checks that the list knows of it.
+fn hold(seeds: impl Iterator<Item = u64>) {
+    let listed = listed();
+    let mut surprises = Vec::new();
+    for seed in seeds {
+        let findings = site::play(&Story::draw(seed));
+        let failed: BTreeSet<_> = findings.iter().map(|finding| finding.check.name()).collect();
+        let known = listed.get(&seed).cloned().unwrap_or_default();
+        if failed != known {
+            eprintln!("SITE_STORY={seed} fails {failed:?}, and is listed for {known:?}");
+            findings.iter().for_each(|finding| eprintln!("    {finding}"));
+            surprises.push(seed);
+        }
+    }
+    assert!(surprises.is_empty(), "these stories differ from seeds.txt: {surprises:?}");
+}
+
+/// The efforts of the stories that are played. The tiers leave the large ones to an optimized build.
+fn efforts() -> RangeInclusive<u64> {
+    number("SITE_EFFORT_MIN").unwrap_or(0)..=number("SITE_EFFORT_MAX").unwrap_or_else(|| effort(700, 3000))
+}
+
+fn is_affordable(seed: &u64) -> bool {
+    efforts().contains(&Story::draw(*seed).effort())
+}
+
+#[test]
+fn stories_of_the_list_fail_as_listed() {
+    hold(listed().into_keys().filter(is_affordable));
+}
+
+#[test]
+fn fresh_stories_hold() {
+    let count = number("SITE_STORIES").unwrap_or_else(|| effort(12, 40));
+    let seeds = (number("SITE_FIRST").unwrap_or(0)..).filter(is_affordable);
+    hold(seeds.take(count.try_into().unwrap()));
+}
+
+#[test]
+fn one_story() {
+    let Some(seed) = number("SITE_STORY") else { return };
+    let story = Story::draw(seed);
+    eprintln!("{story}");
+    let findings = site::play(&story);
+    for finding in &findings {
+        let (story, finding) = shrink::shrunk(story.clone(), finding.clone());
+        eprintln!("\n{story}\n=> {finding}");
+    }
+    assert!(findings.is_empty());
+}
+
+#[test]
+fn a_year_of_a_hundred_devices_balances() {
+    let days = number("SITE_DAYS").map_or_else(|| effort(1, 3), |days| days.try_into().unwrap());
+    assert_eq!(site::play(&Story::steady(100, days)), []);
+}

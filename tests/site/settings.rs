@@ -1,0 +1,259 @@
+//! The configuration of a story: the facts that the books need, and the TOML text that both gateways read.
+
+use std::fmt::Write as _;
+
+use gatewayd_test_support::disk::Random;
+use gatewayd_test_support::setup::parse_config;
+
+use crate::keys::tuning;
+use crate::story::{DAY_S, pick};
+
+pub const MIB: u64 = 1 << 20;
+
+/// A random part of all features, with limits that a story can reach.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Persistent sessions. Each takes `cmd/ITS_NUMBER`, `cmd/all` and `secret/#`.
+    pub sessions: u32,
+    pub session_messages_max: u32,
+    pub session_expiry_s: u64,
+    /// The queue `work` takes `sensors/#` and `secret/#`.
+    pub queue: Option<Queue>,
+    /// The stream `events` keeps `sensors/#` for 90 days.
+    pub has_stream: bool,
+    /// The limit of `[queue.default]`.
+    pub default_messages_max: u32,
+    /// The collection `readings` takes `sensors/#`, and keeps it for this long.
+    pub retention_s: Option<u64>,
+    /// A rule passes each reading on to the collection `copies`.
+    pub has_copy_rule: bool,
+    /// A rule raises alarms on the field of this name. The devices send `value`.
+    pub alarm_field: Option<&'static str>,
+    /// A queue is bound with MQTT's slashes, so that no message can match.
+    pub has_futile_binding: bool,
+    pub has_presence: bool,
+    pub retained_max: u32,
+    pub memory_max: u64,
+    pub link: Option<Link>,
+    /// The devices speak MQTT 3.1.1, which can neither refuse a message nor let it expire.
+    pub has_old_devices: bool,
+    /// Draws the keys that only tune. With `None` they have their defaults.
+    pub tuning_seed: Option<u64>,
+    /// The access rules deny `secret/#`.
+    pub denies_secrets: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Queue {
+    pub messages_max: u32,
+    pub rejects: bool,
+}
+
+/// The uplink or bridge `cloud`, which forwards `sensors/#` to a far gateway with the collection `readings`.
+#[derive(Clone, Copy, Debug)]
+pub struct Link {
+    pub protocol: &'static str,
+    pub batch_messages: u32,
+    pub messages_max: u32,
+    pub age_max_s: u64,
+    /// The far gateway's queue `work`.
+    pub far_queue: Option<Queue>,
+    pub far_retention_s: Option<u64>,
+}
+
+impl Settings {
+    /// A gateway that only stores readings.
+    pub const PLAIN: Self = Self {
+        sessions: 0,
+        session_messages_max: 4096,
+        session_expiry_s: 7 * DAY_S,
+        queue: None,
+        has_stream: false,
+        default_messages_max: 100_000,
+        retention_s: None,
+        has_copy_rule: false,
+        alarm_field: None,
+        has_futile_binding: false,
+        has_presence: false,
+        retained_max: 10_000,
+        memory_max: 128 * MIB,
+        link: None,
+        has_old_devices: false,
+        tuning_seed: None,
+        denies_secrets: false,
+    };
+    pub const WINDOW_BYTES: u64 = 17 * MIB;
+    pub const BACKLOG_BYTES: u64 = 512 * MIB;
+    pub const STREAM_AGE_S: u64 = 90 * DAY_S;
+
+    pub fn draw(random: &mut Random, sessions_max: u32) -> Self {
+        let queue = |random: &mut Random| {
+            let queue = Queue { messages_max: pick(random, &[20, 100, 100_000]), rejects: random.one_in(3) };
+            random.one_in(2).then_some(queue)
+        };
+        let retention = |random: &mut Random| pick(random, &[None, Some(30 * DAY_S), Some(400 * DAY_S)]);
+        let link = Link {
+            protocol: pick(random, &["amqp091", "amqp10", "mqtt5", "mqtt311"]),
+            batch_messages: pick(random, &[1, 1, 10, 500]),
+            messages_max: pick(random, &[100, 1_000_000, 1_000_000]),
+            age_max_s: pick(random, &[DAY_S, 30 * DAY_S, 3650 * DAY_S]),
+            far_queue: queue(random),
+            far_retention_s: retention(random),
+        };
+        Self {
+            sessions: pick(random, &[0, 1, 3, sessions_max, sessions_max]),
+            session_messages_max: pick(random, &[10, 4096, 4096, 100_000]),
+            session_expiry_s: pick(random, &[DAY_S, 7 * DAY_S, 3650 * DAY_S]),
+            queue: queue(random),
+            has_stream: random.one_in(4),
+            default_messages_max: pick(random, &[200, 100_000, 100_000]),
+            retention_s: retention(random),
+            has_copy_rule: random.one_in(3),
+            alarm_field: pick(random, &[None, None, None, None, Some("value"), Some("value"), Some("temp")]),
+            has_futile_binding: random.one_in(16),
+            has_presence: random.one_in(4),
+            retained_max: pick(random, &[20, 10_000, 10_000]),
+            memory_max: pick(random, &[10 * MIB, 128 * MIB]),
+            link: (!random.one_in(3)).then_some(link),
+            has_old_devices: random.one_in(4),
+            tuning_seed: random.one_in(2).then(|| random.next()),
+            denies_secrets: false,
+        }
+    }
+
+    /// The configuration of the site's gateway.
+    pub fn toml(&self) -> String {
+        let mut file = File::default();
+        file.table("gateway", "");
+        file.table("auth", "");
+        file.table("log", "");
+        file.table(
+            "limits",
+            &format!(
+                "session_expiry_max = '{}s'\nretained_max = {}\nretained_bytes_max = '4MiB'\nmemory_max = '{}B'",
+                self.session_expiry_s, self.retained_max, self.memory_max
+            ),
+        );
+        file.table("storage", &format!("gateway_bytes_max = '{}B'", Self::WINDOW_BYTES));
+        file.table("queue.default", &format!("messages_max = {}", self.default_messages_max));
+        file.table("queue.session", &format!("messages_max = {}", self.session_messages_max));
+        file.readings(self.retention_s);
+        file.queue(self.queue);
+        if self.has_stream {
+            file.table(
+                "queue.events",
+                &format!(
+                    "arguments = {{ x-queue-type = 'stream', x-max-age = '90D' }}\n{}",
+                    bind(&["sensors.#"])
+                ),
+            );
+        }
+        if self.has_futile_binding {
+            file.table("queue.futile", &bind(&["sensors/#"]));
+        }
+        if self.has_copy_rule {
+            file.table("rule.copy", "publish = 'copies/{topic}'");
+            file.table("ingest.copies", "topics = ['copies/#']");
+            file.table("collection.copies", "retention = ''");
+        }
+        if let Some(field) = self.alarm_field {
+            file.table("rule.warm", &format!("raise = '{field} > 25'"));
+        }
+        if self.has_presence {
+            file.table("presence", "publish = 'presence/{client}'");
+        }
+        if let Some(link) = self.link {
+            file.link(link);
+        }
+        file.tuned(self.tuning_seed)
+    }
+
+    /// The access rules of the site's gateway.
+    pub fn acl(&self) -> String {
+        let denial = if self.denies_secrets { "topic deny secret/#\n" } else { "" };
+        format!("{denial}topic #\nqueue *\n")
+    }
+
+    /// Whether the alarm names a field that no device sends.
+    pub fn has_blind_rule(&self) -> bool {
+        self.alarm_field.is_some_and(|field| field != "value")
+    }
+}
+
+impl Link {
+    /// The configuration of the far gateway.
+    pub fn far_toml(self) -> String {
+        let mut file = File::default();
+        file.readings(self.far_retention_s);
+        file.queue(self.far_queue);
+        file.table("ingest.losses", "topics = ['gateway/+/loss']");
+        file.table("collection.losses", "retention = ''");
+        file.tuned(None)
+    }
+}
+
+fn bind(keys: &[&str]) -> String {
+    let bindings: Vec<_> =
+        keys.iter().map(|key| format!("{{ exchange = 'amq.topic', key = '{key}' }}")).collect();
+    format!("bind = [{}]", bindings.join(", "))
+}
+
+/// The tables of a configuration, each with its name and its lines.
+#[derive(Default)]
+struct File(Vec<(String, Vec<String>)>);
+
+impl File {
+    fn table(&mut self, name: &str, lines: &str) {
+        self.0.push((name.to_owned(), lines.lines().map(str::to_owned).collect()));
+    }
+
+    fn readings(&mut self, retention_s: Option<u64>) {
+        let retention = retention_s.map(|seconds| format!("{seconds}s")).unwrap_or_default();
+        self.table("ingest.readings", "topics = ['sensors/#']");
+        self.table("collection.readings", &format!("retention = '{retention}'"));
+    }
+
+    fn queue(&mut self, queue: Option<Queue>) {
+        let Some(Queue { messages_max, rejects }) = queue else { return };
+        let overflow = if rejects { "reject" } else { "drop_oldest" };
+        let bind = bind(&["sensors.#", "secret.#"]);
+        self.table("queue.work", &format!("messages_max = {messages_max}\noverflow = '{overflow}'\n{bind}"));
+    }
+
+    fn link(&mut self, Link { protocol, batch_messages, messages_max, age_max_s, .. }: Link) {
+        let (name, way) = if protocol.starts_with("mqtt") {
+            ("bridge.cloud", "url = 'mqtt://far.test'\ntopics = 'sensors/# out 1'")
+        } else {
+            ("uplink.cloud", "url = 'amqp://far.test'")
+        };
+        let mut lines = format!(
+            "{way}\nprotocol = '{protocol}'\nmessages_max = {messages_max}\nage_max = '{age_max_s}s'\n\
+             heartbeat = '0s'\nbackoff.max = '1h'"
+        );
+        if batch_messages > 1 {
+            write!(lines, "\nbatch.messages = {batch_messages}\nbatch_topic = '$batch/{{id}}/{{name}}'")
+                .unwrap();
+        }
+        self.table(name, &lines);
+    }
+
+    /// The text, with the drawn keys that the parser accepts beside all others.
+    fn tuned(mut self, seed: Option<u64>) -> String {
+        let Some(mut random) = seed.map(Random::new) else { return self.text() };
+        for at in 0..self.0.len() {
+            let section = self.0[at].0.split('.').next().unwrap().to_owned();
+            for line in tuning(&section, &mut random) {
+                self.0[at].1.push(line);
+                if parse_config(&self.text()).is_err() {
+                    self.0[at].1.pop();
+                }
+            }
+        }
+        self.text()
+    }
+
+    fn text(&self) -> String {
+        let tables = self.0.iter().filter(|(_, lines)| !lines.is_empty());
+        tables.map(|(name, lines)| format!("[{name}]\n{}\n", lines.join("\n"))).collect()
+    }
+}
