@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use gatewayd::auth::{Acl, Identity, SALT_BYTES, hash_password};
+use gatewayd_auth::{Acl, Identity, SALT_BYTES, Shown, hash_password};
 use gatewayd_test_support::effort;
 
 /// Sees and may everything.
@@ -55,7 +55,7 @@ fn decisions_are_those_of_mosquitto() {
                 tried += 2;
                 let case = format!("{client:?} {topic}\n{text}");
                 assert_eq!(acl.may_publish(client, topic), *written, "publish {case}");
-                assert_eq!(acl.may_read(client, topic), *read, "read {case}");
+                assert_eq!(acl.may_see(client, Shown::Topic(topic)), *read, "read {case}");
             }
         }
     }
