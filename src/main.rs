@@ -12,7 +12,7 @@ use gatewayd::net::client::Client;
 use gatewayd::net::target::Target;
 use gatewayd::net::{self, Clock, log};
 use gatewayd::settings::SettingsSource;
-use gatewayd_config::{Config, Files, default_state_path, state_paths_despite_mistakes};
+use gatewayd_config::{Config, Files, SiteConfig, default_state_path, state_paths_despite_mistakes};
 
 /// Between two screens of `status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -66,10 +66,10 @@ fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit
         Command::Setup(setup) => return cli::setup(setup, Clock::start().now().wall, io),
         Command::Certificate(asked) => return certificate(asked, io),
         Command::IngestTest(test) => {
-            let Some(config) = io.load_config(test.config.as_deref())? else {
+            let Some(config) = io.loaded(SiteConfig::load(test.config.as_deref(), io.files))? else {
                 return Ok(Exit::BadConfiguration);
             };
-            let is_taken = test.run(&config, Clock::start().now().wall, io.out)?;
+            let is_taken = test.run_on_site(&config, Some(Clock::start().now().wall), io.out)?;
             return Ok(if is_taken { Exit::Ok } else { Exit::Failed });
         }
         Command::CheckConfig { config, show_effective } => {

@@ -15,7 +15,7 @@ use super::request::ApiRequest;
 use super::table::Table;
 use gatewayd_base::time::Wall;
 use gatewayd_base::topic::matches_text;
-use gatewayd_config::{Config, show_duration};
+use gatewayd_config::{Config, SiteConfig, show_duration};
 use gatewayd_http::routes::Operation;
 use gatewayd_ingest::{Collector, Taken};
 use gatewayd_series::{EstimatedBy, Item, Reading, put_json};
@@ -37,7 +37,18 @@ impl IngestTest {
     /// # Errors
     /// Writing failed.
     pub fn run(&self, config: &Config, now: Wall, out: &mut dyn Write) -> io::Result<bool> {
-        show_readings(config, self, Some(now), out)
+        self.run_on_site(&config.clone().into(), Some(now), out)
+    }
+
+    /// As [`IngestTest::run`], with the later keys. Without `now`, no time is too old or too far ahead.
+    #[doc(hidden)]
+    pub fn run_on_site(
+        &self,
+        config: &SiteConfig,
+        now: Option<Wall>,
+        out: &mut dyn Write,
+    ) -> io::Result<bool> {
+        show_readings(config, self, now, out)
     }
 
     pub(super) fn read_payload(&self) -> Result<Vec<u8>, String> {
@@ -165,11 +176,11 @@ pub(super) fn test_ingest(given: Given<'_>) -> Command {
 /// # Errors
 /// Writing failed.
 pub fn ingest_test(config: &Config, test: &IngestTest, out: &mut dyn Write) -> io::Result<bool> {
-    show_readings(config, test, None, out)
+    test.run_on_site(&config.clone().into(), None, out)
 }
 
 fn show_readings(
-    config: &Config,
+    config: &SiteConfig,
     test: &IngestTest,
     now: Option<Wall>,
     out: &mut dyn Write,
@@ -187,6 +198,7 @@ fn show_readings(
         ..Taken::default()
     };
     let mut collector = Collector::new(config.routes.clone());
+    collector.set_layouts(config.layouts());
     let mut taken = Vec::new();
     for route in &config.routes {
         let takes_it = route.filters.iter().any(|filter| matches_text(&filter.plain, &test.topic));

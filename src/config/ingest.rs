@@ -30,7 +30,7 @@ pub(super) const DURABILITY: Text<Durability> =
 
 pub(super) const FILTER: Text<Filter> = Text("a topic filter", Filter::parse, |filter| filter.text.clone());
 
-const FIELD: Text<Path> = Text(
+pub(super) const FIELD: Text<Path> = Text(
     "a field",
     |text| Path::parse(text).ok_or_else(|| "is no field such as data.ts".to_owned()),
     Path::to_string,

@@ -249,6 +249,11 @@ impl<'a> Written<'a> {
         None
     }
 
+    /// How many errors all files have had so far.
+    pub(super) const fn error_count(&self) -> usize {
+        self.findings.errors.len()
+    }
+
     /// An item of this list.
     pub(super) fn item<'b>(&'b mut self, value: &'b Spanned<DeValue<'b>>) -> Written<'b> {
         Written { file: self.file, path: self.path.clone(), value, findings: self.findings }
@@ -271,7 +276,7 @@ impl<'a> Written<'a> {
     }
 
     /// As [`Self::fill`], where `others` are the keys that another structure takes from this table.
-    fn fill_beside<T: Table>(&mut self, table: &mut T, others: &[&str]) {
+    pub(super) fn fill_beside<T: Table>(&mut self, table: &mut T, others: &[&str]) {
         if !self.value().is_table() {
             self.not_a_table(&format!("[{}]", self.path));
         }
@@ -281,7 +286,7 @@ impl<'a> Written<'a> {
     }
 
     /// Sets the keys of `table` that this table has, and leaves all complaints about other keys to their reader.
-    fn pick<T: Table>(&mut self, table: &mut T) {
+    pub(super) fn pick<T: Table>(&mut self, table: &mut T) {
         for (key, value) in self.members() {
             if T::KEYS.iter().any(|row| row.name == key.get_ref()) {
                 self.set(table, &[], key, value);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use gatewayd_series::{ESTIMATED_ELSEWHERE, EstimatedBy, Origin, Reading, SeriesStore, Twins};
 
+use super::binary::Layouts;
 pub use super::decoder::fault;
 use super::decoder::{Decoded, Decoder, Outcome};
 use super::faults::{Fault, Noted, is_remark};
@@ -64,6 +65,7 @@ type Routed = (Origin, Option<usize>);
 #[derive(Debug)]
 pub struct Collector {
     routes: Vec<Route>,
+    layouts: Layouts,
     /// One for each route.
     records: Vec<Record>,
     /// At most one for each route, by its position.
@@ -83,6 +85,7 @@ impl Collector {
             records: routes.iter().map(|_| Record::default()).collect(),
             warnings: BTreeMap::new(),
             routes,
+            layouts: Layouts::new(),
             births: Births::default(),
             origins: BTreeMap::new(),
             origins_bytes: 0,
@@ -101,6 +104,17 @@ impl Collector {
         self.records = routes.iter().map(&mut record).collect();
         self.routes = routes;
         self.forget_origins();
+    }
+
+    /// Replaces the layouts of binary payloads. A route whose layout has changed is judged anew.
+    #[doc(hidden)]
+    pub fn set_layouts(&mut self, layouts: Layouts) {
+        for (route, record) in self.routes.iter().zip(&mut self.records) {
+            if self.layouts.get(&route.name) != layouts.get(&route.name) {
+                *record = Record::default();
+            }
+        }
+        self.layouts = layouts;
     }
 
     fn forget_origins(&mut self) {
@@ -125,7 +139,7 @@ impl Collector {
         let (origin, route) = self.origin_of_message(taken);
         let own_route = route.map(|at| &self.routes[at]);
         let twins = twins(taken, own_route);
-        let mut decoder = Decoder::new(taken, own_route, origin);
+        let mut decoder = Decoder::new(taken, own_route, &self.layouts, origin);
         let pushed =
             decoder.points().map(|points| store.push_each(points.inspect(|(of, _)| show(of)), twins));
         let faults = if pushed.is_some() {
@@ -172,7 +186,7 @@ impl Collector {
             is_birth = *birth_topic == *taken.topic;
             self.births.assume(&birth_topic, birth(&birth_topic));
         }
-        let decoder = Decoder::new(taken, route, origin).noting_integers();
+        let decoder = Decoder::new(taken, route, &self.layouts, origin).noting_integers();
         let Outcome { readings, fractions_ns, mut integers, .. } = decoder.decode(&mut self.births, None);
         let birth =
             readings.first().filter(|_| is_birth).and_then(|first| sparkplug::table_in(&first.payload));
@@ -209,7 +223,8 @@ impl Collector {
     /// What a message is decoded to, and the position of its route.
     fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
         let (origin, route) = self.origin_of_message(taken);
-        (Decoder::new(taken, route.map(|at| &self.routes[at]), origin).decode(&mut self.births, store), route)
+        let decoder = Decoder::new(taken, route.map(|at| &self.routes[at]), &self.layouts, origin);
+        (decoder.decode(&mut self.births, store), route)
     }
 
     fn origin_of_message(&mut self, taken: &Taken) -> Routed {

@@ -13,6 +13,7 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, members};
 
+use super::binary::{Layout, Layouts};
 use super::collector::Taken;
 use super::csv::{Row, Table};
 use super::faults::{Fault, Faults, Noted};
@@ -65,6 +66,8 @@ pub(super) struct Outcome {
 pub(super) struct Decoder<'d> {
     taken: &'d Taken,
     route: Option<&'d Route>,
+    /// How the route decodes binary payloads, if it does.
+    layout: Option<&'d Layout>,
     origin: Origin,
     /// The message is a write to InfluxDB's HTTP API.
     is_write: bool,
@@ -99,7 +102,7 @@ impl<'t> LineInput<'t> {
 }
 
 impl<'d> Decoder<'d> {
-    pub fn new(taken: &'d Taken, route: Option<&'d Route>, origin: Origin) -> Self {
+    pub fn new(taken: &'d Taken, route: Option<&'d Route>, layouts: &'d Layouts, origin: Origin) -> Self {
         let is_write = is_write_to(&taken.collection, &taken.topic);
         let bytes_left = if is_write {
             // The writes that wait for a flush have a tighter bound of their own.
@@ -109,9 +112,11 @@ impl<'d> Decoder<'d> {
                 .saturating_mul(GROWTH_MAX)
                 .min(READINGS_BYTES_MAX)
         };
+        let route = route.filter(|_| !is_write);
         Self {
             taken,
-            route: if is_write { None } else { route },
+            route,
+            layout: route.and_then(|route| layouts.get(&route.name)),
             origin,
             is_write,
             readings: Vec::new(),
@@ -147,7 +152,10 @@ impl<'d> Decoder<'d> {
             Some((PayloadFormat::Csv, route)) => self.csv(route),
             Some((PayloadFormat::Senml, _)) => self.senml(),
             Some((PayloadFormat::SparkplugB, _)) => self.sparkplug(births, store),
-            Some((PayloadFormat::Json, _)) | None => self.json(),
+            Some((PayloadFormat::Json, _)) | None => match self.layout {
+                Some(layout) if layout.bytes_from.is_none() => self.binary(layout),
+                _ => self.json(),
+            },
         };
         if let Err((name, why)) = done {
             let mut faults = Faults::default();
@@ -217,6 +225,14 @@ impl<'d> Decoder<'d> {
         Ok(())
     }
 
+    /// A payload that is nothing but bytes becomes an object of its fields. Without any, it is kept as it came.
+    fn binary(&mut self, layout: &Layout) -> Result<(), Fault> {
+        match layout.of_payload(&self.taken.payload, &self.origin, &mut self.faults) {
+            Some(json) => self.fields(json.into(), None),
+            None => self.add(self.origin.clone(), self.taken.payload.clone(), None),
+        }
+    }
+
     fn note_encoding(&mut self, not_utf8_at: Option<usize>) {
         if let Some((name, why)) = not_utf8_at.map(not_utf8) {
             self.faults.note(name, &self.taken.payload, || format!("{why}, so it was read as Windows-1252"));
@@ -238,10 +254,9 @@ impl<'d> Decoder<'d> {
 
     /// Keeps a payload that has no fields.
     fn bare(&mut self, payload: Bytes) -> Result<(), Fault> {
-        if self
-            .route
-            .is_some_and(|route| route.each.is_some() || route.tags_from.is_some() || !route.time.is_empty())
-        {
+        let needs_fields =
+            |route: &Route| route.each.is_some() || route.tags_from.is_some() || !route.time.is_empty();
+        if self.layout.is_some() || self.route.is_some_and(needs_fields) {
             return Err(("not_json", "not JSON".to_owned()));
         }
         self.add(self.origin.clone(), payload, None)
@@ -289,9 +304,12 @@ impl<'d> Decoder<'d> {
         Ok(())
     }
 
-    /// Adds a JSON text as one reading, with the time and the tags that the route takes from its fields. `key`
-    /// is its name in the object that `each` has split.
+    /// Adds a JSON text as one reading, with the binary fields, the time and the tags that the route takes from it.
+    /// `key` is its name in the object that `each` has split.
     fn fields(&mut self, json: Cow<'d, str>, key: Option<&str>) -> Result<(), Fault> {
+        let decoded =
+            self.layout.and_then(|layout| layout.of_document(&json, &self.origin, &mut self.faults));
+        let json = decoded.map_or(json, Cow::Owned);
         let time = match self.route.and_then(|route| time::of_reading(&json, route, &mut self.faults)) {
             Some(Moment::At(time) | Moment::Skipped(time)) => Some(time),
             Some(twice @ Moment::Twice { first, .. }) => {

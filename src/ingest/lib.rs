@@ -4,6 +4,7 @@
 //! a module for each format. What cannot be read goes to the error `lane` with its cause. Nothing is refused:
 //! such a payload, or line of one, is stored too, as text.
 
+pub mod binary;
 mod cbor;
 pub mod collector;
 mod csv;

@@ -186,7 +186,7 @@ impl Reloader {
             .with_gateway(|gateway, now| apply_settings(gateway, now, uplinks.site(&settings), &anonymous));
         let undeclared = core.gateway().undeclared().iter().map(ToString::to_string).collect();
         core.guard().configure(&settings);
-        let removals = core.series().reconfigure(SeriesSettings::of(&settings.config));
+        let removals = core.series().reconfigure(SeriesSettings::of_site(&settings.config));
         self.parts.dialer.configure(uplinks);
         log::set_level(settings.config.log.level);
         ended += self.check_clients(&before).await;

@@ -75,7 +75,7 @@ impl Workers {
     pub fn reload(&mut self, gateway: &mut Gateway, setup: &Setup, now: Now) {
         setup.with_settings(|settings| {
             apply_settings(gateway, now, settings, &[setup.allow_anonymous]);
-            self.series_mut().reconfigure(SeriesSettings::of(settings.config));
+            self.series_mut().reconfigure(SeriesSettings::of_site(settings.config));
         });
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
-use gatewayd_config::Config;
+use gatewayd_config::{Config, SiteConfig};
 use gatewayd_series::{DefaultLimits, OpenReport, SeriesOptions, SeriesStore, Start};
 use gatewayd_store::{Disk, StoreError};
 
@@ -51,7 +51,7 @@ impl SeriesOpener {
     /// The file is damaged and `on_corrupt` says to stop, or going on without it could lose readings.
     pub fn open(
         self,
-        config: &Config,
+        config: &SiteConfig,
         now: Now,
         broker: &mut Broker,
         notices: &mut Vec<Notice>,
@@ -82,7 +82,7 @@ impl SeriesOpener {
         };
         // An earlier start during this boot may have stored estimated times.
         let correction_ms = now.wall_trusted.then(|| now.wall_ahead_ms());
-        let mut worker = SeriesWorker::new(state, config.routes.clone(), correction_ms);
+        let mut worker = SeriesWorker::new(state, config, correction_ms);
         notices.extend(worker.take_notices());
         if worker.store().is_some_and(SeriesStore::is_migrating) {
             let message =

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::units::DAY;
-use gatewayd_config::Config;
+use gatewayd_config::{Config, SiteConfig};
+use gatewayd_ingest::binary::Layouts;
 use gatewayd_ingest::route::Route;
 use gatewayd_ingest::{Collector, Taken};
 use gatewayd_series::{
@@ -73,6 +74,7 @@ impl SeriesRequest {
 #[derive(Debug)]
 pub struct SeriesSettings {
     routes: Vec<Route>,
+    layouts: Layouts,
     rules: BTreeMap<Box<str>, Rules>,
     defaults: DefaultLimits,
 }
@@ -82,9 +84,17 @@ impl SeriesSettings {
     pub fn of(config: &Config) -> Self {
         Self {
             routes: config.routes.clone(),
+            layouts: Layouts::new(),
             rules: collection_rules(config),
             defaults: default_limits(config),
         }
+    }
+
+    /// As [`SeriesSettings::of`], with the later keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_site(config: &SiteConfig) -> Self {
+        Self { layouts: config.layouts(), ..Self::of(config) }
     }
 }
 
@@ -122,10 +132,12 @@ pub struct SeriesWorker {
 }
 
 impl SeriesWorker {
-    pub(super) fn new(state: SeriesState, routes: Vec<Route>, pending_correction_ms: Option<i64>) -> Self {
+    pub(super) fn new(state: SeriesState, config: &SiteConfig, pending_correction_ms: Option<i64>) -> Self {
+        let mut collector = Collector::new(config.routes.clone());
+        collector.set_layouts(config.layouts());
         let mut worker = Self {
             state,
-            collector: Collector::new(routes),
+            collector,
             reported_bytes: 0,
             pending_correction_ms,
             timer: Timer::Off,
@@ -210,6 +222,7 @@ impl SeriesWorker {
     /// Takes new settings. Returns warnings about the readings that they will remove.
     pub fn reconfigure(&mut self, settings: SeriesSettings) -> Vec<String> {
         self.collector.set_routes(settings.routes);
+        self.collector.set_layouts(settings.layouts);
         match &mut self.state {
             SeriesState::Standby(standby) => {
                 standby.opener.options.collections = settings.rules;

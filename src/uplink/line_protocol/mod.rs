@@ -62,6 +62,7 @@ impl Uplinks {
     pub fn configure_lines(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
         let lines = &mut self.shared.lines;
         lines.take = take;
+        lines.collector.set_layouts(config.layouts());
         lines.far_ends.retain(|name, _| self.entries.contains_key(name));
         memos::remove_others(context.now, context.broker, |name| self.entries.contains_key(name));
         for uplink in config.uplinks.values() {

@@ -2,6 +2,7 @@
 //! input, deletion, exports, every option of a query on the command line and over HTTP.
 
 mod bad_input;
+mod binary;
 mod csv;
 mod files;
 mod formats;
