@@ -48,7 +48,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use gatewayd_config::{Config, ConfigSource};
+use gatewayd_config::{Config, ConfigSource, SiteConfig};
 
 pub use acl_test::{AclTest, acl_test};
 pub use backup::{Online, backup};
@@ -292,8 +292,8 @@ impl Command {
             }
             Self::Restore(command) => restore(command, io)?,
             Self::Unpack { .. } => transfer::unpack(self, io)?,
-            Self::IngestTest(test) => match io.load_config(test.config.as_deref())? {
-                Some(config) if ingest_test(&config, test, io.out)? => Exit::Ok,
+            Self::IngestTest(test) => match io.loaded(SiteConfig::load(test.config.as_deref(), io.files))? {
+                Some(config) if test.run_on_site(&config, None, io.out)? => Exit::Ok,
                 Some(_) => Exit::Failed,
                 None => Exit::BadConfiguration,
             },

@@ -8,9 +8,11 @@
 
 mod address;
 mod ages;
+mod binary;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod error;
+mod fields;
 mod findings;
 pub mod form;
 mod health;

@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
+use gatewayd_ingest::binary::Layout;
+
 use super::Config;
 use super::ages::Ages;
 use super::findings::Findings;
@@ -71,6 +73,8 @@ later_sections! {
     lines as "uplink": ByName<UplinkLines>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
+    /// How each route decodes binary payloads.
+    binary as "ingest": ByName<Layout>;
 }
 
 /// Run after the checks of [`Config`].
@@ -80,6 +84,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     uplink::check_webhooks,
     rules::check_on_call,
     lines::check,
+    super::binary::check,
 ];
 
 impl Deref for SiteConfig {
