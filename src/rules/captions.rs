@@ -1,0 +1,54 @@
+//! Names and units in the sentences of alarms.
+
+use std::sync::Arc;
+
+use gatewayd_series::captions::{Captions, DEFAULT_FIELD, SeriesCaption, unit_sign};
+use gatewayd_series::{Origin, Path, Value};
+
+use crate::Rules;
+use crate::plan::Plan;
+
+impl Rules {
+    /// Puts captions in force for all later sentences. The caller repeats it after the rules were configured.
+    #[doc(hidden)]
+    pub fn set_captions(&mut self, captions: &Arc<Captions>) {
+        self.captions = Arc::clone(captions);
+        for rule in self.readers.iter_mut().flat_map(|reader| &mut reader.rules) {
+            Arc::make_mut(&mut rule.plan).captions = Arc::clone(captions);
+        }
+    }
+}
+
+/// The words for one series.
+pub(crate) struct Wording(SeriesCaption);
+
+impl Wording {
+    /// `reading` is the JSON that the alarm shows. Its member `unit`, as SenML has it, is that of its value.
+    pub fn of(plan: &Plan, origin: &Origin, reading: &str) -> Self {
+        let mut caption = plan.captions.of(origin);
+        let sent =
+            Path::name("unit").text_in(reading).and_then(|json| serde_json::from_str::<String>(json).ok());
+        let unit = sent.and_then(|sent| unit_sign(&sent));
+        caption.add_sent_units(unit.map(|unit| (DEFAULT_FIELD.to_owned(), unit)).into_iter());
+        Self(caption)
+    }
+
+    /// The name and the group of the series; `None` if it has no name.
+    pub fn device(&self, plan: &Plan, origin: &Origin) -> Option<String> {
+        self.0.name.as_ref()?;
+        let title = self.0.title(&origin.topic, plan.tagging.own_tags(origin).into_iter());
+        Some(self.0.group.iter().fold(title, |title, group| format!("{title} in {group}")))
+    }
+
+    /// Such as `air is -13.2 °C`. `words` are the value without a caption.
+    pub fn value(&self, field: &str, value: &Value, words: &str) -> String {
+        let caption = self.0.field(field);
+        let name = caption.name.as_deref().unwrap_or(field);
+        let Some(number) = value.number() else { return format!("{name} is {words}") };
+        let digits = match caption.decimals {
+            Some(decimals) if number.abs() < 1e15 => format!("{number:.0$}", usize::from(decimals)),
+            _ => words.to_owned(),
+        };
+        caption.unit.iter().fold(format!("{name} is {digits}"), |text, unit| format!("{text} {unit}"))
+    }
+}

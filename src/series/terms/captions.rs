@@ -1,0 +1,351 @@
+//! Captions: what people call series and their fields, and which caption counts for a series.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use gatewayd_base::text::{is_invisible, replace_controls, shortened};
+use gatewayd_base::topic::matches_text;
+use gatewayd_documents::{Caption, FieldCaption};
+
+use crate::terms::origin::{MEASUREMENT_TAG, Origin};
+use crate::terms::path::Path;
+
+/// The most captions, and the most among them whose topic is a pattern. Every series is tried against each pattern.
+pub const CAPTIONS_MAX: usize = 4096;
+pub const PATTERNS_MAX: usize = 256;
+pub const FIELDS_MAX: usize = 64;
+pub const DECIMALS_MAX: u8 = 9;
+pub const NAME_CHARS_MAX: usize = 80;
+const UNIT_CHARS_MAX: usize = 16;
+const FIELD_BYTES_MAX: usize = 256;
+/// The field that a bare payload is.
+pub const DEFAULT_FIELD: &str = "value";
+
+/// Checks a name or a group.
+///
+/// # Errors
+/// The end of a sentence about the text.
+pub fn parse_name(text: &str) -> Result<String, String> {
+    parse_visible(text, NAME_CHARS_MAX)
+}
+
+/// Checks a unit.
+///
+/// # Errors
+/// The end of a sentence about the text.
+pub fn parse_unit(text: &str) -> Result<String, String> {
+    parse_visible(text, UNIT_CHARS_MAX)
+}
+
+fn parse_visible(text: &str, chars_max: usize) -> Result<String, String> {
+    let text = text.trim();
+    // Some scripts need the two joiners. The isolates would reorder the sentence around a name.
+    let is_unfit = |c: char| {
+        is_invisible(c) && !matches!(c, '\u{200c}' | '\u{200d}') || matches!(c, '\u{2066}'..='\u{2069}')
+    };
+    if text.is_empty() || text.chars().count() > chars_max || text.contains(is_unfit) {
+        return Err(format!("is not a text of 1 to {chars_max} visible characters"));
+    }
+    Ok(text.to_owned())
+}
+
+/// Checks the name of a field, and returns its [`field_key`].
+///
+/// # Errors
+/// The end of a sentence about the text.
+pub fn parse_field(text: &str) -> Result<String, String> {
+    let key = field_key(text.trim());
+    if key.is_empty() || key.len() > FIELD_BYTES_MAX || key.contains(char::is_control) {
+        return Err("is no field, such as value or pos.lat".to_owned());
+    }
+    Ok(key)
+}
+
+/// The one name under which captions know a field, however a query or a rule writes it.
+#[must_use]
+pub fn field_key(field: &str) -> String {
+    if field == "payload" { DEFAULT_FIELD.to_owned() } else { field.replace('"', "") }
+}
+
+/// A [`field_key`] as a query takes it.
+#[must_use]
+pub fn field_in_query(key: &str) -> String {
+    if Path::parse(key).is_some() { key.to_owned() } else { format!("\"{key}\"") }
+}
+
+/// The sign for a unit that a device has sent. SenML spells some out. `None` for a text that is no unit.
+#[must_use]
+pub fn unit_sign(sent: &str) -> Option<String> {
+    let sign = match sent {
+        "Cel" | "degC" => "°C",
+        "degF" => "°F",
+        "%RH" | "%EL" | "/100" => "%",
+        "deg" | "lat" | "lon" => "°",
+        "Ohm" => "Ω",
+        "m2" => "m²",
+        "m3" => "m³",
+        "m3/s" => "m³/s",
+        "m3/h" => "m³/h",
+        "m/s2" => "m/s²",
+        "W/m2" => "W/m²",
+        "ug/m3" => "µg/m³",
+        "count" | "/" => return None,
+        other => other,
+    };
+    parse_unit(sign).ok()
+}
+
+/// Whether a caption's topic has wildcards.
+#[must_use]
+pub fn is_pattern(topic: &str) -> bool {
+    topic.contains(['+', '#'])
+}
+
+/// A caption's topic as an MQTT filter, without the names of its levels.
+#[must_use]
+pub fn plain_filter(topic: &str) -> String {
+    let levels = topic.split('/').map(|level| if level.starts_with('+') { "+" } else { level });
+    levels.collect::<Vec<_>>().join("/")
+}
+
+/// Whether a series has all of these tags.
+#[must_use]
+pub fn has_tags(origin: &Origin, tags: &BTreeMap<String, String>) -> bool {
+    tags.iter().all(|(name, value)| origin.tag(name) == Some(value))
+}
+
+/// A caption with its place among others that cover the same series.
+#[derive(Debug)]
+struct Ranked {
+    caption: Arc<Caption>,
+    /// The greater one wins: a person's before an implied one, then the more exact, then the state's.
+    rank: (bool, bool, usize, usize, bool, bool),
+}
+
+/// All captions of a gateway at one moment.
+#[derive(Debug, Default)]
+pub struct Captions {
+    by_topic: BTreeMap<Box<str>, Vec<Ranked>>,
+    /// Each with its plain filter.
+    patterns: Vec<(String, Ranked)>,
+}
+
+impl Captions {
+    /// `implied` are the units that other settings know. They give way to all that people have written.
+    pub fn new<'c>(written: impl Iterator<Item = &'c Arc<Caption>>, implied: &'c [Arc<Caption>]) -> Self {
+        let mut all = Self::default();
+        let written = written.map(|caption| (true, caption));
+        for (is_written, caption) in written.chain(implied.iter().map(|caption| (false, caption))) {
+            let topic = caption.topic.as_str();
+            let literal_levels = topic.split('/').filter(|level| !is_pattern(level)).count();
+            let is_exact = !is_pattern(topic);
+            let rank = (
+                is_written,
+                is_exact,
+                caption.tags.len(),
+                literal_levels,
+                !topic.ends_with('#'),
+                !caption.declared,
+            );
+            let ranked = Ranked { caption: Arc::clone(caption), rank };
+            if is_exact {
+                all.by_topic.entry(topic.into()).or_default().push(ranked);
+            } else {
+                all.patterns.push((plain_filter(topic), ranked));
+            }
+        }
+        all
+    }
+
+    /// What the captions say of one series.
+    #[must_use]
+    pub fn of(&self, origin: &Origin) -> SeriesCaption {
+        let exact = self.by_topic.get(&origin.topic).into_iter().flatten();
+        let patterns = self.patterns.iter().filter(|(filter, _)| matches_text(filter, &origin.topic));
+        let covering = exact.chain(patterns.map(|(_, ranked)| ranked));
+        let mut covering: Vec<&Ranked> = covering.filter(|one| has_tags(origin, &one.caption.tags)).collect();
+        covering.sort_by_key(|one| Reverse(one.rank));
+        let layers: Vec<Arc<Caption>> = covering.iter().map(|one| Arc::clone(&one.caption)).collect();
+        let name = layers.iter().find_map(|caption| name_for(caption, origin));
+        let group = layers.iter().find_map(|caption| Some(expand(caption.group.as_ref()?, caption, origin)));
+        SeriesCaption { name, group: group.filter(|group| !group.is_empty()), layers }
+    }
+}
+
+/// What the captions say of one series.
+#[derive(Clone, Debug, Default)]
+pub struct SeriesCaption {
+    pub name: Option<String>,
+    pub group: Option<String>,
+    /// The captions that cover the series, the winner first.
+    layers: Vec<Arc<Caption>>,
+}
+
+impl SeriesCaption {
+    /// The field that its tile shows, if a caption has chosen one.
+    #[must_use]
+    pub fn main(&self) -> Option<&str> {
+        self.layers.iter().find_map(|caption| caption.main.as_deref())
+    }
+
+    #[must_use]
+    pub fn hidden(&self) -> Option<bool> {
+        self.layers.iter().find_map(|caption| caption.hidden)
+    }
+
+    /// What they say of a field.
+    #[must_use]
+    pub fn field(&self, field: &str) -> FieldCaption {
+        let key = field_key(field);
+        let all = || self.layers.iter().filter_map(|caption| caption.fields.get(&key));
+        FieldCaption {
+            name: all().find_map(|field| field.name.clone()),
+            unit: all().find_map(|field| field.unit.clone()),
+            decimals: all().find_map(|field| field.decimals),
+            counter: all().find_map(|field| field.counter),
+        }
+    }
+
+    /// The keys of the fields of which they say something. A key may come twice.
+    pub fn field_keys(&self) -> impl Iterator<Item = &str> {
+        self.layers.iter().flat_map(|caption| caption.fields.keys().map(String::as_str))
+    }
+
+    /// Adds the units that the device itself has sent, by [`field_key`]. They give way to every caption.
+    pub fn add_sent_units(&mut self, units: impl Iterator<Item = (String, String)>) {
+        let fields =
+            units.map(|(key, unit)| (key, FieldCaption { unit: Some(unit), ..FieldCaption::default() }));
+        self.layers.push(Arc::new(Caption { fields: fields.collect(), ..Caption::default() }));
+    }
+
+    fn naming(&self) -> Option<&Caption> {
+        self.layers.iter().map(|caption| &**caption).find(|caption| caption.name.is_some())
+    }
+
+    /// Whether the name was written for this topic, and not made by a pattern.
+    #[must_use]
+    pub fn has_own_name(&self) -> bool {
+        self.naming().is_some_and(|caption| !is_pattern(&caption.topic))
+    }
+
+    /// The name, or else the topic, with those of `tags` that the name does not account for. `tags` are the ones
+    /// that tell the series from others of its topic.
+    pub fn title<'t>(&self, topic: &str, tags: impl Iterator<Item = &'t (Box<str>, Box<str>)>) -> String {
+        let is_accounted = |tag: &str| {
+            self.naming().is_some_and(|caption| {
+                caption.tags.contains_key(tag)
+                    || caption.name.as_ref().is_some_and(|name| name.contains(&format!("{{{tag}}}")))
+            })
+        };
+        let shown = |(name, value): &(Box<str>, Box<str>)| {
+            if &**name == MEASUREMENT_TAG { value.to_string() } else { format!("{name}={value}") }
+        };
+        let tags: Vec<String> = tags.filter(|(name, _)| !is_accounted(name)).map(shown).collect();
+        let name = self.name.as_deref().unwrap_or(topic);
+        if tags.is_empty() { name.to_owned() } else { format!("{name} ({})", tags.join(", ")) }
+    }
+}
+
+/// A pattern must not give all its series one name. Unless placeholders or tags tell them apart, the levels that
+/// its wildcards stand for follow the name.
+fn name_for(caption: &Caption, origin: &Origin) -> Option<String> {
+    let template = caption.name.as_ref()?;
+    let mut name = expand(template, caption, origin);
+    if name == *template && caption.tags.is_empty() {
+        let wanted = caption.topic.split('/').chain(std::iter::repeat("#"));
+        for (_, level) in wanted.zip(origin.topic.split('/')).filter(|(wanted, _)| is_pattern(wanted)) {
+            name.push(' ');
+            name.push_str(&fit_for_name(level));
+        }
+    }
+    Some(shortened(name.trim(), 2 * NAME_CHARS_MAX).to_owned()).filter(|name| !name.is_empty())
+}
+
+/// Replaces each `{x}` by the level or else the tag of that name. One that is neither stays as it is.
+fn expand(template: &str, caption: &Caption, origin: &Origin) -> String {
+    let value_of = |name: &str| {
+        let mut levels = caption.topic.split('/').zip(origin.topic.split('/'));
+        let level = levels.find(|(wanted, _)| !name.is_empty() && wanted.strip_prefix('+') == Some(name));
+        level.map(|(_, level)| level).or_else(|| origin.tag(name))
+    };
+    let mut pieces = template.split('{');
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        match piece.split_once('}').and_then(|(name, rest)| Some((value_of(name)?, rest))) {
+            Some((value, rest)) => text.extend([fit_for_name(value).as_str(), rest]),
+            None => text.extend(["{", piece]),
+        }
+    }
+    shortened(text.trim(), 2 * NAME_CHARS_MAX).to_owned()
+}
+
+fn fit_for_name(sent: &str) -> String {
+    replace_controls(shortened(sent, NAME_CHARS_MAX), ' ').into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn captions(all: &[&str]) -> Captions {
+        let all: Vec<Arc<Caption>> =
+            all.iter().map(|json| Arc::new(serde_json::from_str(json).unwrap())).collect();
+        let implied = r#"{"topic": "s/a/temp", "fields": {"value": {"unit": "K"}, "v": {"unit": "V"}}}"#;
+        Captions::new(all.iter(), &[Arc::new(serde_json::from_str(implied).unwrap())])
+    }
+
+    fn origin(topic: &str, tags: &[(&str, &str)]) -> Origin {
+        Origin {
+            topic: topic.into(),
+            tags: tags.iter().map(|&(name, value)| (name.into(), value.into())).collect(),
+        }
+    }
+
+    #[test]
+    fn the_more_exact_caption_wins_key_by_key() {
+        let captions = captions(&[
+            r##"{"topic": "#", "group": "All", "fields": {"value": {"unit": "°F", "decimals": 1}}}"##,
+            r#"{"topic": "s/+room/temp", "name": "Room {room}", "fields": {"value": {"unit": "°C"}}}"#,
+            r#"{"topic": "s/a/temp", "name": "Declared", "group": "Cold", "declared": true}"#,
+            r#"{"topic": "s/a/temp", "name": "Fish"}"#,
+        ]);
+        let fish = captions.of(&origin("s/a/temp", &[]));
+        assert_eq!((fish.name.as_deref(), fish.group.as_deref()), (Some("Fish"), Some("Cold")));
+        assert_eq!(
+            (fish.field("payload").unit.as_deref(), fish.field("value").decimals),
+            (Some("°C"), Some(1))
+        );
+        assert_eq!(fish.field("\"v\"").unit.as_deref(), Some("V"));
+        let other = captions.of(&origin("s/b/temp", &[]));
+        assert_eq!((other.name.as_deref(), other.group.as_deref()), (Some("Room b"), Some("All")));
+        assert!(fish.has_own_name() && !other.has_own_name());
+    }
+
+    #[test]
+    fn a_name_always_tells_its_series_from_others() {
+        let captions = captions(&[
+            r#"{"topic": "s/+/temp", "name": "Temperature"}"#,
+            r#"{"topic": "pump/#", "name": "Pump {x} {"}"#,
+            r#"{"topic": "radio", "name": "Radio {id}"}"#,
+            r#"{"topic": "radio", "tags": {"id": "11"}, "name": "Garden"}"#,
+        ]);
+        for (series, expected) in [
+            (origin("s/b\n/temp", &[]), "Temperature b"),
+            (origin("pump/1/flow", &[]), "Pump {x} { 1 flow"),
+            (origin("radio", &[("id", "11")]), "Garden"),
+            (origin("radio", &[("id", "12"), ("model", "a")]), "Radio 12 (model=a)"),
+            (origin("other", &[("id", "12")]), "other (id=12)"),
+        ] {
+            assert_eq!(captions.of(&series).title(&series.topic, series.tags.iter()), expected);
+        }
+    }
+
+    #[test]
+    fn names_are_short_and_visible() {
+        assert_eq!(parse_name(" Kühlraum <b> "), Ok("Kühlraum <b>".to_owned()));
+        for unfit in ["", " ", "a\nb", "a\u{202e}b", "a\u{2067}b", &"ä".repeat(81)] {
+            assert!(parse_name(unfit).is_err(), "{unfit:?}");
+        }
+    }
+}
