@@ -1,0 +1,148 @@
+//! Which tiles a request or a wall display selects, in which order, and how many of them need attention.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use gatewayd_base::topic::matches_text;
+use gatewayd_documents::{ChosenTile, Display, Selection, TileGroup, Tiles};
+use gatewayd_series::Allowed;
+use gatewayd_series::captions::has_tags;
+
+use super::index::{Entry, Index};
+
+const GROUPS_MAX: usize = 200;
+
+/// The positions in the index of the series with an open alarm, and whether one of these is raised.
+pub type Alarmed = BTreeMap<usize, bool>;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TileState {
+    Alarm,
+    Stale,
+}
+
+/// The tiles that a caller asks for.
+#[derive(Debug, Default)]
+pub struct TileFilter<'f> {
+    pub collection: Option<&'f str>,
+    pub topics: Option<&'f str>,
+    pub tags: BTreeMap<String, String>,
+    pub group: Option<&'f str>,
+    pub state: Option<TileState>,
+    pub with_hidden: bool,
+    pub allowed: Option<&'f Allowed>,
+}
+
+impl TileFilter<'_> {
+    /// Whether it takes the series, apart from its group and its state. A tile is also found by the topic of a series
+    /// that it has replaced.
+    #[must_use]
+    pub fn takes(&self, entry: &Entry) -> bool {
+        let is_wanted = |one: &Entry| {
+            self.topics.is_none_or(|filter| matches_text(filter, &one.origin.topic))
+                && has_tags(&one.origin, &self.tags)
+        };
+        (self.with_hidden || !entry.is_hidden)
+            && self.collection.is_none_or(|collection| *entry.collection == *collection)
+            && entry.is_readable(self.allowed)
+            && (is_wanted(entry)
+                || entry.earlier.iter().any(|one| is_wanted(one) && one.is_readable(self.allowed)))
+    }
+}
+
+/// A page of tiles before their values are known.
+#[derive(Debug)]
+pub struct Listing {
+    pub page: Vec<Arc<Entry>>,
+    /// The answer with its counts and groups alone.
+    pub counts: Tiles,
+}
+
+impl Listing {
+    #[must_use]
+    pub fn of(index: &Index, alarmed: &Alarmed, filter: &TileFilter<'_>, selection: &Selection) -> Self {
+        let mut counts = Tiles::default();
+        let mut selected = Vec::new();
+        for (at, entry) in index.entries.iter().enumerate() {
+            if !filter.takes(entry) || !is_found(entry, selection) {
+                continue;
+            }
+            let is_raised = alarmed.get(&at).copied();
+            count(&mut counts, entry, is_raised.is_some());
+            let has_state = match filter.state {
+                Some(TileState::Alarm) => is_raised.is_some(),
+                Some(TileState::Stale) => entry.is_stale,
+                None => true,
+            };
+            if has_state && filter.group.is_none_or(|group| group == entry.group()) {
+                selected.push((entry, is_raised));
+            }
+        }
+        match selection.order() {
+            Some("attention") => {
+                selected.sort_by_key(|(entry, is_raised)| Reverse((*is_raised, entry.is_stale)))
+            }
+            Some("oldest") => selected.sort_by_key(|(entry, _)| entry.extent.last),
+            Some("newest") => selected.sort_by_key(|(entry, _)| Reverse(entry.extent.last)),
+            _ => {}
+        }
+        counts.total = selected.len();
+        Self { page: selection.page(&selected, |(entry, _)| Arc::clone(entry)).rows, counts }
+    }
+}
+
+fn is_found(entry: &Entry, selection: &Selection) -> bool {
+    let texts = [entry.title.as_str(), entry.group(), &entry.origin.topic];
+    selection.matches(&texts) || {
+        let values = entry.origin.tags.iter().map(|(_, value)| &**value);
+        selection.matches(&texts.into_iter().chain(values).collect::<Vec<_>>())
+    }
+}
+
+/// The entries come group by group.
+fn count(counts: &mut Tiles, entry: &Entry, has_alarm: bool) {
+    counts.alarms += usize::from(has_alarm);
+    counts.stale += usize::from(entry.is_stale);
+    let is_own = |group: &TileGroup| group.name == entry.group();
+    if counts.groups.len() < GROUPS_MAX && !counts.groups.last().is_some_and(is_own) {
+        counts.groups.push(TileGroup { name: entry.group().to_owned(), ..TileGroup::default() });
+    }
+    if let Some(group) = counts.groups.last_mut().filter(|group| is_own(group)) {
+        group.tiles += 1;
+        group.alarms += usize::from(has_alarm);
+        group.stale += usize::from(entry.is_stale);
+    }
+}
+
+/// The tiles of a display, each with its series. A chosen tile whose series is gone keeps its place without one.
+#[must_use]
+pub fn wall_entries(
+    index: &Index,
+    display: &Display,
+    allowed: Option<&Allowed>,
+) -> Vec<(ChosenTile, Option<Arc<Entry>>)> {
+    let ids: BTreeSet<&str> = display.tiles.iter().map(|chosen| chosen.id.as_str()).collect();
+    let mut by_id = BTreeMap::new();
+    for entry in &index.entries {
+        let chosen = entry.succession(None).filter(|one| ids.contains(one.id.as_str()));
+        by_id.extend(chosen.map(|one| (one.id.as_str(), entry)));
+    }
+    let mut tiles = Vec::new();
+    for chosen in &display.tiles {
+        let has_name = |entry: &&Arc<Entry>| {
+            entry.title == chosen.name && entry.group() == chosen.group && entry.caption.has_own_name()
+        };
+        let entry = by_id.get(chosen.id.as_str()).copied().or_else(|| index.entries.iter().find(has_name));
+        tiles.push((chosen.clone(), entry.filter(|entry| entry.is_readable(allowed)).cloned()));
+    }
+    let with_main = tiles.iter().filter(|(chosen, _)| chosen.field.is_none());
+    let shown: BTreeSet<String> =
+        with_main.filter_map(|(_, entry)| Some(entry.as_ref()?.id.clone())).collect();
+    for group in &display.groups {
+        let members = index.entries.iter().filter(|entry| entry.group() == group && !entry.is_hidden);
+        let members = members.filter(|entry| !shown.contains(&entry.id) && entry.is_readable(allowed));
+        tiles.extend(members.map(|entry| (ChosenTile::default(), Some(Arc::clone(entry)))));
+    }
+    tiles
+}

@@ -1,0 +1,20 @@
+//! Tiles: the series of all collections as people see them.
+//!
+//! | module | owns | runs on |
+//! |---|---|---|
+//! | `index` | the list of all series with their names, and which has replaced which | a query's thread |
+//! | `listing` | which of them a request selects, in which order | the core thread |
+//! | `recent` | the last values and the last day of the selected ones | a query's thread |
+//! | `fields` | which field is the main one, and its unit; the documents | both |
+//!
+//! docs/decisions/0056-captions-and-tiles.md says what is computed how often.
+
+mod fields;
+mod index;
+mod listing;
+mod recent;
+
+pub use fields::{caption_with_sent_units, empty_wall_tile, tile, wall_tile};
+pub use index::{Entry, Index};
+pub use listing::{Alarmed, Listing, TileFilter, TileState, wall_entries};
+pub use recent::{LINE_STEP_MS, Recent, Wanted, line_start_ms, refresh};

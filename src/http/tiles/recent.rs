@@ -1,0 +1,278 @@
+//! The last values and the last day of the series that somebody looks at. Both are kept between requests, and are
+//! brought up to date from the readings that have come since.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_series::captions::{field_key, unit_sign};
+use gatewayd_series::document::Payload;
+use gatewayd_series::{
+    Aggregate, Allowed, FieldRef, Function, LastFields, Member, Origin, Path, Query, QueryError, Scan,
+    Source, Value, members,
+};
+
+use super::fields::{chosen_value, ranked_keys};
+use super::index::Entry;
+
+pub const LINE_STEP_MS: i64 = 1_800_000;
+const LINE_POINTS: usize = 48;
+const VALUES_AGE_MAX: Duration = Duration::from_secs(1);
+const LINE_AGE_MAX: Duration = Duration::from_secs(60);
+/// One request begins no further line when it has read so many readings. The next requests go on.
+const LINE_READINGS_MAX: u64 = 500_000;
+/// A series keeps the lines of so many fields, or of so many views through access rules.
+const LINES_MAX: usize = 8;
+/// The most fields of a series that are searched for beyond its last readings.
+const SEARCHED_MAX: usize = 128;
+
+/// When the first point of the lines begins. The last point holds the present.
+#[must_use]
+pub const fn line_start_ms(now_ms: i64) -> i64 {
+    now_ms - now_ms.rem_euclid(LINE_STEP_MS) - (LINE_POINTS as i64 - 1) * LINE_STEP_MS
+}
+
+/// What a request shows of one series.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    pub entry: Arc<Entry>,
+    /// The key of a field in place of the main one.
+    pub field: Option<String>,
+    /// The series whose readings make its line; empty for no line.
+    pub line_origins: Vec<Origin>,
+}
+
+impl Wanted {
+    /// The main value of a series. Its line continues those of the replaced series that may be read.
+    #[must_use]
+    pub fn new(entry: Arc<Entry>, has_line: bool, allowed: Option<&Allowed>) -> Self {
+        let line_origins =
+            entry.succession(allowed).filter(|_| has_line).map(|one| one.origin.clone()).collect();
+        Self { entry, field: None, line_origins }
+    }
+}
+
+/// What is known of one series.
+#[derive(Clone, Debug, Default)]
+pub struct Recent {
+    read_at: Option<Mono>,
+    pub(super) fields: LastFields,
+    /// The keys of the fields that its tile lists, in their order.
+    pub(super) order: Vec<String>,
+    /// The `main` of the caption when they were ordered.
+    ordered_for: Option<String>,
+    /// The fields that have been searched for.
+    searched: Vec<String>,
+    /// Of a Sparkplug node: the time of its last birth, and the units that it names.
+    birth_ms: Option<i64>,
+    pub(super) birth_units: BTreeMap<String, String>,
+    lines: Vec<Line>,
+}
+
+/// Of what a line is made.
+#[derive(Clone, PartialEq, Debug)]
+struct LineSource {
+    field: String,
+    /// `None` for a boolean, whose point is 1 if it was true at any time.
+    function: Option<Function>,
+    origins: Vec<Origin>,
+}
+
+#[derive(Clone, Debug)]
+struct Line {
+    source: LineSource,
+    start_ms: i64,
+    points: Vec<Option<f64>>,
+    read_at: Mono,
+    /// Later readings are expected from this time on.
+    open_from_ms: i64,
+}
+
+impl Recent {
+    /// Whether [`refresh`] has nothing to do for it.
+    #[must_use]
+    pub fn is_current(&self, wanted: &Wanted, now: Now) -> bool {
+        self.has_current_values(wanted, now) && self.due_line(wanted, now).is_none()
+    }
+
+    fn has_current_values(&self, wanted: &Wanted, now: Now) -> bool {
+        self.read_at.is_some_and(|read_at| now.mono.since(read_at) < VALUES_AGE_MAX)
+            && self.unsearched(wanted).is_none()
+            && self.ordered_for.as_deref() == wanted.entry.caption.main()
+    }
+
+    fn unsearched<'w>(&self, wanted: &'w Wanted) -> Option<&'w str> {
+        let field = wanted.field.as_deref().or_else(|| wanted.entry.caption.main());
+        field.filter(|field| {
+            self.searched.len() < SEARCHED_MAX && !self.searched.iter().any(|one| one == field)
+        })
+    }
+
+    fn line_source(&self, wanted: &Wanted) -> Option<LineSource> {
+        wanted.line_origins.first()?;
+        let value = chosen_value(wanted, self)?;
+        let function = match value.value {
+            serde_json::Value::Bool(_) => None,
+            serde_json::Value::String(_) => return None,
+            _ if value.counter => Some(Function::Increase),
+            _ => Some(Function::Average),
+        };
+        Some(LineSource { field: field_key(&value.field), function, origins: wanted.line_origins.clone() })
+    }
+
+    fn due_line(&self, wanted: &Wanted, now: Now) -> Option<LineSource> {
+        let source = self.line_source(wanted)?;
+        let is_current = |line: &Line| {
+            line.source == source
+                && line.start_ms == line_start_ms(now.wall.0.cast_signed())
+                && now.mono.since(line.read_at) < LINE_AGE_MAX
+        };
+        (!self.lines.iter().any(is_current)).then_some(source)
+    }
+
+    /// The points from [`line_start_ms`] on. An older line is moved there until it has its turn.
+    pub(super) fn line(&self, wanted: &Wanted, now_ms: i64) -> Option<Vec<Option<f64>>> {
+        let source = self.line_source(wanted)?;
+        let line = self.lines.iter().find(|line| line.source == source)?;
+        let passed = usize::try_from((line_start_ms(now_ms) - line.start_ms) / LINE_STEP_MS).ok()?;
+        Some((0..LINE_POINTS).map(|at| *line.points.get(at.saturating_add(passed))?).collect())
+    }
+
+    fn read_values(
+        &mut self,
+        scan: &mut Scan<'_>,
+        [own, birth]: [Option<&Member>; 2],
+        wanted: &Wanted,
+    ) -> Result<(), QueryError> {
+        if let Some(field) = self.unsearched(wanted) {
+            if !self.fields.values.contains_key(field) {
+                self.fields = LastFields::default();
+                self.birth_ms = None;
+            }
+            self.searched.push(field.to_owned());
+        }
+        match own {
+            Some(own) => self.fields.refresh(scan, own, &self.searched)?,
+            None => self.fields = LastFields::default(),
+        }
+        // The tile of a node that has sent no data yet is that of its birth.
+        let is_birth = wanted.entry.origin.topic.contains("BIRTH/");
+        birth.or(own.filter(|_| is_birth)).map_or(Ok(()), |birth| self.read_birth(scan, birth))
+    }
+
+    /// A birth has the units, and the values that have not changed since.
+    fn read_birth(&mut self, scan: &mut Scan<'_>, birth: &Member) -> Result<(), QueryError> {
+        scan.readings(&[birth], &Query { newest_first: true, ..Query::default() }, &mut |item| {
+            if self.birth_ms.replace(item.time) == Some(item.time) {
+                return false;
+            }
+            let Payload::Object(json) = Payload::of(item.payload) else { return false };
+            let units = Path::name("_units").text_in(json).and_then(members).into_iter().flatten();
+            let signs = units.filter_map(|(name, unit)| {
+                Some((field_key(&name), unit_sign(&serde_json::from_str::<String>(unit).ok()?)?))
+            });
+            self.birth_units = signs.collect();
+            self.fields.note_beside(item, &self.searched);
+            false
+        })
+    }
+
+    /// Reads the points that may have changed: all of them when the line moves on. Returns the number of readings.
+    fn read_line(
+        &mut self,
+        scan: &mut Scan<'_>,
+        members: &[&Member],
+        source: LineSource,
+        now: Now,
+    ) -> Result<u64, QueryError> {
+        let now_ms = now.wall.0.cast_signed();
+        let start_ms = line_start_ms(now_ms);
+        let before = self.lines.extract_if(.., |line| line.source == source).next();
+        let (mut points, since_ms) = match before.filter(|before| before.start_ms == start_ms) {
+            Some(Line { points, open_from_ms, .. }) => (points, open_from_ms.max(start_ms)),
+            None => (vec![None; LINE_POINTS], start_ms),
+        };
+        let since = Some(since_ms - since_ms.rem_euclid(LINE_STEP_MS));
+        let span =
+            Query { since, until: Some(start_ms + LINE_POINTS as i64 * LINE_STEP_MS), ..Query::default() };
+        let mut set = |time_ms: i64, point: &dyn Fn(Option<f64>) -> Option<f64>| {
+            let at = usize::try_from((time_ms - start_ms) / LINE_STEP_MS).ok();
+            at.and_then(|at| points.get_mut(at)).into_iter().for_each(|known| *known = point(*known));
+        };
+        let field = FieldRef::of_listed(&source.field);
+        let mut readings = 0.0;
+        if let Some(function) = source.function {
+            let count = Aggregate { function: Function::Count, field: None };
+            let aggregates = vec![Aggregate { function, field: Some(field) }, count];
+            scan.buckets(
+                members,
+                &Query { every_ms: Some(LINE_STEP_MS), aggregates, ..span },
+                &mut |bucket| {
+                    set(bucket.start.unwrap_or_default(), &|_| bucket.values[0].number().map(rounded));
+                    readings += bucket.values[1].number().unwrap_or_default();
+                    true
+                },
+            )?;
+        } else {
+            scan.fields(members, &span, &[field], &mut |item, values| {
+                if let [Value::Truth(truth)] = values[..] {
+                    set(item.time, &|known| Some(f64::from(truth).max(known.unwrap_or_default())));
+                }
+                readings += 1.0;
+                true
+            })?;
+        }
+        let open_from_ms = self.fields.newest_ms.unwrap_or(start_ms).min(now_ms);
+        self.lines.insert(0, Line { source, start_ms, points, read_at: now.mono, open_from_ms });
+        self.lines.truncate(LINES_MAX);
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is a count")]
+        Ok(readings as u64)
+    }
+}
+
+/// Six digits are enough for a small line, and keep the answer short.
+fn rounded(number: f64) -> f64 {
+    format!("{number:.5e}").parse().unwrap_or(number)
+}
+
+/// Brings up to date what is known of the wanted series. `known` is by their ids.
+///
+/// # Errors
+/// See [`QueryError`].
+pub fn refresh(
+    source: &mut dyn Source,
+    wanted: &[Wanted],
+    known: &mut BTreeMap<String, Recent>,
+    now: Now,
+) -> Result<(), QueryError> {
+    let origins = wanted
+        .iter()
+        .flat_map(|one| one.line_origins.iter().chain([&one.entry.origin]).chain(&one.entry.birth));
+    let query =
+        Query { all_collections: true, origins: Some(origins.cloned().collect()), ..Query::default() };
+    let snapshot = source.snapshot(&query)?.ok_or(QueryError::Gone)?;
+    let members: BTreeMap<(&str, &Origin), &Member> = snapshot
+        .members()
+        .iter()
+        .filter_map(|member| Some(((member.collection(), member.origin()?), member)))
+        .collect();
+    let mut scan = Scan::new(&snapshot, source);
+    let mut line_readings = 0;
+    for one in wanted {
+        let member_of = |origin: &Origin| members.get(&(&*one.entry.collection, origin)).copied();
+        let recent = known.entry(one.entry.id.clone()).or_default();
+        if !recent.has_current_values(one, now) {
+            let own_and_birth = [member_of(&one.entry.origin), one.entry.birth.as_ref().and_then(member_of)];
+            recent.read_values(&mut scan, own_and_birth, one)?;
+            recent.order = ranked_keys(&one.entry, recent);
+            recent.ordered_for = one.entry.caption.main().map(str::to_owned);
+            recent.read_at = Some(now.mono);
+        }
+        if let Some(line) = recent.due_line(one, now).filter(|_| line_readings < LINE_READINGS_MAX) {
+            let members: Vec<&Member> = one.line_origins.iter().filter_map(member_of).collect();
+            line_readings += recent.read_line(&mut scan, &members, line, now)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! What all viewers of tiles share: the index of series, and the recent values of those that are looked at.
+//!
+//! The core thread owns both, and has them brought up to date on a query's thread, by one request at a time. Nothing
+//! is computed while nobody looks, and the memory is given back.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::task::spawn_local;
+
+use super::error::ApiError;
+use crate::net::core::Core;
+use crate::net::stores::rules::on_query_thread;
+use gatewayd_base::time::Mono;
+use gatewayd_http::tiles::{self, Index, Recent, Wanted};
+use gatewayd_series::captions::Captions;
+
+/// The index serves this long for each series in it, so that making it takes the same small share of a core at any size.
+const INDEX_AGE_PER_SERIES: Duration = Duration::from_millis(5);
+const INDEX_AGE_MAX: Duration = Duration::from_secs(30);
+/// The series whose recent values are kept. With more, those that were asked for longest ago go.
+const RECENT_MAX: usize = 1000;
+/// All is dropped after between one and two of these times without a request.
+const IDLE: Duration = Duration::from_mins(5);
+
+struct Listed {
+    index: Arc<Index>,
+    captions: Arc<Captions>,
+    until: Mono,
+}
+
+#[derive(Default)]
+pub(super) struct TileCache {
+    listed: Mutex<Option<Listed>>,
+    /// By the ids of the tiles, each with the time of its last use.
+    recent: Mutex<BTreeMap<String, (Rc<Recent>, Mono)>>,
+    /// Whether a request has come since the last look; `None` while the cache is empty.
+    was_used: Cell<Option<bool>>,
+}
+
+impl TileCache {
+    /// The index under the present captions.
+    pub async fn index(self: &Rc<Self>, core: &Core) -> Result<Arc<Index>, ApiError> {
+        if self.was_used.replace(Some(true)).is_none() {
+            spawn_local(Rc::clone(self).clear_when_idle());
+        }
+        let mut listed = self.listed.lock().await;
+        let now = core.now();
+        let captions = Arc::clone(core.gateway().captions().in_force());
+        if let Some(listed) =
+            listed.as_ref().filter(|one| now.mono < one.until && Arc::ptr_eq(&one.captions, &captions))
+        {
+            return Ok(Arc::clone(&listed.index));
+        }
+        let (lent, summaries) = (Arc::clone(&captions), core.gateway().captions().summaries().clone());
+        let read = on_query_thread(core, move |source| {
+            Index::read(source, &lent, &summaries, now.wall.0.cast_signed())
+        });
+        let index = Arc::new(read.await?);
+        let age_max = INDEX_AGE_PER_SERIES.saturating_mul(index.entries.len().try_into().unwrap_or(u32::MAX));
+        *listed = Some(Listed {
+            index: Arc::clone(&index),
+            captions,
+            until: now.mono + age_max.min(INDEX_AGE_MAX),
+        });
+        Ok(index)
+    }
+
+    /// What is known of each wanted series, brought up to date.
+    pub async fn recent(&self, core: &Core, wanted: &[Wanted]) -> Result<Vec<Rc<Recent>>, ApiError> {
+        let mut all = self.recent.lock().await;
+        let now = core.now();
+        let is_due =
+            |one: &&Wanted| !all.get(&one.entry.id).is_some_and(|(recent, _)| recent.is_current(one, now));
+        let due: Vec<Wanted> = wanted.iter().filter(is_due).cloned().collect();
+        if !due.is_empty() {
+            let copy = |one: &Wanted| Some((one.entry.id.clone(), Recent::clone(&all.get(&one.entry.id)?.0)));
+            let mut known: BTreeMap<String, Recent> = due.iter().filter_map(copy).collect();
+            let read = on_query_thread(core, move |source| {
+                tiles::refresh(source, &due, &mut known, now).map(|()| known)
+            });
+            all.extend(read.await?.into_iter().map(|(id, recent)| (id, (Rc::new(recent), now.mono))));
+        }
+        let found = wanted.iter().map(|one| {
+            let (recent, used_at) = all.get_mut(&one.entry.id).expect("it was known, or has just been read");
+            *used_at = now.mono;
+            Rc::clone(recent)
+        });
+        let found = found.collect();
+        if all.len() > RECENT_MAX {
+            let mut times: Vec<Mono> = all.values().map(|(_, used_at)| *used_at).collect();
+            times.sort_unstable();
+            let dropped_until = times[times.len() - RECENT_MAX - 1];
+            all.retain(|_, (_, used_at)| *used_at > dropped_until);
+        }
+        Ok(found)
+    }
+
+    async fn clear_when_idle(self: Rc<Self>) {
+        while self.was_used.replace(Some(false)) == Some(true) {
+            tokio::time::sleep(IDLE).await;
+        }
+        self.was_used.set(None);
+        *self.listed.lock().await = None;
+        self.recent.lock().await.clear();
+    }
+}
