@@ -1,0 +1,210 @@
+//! The verbs `tile`, `caption` and `display`, and how their answers are shown.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::Command;
+use super::cell::printable;
+use super::parser::Given;
+use super::printer::Layout::{Count, Text};
+use super::table::render_table;
+use super::verbs::{Argument, JSON, Verb, ask, group, parameter, routed, word};
+use gatewayd_base::time::calendar;
+use gatewayd_documents::{Caption, CaptionSet, Display, DisplayKey, FieldCaption, Tile, TileValue, Tiles};
+use gatewayd_http::plant::PlantOperation::{
+    self, AddDisplay, Captions, ChangeDisplay, Displays, RemoveCaption, RemoveDisplay, SetCaption,
+};
+use gatewayd_http::routes::Operation::Plant;
+
+const DISPLAY_NAME: Argument = word("NAME", "Name of the display");
+
+pub(super) const TILE: Verb = group(
+    "tile",
+    "List the series by name, with their main values",
+    &[routed("ls", Plant(PlantOperation::Tiles), list_tiles)
+        .only(&[
+            parameter("group"),
+            parameter("state"),
+            parameter("collection"),
+            parameter("topic"),
+            parameter("tags"),
+            parameter("hidden"),
+            parameter("order"),
+            parameter("search"),
+            parameter("offset"),
+            parameter("limit"),
+            JSON,
+        ])
+        .examples(&["gatewayd tile ls", "gatewayd tile ls --state stale"])],
+);
+
+pub(super) const CAPTION: Verb = group(
+    "caption",
+    "Give series names, groups and units",
+    &[
+        ask("ls", Plant(Captions), Text(captions_text)).examples(&["gatewayd caption ls"]),
+        ask("set", Plant(SetCaption), Text(set_text)).examples(&[
+            "gatewayd caption set --topic sensors/0x15a2 --name 'Fish freezer' --group 'Cold store'",
+            "gatewayd caption set --topic 'sensors/+/temp' --unit °C --decimals 1",
+        ]),
+        ask("rm", Plant(RemoveCaption), Count("removed", "# removed"))
+            .with(&[JSON])
+            .examples(&["gatewayd caption rm --topic sensors/0x15a2"]),
+    ],
+);
+
+pub(super) const DISPLAY: Verb = group(
+    "display",
+    "Make and revoke wall displays",
+    &[
+        ask("ls", Plant(Displays), Text(displays_text)).examples(&["gatewayd display ls"]),
+        ask("add", Plant(AddDisplay), Text(key_text))
+            .with(&[DISPLAY_NAME])
+            .examples(&["gatewayd display add Hall --groups 'Cold store'"]),
+        ask("set", Plant(ChangeDisplay), Text(display_text))
+            .with(&[DISPLAY_NAME])
+            .examples(&["gatewayd display set Hall --tiles 'Fish freezer,Hall:humidity'"]),
+        ask("rm", Plant(RemoveDisplay), Text(revoked_text))
+            .with(&[DISPLAY_NAME])
+            .examples(&["gatewayd display rm Hall"]),
+    ],
+);
+
+fn list_tiles(given: Given<'_>) -> Command {
+    let mut parameters = given.parameters();
+    parameters.push(("lines", "false".to_owned()));
+    given.ask(parameters, Text(tiles_text))
+}
+
+/// A table without the columns that are empty in every row.
+fn table(rows: &[Value], columns: &[&str], if_empty: &str) -> String {
+    if rows.is_empty() {
+        return format!("{if_empty}\n");
+    }
+    let has_content = |column: &&str| rows.iter().any(|row| !row[*column].is_null() && row[*column] != "");
+    let columns: Vec<&str> = columns.iter().copied().filter(has_content).collect();
+    let mut text = String::new();
+    render_table(rows, &columns, usize::MAX, &mut text);
+    text
+}
+
+fn pairs(tags: &BTreeMap<String, String>) -> String {
+    tags.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
+}
+
+fn value_text(TileValue { value, unit, decimals, .. }: &TileValue) -> String {
+    let digits = match (value.as_f64(), decimals, value) {
+        (Some(number), Some(decimals), _) => format!("{number:.0$}", usize::from(*decimals)),
+        (Some(number), None, _) => number.to_string(),
+        (_, _, Value::String(text)) => text.clone(),
+        _ => value.to_string(),
+    };
+    unit.iter().fold(digits, |digits, unit| format!("{digits} {unit}"))
+}
+
+fn tiles_text(answer: &[u8]) -> serde_json::Result<String> {
+    let Tiles { now_ms, total, tiles, .. } = serde_json::from_slice(answer)?;
+    let row = |tile: &Tile| {
+        let time_ms = tile.main.as_ref().map_or(tile.last_at_ms, |main| main.time_ms);
+        json!({
+            "group": tile.group,
+            "name": tile.name,
+            "field": tile.main.as_ref().map(|main| &main.name),
+            "value": tile.main.as_ref().map(value_text),
+            "age_ms": now_ms.saturating_sub(time_ms).max(0),
+            "state": tile.alarm.as_ref().map_or(if tile.stale { "stale" } else { "" }, |alarm| &alarm.state),
+            "topic": tile.named.then_some(&tile.topic),
+            "id": tile.id,
+        })
+    };
+    let rows: Vec<Value> = tiles.iter().map(row).collect();
+    let text =
+        table(&rows, &["group", "name", "field", "value", "age_ms", "state", "topic", "id"], "no tiles");
+    let is_whole = total <= tiles.len();
+    Ok(if is_whole {
+        text
+    } else {
+        format!("{text}these are {} of {total}; --offset shows others\n", tiles.len())
+    })
+}
+
+fn field_text((field, caption): (&String, &FieldCaption)) -> String {
+    let decimals = caption.decimals.map(|decimals| format!("decimals {decimals}"));
+    let counter =
+        caption.counter.map(|is_counter| if is_counter { "counter" } else { "no counter" }.to_owned());
+    let parts: Vec<String> =
+        [caption.name.clone(), caption.unit.clone(), decimals, counter].into_iter().flatten().collect();
+    format!("{field}: {}", parts.join(", "))
+}
+
+fn caption_table(captions: &[Caption]) -> String {
+    let row = |caption: &Caption| {
+        json!({
+            "topic": caption.topic,
+            "tags": pairs(&caption.tags),
+            "name": caption.name,
+            "group": caption.group,
+            "main": caption.main,
+            "hidden": caption.hidden,
+            "fields": caption.fields.iter().map(field_text).collect::<Vec<_>>().join("; "),
+            "from": if caption.declared { "configuration" } else { "" },
+        })
+    };
+    let rows: Vec<Value> = captions.iter().map(row).collect();
+    table(&rows, &["topic", "tags", "name", "group", "main", "hidden", "fields", "from"], "no captions")
+}
+
+fn captions_text(answer: &[u8]) -> serde_json::Result<String> {
+    Ok(caption_table(&serde_json::from_slice::<Vec<Caption>>(answer)?))
+}
+
+fn set_text(answer: &[u8]) -> serde_json::Result<String> {
+    let CaptionSet { caption, series, warning } = serde_json::from_slice(answer)?;
+    let shown = if caption.is_some() {
+        format!("{}it covers {series} series\n", caption_table(caption.as_slice()))
+    } else {
+        "nothing is left of the caption\n".to_owned()
+    };
+    Ok(warning.iter().fold(shown, |shown, warning| format!("{shown}! {}\n", printable(warning))))
+}
+
+fn display_table(displays: &[Display]) -> String {
+    let row = |display: &Display| {
+        let tiles = display.tiles.iter().map(|tile| match &tile.field {
+            Some(field) => format!("{}:{field}", tile.name),
+            None => tile.name.clone(),
+        });
+        json!({
+            "name": display.name,
+            "tiles": tiles.collect::<Vec<_>>().join(", "),
+            "groups": display.groups.join(", "),
+            "by": display.by,
+            "made": calendar::show(display.created_ms),
+            "seen": display.seen_ms.map(calendar::show),
+        })
+    };
+    let rows: Vec<Value> = displays.iter().map(row).collect();
+    table(&rows, &["name", "tiles", "groups", "by", "made", "seen"], "no displays")
+}
+
+fn displays_text(answer: &[u8]) -> serde_json::Result<String> {
+    Ok(display_table(&serde_json::from_slice::<Vec<Display>>(answer)?))
+}
+
+fn display_text(answer: &[u8]) -> serde_json::Result<String> {
+    Ok(display_table(&[serde_json::from_slice(answer)?]))
+}
+
+fn key_text(answer: &[u8]) -> serde_json::Result<String> {
+    let DisplayKey { address, .. } = serde_json::from_slice(answer)?;
+    let address = printable(&address);
+    Ok(format!(
+        "Open the console's address with this ending on the display. It is shown only now.\n{address}\n"
+    ))
+}
+
+fn revoked_text(answer: &[u8]) -> serde_json::Result<String> {
+    let Display { name, .. } = serde_json::from_slice(answer)?;
+    Ok(format!("the key of {} is revoked\n", printable(&name)))
+}
