@@ -1,0 +1,176 @@
+//! Captions in the sentences of alarms, and a seeded model of captions and display keys under power cuts, reloads and
+//! restored backups.
+
+use std::collections::BTreeMap;
+
+use gatewayd_documents::{Caption, Display, FieldCaption};
+use gatewayd_gateway::{DisplayChoice, NotKept, ServiceContext, Services};
+use gatewayd_series::Origin;
+use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::effort;
+
+use super::Site;
+
+const RULE: &str = "[rule.warm]\nraise = 'value > -15'\n";
+const DECLARED: &str = "[caption.all]\ntopic = 'sensors/+room/temp'\nname = 'Room {room}'\ngroup = 'Cellar'\n\
+    units = { value = '°C' }\ndecimals = { value = 1 }\n";
+const SUBJECTS: u64 = 4;
+
+fn named(topic: &str, name: Option<String>) -> Caption {
+    Caption { topic: topic.to_owned(), name, ..Caption::default() }
+}
+
+fn change<T>(site: &mut Site, action: impl FnOnce(&mut Services, &mut ServiceContext<'_>) -> T) -> T {
+    site.world.gateway.with_services(site.world.now, |services, context| {
+        let result = action(services, context);
+        context.commit();
+        result
+    })
+}
+
+#[test]
+fn an_alarm_has_the_names_and_units_of_its_moment() {
+    let mut site = Site::new(&format!("{RULE}{DECLARED}"));
+    site.temperature("a", -13.24);
+    let text = "Alarm warm for Room a in Cellar is raised: value is -13.2 °C (limit: value > -15)";
+    assert_eq!(site.published()[0].1["text"], text);
+
+    let mut caption = named("sensors/a/temp", Some("Fish".to_owned()));
+    caption
+        .fields
+        .insert("value".to_owned(), FieldCaption { name: Some("air".to_owned()), ..FieldCaption::default() });
+    change(&mut site, |services, context| services.set_caption(context, caption)).unwrap();
+    site.world.settle();
+    site.power_off(0);
+    site.reload(RULE);
+    site.publish("sensors/a/temp", r#"{"value": -20.25, "unit": "Cel"}"#);
+    assert_eq!(
+        site.published()[0].1["text"],
+        "Alarm warm for Fish is ok: air is -20.25 °C (limit: value > -15)"
+    );
+    assert_eq!(site.history()[1].text, text, "the history keeps its words");
+}
+
+#[test]
+fn patterns_and_displays_are_bounded() {
+    let mut site = Site::new(RULE);
+    let set = |site: &mut Site, topic: &str, name: &str| {
+        change(site, |services, context| {
+            services.set_caption(context, named(topic, Some(name.to_owned()))).map(drop)
+        })
+    };
+    let results: Vec<_> = (0..257).map(|at| set(&mut site, &format!("s/{at}/+"), "a")).collect();
+    assert_eq!(results[255..], [Ok(()), Err(NotKept::TooManyCaptions)]);
+    assert_eq!([set(&mut site, "s/0/+room", "b"), set(&mut site, "s/exact", "b")], [Ok(()), Ok(())]);
+    let mut add =
+        |at: u64| change(&mut site, |services, context| services.displays.add(context, choice(at, 0), "key"));
+    let results: Vec<_> = (0..33).chain([0]).map(&mut add).collect();
+    assert_eq!(results[31..], [Ok(()), Err(NotKept::TooManyDisplays), Err(NotKept::NameTaken)]);
+}
+
+fn choice(subject: u64, step: u64) -> DisplayChoice {
+    let display =
+        Display { name: format!("d{subject}"), groups: vec![step.to_string()], ..Display::default() };
+    DisplayChoice { display, reads_all: step.is_multiple_of(2) }
+}
+
+/// The name of each topic, and what each key that was ever made opens.
+#[derive(Clone, PartialEq, Debug, Default)]
+struct Model {
+    names: BTreeMap<u64, String>,
+    keys: BTreeMap<String, Option<DisplayChoice>>,
+}
+
+impl Model {
+    /// Makes one change in the gateway and in the model.
+    fn step(&mut self, site: &mut Site, random: &mut Random, step: u64) {
+        let subject = random.below(SUBJECTS);
+        let chosen = choice(subject, step);
+        let name = chosen.display.name.clone();
+        let known =
+            self.keys.values_mut().find(|one| one.as_ref().is_some_and(|one| one.display.name == name));
+        match (random.below(4), known) {
+            (0 | 1, _) => {
+                let name = (!random.one_in(4)).then(|| format!("name {step}"));
+                let caption = named(&format!("sensors/{subject}"), name.clone());
+                change(site, |services, context| services.set_caption(context, caption)).unwrap();
+                self.names.remove(&subject);
+                self.names.extend(name.map(|name| (subject, name)));
+            }
+            (_, None) => {
+                let key = format!("the key of step {step}");
+                change(site, |services, context| services.displays.add(context, chosen.clone(), &key))
+                    .unwrap();
+                self.keys.insert(key, Some(chosen));
+            }
+            (2, Some(known)) => {
+                change(site, |services, context| services.displays.change(context, chosen.clone())).unwrap();
+                *known = Some(chosen);
+            }
+            (_, Some(known)) => {
+                change(site, |services, context| services.displays.remove(context, &name)).unwrap();
+                *known = None;
+            }
+        }
+    }
+
+    fn holds_for(&self, site: &mut Site, steps: u64) -> bool {
+        let captions = site.world.gateway.captions().in_force();
+        let has_name = |subject: u64| {
+            let origin = Origin { topic: format!("sensors/{subject}").into(), tags: Vec::new() };
+            captions.of(&origin).name.as_ref() == self.names.get(&subject)
+        };
+        let has_names = (0..SUBJECTS).all(has_name);
+        let opens = |step: u64| {
+            let key = format!("the key of step {step}");
+            let mut opened = site
+                .world
+                .gateway
+                .with_services(site.world.now, |services, _| services.displays.open(&key, 0).cloned());
+            opened.iter_mut().for_each(|choice| choice.display.seen_ms = None);
+            opened == self.keys.get(&key).cloned().flatten()
+        };
+        has_names && (0..=steps).all(opens)
+    }
+}
+
+/// A change that was answered outlives everything. One that the power cut interrupts is whole or not there.
+#[test]
+fn names_and_keys_outlive_power_cuts_and_backups() {
+    for seed in 0..effort(3, 30) {
+        let random = &mut Random::new(seed);
+        let mut site = Site::new(RULE);
+        let mut model = Model::default();
+        for step in 0..30 {
+            let before = model.clone();
+            let misfortune = random.below(8);
+            if misfortune < 2 {
+                site.world.hold();
+            }
+            model.step(&mut site, random, step);
+            site.world.settle();
+            match misfortune {
+                0 | 1 => {
+                    while misfortune == 1 && site.world.has_batch() {
+                        site.world.persist();
+                    }
+                    site.power_off(0);
+                    if misfortune == 0 && before.holds_for(&mut site, step) {
+                        model = before;
+                    }
+                }
+                2 | 3 => site.power_off(0),
+                4 => site.reload(if random.one_in(2) { RULE } else { "" }),
+                5 => {
+                    let disk = SimDisk::new(seed);
+                    site.world.workers.restore_on(&disk.disk(), &site.world.setup).unwrap();
+                    site.world.restart_on(disk);
+                }
+                _ => site.temperature("a", if random.one_in(2) { 0 } else { -20 }),
+            }
+            assert!(model.holds_for(&mut site, step), "seed {seed}, step {step}: {model:?}");
+            let mut memos = site.world.gateway.broker().memos(..);
+            assert!(!memos.any(|(_, content)| String::from_utf8_lossy(content).contains("the key")));
+        }
+    }
+}

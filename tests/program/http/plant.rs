@@ -1,0 +1,233 @@
+//! The plant as people see it: tiles, captions, a replaced sensor, times in alarm, and wall displays.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::{Value, json};
+
+use crate::daemon::{Daemon, wait_until};
+use crate::support::http::{Answer, Request, get};
+use crate::support::mqtt::Client;
+use crate::support::verbs::{contents, done, printed, run};
+
+const HOUR_MS: u64 = 3_600_000;
+const TIMED: &str = "[ingest.readings]\ntopics = 'sensors/#'\ntime = 'ts'\n";
+
+/// The start of the hour that began between five and six hours ago.
+fn start_ms() -> u64 {
+    let now_ms = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap();
+    (now_ms / HOUR_MS - 5) * HOUR_MS
+}
+
+/// Runs a verb whose words stand between blanks.
+fn verb(daemon: &Daemon, words: &str) -> String {
+    done(daemon, &words.split(' ').collect::<Vec<_>>())
+}
+
+/// The tiles, once there are so many.
+fn tiles(daemon: &Daemon, count: usize) -> Vec<Value> {
+    let mut answer = Value::Null;
+    wait_until("the tiles are there", || {
+        answer = serde_json::from_str(&printed(daemon, &["tile", "ls", "--json"])).unwrap();
+        answer["total"] == count
+    });
+    answer["tiles"].as_array().unwrap().clone()
+}
+
+fn summary(tile: &Value) -> String {
+    let main = &tile["main"];
+    format!("{} | {} | {} {} {}", tile["group"], tile["name"], main["name"], main["value"], main["unit"])
+        .replace('"', "")
+}
+
+/// A Sparkplug payload with one metric of the type float, which names a unit if it is not empty.
+fn sparkplug_metric(name: &str, value: f32, unit: &str) -> Vec<u8> {
+    let part = |field: u8, content: &[u8]| {
+        [&[field << 3 | 2, u8::try_from(content.len()).unwrap()], content].concat()
+    };
+    let properties = [part(1, b"engUnit"), part(2, &part(8, unit.as_bytes()))].concat();
+    let float = [&[4 << 3, 9, 12 << 3 | 5], &value.to_le_bytes()[..]].concat();
+    part(2, &[part(1, name.as_bytes()), float, part(9, &properties)].concat())
+}
+
+#[test]
+fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
+    let routes = "[ingest.readings]\n[ingest.senml]\ntopics = 'senml/#'\nformat = 'senml'\n\
+        [ingest.plc]\ntopics = 'spBv1.0/#'\nformat = 'sparkplug-b'\n";
+    let daemon = Daemon::started("tiles-plain", routes);
+    let mut device = Client::new(&daemon);
+    for (topic, payload) in [
+        ("sensors/10", r#"{"battery": 97, "humidity": 54, "temperature": 21.5, "voltage": 3000}"#),
+        ("sensors/10", r#"{"battery": 96}"#),
+        ("sensors/9", r#"{"batteryLevel": 5, "closed": true, "device_temperature": 30, "ts": 1772366400}"#),
+        ("sensors/bare", "ON"),
+        ("sensors/odd", r#"{"rssi": -70, "t [K]": "290.5"}"#),
+        ("senml/a", r#"[{"n": "air", "u": "Cel", "v": 4.5}, {"n": "used", "u": "kWh", "v": 12}]"#),
+    ] {
+        device.publish(topic, payload);
+    }
+    device.publish(
+        "spBv1.0/g/NBIRTH/n",
+        [sparkplug_metric("flow", 1.5, "l/s"), sparkplug_metric("x", 7.0, "")].concat(),
+    );
+    device.publish("spBv1.0/g/NDATA/n", sparkplug_metric("x", 8.5, ""));
+    wait_until("the data has come", || get(&daemon, "/api/v1/tiles?search=NDATA").json()["total"] == 1);
+    let all = tiles(&daemon, 7);
+    let expected = [
+        " | senml/a (name=air) | value 4.5 °C",
+        " | senml/a (name=used) | value 12.0 kWh",
+        " | sensors/9 | closed true null",
+        " | sensors/10 | temperature 21.5 null",
+        " | sensors/bare | value ON null",
+        " | sensors/odd | t [K] 290.5 null",
+        " | spBv1.0/g/NDATA/n | flow 1.5 l/s",
+    ];
+    assert_eq!(all.iter().map(summary).collect::<Vec<_>>(), expected);
+    assert_eq!([&all[0]["main"]["counter"], &all[1]["main"]["counter"]], [false, true]);
+    assert_eq!(all[5]["main"]["field"], "\"t [K]\"", "a query takes this name");
+    assert_eq!(all[2]["fields"].as_array().unwrap().len(), 3, "the time is no value");
+    assert_eq!(all[6]["fields"][1]["value"], 8.5, "the data is newer than the birth");
+}
+
+#[test]
+fn a_replaced_sensor_continues_the_tile_the_chart_and_the_wall() {
+    let rule = "[rule.warm]\nraise = 'air > -15'\nclear = 'air < -17'\n";
+    let mut daemon = Daemon::started("tiles-replaced", &format!("{TIMED}{rule}"));
+    let start_ms = start_ms();
+    let send = |daemon: &Daemon, sensor: &str, hour: u64, air: i32| {
+        let payload = json!({"ts": start_ms + hour * HOUR_MS, "air": air, "battery": 90}).to_string();
+        Client::new(daemon).publish(&format!("sensors/{sensor}"), payload);
+    };
+    [-20, -10, -18].into_iter().zip(0..).for_each(|(air, hour)| send(&daemon, "old", hour, air));
+    wait_until("the alarm has ended", || verb(&daemon, "alarm history").contains("ok"));
+    tiles(&daemon, 1);
+    verb(&daemon, "caption set --topic sensors/old --name Fish --group Cold --unit °C --decimals 1");
+    let made: Value = serde_json::from_str(&verb(&daemon, "display add Hall --tiles Fish --json")).unwrap();
+    let bearer = format!("Authorization: Bearer {}", made["key"].as_str().unwrap());
+    send(&daemon, "new", 3, -12);
+    tiles(&daemon, 2);
+    assert!(
+        verb(&daemon, "caption set --topic sensors/new --name Fish")
+            .contains("sensors/old has this name too")
+    );
+    daemon.kill_and_restart();
+
+    wait_until("the alarm is raised", || tiles(&daemon, 1)[0]["alarm"]["state"] == "raised");
+    let answer = get(&daemon, "/api/v1/tiles?topic=sensors/old").json();
+    let tile = &answer["tiles"][0];
+    assert_eq!(summary(tile), "Cold | Fish | air -12.0 °C");
+    assert_eq!(
+        tile["alarm"]["text"],
+        "Alarm warm for Fish in Cold is raised: air is -12.0 °C (limit: air > -15)"
+    );
+    assert_eq!(answer["groups"], json!([{"name": "Cold", "tiles": 1, "alarms": 1, "stale": 0}]));
+    let first =
+        usize::try_from((start_ms - answer["line_start_ms"].as_u64().unwrap()) / (HOUR_MS / 2)).unwrap();
+    let line = &tile["line"].as_array().unwrap()[first..first + 7];
+    assert_eq!(json!(line), json!([-20.0, null, -10.0, null, -18.0, null, -12.0]));
+
+    let alarms = get(&daemon, "/api/v1/tiles/Fish/alarms").json();
+    assert_eq!(alarms["limits"], json!([{"rule": "warm", "field": "air", "operator": ">", "value": -15.0}]));
+    let hour = |time: &Value| time.as_u64().map(|time_ms| (time_ms - start_ms) / HOUR_MS);
+    let spans = alarms["spans"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|span| (hour(&span["since_ms"]), hour(&span["until_ms"])));
+    assert_eq!(spans.collect::<Vec<_>>(), [(Some(1), Some(2)), (Some(3), None)]);
+    let conditions = get(&daemon, "/api/v1/conditions").json();
+    assert_eq!(conditions[0]["text"], "Raises an alarm when air > -15, and clears it when air < -17.");
+
+    let csv = verb(&daemon, "query readings --tile Fish --agg min(air),count --format csv --captions");
+    assert_eq!(csv.lines().collect::<Vec<_>>(), ["Fish: min of air (°C),Fish: count", "-20,4"]);
+    let csv = verb(&daemon, "export readings --topic sensors/new --format csv --captions");
+    assert!(csv.starts_with("_measured_at,_name,_group,_topic,air (°C),battery,ts,_more"), "{csv}");
+    assert!(verb(&daemon, "export readings --format csv").starts_with("_measured_at,_topic,air,battery,"));
+    let wall = Request::get("/api/v1/wall").header(&bearer).send(&daemon).json();
+    assert_eq!(
+        [&wall["tiles"][0]["main"]["value"], &wall["tiles"][0]["alarm"]],
+        [&json!(-12.0), &json!("raised")]
+    );
+
+    assert_eq!(verb(&daemon, "caption rm --tile Fish"), "1 removed\n");
+    assert_eq!(summary(&tiles(&daemon, 2)[1]), " | sensors/new | air -12.0 null");
+    for (words, advice) in [
+        ("caption set --topic a/#/b --name x", "topic:"),
+        ("caption set --topic a", "nothing to set"),
+        ("caption set --topic a --decimals 10", "0 to 9"),
+        ("caption set --topic a --name a\u{202e}b", "visible characters"),
+        ("caption set --tile Meat --name x", "no tile has the name"),
+        ("display add Hall --groups Cold", "has this name already"),
+        ("display add Yard --groups Warm", "no tile is in the group"),
+        ("display set Yard --groups Cold", "no display"),
+    ] {
+        let (code, _, error) = run(&daemon, &words.split(' ').collect::<Vec<_>>());
+        assert!(code != Some(0) && error.contains(advice), "{words}: {error}");
+    }
+}
+
+#[test]
+fn access_rules_hide_tiles_and_a_display_s_key_opens_its_values_alone() {
+    let mut daemon = Daemon::new("tiles-rights", "");
+    let acl = |of_bob: &str| format!("user ann\ntopic #\nuser eve\ntopic #\nuser bob\ntopic read {of_bob}\n");
+    let users = daemon.write_users(&["ann", "bob", "eve"], &acl("sensors/open/#"));
+    daemon.configure(&format!("{users}operators = ['ann', 'bob']\n"));
+    daemon.start_listening();
+    let ask = |daemon: &Daemon, user: &str, request: &str| -> Answer {
+        let (method, target) = request.split_once(' ').unwrap();
+        let request = Request::new(method, &format!("/api/v1/{target}")).login(&format!("{user}:secret"));
+        if target.starts_with("publish") { request.body(r#"{"value": 1, "other": 2}"#) } else { request }
+            .send(daemon)
+    };
+    for topic in ["sensors/open/a", "sensors/secret"] {
+        assert_eq!(ask(&daemon, "ann", &format!("POST publish?topic={topic}&qos=1")).status, 200);
+    }
+    tiles(&daemon, 2);
+    for (user, request, status) in [
+        ("ann", "POST captions?topic=sensors/secret&name=Vault&group=All", 200),
+        ("bob", "POST captions?topic=sensors/open/%2B&group=All", 200),
+        ("eve", "POST captions?topic=sensors/secret&name=x", 403),
+        ("eve", "GET displays", 403),
+        ("bob", "POST captions?topic=sensors/%2B&name=x", 403),
+        ("bob", "DELETE captions?topic=sensors/secret", 403),
+        ("bob", "GET tiles/Vault", 404),
+        ("bob", "GET tiles/Vault/alarms", 404),
+        ("bob", "GET collections/readings/query?tile=Vault", 404),
+        ("bob", "POST displays/x?tiles=Vault", 404),
+        ("ann", "POST displays/x?tiles=Vault", 200),
+    ] {
+        assert_eq!(ask(&daemon, user, request).status, status, "{user}: {request}");
+    }
+    for request in ["GET tiles", "GET captions", "GET displays"] {
+        let sees = |user| ask(&daemon, user, request).body.contains("Vault");
+        assert_eq!([sees("ann"), sees("bob")], [true, false], "{request}");
+    }
+    assert_eq!(ask(&daemon, "bob", "GET tiles").json()["groups"][0]["tiles"], 1);
+
+    let made = ask(&daemon, "bob", "POST displays/Hall?groups=All&tiles=sensors/open/a:other").json();
+    let key = made["key"].as_str().unwrap();
+    let with_key = |daemon: &Daemon, path: &str| {
+        Request::get(&format!("/api/v1/{path}")).header(&format!("Authorization: Bearer {key}")).send(daemon)
+    };
+    let values = |daemon: &Daemon| -> Vec<Value> {
+        let wall = with_key(daemon, "wall").json();
+        wall["tiles"].as_array().unwrap().iter().map(|tile| tile["main"]["value"].clone()).collect()
+    };
+    assert_eq!(values(&daemon), [2.0, 1.0]);
+    for path in ["tiles", "caller", "status", "collections/readings/query", "displays"] {
+        assert_eq!(with_key(&daemon, path).status, 401, "{path}");
+    }
+    daemon.write_users(&["ann", "bob", "eve"], &acl("elsewhere"));
+    verb(&daemon, "reload");
+    assert_eq!(values(&daemon), [Value::Null], "it reads no more than the user who made it");
+
+    verb(&daemon, "display rm Hall");
+    daemon.kill_and_restart();
+    for refused in [with_key(&daemon, "wall"), get(&daemon, "/api/v1/wall")] {
+        assert!(refused.status == 401 && !refused.head.contains("basic"), "{}", refused.head);
+    }
+    daemon.terminate();
+    let has_key = |bytes: &[u8]| String::from_utf8_lossy(bytes).contains(key);
+    assert!(
+        !has_key(daemon.log().as_bytes()) && !contents(&daemon.state()).values().any(|file| has_key(file))
+    );
+}
