@@ -57,6 +57,7 @@ const SHELL: Layers = Layers {
                 "gateway::check_topology",
                 "http::compat",
                 "http::openapi",
+                "http::plant",
                 "http::routes",
                 "http::rules",
                 "http::uplinks",

@@ -19,6 +19,7 @@ mod local_time;
 mod manual;
 mod named_files;
 mod parser;
+mod plant;
 mod plot;
 mod printer;
 mod progress;

@@ -9,6 +9,7 @@
 mod address;
 mod ages;
 mod binary;
+mod captions;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod error;
@@ -42,6 +43,7 @@ use std::path::{Path, PathBuf};
 
 pub use address::Bind;
 pub use ages::Ages;
+pub use captions::DeclaredCaption;
 pub use error::{ConfigError, Location, Problem};
 pub use findings::{KeyLocations, key_path};
 pub use health::Health;

@@ -11,6 +11,7 @@ use gatewayd_ingest::binary::Layout;
 
 use super::Config;
 use super::ages::Ages;
+use super::captions::{self, DeclaredCaption};
 use super::findings::Findings;
 use super::health::{self, Health};
 use super::lines::{self, UplinkLines};
@@ -63,6 +64,8 @@ macro_rules! later_sections {
 later_sections! {
     /// Choices that the MQTT standard leaves to the broker.
     mqtt as "mqtt": super::Mqtt;
+    /// Names, groups and units of series, for the console, alarms and CSV.
+    captions as "caption": ByName<DeclaredCaption>;
     /// Tells somebody of the gateway's problems.
     health as "health": Health;
     /// The bodies of webhooks.
@@ -80,6 +83,7 @@ later_sections! {
 /// Run after the checks of [`Config`].
 pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     // In the order of the rows.
+    captions::check,
     health::check,
     uplink::check_webhooks,
     rules::check_on_call,

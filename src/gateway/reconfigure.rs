@@ -46,6 +46,7 @@ pub fn apply_settings(
     gateway.configure_access(now, config);
     gateway.declare_topology(now, config);
     gateway.with_services(now, |services, context| services.configure(context, settings));
+    gateway.services.put_captions_in_force();
     revoked.len()
 }
 

@@ -81,7 +81,7 @@ pub fn query(now: Now, call: &Call) -> Result<(Query, Format), String> {
             "timeout" => {
                 query.time_limit = Some(units::parse_duration(&value).map_err(wrong)?.min(units::HOUR))
             }
-            "zone" | "separator" | "decimal" | "bom" | "dates" => {}
+            "zone" | "separator" | "decimal" | "bom" | "dates" | "tile" | "captions" => {}
             "all" => all = value == "true",
             _ => debug_assert!(false, "the route has a parameter {key} that is not read"),
         }

@@ -12,11 +12,13 @@ mod messaging;
 pub mod metrics;
 pub mod openapi;
 pub mod page;
+pub mod plant;
 pub mod query_string;
 mod readings;
 mod request;
 pub mod routes;
 pub mod rules;
+pub mod tiles;
 pub mod uplinks;
 mod workers;
 

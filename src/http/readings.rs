@@ -44,6 +44,10 @@ pub(super) static ROUTES: &[Route] = &[
             TOPIC,
             TAGS,
             WHERE,
+            text(
+                "tile",
+                "Only the series of this tile, by its name or id, with the sensors that it has replaced",
+            ),
             text("every", "Aggregate for each window of this length: 1m, 1d, 1mo, 1y"),
             text(
                 "agg",
@@ -58,6 +62,7 @@ pub(super) static ROUTES: &[Route] = &[
             text("decimal", "Decimal sign of CSV [default: .]").of(Kind::OneOf(&[".", ","])),
             text("bom", "Begin CSV with a byte order mark, for Excel").of(Kind::Flag),
             text("dates", "Write the times of CSV as dates that a spreadsheet reads").of(Kind::Flag),
+            text("captions", "Give CSV the names and units of the series").of(Kind::Flag),
             text("limit", "Results at most").of(Kind::Integer { min: 0, max: u32::MAX as u64 }),
             text("format", "Form of the results [default: jsonl]").of(Kind::OneOf(&[
                 "json",

@@ -73,6 +73,7 @@ pub enum Operation {
     Inventory(InventoryOperation),
     Login,
     Logout,
+    Plant(super::plant::PlantOperation),
 }
 
 /// The callers that may use a route.
@@ -215,6 +216,7 @@ static TABLES: &[&[Route]] = &[
     ROUTES,
     super::messaging::ROUTES,
     super::readings::ROUTES,
+    super::plant::ROUTES,
     super::inventory::ROUTES,
     super::console::ROUTES,
     super::workers::ROUTES,

@@ -15,8 +15,10 @@
 //! A rule's messages, the state that they change and the offset of their reading reach flash in one batch.
 
 mod alarm;
+mod captions;
 mod clock;
 mod compat;
+mod conditions;
 mod deadband;
 mod history;
 mod memo;
@@ -45,9 +47,11 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::json::Object;
+use gatewayd_series::captions::Captions;
 use gatewayd_series::{Origin, StreamPage, StreamStart};
 
 use clock::Uptime;
+pub use conditions::OpenAlarm;
 use memo::Group;
 pub use on_call::{ActionRefused, SeriesFilter};
 use plan::Plan;
@@ -91,6 +95,7 @@ pub struct Rules {
     is_waiting: bool,
     last_ticket: u64,
     seed: u64,
+    captions: Arc<Captions>,
 }
 
 impl Rules {
@@ -105,6 +110,7 @@ impl Rules {
             is_waiting: false,
             last_ticket: 0,
             seed,
+            captions: Arc::default(),
         }
     }
 

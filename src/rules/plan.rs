@@ -2,6 +2,7 @@
 //! takes, and the topic and the fields of its output.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use gatewayd_base::topic::{TopicName, matches_text};
@@ -11,13 +12,14 @@ use gatewayd_config::rules::{
 };
 use gatewayd_config::table::entries;
 use gatewayd_documents::json::Object;
+use gatewayd_series::captions::Captions;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{Condition, FieldRef, Item, Origin, Value};
 
 use crate::tagging::{Tag, Tagging};
 
 /// Everything about a rule that follows from the configuration.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub name: String,
     pub settings: Rule,
@@ -45,6 +47,7 @@ pub(crate) struct Plan {
     pub message_bytes_max: u64,
     /// The fields in which the collection's routes find a reading's time.
     pub time_fields: Vec<String>,
+    pub captions: Arc<Captions>,
     /// The gateway's name and labels.
     constants: BTreeMap<String, String>,
 }
@@ -80,6 +83,7 @@ impl Plan {
             tagging,
             message_bytes_max: config.limits.message_bytes_max,
             time_fields: routes().flat_map(|route| &route.time).map(ToString::to_string).collect(),
+            captions: Arc::default(),
             constants,
         }
     }

@@ -13,7 +13,7 @@ const FILTER_TAG: &str = "x-stream-filter-value";
 pub(crate) type Tag = (Box<str>, Box<str>);
 
 /// The routes of one collection.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Tagging {
     collection: String,
     routes: Vec<Route>,

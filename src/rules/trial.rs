@@ -64,6 +64,7 @@ impl Rules {
         span: Range<i64>,
     ) -> Option<Trial> {
         let mut plan = Plan::new(config, gateway_id, name, config.rules.get(name)?);
+        plan.captions = Arc::clone(&self.captions);
         plan.on_call.remind = None;
         Some(Trial {
             plan: Arc::new(plan),

@@ -22,11 +22,13 @@ mod query;
 mod storage;
 mod terms;
 
+pub use output::captions::CsvCaptions;
 pub use output::format::{Dialect, Format, Out, Writer, put_json};
 pub use output::gauges::{gauges, put_label_value};
 pub use output::lines::{KnownType, LinePoint, LineStyle, LineType, LineWriter, line_name};
 pub use query::aggregate::{Aggregate, Function};
 pub use query::condition::{Condition, ConditionError, FieldRef};
+pub use query::last_fields::LastFields;
 pub use query::memory::{Account, Charge};
 pub use query::permission::Allowed;
 pub use query::snapshot::{Member, Snapshot};
@@ -44,6 +46,7 @@ pub use storage::store::{
     FlushTo, OpenReport, Rules, SeriesCounters, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,
 };
 pub use storage::tail::{ESTIMATED_ELSEWHERE, Reading};
+pub use terms::captions;
 pub use terms::document;
 pub use terms::fields::{FieldType, field_types};
 pub use terms::name::check_collection_name;

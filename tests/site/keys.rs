@@ -48,6 +48,7 @@ const NOT_TUNED: [(&str, &[&str]); 7] = [
     (
         "it names the site, a user, or something at the far end",
         &[
+            "caption",
             "gateway.id",
             "gateway.labels",
             "gateway.virtual_hosts",

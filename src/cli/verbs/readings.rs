@@ -39,12 +39,14 @@ pub(super) const EXPORT: Verb = routed("export", Operation::QueryCollection, col
         parameter("topic"),
         parameter("tags"),
         parameter("where"),
+        parameter("tile"),
         parameter("format").of(Kind::Choice(&["jsonl", "csv", "line-protocol"])),
         parameter("timeout"),
         parameter("separator"),
         parameter("decimal"),
         parameter("bom"),
         parameter("dates"),
+        parameter("captions"),
         parameter("zone"),
     ])
     .examples(&["gatewayd export readings --since 30d --format csv > readings.csv"]);

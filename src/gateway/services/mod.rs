@@ -3,7 +3,9 @@
 //! A new service is an implementation of [`Service`] and a line in `services!`. Its driver reaches it through
 //! [`Gateway::with_services`].
 
+pub(crate) mod captions;
 mod context;
+pub(crate) mod displays;
 pub(crate) mod readings;
 pub(crate) mod rules;
 pub(crate) mod uplinks;
@@ -15,7 +17,9 @@ use gatewayd_documents::Problem;
 use gatewayd_uplink::Uplinks;
 
 use crate::{Gateway, GatewayPolicy, SiteSettings, StoreCondition, Ticket};
+use captions::CaptionService;
 pub use context::ServiceContext;
+use displays::Displays;
 use readings::Readings;
 use rules::RuleService;
 use workers::Workers;
@@ -115,6 +119,8 @@ macro_rules! services {
 }
 
 services! {
+    captions: CaptionService,
+    displays: Displays,
     readings: Readings,
     uplinks: Uplinks,
     rules: RuleService,

@@ -27,6 +27,8 @@ const TABLE: &str = "_metrics";
 const QUALITY: &str = "_quality";
 /// The member of a reading that has the bits of integers whose type is not known.
 const UNTYPED: &str = "_untyped";
+/// The member of a birth's reading that has the unit of each metric that names one.
+const UNITS: &str = "_units";
 /// Sparkplug names 192. Hosts that come from OPC use the codes up to 255 for kinds of good.
 const GOOD: RangeInclusive<i32> = 192..=255;
 
@@ -113,7 +115,8 @@ impl Births {
                 "the birth is older than an earlier one or than the retention, so it is filed at its arrival".to_owned()
             });
         }
-        let mut writer = Writer { birth: &self.known[&birth_topic], payload: &taken.payload, faults };
+        let mut writer =
+            Writer { birth: &self.known[&birth_topic], is_birth, payload: &taken.payload, faults };
         for metric in payload.metrics.iter().filter(|metric| !metric.is_definition) {
             let name = writer.name(metric, "").ok_or_else(not_sparkplug)?;
             if !is_control(&name) {
@@ -218,11 +221,12 @@ struct Fields {
     values: Object,
     quality: Option<Object>,
     untyped: Option<Object>,
+    units: Option<Object>,
 }
 
 impl Fields {
     fn into_string(mut self) -> String {
-        for (name, marks) in [(QUALITY, self.quality), (UNTYPED, self.untyped)] {
+        for (name, marks) in [(QUALITY, self.quality), (UNTYPED, self.untyped), (UNITS, self.units)] {
             if let Some(marks) = marks {
                 self.values.raw(name, &marks.into_string());
             }
@@ -234,6 +238,7 @@ impl Fields {
 /// Writes metrics as JSON, with what their birth says of them.
 struct Writer<'w> {
     birth: &'w Birth,
+    is_birth: bool,
     payload: &'w [u8],
     faults: &'w mut Faults,
 }
@@ -258,6 +263,9 @@ impl Writer<'_> {
     fn json(&mut self, metric: &Metric<'_>, name: &str, fields: &mut Fields) -> Option<String> {
         if let Some(quality) = metric.quality.filter(|quality| !GOOD.contains(quality)) {
             fields.quality.get_or_insert_default().integer(name, quality);
+        }
+        if let Some(unit) = metric.unit.filter(|unit| self.is_birth && !unit.is_empty()) {
+            fields.units.get_or_insert_default().string(name, unit);
         }
         if metric.is_null {
             return Some("null".to_owned());

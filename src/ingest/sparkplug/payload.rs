@@ -43,6 +43,7 @@ mod property_field {
     pub const VALUES: u64 = 2;
     pub const INT_VALUE: u64 = 3;
     pub const LONG_VALUE: u64 = 4;
+    pub const STRING_VALUE: u64 = 8;
 }
 
 /// Field numbers of the message `Template`.
@@ -67,6 +68,8 @@ pub(super) struct Metric<'b> {
     pub is_null: bool,
     /// The property `Quality`.
     pub quality: Option<i32>,
+    /// The property `engUnit`.
+    pub unit: Option<&'b str>,
     /// The number of the field that holds the value, and the value.
     pub value: Option<(u64, Wire<'b>)>,
     /// The members, if the value is a template.
@@ -114,7 +117,10 @@ impl<'b> Metric<'b> {
                 (metric_field::TIMESTAMP, Wire::Integer(time)) => metric.time = Some(time),
                 (metric_field::DATATYPE, Wire::Integer(data_type)) => metric.data_type = data_type,
                 (metric_field::IS_NULL, Wire::Integer(is_null)) => metric.is_null = is_null != 0,
-                (metric_field::PROPERTIES, Wire::Bytes(properties)) => metric.quality = quality(properties),
+                (metric_field::PROPERTIES, Wire::Bytes(properties)) => {
+                    metric.quality = quality(properties);
+                    metric.unit = unit(properties);
+                }
                 (metric_field::TEMPLATE_VALUE, Wire::Bytes(template)) => {
                     metric.read_template(template, depth + 1, metrics_left)?
                 }
@@ -142,8 +148,8 @@ impl<'b> Metric<'b> {
     }
 }
 
-/// Finds `Quality` in a set of properties, which lists its keys and its values apart.
-fn quality(properties: &[u8]) -> Option<i32> {
+/// Finds a value in a set of properties, which lists its keys and its values apart.
+fn property<'b>(properties: &'b [u8], name: &[u8]) -> Option<&'b [u8]> {
     let listed = |wanted| {
         fields(properties).flatten().filter_map(move |field| match field {
             (number, Wire::Bytes(bytes)) if number == wanted => Some(bytes),
@@ -151,8 +157,18 @@ fn quality(properties: &[u8]) -> Option<i32> {
         })
     };
     let mut pairs = listed(property_field::KEYS).zip(listed(property_field::VALUES));
-    let (_, value) = pairs.find(|(key, _)| key.eq_ignore_ascii_case(b"Quality"))?;
-    fields(value).flatten().find_map(|field| match field {
+    pairs.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+}
+
+fn unit(properties: &[u8]) -> Option<&str> {
+    fields(property(properties, b"engUnit")?).flatten().find_map(|field| match field {
+        (property_field::STRING_VALUE, Wire::Bytes(text)) => str::from_utf8(text).ok(),
+        _ => None,
+    })
+}
+
+fn quality(properties: &[u8]) -> Option<i32> {
+    fields(property(properties, b"Quality")?).flatten().find_map(|field| match field {
         (property_field::INT_VALUE | property_field::LONG_VALUE, Wire::Integer(bits)) => {
             u32::try_from(bits & u64::from(u32::MAX)).ok().map(u32::cast_signed)
         }

@@ -192,6 +192,7 @@ topics = ["sensors/#"]
 time = "time"
 "#
     );
+    text += include_str!("captions.toml");
     if let Some(line) = uplink {
         text += &format!(
             r#"

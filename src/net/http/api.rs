@@ -90,6 +90,9 @@ pub(super) async fn answer(
         Operation::DeleteReadings => collections::delete(state, call).await?,
         // The answers below are streamed, or have headers of their own.
         Operation::Rule(operation) => return rules::answer(state, operation, call, &caller).await,
+        Operation::Plant(operation) => {
+            return super::tiles::answer(state, operation, call, &caller, request.headers()).await;
+        }
         Operation::Backup => return take_backup(state, &caller).await,
         Operation::TailTopic => return messages::tail(state, call, caller),
         Operation::QueryCollection => return collections::query(state, call, caller).await,

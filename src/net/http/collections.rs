@@ -59,10 +59,13 @@ pub(super) async fn query(state: &HttpState, call: &Call, caller: Caller) -> Res
     let (query, format) = collections::query(core.now(), call).map_err(ApiError::BadRequest)?;
     let permit = state.request_limits.acquire_query(&caller)?;
     let may_list = caller.may_list(core);
-    let query = Query { allowed: caller.allowed, ..query };
+    let mut query = Query { allowed: caller.allowed, ..query };
+    let captions = super::tiles::complete_query(state, call, &mut query, format).await?;
     let date_zone = collections::date_zone(call, &query);
-    let pieces =
-        core.series().query(query, format, date_zone, caller.hang_up).map_err(ApiError::unavailable)?;
+    let pieces = core
+        .series()
+        .query(query, format, date_zone, captions, caller.hang_up)
+        .map_err(ApiError::unavailable)?;
     match stream_after_first_piece(pieces, format.media_type(), permit).await {
         Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),
         answer => answer,

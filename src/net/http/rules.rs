@@ -262,7 +262,7 @@ async fn publish(core: &Core, rule: &str, mut batches: mpsc::Receiver<Vec<Output
 }
 
 /// The span between two parameters: by default the last day. It ends no later than now.
-fn span_of(core: &Core, call: &Call, [from, to]: [&str; 2]) -> Result<Range<i64>, ApiError> {
+pub(super) fn span_of(core: &Core, call: &Call, [from, to]: [&str; 2]) -> Result<Range<i64>, ApiError> {
     let now_ms = core.now().wall.0.cast_signed();
     let moment = |name: &str, text: &str| {
         let parsed = moment::parse(text, now_ms, &TimeZone::UTC).map(|moment| moment.ms);

@@ -9,6 +9,7 @@ use super::error::ApiError;
 use super::followers::Followers;
 use super::limits::RequestLimits;
 use super::request_body::RequestBodies;
+use super::tile_cache::TileCache;
 use crate::net::core::Core;
 use crate::net::guard::ban_file::BanFile;
 use crate::net::guard::passwords::Passwords;
@@ -29,6 +30,7 @@ pub(in crate::net) struct HttpState {
     pub(super) backups: Backups,
     pub(super) request_limits: RequestLimits,
     pub(super) bodies: RequestBodies,
+    pub(super) tiles: Rc<TileCache>,
     /// The reference is weak because the reloader owns the listeners, whose accept handler owns this state.
     reloader: RefCell<Weak<Reloader>>,
 }
@@ -51,6 +53,7 @@ impl HttpState {
             ban_file,
             request_limits: RequestLimits::new(),
             bodies: RequestBodies::new(),
+            tiles: Rc::default(),
             reloader: RefCell::default(),
         })
     }

@@ -17,7 +17,7 @@ use super::errors::PieceError;
 use super::query_memory::{Holding, QueryMemory};
 use super::series_thread::{PIECES_MAX, Piece, SeriesThread};
 use gatewayd_series::{
-    Account, Charge, Format, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run,
+    Account, Charge, CsvCaptions, Format, Out, Query, QueryError, Snapshot, Source, Writer, gauges, run,
 };
 
 /// How long a query may work on one piece of its answer, or wait for its caller to take one, unless it names
@@ -46,6 +46,7 @@ impl SeriesThread {
         query: Query,
         format: Format,
         date_zone: Option<TimeZone>,
+        captions: Option<CsvCaptions>,
         hang_up: Arc<Notify>,
     ) -> io::Result<mpsc::Receiver<Piece>> {
         self.work(query.time_limit, hang_up, move |source, out| {
@@ -60,7 +61,8 @@ impl SeriesThread {
                 let why = "the readings have many fields and none is called value: name one, as in avg(temp)";
                 PieceError::Statement(why.to_owned())
             })?;
-            let mut writer = Writer::new(format, &query, out).with_dates(date_zone);
+            let mut writer =
+                Writer::new(format, &query, out).with_dates(date_zone).with_captions(&query, captions);
             let report = run(&query, source, &mut writer)?;
             if report.damaged > 0 {
                 let collection = &query.collection;

@@ -12,6 +12,7 @@ use gatewayd_series::{Item, MEASUREMENT_TAG, Origin, Value};
 
 use super::known::words_of;
 use super::watch::{State, Watch};
+use crate::captions::Wording;
 use crate::plan::Plan;
 use crate::step::{Moment, Output};
 
@@ -61,11 +62,13 @@ impl Watch {
             None if self.told.reminders > 0 => format!("still {name}"),
             None => name.to_owned(),
         };
-        let device = device(origin, plan.tagging.own_tags(origin));
-        sentence(&plan.name, &device, &format!("{state}: {}", self.reason(plan)))
+        let wording = Wording::of(plan, origin, &self.reading);
+        let device =
+            wording.device(plan, origin).unwrap_or_else(|| device(origin, plan.tagging.own_tags(origin)));
+        sentence(&plan.name, &device, &format!("{state}: {}", self.reason(plan, &wording)))
     }
 
-    fn reason(&self, plan: &Plan) -> String {
+    fn reason(&self, plan: &Plan, wording: &Wording) -> String {
         let settings = &plan.settings;
         let silent = show_duration(settings.silent.unwrap_or_default());
         let raise = match (self.change.state, &settings.raise) {
@@ -77,8 +80,8 @@ impl Watch {
             (_, Some(raise)) => shortened(&raise.text, PART_CHARS_MAX),
         };
         let values = self.known.iter().filter(|(_, value)| **value != Value::Whole);
-        let values =
-            values.map(|(name, value)| format!("{name} is {}", shortened(&words_of(value), VALUE_CHARS_MAX)));
+        let values = values
+            .map(|(name, value)| wording.value(name, value, shortened(&words_of(value), VALUE_CHARS_MAX)));
         let values = values.collect::<Vec<_>>().join(", ");
         if values.is_empty() {
             return format!("the limit is {raise}");

@@ -7,6 +7,7 @@ use gatewayd_documents::json::Object;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::output::captions::CsvCaptions;
 use crate::output::lines::Lines;
 use crate::query::{Bucket, Query, Sink};
 use crate::terms::document::Payload;
@@ -123,6 +124,7 @@ pub struct Writer<'o> {
     dialect: Dialect,
     /// The zone in which CSV has its times as dates; `None` for milliseconds since 1970.
     date_zone: Option<TimeZone>,
+    captions: Option<CsvCaptions>,
     lines: Lines,
 }
 
@@ -143,6 +145,7 @@ impl<'o> Writer<'o> {
             sample_bytes: 0,
             dialect,
             date_zone: None,
+            captions: None,
             lines: Lines::default(),
         }
     }
@@ -152,6 +155,15 @@ impl<'o> Writer<'o> {
     #[must_use]
     pub fn with_dates(self, date_zone: Option<TimeZone>) -> Self {
         Self { date_zone, ..self }
+    }
+
+    /// Makes CSV show names and units.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_captions(self, query: &Query, captions: Option<CsvCaptions>) -> Self {
+        let Some(captions) = captions else { return self };
+        let aggregates = query.aggregates.iter().map(|aggregate| captions.heading(aggregate)).collect();
+        Self { by: captions.group_headings(query), aggregates, captions: Some(captions), ..self }
     }
 
     fn csv_time(&self, time_ms: i64) -> String {
@@ -228,7 +240,10 @@ impl Sink for Writer<'_> {
                 self.text.extend(self.lines.line(&self.collection, time, item).unwrap_or_default().bytes())
             }
             Format::Csv(_) => {
-                let row = row_of(item, self.csv_time(item.time), self.dialect);
+                let mut row = row_of(item, self.csv_time(item.time), self.dialect);
+                if let Some(captions) = &self.captions {
+                    captions.caption_row(item.origin, &mut row);
+                }
                 match &self.columns {
                     Some(columns) => write_row(&mut self.text, self.dialect, columns, row),
                     None => {
@@ -253,7 +268,8 @@ impl Sink for Writer<'_> {
             }
             self.results += 1;
             let values: Vec<String> = bucket.values.iter().map(|value| self.dialect.value(value)).collect();
-            let group = bucket.group.iter().map(|name| &**name);
+            let named = self.captions.as_ref().map(|captions| captions.group_cells(bucket));
+            let group = named.as_deref().unwrap_or(bucket.group).iter().map(|name| &**name);
             self.dialect.line(
                 &mut self.text,
                 start.as_deref().into_iter().chain(group).chain(values.iter().map(String::as_str)),

@@ -11,6 +11,7 @@ pub mod condition;
 pub(crate) mod counter;
 pub(crate) mod default_field;
 mod held;
+pub(crate) mod last_fields;
 pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod order;

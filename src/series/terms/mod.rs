@@ -1,5 +1,6 @@
 //! The vocabulary of readings: where they come from, their documents, and the paths and values of their fields.
 
+pub mod captions;
 pub mod document;
 pub(crate) mod fields;
 pub(crate) mod name;

@@ -12,6 +12,7 @@ mod metrics;
 mod monitoring;
 mod operations;
 mod page;
+mod plant;
 mod publication;
 mod reference;
 mod rights;

@@ -8,6 +8,7 @@
 mod decimal;
 mod expression;
 mod field_ref;
+mod limits;
 mod parser;
 mod pattern;
 pub mod tokenizer;
