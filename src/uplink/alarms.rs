@@ -3,7 +3,10 @@
 //! A change can overtake an earlier one in many ways: as a live message beside a backlog, or because the earlier
 //! one was throttled, deferred, parked or moved. So the uplink remembers the newest confirmed message of each
 //! alarm, and *restates* it after the far end has confirmed an older one. A deletion of the retained message that
-//! has followed is remembered beside it, since many far ends show nothing for a deletion.
+//! has followed is remembered beside it, since many far ends show nothing for a deletion. `unconfirmed`
+//! restates a newest message that was dropped or parked.
+
+mod unconfirmed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,12 +15,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use gatewayd_base::message::Message;
 use gatewayd_base::message::record::{Reader, put_message, read_message};
-use gatewayd_base::time::Mono;
-use gatewayd_broker::SpoolLane;
+use gatewayd_base::time::{Mono, Now};
+use gatewayd_broker::{Broker, Settlement, SpoolIndex, SpoolLane};
 use serde::{Deserialize, Serialize};
 
-use super::UplinkContext;
-use super::parcel::Parcel;
+use super::parcel::{Item, Parcel};
+use super::{UplinkContext, Uplinks};
+use unconfirmed::Unconfirmed;
 
 /// How the alarms of rules and of the gateway's problems begin. The body tells an alarm also after it has passed
 /// other gateways, where the retain flag is lost.
@@ -36,9 +40,11 @@ const PARKED_TOPICS_MAX: usize = 256;
 /// A topic, and whether the message is a deletion. A deletion is kept only while it is the topic's newest message.
 type Key = (Box<str>, bool);
 
-/// The newest confirmed message of each alarm.
+/// What an uplink knows of the alarms that it carries.
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
+    unconfirmed: Unconfirmed,
+    /// The newest confirmed message of each alarm.
     newest: BTreeMap<Key, Newest>,
     /// The checksums of the topics of which an alarm was parked since the parking queue was last empty.
     parked_topics: BTreeSet<u32>,
@@ -100,6 +106,17 @@ impl Newest {
     }
 }
 
+impl Uplinks {
+    /// Notes the alarms that have entered the spools. The gateway calls this before it closes their batch.
+    #[doc(hidden)]
+    #[inline]
+    pub fn note_alarms(&mut self, now: Now, broker: &mut Broker) {
+        for entry in self.entries.values_mut() {
+            entry.machine.sender.alarms.note_entered(now, broker, entry.spool);
+        }
+    }
+}
+
 impl Alarms {
     pub fn restored(saved: &[SavedAlarm], parked_topics: BTreeSet<u32>) -> Self {
         let mut alarms = Self { parked_topics, may_forget: true, ..Self::default() };
@@ -111,6 +128,27 @@ impl Alarms {
             alarms.restate_at = Some(Mono::ZERO);
         }
         alarms
+    }
+
+    /// Begins to follow the alarms in the spool of the uplink `name`.
+    pub fn open(&mut self, now: Now, broker: &mut Broker, spool: SpoolIndex, name: &str) {
+        self.unconfirmed = Unconfirmed::load(now, broker, name);
+        broker.watch_spool(spool, is_alarm);
+    }
+
+    /// Deletes the memos, because the spool ends.
+    pub fn end(&mut self, context: &mut UplinkContext<'_>) {
+        self.unconfirmed.clear(context.now, context.broker);
+    }
+
+    fn note_entered(&mut self, now: Now, broker: &mut Broker, spool: SpoolIndex) {
+        for (lane, message) in broker.take_watched(spool) {
+            let is_outdated =
+                self.newest.get(&key_of(&message)).is_some_and(|one| one.rank > rank_of(&message));
+            if lane != SpoolLane::Replay && !is_outdated {
+                self.unconfirmed.entered(now, broker, lane, &message);
+            }
+        }
     }
 
     /// The alarms for the saved state, if they have changed since the last call.
@@ -132,12 +170,34 @@ impl Alarms {
         &self.parked_topics
     }
 
-    /// Notes that alarms were parked, whose topics are from [`topics_of`].
-    pub fn parked(&mut self, topics: Vec<u32>) {
-        for topic in topics {
+    /// Notes that the far end has refused these alarms for good.
+    pub fn parked(&mut self, context: &mut UplinkContext<'_>, alarms: &[Message]) {
+        self.note_entered(context.now, context.broker, context.spool);
+        for message in alarms {
+            self.unconfirmed.parked(context.now, context.broker, message);
+            let topic = crc32fast::hash(message.address.as_bytes());
             self.has_changed |=
                 self.parked_topics.len() < PARKED_TOPICS_MAX && self.parked_topics.insert(topic);
         }
+    }
+
+    /// Notes that an operator has parked these alarms. They are not tried again, since they have held up the rest.
+    pub fn parked_by_hand(&mut self, context: &mut UplinkContext<'_>, alarms: &[Message]) {
+        self.parked(context, alarms);
+        alarms.iter().for_each(|message| self.unconfirmed.settled(context.now, context.broker, message));
+    }
+
+    /// Takes a parcel to which the far end objects out of the spool, if it has only copies of parked alarms. The
+    /// parking queue has these already. True if so.
+    pub fn end_retry(&self, context: &mut UplinkContext<'_>, parcel: &Parcel) -> bool {
+        let first_lane = context.broker.spool_queues(context.spool).receipts;
+        let is_copy =
+            |item: &Item| item.queue == first_lane && self.unconfirmed.is_parked(&item.held.message);
+        let is_retry = parcel.items.iter().all(is_copy);
+        if is_retry {
+            context.settle(parcel.tags(), Settlement::Accept);
+        }
+        is_retry
     }
 
     /// True when the saved state has little room for further alarms, so that none should overtake the backlog.
@@ -145,14 +205,15 @@ impl Alarms {
         self.saved_bytes > SAVED_BYTES_MAX / 2
     }
 
-    pub const fn poll_timeout(&self) -> Option<Mono> {
-        self.restate_at
+    pub fn poll_timeout(&self) -> Option<Mono> {
+        self.restate_at.into_iter().chain(self.unconfirmed.wake_at).min()
     }
 
     /// Notes the alarms of a parcel that was confirmed and has left the spool.
-    pub fn confirmed(&mut self, context: &UplinkContext<'_>, parcel: &Parcel) {
-        for item in parcel.items.iter().filter(|item| is_alarm(&item.held.message) && !item.is_replayed()) {
-            let message = &item.held.message;
+    pub fn confirmed(&mut self, context: &mut UplinkContext<'_>, parcel: &Parcel) {
+        for message in &of_parcel(parcel) {
+            self.note_entered(context.now, context.broker, context.spool);
+            self.unconfirmed.settled(context.now, context.broker, message);
             let mut pair =
                 [false, true].map(|is_deletion| self.remove(&(message.address.clone(), is_deletion)));
             self.has_changed |= pair.iter().flatten().any(|newest| newest.is_saved);
@@ -186,6 +247,8 @@ impl Alarms {
     /// Spools the alarms that are due to be restated. `is_under_way` tells the topics of which the sender holds a
     /// message; their turn comes after its answer.
     pub fn poll(&mut self, context: &mut UplinkContext<'_>, is_under_way: impl Fn(&str) -> bool) {
+        self.note_entered(context.now, context.broker, context.spool);
+        self.unconfirmed.poll(context);
         if self.restate_at.is_none() && self.saved_bytes == 0 && self.parked_topics.is_empty() {
             return;
         }
@@ -237,7 +300,7 @@ impl Alarms {
     fn insert(&mut self, newest: Newest) {
         self.bytes += newest.message.charge();
         self.saved_bytes += if newest.is_saved { newest.message.charge() } else { 0 };
-        self.newest.insert((newest.message.address.clone(), is_deletion(&newest.message)), newest);
+        self.newest.insert(key_of(&newest.message), newest);
         while self.bytes > BYTES_MAX {
             let least = self.newest.iter().min_by_key(|(_, one)| (one.is_saved, one.is_stale(), one.rank));
             let Some(key) = least.map(|(key, _)| key.clone()) else { return };
@@ -261,10 +324,14 @@ pub(super) fn moved(message: &Message) -> Message {
     without_serial(message)
 }
 
-/// The checksums of the topics of a parcel's alarms.
-pub(super) fn topics_of(parcel: &Parcel) -> Vec<u32> {
-    let alarms = parcel.items.iter().map(|item| &item.held.message).filter(|message| is_alarm(message));
-    alarms.map(|message| crc32fast::hash(message.address.as_bytes())).collect()
+/// The alarms in a parcel.
+pub(super) fn of_parcel(parcel: &Parcel) -> Vec<Message> {
+    let alarms = parcel.items.iter().filter(|item| is_alarm(&item.held.message) && !item.is_replayed());
+    alarms.map(|item| item.held.message.clone()).collect()
+}
+
+fn key_of(message: &Message) -> Key {
+    (message.address.clone(), is_deletion(message))
 }
 
 fn may_be_parked(parked_topics: &BTreeSet<u32>, topic: &str) -> bool {

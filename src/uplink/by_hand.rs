@@ -54,7 +54,7 @@ impl Uplinks {
             return Err(ParkRefused::NoRoom);
         }
         park(context, &parcel);
-        machine.sender.alarms.parked(alarms::topics_of(&parcel));
+        machine.sender.alarms.parked_by_hand(context, &alarms::of_parcel(&parcel));
         *machine.sender.tally.parked.entry("refused").or_default() += 1;
         machine.sender.flush(context.now.mono);
         machine.poll(context);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gatewayd_base::message::Message;
 use gatewayd_base::time::Wall;
 
 use super::Queue;
@@ -88,6 +89,10 @@ pub(crate) struct Spool {
     pub muted: bool,
     pub entered: u64,
     pub dropped_by_ended: u64,
+    /// Tells the messages of which the uplink wants to know as soon as they come.
+    pub is_watched: Option<fn(&Message) -> bool>,
+    /// Those that have come since it last asked.
+    pub watched: Vec<(SpoolLane, Message)>,
 }
 
 impl Queue {

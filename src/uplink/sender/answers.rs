@@ -124,10 +124,11 @@ impl Sender {
     /// Acts on an objection. True when the parcel was parked.
     pub(super) fn object(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, how: Objection) -> bool {
         let messages = parcel.items.len() as u64;
-        let alarm_topics = alarms::topics_of(&parcel);
-        let is_parked = self.objections.object(context, parcel, how);
+        let alarms = alarms::of_parcel(&parcel);
+        let is_parked =
+            self.alarms.end_retry(context, &parcel) || self.objections.object(context, parcel, how);
         if is_parked {
-            self.alarms.parked(alarm_topics);
+            self.alarms.parked(context, &alarms);
             let reason = if how == Objection::Unroutable { "unroutable" } else { "refused" };
             *self.tally.parked.entry(reason).or_default() += messages;
         }

@@ -531,7 +531,7 @@ impl Sender {
 
 /// True for a message that is not sent. An empty one has nothing to tell in a shaped body, and it is what becomes of
 /// a deletion on the way from another gateway.
-fn has_no_form(context: &UplinkContext<'_>, message: &Message) -> bool {
+pub(super) fn has_no_form(context: &UplinkContext<'_>, message: &Message) -> bool {
     is_deletion(message) && !carries_deletions(context.config)
         || message.body.is_empty() && context.shared.shapes(context.config)
 }

@@ -218,3 +218,136 @@ fn the_last_state_is_restated_before_the_deletion_that_has_followed_it() {
         assert_eq!(told, [&alarm(7, 2), "", &alarm(7, 1), &alarm(7, 2), ""]);
     }
 }
+
+/// The memos in which uplinks keep unconfirmed alarms.
+fn kept(site: &Site) -> usize {
+    site.world.gateway.broker().memos(9 << 32..10 << 32).count()
+}
+
+#[test]
+fn a_newest_change_that_the_spool_has_dropped_or_refused_is_restated() {
+    for (table, keys) in [
+        (AMQP, "messages_max = 10"),
+        (MQTT5, "messages_max = 10\noverflow = 'reject'"),
+        (HTTP, "age_max = '1m'"),
+        (MQTT311, "age_max = '1m'"),
+    ] {
+        let mut site = Site::online(table, keys);
+        change(&mut site, 7, 1);
+        site.settle();
+        site.is_online = false;
+        site.cut_line();
+        site.publish(0..10);
+        change(&mut site, 7, 2);
+        // The power fails before the uplink has had its turn.
+        site.world.send("sensor", &format!("PUBLISH topic=sensors/7 qos=1 id=1 payload={}", alarm(7, 3)));
+        site.restart(World::cut_power);
+        site.publish(0..30);
+        site.pass(120);
+        site.restart(World::cut_power);
+        site.go_online();
+        site.pass(20);
+        assert_eq!((heard(&site, 7), kept(&site)), (vec![1, 3], 0), "{table}{keys}");
+        assert_eq!(site.status().waiting_messages, 0);
+    }
+}
+
+#[test]
+fn a_dropped_change_goes_before_the_backlog_and_the_deletion_follows_it() {
+    let mut site = Site::offline(AMQP, "messages_max = 50\nrate = 1");
+    change(&mut site, 7, 1);
+    site.world.send("sensor", "PUBLISH topic=sensors/7 qos=1 id=1 retain=1");
+    site.pass(1);
+    site.publish(0..60);
+    site.go_online();
+    site.pass(5);
+    let told = site.cloud.stored.iter().filter(|one| one.key == "sensors.7");
+    assert_eq!(told.map(|one| one.body.as_str()).collect::<Vec<_>>(), [&alarm(7, 1), ""]);
+    assert!(site.status().waiting_messages > 40);
+}
+
+#[test]
+fn a_newest_change_that_is_parked_is_tried_again_until_it_is_taken_or_purged() {
+    for (table, purges) in [(AMQP, false), (MQTT5, false), (HTTP, false), (AMQP, true)] {
+        let mut site = Site::online(table, "");
+        site.cloud.answer =
+            Box::new(|one| if one.body == alarm(7, 2) { Answer::Refuse } else { Answer::Confirm });
+        (1..=2).for_each(|sequence| change(&mut site, 7, sequence));
+        site.publish([0]);
+        site.pass(60);
+        site.restart(World::cut_power);
+        let offered = site.cloud.offered;
+        site.pass(1200);
+        assert!(
+            (3..=5).contains(&(site.cloud.offered - offered)),
+            "{table}: {}",
+            site.cloud.offered - offered
+        );
+        assert_eq!((site.status().parked_waiting, site.status().waiting_messages), (1, 0), "{table}");
+        if purges {
+            site.world.gateway.with_uplinks(site.world.now, |_, context| {
+                let queue = context.broker.named_queue("cloud.unroutable").unwrap();
+                assert_eq!(context.broker.purge_queue(context.now, queue).0, 1);
+            });
+        }
+        site.cloud.answer = Box::new(|_| Answer::Confirm);
+        site.pass(2000);
+        assert_eq!((heard(&site, 7), kept(&site)), (if purges { vec![1] } else { vec![1, 2] }, 0), "{table}");
+    }
+}
+
+#[test]
+fn an_alarm_that_an_operator_has_parked_is_left_alone_and_an_ended_spool_leaves_no_memo() {
+    let mut site = Site::offline(AMQP, "");
+    change(&mut site, 7, 1);
+    change(&mut site, 8, 1);
+    park_oldest(&mut site);
+    assert_eq!(kept(&site), 1);
+    site.reload("");
+    site.world.step_wall(8 * 24 * 3_600_000);
+    site.restart(World::stop);
+    site.pass(1);
+    assert_eq!(kept(&site), 0);
+}
+
+#[test]
+fn under_seeded_drops_and_refusals_the_last_change_is_the_present_one() {
+    for seed in 0..effort(3, 24) {
+        let mut random = Random::new(seed);
+        let table = [AMQP, HTTP, MQTT5][usize::try_from(seed % 3).unwrap()];
+        let overflow = if seed % 2 == 0 { "drop_oldest" } else { "reject" };
+        let keys = format!("rate = 2\nmessages_max = 8\nage_max = '100s'\noverflow = '{overflow}'");
+        let mut site = Site::online(table, &keys);
+        let mut moods = Random::new(!seed);
+        site.cloud.answer =
+            Box::new(move |_| if moods.below(3) == 0 { Answer::Refuse } else { Answer::Confirm });
+        let mut sequences = [0; 3];
+        for _ in 0..50 {
+            match random.below(12) {
+                0 | 1 => {
+                    site.is_online = false;
+                    site.cut_line();
+                }
+                2 => site.go_online(),
+                3 => site.restart(World::cut_power),
+                4 | 5 => site.pass(random.below(150)),
+                6 | 7 => site.publish_to("sensors/x", 0..9),
+                device => {
+                    let sequence = &mut sequences[usize::try_from(device % 3).unwrap()];
+                    *sequence += 1;
+                    change(&mut site, device % 3, *sequence);
+                    // A refused message asks for no write of its own.
+                    site.pass(u64::from(overflow == "reject") * 2);
+                }
+            }
+        }
+        site.cloud.answer = Box::new(|_| Answer::Confirm);
+        site.go_online();
+        site.pass(3700);
+        for (device, present) in (0..).zip(sequences) {
+            let heard = heard(&site, device);
+            assert_eq!(heard.last().unwrap_or(&0), &present, "seed {seed}: {heard:?}");
+        }
+        assert_eq!((kept(&site), site.status().waiting_messages), (0, 0), "seed {seed}");
+    }
+}

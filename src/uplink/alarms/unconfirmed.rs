@@ -1,0 +1,286 @@
+//! The newest message of each alarm, from its entry into the spool until the far end has confirmed it.
+//!
+//! A spool drops whole chunks without reading them, so a copy is kept in a memo, which enters the batch of the
+//! message. The copy is spooled when the message is gone unconfirmed, and now and then while it is parked.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use gatewayd_base::message::Message;
+use gatewayd_base::message::record::{Reader, put_bytes, put_message, read_message};
+use gatewayd_base::time::{Mono, Now, Wall};
+use gatewayd_broker::{Broker, SpoolLane};
+
+use super::{Key, has_parked, is_deletion, key_of, rank_of, ranked};
+use crate::UplinkContext;
+use crate::sender::has_no_form;
+
+/// The memos of all uplinks.
+const MEMOS: RangeInclusive<u64> = 9 << 32..=(10 << 32) - 1;
+/// A further alarm is kept while all memos take less than this part of their room, which leaves the rest to the
+/// rules. An alarm that is kept already may grow a little longer.
+const NEW_PERCENT_MAX: u64 = 50;
+const KNOWN_PERCENT_MAX: u64 = 75;
+/// A longer message is not kept.
+const MESSAGE_BYTES_MAX: usize = 8 * 1024;
+/// The most copies that are spooled at once. Their lane is outside the spool's bounds.
+const COPIES_MAX: usize = 64;
+/// The first pause before a parked alarm is tried again, and the longest.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+
+/// Where the message is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Place {
+    /// In a segment, unless it was dropped.
+    Segment,
+    /// A copy is in the lane that goes first.
+    FirstLane,
+    /// In the parking queue. There is no time for the next try while a copy is under way.
+    Parked { pause: Duration, retry_at: Option<Mono> },
+}
+
+impl Place {
+    fn parked(now: Mono, pause: Duration) -> Self {
+        Self::Parked { pause, retry_at: Some(now + pause) }
+    }
+
+    const fn code(self) -> u8 {
+        match self {
+            Self::Segment => 0,
+            Self::FirstLane => 1,
+            Self::Parked { .. } => 2,
+        }
+    }
+
+    fn of_code(code: u8, now: Mono) -> Self {
+        match code {
+            0 => Self::Segment,
+            1 => Self::FirstLane,
+            _ => Self::parked(now, RETRY_AFTER),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    memo: u64,
+    rank: u64,
+    received_at: Wall,
+    place: Place,
+}
+
+/// The unconfirmed alarms of one uplink. Their messages are in the memos only.
+#[derive(Debug, Default)]
+pub(super) struct Unconfirmed {
+    uplink: String,
+    entries: BTreeMap<Key, Entry>,
+    /// No entry in a segment was received before this, and no parked one is due before that.
+    earliest_received_at: Option<Wall>,
+    earliest_retry_at: Option<Mono>,
+    /// Some entry may be in the first lane.
+    has_copies: bool,
+    /// The next try, unless that waits for the first lane.
+    pub wake_at: Option<Mono>,
+}
+
+impl Unconfirmed {
+    pub fn load(now: Now, broker: &Broker, uplink: &str) -> Self {
+        let mut all = Self { uplink: uplink.to_owned(), ..Self::default() };
+        for (memo, content) in broker.memos(MEMOS) {
+            if let Some((_, code, message)) = read_memo(content).filter(|(name, ..)| *name == uplink) {
+                all.insert(memo, &message, Place::of_code(code, now.mono));
+            }
+        }
+        all
+    }
+
+    /// Notes an alarm that has entered a lane, or that a full spool has refused.
+    pub fn entered(&mut self, now: Now, broker: &mut Broker, lane: SpoolLane, message: &Message) {
+        let rank = rank_of(message);
+        let keys = [false, true].map(|is_deletion| (message.address.clone(), is_deletion));
+        let [change, deletion] = keys.each_ref().map(|key| self.entries.get(key).copied());
+        let own = if is_deletion(message) { deletion } else { change };
+        let is_copy = lane == SpoolLane::Receipts;
+        let is_outdated = [change, own].iter().flatten().any(|entry| entry.rank > rank);
+        let is_retry = is_copy && self.is_parked(message);
+        // Any topic may have a deletion, so one counts only behind a change.
+        let ends_no_alarm = is_deletion(message) && change.is_none() && deletion.is_none();
+        if is_outdated || is_retry || ends_no_alarm {
+            return;
+        }
+        if !is_deletion(message) && deletion.is_some_and(|entry| entry.rank < rank) {
+            self.remove(now, broker, &keys[1]);
+        }
+        let has_room =
+            broker.memos_are_below(if own.is_some() { KNOWN_PERCENT_MAX } else { NEW_PERCENT_MAX });
+        let is_kept = has_room && message.charge() <= MESSAGE_BYTES_MAX && message.time_to_live_ms.is_none();
+        let memo = own.map(|entry| entry.memo).or_else(|| free_memo(broker));
+        match memo.filter(|_| is_kept) {
+            Some(memo) => {
+                self.write(
+                    now,
+                    broker,
+                    memo,
+                    message,
+                    if is_copy { Place::FirstLane } else { Place::Segment },
+                );
+            }
+            None => self.remove(now, broker, &key_of(message)),
+        }
+    }
+
+    /// Forgets the alarm of a message that needs no further try, unless a newer one has entered.
+    pub fn settled(&mut self, now: Now, broker: &mut Broker, message: &Message) {
+        let key = key_of(message);
+        if self.entries.get(&key).is_some_and(|entry| entry.rank <= rank_of(message)) {
+            self.remove(now, broker, &key);
+        }
+    }
+
+    /// Notes that the far end has refused a message for good, or has refused its copy again.
+    pub fn parked(&mut self, now: Now, broker: &mut Broker, message: &Message) {
+        let Some(entry) = self.entry_of(message) else { return };
+        let pause = match entry.place {
+            Place::Parked { pause, .. } => RETRY_AFTER_MAX.min(pause * 2),
+            Place::Segment | Place::FirstLane => RETRY_AFTER,
+        };
+        self.write(now, broker, entry.memo, message, Place::parked(now.mono, pause));
+    }
+
+    /// True when this change of an alarm is in the parking queue.
+    pub fn is_parked(&self, message: &Message) -> bool {
+        self.entry_of(message).is_some_and(|entry| matches!(entry.place, Place::Parked { .. }))
+    }
+
+    /// Forgets everything, because the spool ends.
+    pub fn clear(&mut self, now: Now, broker: &mut Broker) {
+        for entry in std::mem::take(&mut self.entries).into_values() {
+            broker.put_memo(now, entry.memo, None);
+        }
+    }
+
+    /// Spools copies of the alarms that were dropped, and of the parked ones whose pause is over.
+    pub fn poll(&mut self, context: &mut UplinkContext<'_>) {
+        self.wake_at = None;
+        if self.entries.is_empty() {
+            return;
+        }
+        let now = context.now.mono;
+        let account = context.broker.spool_account(context.spool);
+        let is_drained = account.waiting == 0;
+        // The times alone would mislead after a step of the clock.
+        let has_lost =
+            || account.dropped > 0 || context.broker.spool_receipts(context.spool).next().is_some();
+        let is_passed = |received_at| account.oldest_received_at.is_none_or(|oldest| oldest > received_at);
+        let has_dropped = self.earliest_received_at.is_some_and(is_passed) && (is_drained || has_lost());
+        let has_work = has_dropped
+            || is_drained && self.has_copies
+            || self.earliest_retry_at.is_some_and(|at| at <= now);
+        let first_lane = context.broker.spool_queues(context.spool).receipts;
+        if has_work && context.broker.queue_facts(first_lane).is_some_and(|facts| facts.ready == 0) {
+            let is_due = |entry: &Entry| match entry.place {
+                Place::Segment => has_dropped && is_passed(entry.received_at),
+                Place::FirstLane => is_drained,
+                Place::Parked { retry_at, .. } => retry_at.is_some_and(|at| at <= now),
+            };
+            let due = self.entries.iter().filter(|(_, entry)| is_due(entry));
+            let mut due: Vec<(Key, Entry)> = due.map(|(key, entry)| (key.clone(), *entry)).collect();
+            due.sort_by_key(|(_, entry)| entry.rank);
+            let mut copies = 0;
+            for (key, entry) in due {
+                if copies < COPIES_MAX {
+                    copies += usize::from(self.restate(context, &key, entry));
+                }
+            }
+            self.find_earliest();
+        }
+        self.wake_at = self.earliest_retry_at.filter(|at| *at > now);
+    }
+
+    /// Spools the copy of an alarm. False if the alarm was forgotten instead.
+    fn restate(&mut self, context: &mut UplinkContext<'_>, key: &Key, entry: Entry) -> bool {
+        let now = context.now;
+        let stored = context.broker.memos(entry.memo..=entry.memo).next();
+        let message = stored.and_then(|(_, content)| read_memo(content)).map(|(.., message)| message);
+        let is_purged = matches!(entry.place, Place::Parked { .. }) && !has_parked(context);
+        let Some(message) = message.filter(|message| !is_purged && is_to_be_sent(context, message)) else {
+            self.remove(now, context.broker, key);
+            return false;
+        };
+        let place = match entry.place {
+            Place::Parked { pause, .. } => Place::Parked { pause, retry_at: None },
+            Place::Segment | Place::FirstLane => Place::FirstLane,
+        };
+        self.write(now, context.broker, entry.memo, &message, place);
+        context.broker.add_to_spool(now, context.spool, SpoolLane::Receipts, message);
+        true
+    }
+
+    fn entry_of(&self, message: &Message) -> Option<Entry> {
+        self.entries.get(&key_of(message)).copied().filter(|entry| entry.rank == rank_of(message))
+    }
+
+    fn write(&mut self, now: Now, broker: &mut Broker, memo: u64, message: &Message, place: Place) {
+        let mut content = Vec::new();
+        put_bytes(&mut content, self.uplink.as_bytes());
+        content.push(place.code());
+        put_message(&mut content, &ranked(message, rank_of(message)));
+        broker.put_memo(now, memo, Some(&content));
+        self.insert(memo, message, place);
+    }
+
+    fn insert(&mut self, memo: u64, message: &Message, place: Place) {
+        let entry = Entry { memo, rank: rank_of(message), received_at: message.received_at, place };
+        self.entries.insert(key_of(message), entry);
+        self.include(entry);
+    }
+
+    fn remove(&mut self, now: Now, broker: &mut Broker, key: &Key) {
+        if let Some(entry) = self.entries.remove(key) {
+            broker.put_memo(now, entry.memo, None);
+        }
+    }
+
+    fn find_earliest(&mut self) {
+        self.earliest_received_at = None;
+        self.earliest_retry_at = None;
+        self.has_copies = false;
+        let entries = std::mem::take(&mut self.entries);
+        entries.values().for_each(|entry| self.include(*entry));
+        self.entries = entries;
+    }
+
+    fn include(&mut self, entry: Entry) {
+        match entry.place {
+            Place::Segment => {
+                self.earliest_received_at =
+                    self.earliest_received_at.into_iter().chain([entry.received_at]).min();
+            }
+            Place::FirstLane => self.has_copies = true,
+            Place::Parked { retry_at, .. } => {
+                self.earliest_retry_at = self.earliest_retry_at.into_iter().chain(retry_at).min();
+            }
+        }
+    }
+}
+
+/// False for a message that the sender passes over, and for one that is no longer its topic's retained message. The
+/// newer one was published while the uplink did not take the topic.
+fn is_to_be_sent(context: &UplinkContext<'_>, message: &Message) -> bool {
+    let retained = context.broker.retained_value(&message.address).filter(|_| message.retain);
+    let is_replaced = retained.is_some_and(|held| held.message.body != message.body);
+    !is_replaced && !has_no_form(context, message) && !context.shared.has_passed_here(message)
+}
+
+fn free_memo(broker: &Broker) -> Option<u64> {
+    let next = broker.memos(MEMOS).next_back().map_or(*MEMOS.start(), |(last, _)| last + 1);
+    MEMOS.contains(&next).then_some(next)
+}
+
+/// The uplink's name, the code of the place, and the message.
+fn read_memo(content: &[u8]) -> Option<(&str, u8, Message)> {
+    let mut reader = Reader::new(content);
+    Some((reader.string()?, reader.byte()?, read_message(&mut reader)?))
+}
