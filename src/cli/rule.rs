@@ -120,16 +120,17 @@ fn mute_text(answer: &[u8]) -> serde_json::Result<String> {
 }
 
 fn mutes_text(answer: &[u8]) -> serde_json::Result<String> {
-    let row = |Mute { rule, topic, tags, by, until_ms, series }: Mute| {
+    let row = |Mute { rule, topic, tags, exact, by, until_ms, series }: Mute| {
         let until = calendar::show(until_ms);
-        json!({"rule": rule, "topic": topic, "tags": pairs(&tags), "series": series, "until": until, "by": by})
+        json!({"rule": rule, "topic": topic, "tags": pairs(&tags), "exact": exact,
+            "series": series, "until": until, "by": by})
     };
     let rows: Vec<Value> = serde_json::from_slice::<Vec<Mute>>(answer)?.into_iter().map(row).collect();
     if rows.is_empty() {
         return Ok("no mutes\n".to_owned());
     }
     let mut text = String::new();
-    render_table(&rows, &["rule", "topic", "tags", "series", "until", "by"], usize::MAX, &mut text);
+    render_table(&rows, &["rule", "topic", "tags", "exact", "series", "until", "by"], usize::MAX, &mut text);
     Ok(text)
 }
 

@@ -86,6 +86,8 @@ documents! {
         pub topic: String,
         /// The tags that a series must have.
         pub tags: BTreeMap<String, String>,
+        /// It must have no others.
+        pub exact: bool,
         /// Who has muted them.
         pub by: String,
         /// When the mute ends.

@@ -26,6 +26,7 @@ pub enum RuleOperation {
 const RULE: Parameter = text("rule", "Only those of this rule");
 const TOPICS: Parameter = text("topic", "Topics of the readings, as an MQTT filter [default: all]");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
+const EXACT: Parameter = text("exact", "Only series that have no other tags than these").of(Kind::Flag);
 const BY: Parameter = text("by", "The name of the person [default: the user]");
 const NO_ALARMS: (u16, &str) = (409, "The rule has no alarms");
 const MUTE_MS_MAX: u64 = 366 * 86_400_000;
@@ -80,7 +81,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[text("topic", "Topics of the readings, as an MQTT filter").required(), TAGS],
+        parameters: &[text("topic", "Topics of the readings, as an MQTT filter").required(), TAGS, EXACT],
         errors: &[BAD_PARAMETER, NOT_FOUND, FLASH],
         ..control::<Forgotten>(
             RuleOperation::Forget,
@@ -90,7 +91,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[TOPICS, TAGS, BY],
+        parameters: &[TOPICS, TAGS, EXACT, BY],
         errors: &[BAD_PARAMETER, NOT_FOUND, NO_ALARMS, FLASH],
         ..control::<AlarmsAcknowledged>(
             RuleOperation::Acknowledge,
@@ -106,6 +107,7 @@ pub(super) static ROUTES: &[Route] = &[
                 .required(),
             TOPICS,
             TAGS,
+            EXACT,
             BY,
         ],
         errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The rule has no alarms, or too many mutes"), FLASH],
@@ -117,7 +119,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[TOPICS, TAGS],
+        parameters: &[TOPICS, TAGS, EXACT],
         errors: &[BAD_PARAMETER, NOT_FOUND, NO_ALARMS, FLASH],
         ..control::<Unmuted>(
             RuleOperation::Unmute,

@@ -36,7 +36,7 @@ impl Rules {
     /// Makes a rule forget the series whose topics match a filter, and returns their number. `None` when there
     /// is no such rule.
     pub fn forget(&mut self, now: Now, broker: &mut Broker, name: &str, filter: &str) -> Option<usize> {
-        self.forget_series(now, broker, name, &SeriesFilter::of_topics(filter)).ok()
+        self.forget_series(now, broker, name, (&SeriesFilter::of_topics(filter), None)).ok()
     }
 
     /// The numbers of open alarms alone, which show no reading.

@@ -154,7 +154,9 @@ impl Deadband {
         self.samples.iter().all(|one| one.kind == Type::Missing)
     }
 
-    pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>) {
+    /// A reading that `may_be_repeat` of a retained value passes only if it has changed, since a rule behind this one
+    /// would take it for a sign of life.
+    pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>, may_be_repeat: bool) {
         self.samples.clear();
         self.samples.extend(self.bands.iter().map(|(watched, _)| watched.sample(item)));
         let index = self.table.find(item.origin);
@@ -170,7 +172,7 @@ impl Deadband {
             }
             let mut pairs = self.samples.iter().zip(&sent.samples).zip(&self.bands);
             let has_moved = pairs.any(|((sample, sent), (_, band))| sample.has_moved(*sent, *band));
-            if !has_moved && !is_stale(sent, step.plan, step.moment.listened_ms) {
+            if !has_moved && (may_be_repeat || !is_stale(sent, step.plan, step.moment.listened_ms)) {
                 step.counters.unreadable +=
                     u64::from(self.samples.iter().all(|one| one.kind == Type::Missing));
                 return;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `plan`, `tagging` | what a rule's settings mean: its readings, its topic, its fields |
 //! | `alarm`, `deadband`, `summary` | the state machine of each kind of rule, without a broker |
-//! | `newest` | which readings are late |
+//! | `newest`, `upload`, `redeliveries` | which readings are late, which came together, and which may have come before |
 //! | `on_call` | acknowledging, muting and forgetting |
 //! | `table`, `memo` | the state of each series, and its place in the row log |
 //! | `reader`, `resumption`, `clock` | the place of a collection's rules in its readings and in time |
@@ -28,6 +28,7 @@ mod on_call;
 mod plan;
 mod presence;
 mod reader;
+mod redeliveries;
 mod resumption;
 mod retirement;
 mod rule;
@@ -38,6 +39,7 @@ mod table;
 mod tagging;
 mod trial;
 mod turn;
+mod upload;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,6 +59,7 @@ pub use on_call::{ActionRefused, SeriesFilter};
 use plan::Plan;
 pub use presence::{Presence, Visitor};
 use reader::Reader;
+use redeliveries::Redeliveries;
 use retirement::Retirement;
 use rule::{Machine, Rule, identity};
 pub use status::AlarmFilter;
@@ -88,6 +91,7 @@ pub trait Feed {
 pub struct Rules {
     readers: Vec<Reader>,
     retirement: Retirement,
+    redeliveries: Redeliveries,
     uptime: Uptime,
     /// When [`Rules::work`] has something to do, as of its last call.
     due: Option<Mono>,
@@ -105,6 +109,7 @@ impl Rules {
         Self {
             readers: Vec::new(),
             retirement: Retirement::default(),
+            redeliveries: Redeliveries::default(),
             uptime: Uptime::new(now.mono),
             due: None,
             is_waiting: false,
@@ -220,7 +225,7 @@ impl Rules {
         // A new rule may publish on the topics of one that is gone, so those are cleared first.
         self.retirement.work(turn);
         for reader in &mut self.readers {
-            reader.work(turn, feed);
+            reader.work(turn, feed, &mut self.redeliveries);
         }
         if turn.is_spent() {
             // A busy collection must not keep the others from their turns.

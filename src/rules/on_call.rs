@@ -23,18 +23,29 @@ pub struct SeriesFilter {
     pub topics: String,
     /// Names and values that a series must all have.
     pub tags: Vec<(String, String)>,
+    /// A series must have no other tags.
+    pub is_exact: bool,
 }
 
 impl SeriesFilter {
     /// All series whose topics match a filter.
     #[must_use]
     pub fn of_topics(filter: &str) -> Self {
-        Self { topics: filter.to_owned(), tags: Vec::new() }
+        Self { topics: filter.to_owned(), tags: Vec::new(), is_exact: false }
     }
 
     pub(crate) fn takes(&self, origin: &Origin) -> bool {
+        // A tag without a value cannot be named.
+        let is_named = |(name, value): &(Box<str>, Box<str>)| {
+            value.trim().is_empty() || self.tags.iter().any(|(named, _)| **named == **name)
+        };
         matches_text(&self.topics, &origin.topic)
             && self.tags.iter().all(|(name, value)| origin.tag(name) == Some(value))
+            && (!self.is_exact || origin.tags.iter().all(is_named))
+    }
+
+    fn takes_within(&self, allowed: Option<&Allowed>, origin: &Origin) -> bool {
+        self.takes(origin) && allowed.is_none_or(|allowed| allowed.takes(&origin.topic))
     }
 
     /// Whether a caller may read all that it names, and every series of a rule that it takes.
@@ -52,7 +63,12 @@ impl SeriesFilter {
         let has_topics = self.topics == "#"
             || self.topics == other.topics
             || is_one_topic && matches_text(&self.topics, &other.topics);
-        has_topics && self.tags.iter().all(|tag| other.tags.contains(tag))
+        let has_tags = if self.is_exact {
+            other.is_exact && self.tags == other.tags
+        } else {
+            self.tags.iter().all(|tag| other.tags.contains(tag))
+        };
+        has_topics && has_tags
     }
 }
 
@@ -75,16 +91,18 @@ impl fmt::Display for ActionRefused {
 }
 
 impl Rules {
-    /// Makes a rule forget series, and returns their number.
+    /// Makes a rule forget those series that `allowed` lets the caller see, and returns their number.
     #[doc(hidden)]
     pub fn forget_series(
         &mut self,
         now: Now,
         broker: &mut Broker,
         name: &str,
-        series: &SeriesFilter,
+        (series, allowed): (&SeriesFilter, Option<&Allowed>),
     ) -> Result<usize, ActionRefused> {
-        self.act(now, broker, name, |rule, around| rule.forget(around, series))
+        self.act(now, broker, name, |rule, around| {
+            rule.forget(around, &|origin| series.takes_within(allowed, origin))
+        })
     }
 
     /// Acknowledges those open alarms of the series that `allowed` lets the caller see. Returns how many had not
@@ -98,11 +116,9 @@ impl Rules {
         (series, allowed): (&SeriesFilter, Option<&Allowed>),
         by: &str,
     ) -> Result<usize, ActionRefused> {
-        let is_meant = |origin: &Origin| {
-            series.takes(origin) && allowed.is_none_or(|allowed| allowed.takes(&origin.topic))
-        };
         self.act_on_alarms(now, broker, name, |alarms, step| {
-            let indexes = alarms.table.select(|origin, watch| watch.is_open() && is_meant(origin));
+            let indexes =
+                alarms.table.select(|origin, watch| watch.is_open() && series.takes_within(allowed, origin));
             indexes.into_iter().map(|index| usize::from(alarms.acknowledge(step, index, by))).sum()
         })
     }
@@ -206,6 +222,7 @@ fn mute_document(rule: &str, alarms: &Alarms, mute: &Mute) -> documents::Mute {
         rule: rule.to_owned(),
         topic: mute.series.topics.clone(),
         tags: mute.series.tags.iter().cloned().collect(),
+        exact: mute.series.is_exact,
         by: mute.by.clone(),
         until_ms: mute.until_ms,
         series: alarms.table.rows_from(0).filter(|(_, origin, _)| mute.series.takes(origin)).count(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use gatewayd_base::topic::{TopicName, matches_text};
 use gatewayd_config::SiteConfig;
 use gatewayd_config::rules::{
-    Formula, OnCall, Rule, RuleKind, Template, has_payload_tags, is_written_topic, relayed_topics,
+    Formula, OnCall, Rule, RuleKind, Template, feeds_rule, has_payload_tags, is_written_topic, relayed_topics,
 };
 use gatewayd_config::table::entries;
 use gatewayd_documents::json::Object;
@@ -39,7 +39,9 @@ pub(crate) struct Plan {
     pub retention: Option<Duration>,
     pub tagging: Tagging,
     /// Filters for the readings that other rules pass on to the collection.
-    pub relayed_topics: Vec<String>,
+    relayed_topics: Vec<String>,
+    /// It passes readings on to a collection that a rule reads.
+    pub feeds_rule: bool,
     /// Payloads may have tags, so that several series can share a topic.
     has_payload_tags: bool,
     /// The series of the topics in `expect`, by topic.
@@ -77,6 +79,7 @@ impl Plan {
             joins_fields: conditions().any(|condition| fields_of(condition).len() > 1),
             retention: collection.retention,
             relayed_topics: relayed_topics(config, &settings.collection),
+            feeds_rule: feeds_rule(config, name, settings),
             series_max: collection.series_max as usize,
             has_payload_tags: has_payload_tags(config, &settings.collection),
             expected: expected.collect(),
@@ -93,6 +96,17 @@ impl Plan {
         let condition = self.settings.condition.as_ref();
         self.takes_topic(&origin.topic)
             && condition.is_none_or(|condition| condition.value.decide(origin) != Some(false))
+    }
+
+    /// Whether another rule has passed the readings of this topic on.
+    pub fn is_relayed(&self, topic: &str) -> bool {
+        self.relayed_topics.iter().any(|filter| matches_text(filter, topic))
+    }
+
+    /// Whether it must get the readings of an upload in the order of their times. A filter keeps that of their
+    /// arrival, unless a rule reads behind it.
+    pub fn needs_order(&self) -> bool {
+        self.feeds_rule || matches!(self.kind, RuleKind::Alarm | RuleKind::Deadband)
     }
 
     pub fn takes_topic(&self, topic: &str) -> bool {

@@ -10,18 +10,20 @@
 
 use gatewayd_base::message::record::{self, put_bytes, put_integer};
 use gatewayd_base::time::Now;
-use gatewayd_base::topic::matches_text;
 use gatewayd_broker::{Broker, LossReason};
 use gatewayd_series::{Item, StreamPage, StreamReading, StreamStart};
 
 use crate::Feed;
 use crate::alarm::Timers;
 use crate::clock::{Clock, arrival_ms, wall};
-use crate::memo::{Group, put_signed, read_signed};
+use crate::memo::{Group, put_option, put_signed, read_option, read_signed};
+use crate::plan::Plan;
+use crate::redeliveries::Redeliveries;
 use crate::resumption::{Bookmark, Found, Search};
 use crate::rule::{Machine, Rule, Surroundings};
 use crate::step::{Moment, Output};
 use crate::turn::{Turn, receipt_name};
+use crate::upload::{self, Upload};
 
 /// The time between two checkpoints, while readings come or timers run.
 const CHECKPOINT_INTERVAL_MS: i64 = 60_000;
@@ -43,6 +45,8 @@ struct Page {
     is_last: bool,
     /// So many of the next readings are known to be in the order of their times.
     ordered: usize,
+    /// The [`Upload::order`] of the next readings, while they are judged as an upload.
+    by_time: Vec<usize>,
 }
 
 /// The rules of one collection, and their place in it.
@@ -61,6 +65,10 @@ pub(crate) struct Reader {
     /// After a start, until the bookmark is found again or known to be gone.
     search: Option<Search>,
     page: Option<Page>,
+    /// The readings at the end of the last page, if the next one may have more that have come with them.
+    gathered: Vec<StreamReading>,
+    /// The upload that begins at `offset`, while only a part of it is judged.
+    upload: Option<Upload>,
     /// The probe whose answer is awaited.
     probe: Option<Probe>,
     /// A probe that was answered, while the timers that were due by then fire.
@@ -89,10 +97,11 @@ impl Reader {
             let mut reader = record::Reader::new(content);
             reader.string()?;
             let place = (reader.integer()?, (read_signed(&mut reader)?, read_signed(&mut reader)?));
-            Some((place, Bookmark::read(&mut reader)))
+            let bookmark = read_option(&mut reader, Bookmark::read).flatten();
+            Some((place, bookmark, read_option(&mut reader, Upload::read).flatten()))
         });
-        let bookmark = saved.and_then(|(_, bookmark)| bookmark);
-        let (offset, moment) = saved.map(|(place, _)| place).unzip();
+        let bookmark = saved.and_then(|(_, bookmark, _)| bookmark);
+        let (offset, moment) = saved.map(|(place, ..)| place).unzip();
         let mut reader = Self {
             collection: collection.into(),
             index,
@@ -103,6 +112,8 @@ impl Reader {
             bookmark,
             search: bookmark.map(Search::new),
             page: None,
+            gathered: Vec::new(),
+            upload: saved.and_then(|(.., upload)| upload),
             probe: None,
             proof: None,
             behind_since_ms: None,
@@ -134,8 +145,8 @@ impl Reader {
     }
 
     /// Works until nothing is left or the turn is spent.
-    pub fn work(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed) {
-        while !turn.is_spent() && self.step(turn, feed) {}
+    pub fn work(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed, redeliveries: &mut Redeliveries) {
+        while !turn.is_spent() && self.step(turn, feed, redeliveries) {}
         let unsaved: usize = self.rules.iter().map(|rule| rule.series().1).sum();
         let is_checkpoint_due = self.checkpoint_due_ms.is_some_and(|due_ms| due_ms <= turn.uptime_ms);
         // A probe under way brings the clock up to date, unless the reader is too far behind to wait for it.
@@ -150,7 +161,7 @@ impl Reader {
     }
 
     /// Does the next piece of work. False when there is none.
-    fn step(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed) -> bool {
+    fn step(&mut self, turn: &mut Turn<'_>, feed: &mut dyn Feed, redeliveries: &mut Redeliveries) -> bool {
         let timers = if self.proof.is_some() { Timers::All } else { Timers::Pending };
         if self.advance_rules(turn, timers) {
             return true;
@@ -158,7 +169,7 @@ impl Reader {
         if let Some(proof) = self.proof.take() {
             self.close_windows(turn, proof);
         } else if self.page.is_some() {
-            self.read_next(turn, feed);
+            self.read_next(turn, feed, redeliveries);
         } else if let Some(page) = feed.next_page(&self.collection) {
             self.resume(turn, feed, page);
         } else {
@@ -241,11 +252,17 @@ impl Reader {
             self.behind_since_ms.get_or_insert(turn.uptime_ms);
             self.plan_checkpoint(turn);
         }
+        let mut readings = page.readings;
+        if !self.gathered.is_empty() {
+            self.gathered.append(&mut readings);
+            readings = std::mem::take(&mut self.gathered);
+        }
         self.page = Some(Page {
-            readings: page.readings.into_iter(),
+            readings: readings.into_iter(),
             next: page.next,
             is_last: page.caught_up,
             ordered: 0,
+            by_time: Vec::new(),
         });
         self.reach_next_reading(turn);
     }
@@ -264,39 +281,44 @@ impl Reader {
     }
 
     fn is_relayed(&self, reading: &StreamReading) -> bool {
-        let filters = self.rules.first().map(|rule| rule.plan.relayed_topics.as_slice()).unwrap_or_default();
-        !reading.estimated && filters.iter().any(|filter| matches_text(filter, &reading.origin.topic))
+        !reading.estimated
+            && self.rules.first().is_some_and(|rule| rule.plan.is_relayed(&reading.origin.topic))
     }
 
-    /// Has the rules judge the page's next reading, or ends the page. Readings that have arrived together in
-    /// another order than that of their times are judged in one step, so that none of them is late.
-    fn read_next(&mut self, turn: &mut Turn<'_>, feed: &dyn Feed) {
+    /// Has the rules judge the page's next reading, or ends the page.
+    fn read_next(&mut self, turn: &mut Turn<'_>, feed: &dyn Feed, redeliveries: &mut Redeliveries) {
         let Some(mut page) = self.page.take() else { return };
-        let rest = page.readings.as_slice();
-        if rest.is_empty() {
+        if page.readings.as_slice().is_empty() {
             self.end_page(turn, page.next, page.is_last);
             return;
         }
-        let mut count = 1;
-        if page.ordered == 0 {
-            let upload = rest.chunk_by(|one, next| self.came_together(one, next)).next().unwrap_or_default();
-            page.ordered = upload.len();
-            if !upload.is_sorted_by_key(|reading| reading.time) {
-                count = upload.len();
+        if page.ordered == 0 && page.by_time.is_empty() {
+            if self.awaits_more(&page) {
+                turn.spend(page.readings.len() as u64 / 16);
+                self.gathered = page.readings.collect();
+                return;
             }
+            self.find_order(&mut page);
         }
-        let (readings, _) = rest.split_at(count);
-        if let [reading] = readings {
-            self.judge(turn, feed, reading, |_| true);
+        let rest = page.readings.as_slice();
+        let mut passed = 1;
+        if let Some(mut upload) = self.upload {
+            let by_time = &rest[page.by_time[upload.judged]];
+            self.judge(turn, feed, redeliveries, &rest[upload.judged], |plan| !plan.needs_order());
+            self.judge(turn, feed, redeliveries, by_time, Plan::needs_order);
+            upload.judged += 1;
+            self.upload = (upload.judged < upload.readings).then_some(upload);
+            if self.upload.is_some() {
+                self.page = Some(page);
+                return;
+            }
+            page.by_time = Vec::new();
+            passed = upload.readings;
         } else {
-            let is_filter = |rule: &Rule| matches!(rule.machine, Machine::Filter);
-            readings.iter().for_each(|reading| self.judge(turn, feed, reading, is_filter));
-            let mut by_time: Vec<&StreamReading> = readings.iter().collect();
-            by_time.sort_by_key(|reading| reading.time);
-            by_time.into_iter().for_each(|reading| self.judge(turn, feed, reading, |rule| !is_filter(rule)));
+            self.judge(turn, feed, redeliveries, &rest[0], |_| true);
+            page.ordered -= 1;
         }
-        page.ordered -= count;
-        if let Some(last) = page.readings.nth(count - 1) {
+        if let Some(last) = page.readings.nth(passed - 1) {
             self.offset = Some(last.offset + 1);
             self.last_reading = Some(last);
         }
@@ -304,39 +326,72 @@ impl Reader {
         self.reach_next_reading(turn);
     }
 
-    /// Whether two neighbours with times of their own have arrived at once.
-    fn came_together(&self, one: &StreamReading, next: &StreamReading) -> bool {
-        if self.is_relayed(one) && self.is_relayed(next) {
-            return one.offset + 1 == next.offset;
+    /// Whether the next page may have readings that have come together with all the rest of this one.
+    fn awaits_more(&self, page: &Page) -> bool {
+        let rest = page.readings.as_slice();
+        match self.upload {
+            _ if page.is_last => false,
+            Some(upload) => rest.len() < upload.readings,
+            None => self.needs_order() && self.together(rest).len() == rest.len() && upload::has_room(rest),
         }
-        one.measured && next.measured && arrival_ms(one) == arrival_ms(next)
     }
 
-    /// Has those rules judge a reading that `is_meant` accepts.
+    /// Decides in which order the page's next readings are judged. An upload that an earlier start has begun goes on.
+    fn find_order(&mut self, page: &mut Page) {
+        let rest = page.readings.as_slice();
+        let together = self.together(rest);
+        let begun = self.upload.filter(|upload| upload.begins(rest));
+        self.upload = begun.or_else(|| Upload::of(together).filter(|_| self.needs_order()));
+        match self.upload {
+            Some(upload) => page.by_time = upload.order(rest),
+            None => page.ordered = together.len(),
+        }
+    }
+
+    fn needs_order(&self) -> bool {
+        self.rules.iter().any(|rule| rule.plan.needs_order())
+    }
+
+    /// The first of these readings, and those with times of their own that have arrived at once with it. The offsets
+    /// of a long message run on into those of later milliseconds.
+    fn together<'r>(&self, readings: &'r [StreamReading]) -> &'r [StreamReading] {
+        let came_together = |one: &StreamReading, next: &StreamReading| {
+            let is_next = one.offset + 1 == next.offset;
+            if self.is_relayed(one) && self.is_relayed(next) {
+                return is_next;
+            }
+            one.measured && next.measured && (is_next || arrival_ms(one) == arrival_ms(next))
+        };
+        readings.chunk_by(came_together).next().unwrap_or_default()
+    }
+
+    /// Has those rules judge a reading whose plans `is_meant` accepts.
     fn judge(
         &mut self,
         turn: &mut Turn<'_>,
         feed: &dyn Feed,
+        redeliveries: &mut Redeliveries,
         reading: &StreamReading,
-        is_meant: impl Fn(&Rule) -> bool,
+        is_meant: fn(&Plan) -> bool,
     ) {
         let StreamReading { time, estimated, .. } = *reading;
         let measured = reading.measured || self.is_relayed(reading);
         let item = Item { time, estimated, measured, origin: &reading.origin, payload: &reading.payload };
-        let topic = &reading.origin.topic;
-        let is_retained = || {
-            let held = turn.broker.retained_value(topic);
-            held.is_some_and(|held| held.message.received_at.0.cast_signed() == time)
-        };
-        let may_be_repeat =
-            !measured && self.rules.iter().any(|rule| rule.plan.settings.silent.is_some()) && is_retained();
-        let subscribed =
-            may_be_repeat.then(|| feed.recent_subscription(turn.now, turn.broker, topic)).flatten();
+        let now = turn.now.mono;
         for at in 0..self.rules.len() {
-            if is_meant(&self.rules[at]) {
-                self.with_rule(turn, at, |rule, around| rule.read(around, &item, subscribed));
-                turn.spend(1 + reading.payload.len() as u64 / 256);
+            let plan = &self.rules[at].plan;
+            if !is_meant(plan) {
+                continue;
             }
+            let minds_repeats = plan.feeds_rule || plan.settings.silent.is_some();
+            let subscribed = minds_repeats.then(|| redeliveries.subscription(turn, feed, reading)).flatten();
+            self.with_rule(turn, at, |rule, around| {
+                rule.read(around, &item, subscribed);
+                if rule.plan.feeds_rule {
+                    redeliveries.pass_on(now, around.outputs, subscribed);
+                }
+            });
+            turn.spend(1 + reading.payload.len() as u64 / 256);
         }
     }
 
@@ -358,6 +413,7 @@ impl Reader {
         self.probe = Some(Probe { now: turn.now, uptime_ms: turn.uptime_ms });
         self.behind_since_ms.get_or_insert(turn.uptime_ms);
         self.answered_ms = turn.uptime_ms;
+        self.gathered = Vec::new();
         let offset = self.search.map(|search| search.bookmark.offset).or(self.offset);
         feed.follow(&self.collection, offset.map_or(StreamStart::Next, StreamStart::Offset));
     }
@@ -423,7 +479,8 @@ impl Reader {
         put_signed(&mut content, self.clock.listened_ms);
         put_signed(&mut content, self.clock.wall_ms);
         self.bookmark = self.last_reading.take().as_ref().map(Bookmark::of).or(self.bookmark);
-        self.bookmark.into_iter().for_each(|bookmark| bookmark.put(&mut content));
+        put_option(&mut content, self.bookmark, |out, bookmark| bookmark.put(out));
+        put_option(&mut content, self.upload, Upload::put);
         broker.put_memo(now, Group::READERS.memo(self.index), Some(&content));
     }
 }

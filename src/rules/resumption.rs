@@ -26,7 +26,7 @@ impl Bookmark {
         Self { offset: reading.offset, time_ms: reading.time, checksum: hasher.finalize() }
     }
 
-    fn marks(self, reading: &StreamReading) -> bool {
+    pub fn marks(self, reading: &StreamReading) -> bool {
         self.time_ms == reading.time && self.checksum == Self::of(reading).checksum
     }
 

@@ -49,10 +49,10 @@ impl Retirement {
                 continue;
             };
             let moment = turn.moment(0);
-            let deletion =
-                Watch::of_memo(content).and_then(|(origin, watch)| watch.deletion(name, &origin, moment));
-            if let Some(deletion) = deletion {
-                turn.publish(name, deletion, &mut Counters::default());
+            if let Some((origin, watch)) = Watch::of_memo(content) {
+                for output in watch.last_messages(name, &origin, moment) {
+                    turn.publish(name, output, &mut Counters::default());
+                }
             }
             turn.broker.put_memo(turn.now, memo, None);
             turn.spend(4);

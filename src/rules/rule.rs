@@ -6,13 +6,12 @@ use gatewayd_base::message::record::{Reader, put_bytes};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::Broker;
 use gatewayd_config::rules::RuleKind;
-use gatewayd_series::{Condition, Item, Query, wants};
+use gatewayd_series::{Condition, Item, Origin, Query, wants};
 
 use crate::alarm::{Alarms, Mutes, Timers};
 use crate::deadband::Deadband;
 use crate::memo::Group;
 use crate::missing_fields::MissingFields;
-use crate::on_call::SeriesFilter;
 use crate::plan::Plan;
 use crate::step::{Counters, Moment, Output, Step};
 use crate::summary::{Progress, Summaries};
@@ -137,7 +136,7 @@ impl Rule {
         let mut was_usable = false;
         match machine {
             Machine::Filter => drop(step.pass_on(item)),
-            Machine::Deadband(deadband) => deadband.read(&mut step, item),
+            Machine::Deadband(deadband) => deadband.read(&mut step, item, subscribed.is_some()),
             Machine::Alarms(alarms) => was_usable = alarms.read(&mut step, item, subscribed),
             Machine::Summaries(summaries) => summaries.read(&mut step, item),
         }
@@ -187,16 +186,16 @@ impl Rule {
     }
 
     /// Forgets series, and returns their number. An expected topic begins its silence anew.
-    pub fn forget(&mut self, around: &mut Surroundings<'_>, series: &SeriesFilter) -> usize {
+    pub fn forget(&mut self, around: &mut Surroundings<'_>, is_meant: &dyn Fn(&Origin) -> bool) -> usize {
         let (machine, mut step) = self.step(around);
         match machine {
             Machine::Filter | Machine::Summaries(_) => 0,
             Machine::Deadband(Deadband { table, .. }) => {
-                let indexes = table.select(|origin, _| series.takes(origin));
+                let indexes = table.select(|origin, _| is_meant(origin));
                 indexes.into_iter().filter_map(|index| table.remove(index)).count()
             }
             Machine::Alarms(alarms) => {
-                let indexes = alarms.table.select(|origin, _| series.takes(origin));
+                let indexes = alarms.table.select(|origin, _| is_meant(origin));
                 indexes.iter().for_each(|index| alarms.forget(&mut step, *index));
                 alarms.begin_review(step.plan);
                 indexes.len()

@@ -235,3 +235,93 @@ fn a_retained_value_that_a_bridge_brings_again_is_no_sign_of_life() {
         document(&daemon, "alarm history --state ok")[0].is_object()
     });
 }
+
+#[test]
+fn a_retained_value_is_no_sign_of_life_behind_rules_nor_as_many_readings() {
+    let far = Daemon::started("relayed-far", "");
+    let mut sensor = Client::new(&far);
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+    sensor.send("sensors/list", r#"{"log":[1,2,3]}"#, 1, true);
+    let timed = format!(r#"{{"log":[{{"ts":{},"value":1}},{{"ts":{now_ms},"value":2}}]}}"#, now_ms - 9000);
+    sensor.send("sensors/timed", timed, 1, true);
+    sensor.wait_acknowledged();
+    let settings = format!(
+        "[bridge.far]\nurl = 'mqtt://{}'\nprotocol = 'mqtt311'\nclean_session = true\ntopics = ['sensors/# in 1']\n\
+         [ingest.readings]\ntopics = 'sensors/list'\neach = 'log'\n\
+         [ingest.timed]\ncollection = 'readings'\ntopics = 'sensors/timed'\neach = 'log'\ntime = 'ts'\n\
+         [rule.dead]\nsilent = '1s'\n\
+         [rule.copy]\nfields = {{ value = 'value', at = '_received_at' }}\n[ingest.copies]\ntopics = 'copy/#'\n\
+         [rule.behind]\ncollection = 'copies'\nsilent = '1s'\n\
+         [rule.again]\ncollection = 'copies'\nfields = {{ value = 'value' }}\n[ingest.last]\ntopics = 'again/#'\n\
+         [rule.last]\ncollection = 'last'\nsilent = '1s'\n",
+        far.mqtt()
+    );
+    let mut daemon = Daemon::started("relayed-near", &settings);
+    let count = |daemon: &Daemon, words| document(daemon, words).as_array().unwrap().len();
+    wait_until("all are silent", || count(&daemon, "alarm ls") == 6);
+    done(&daemon, &["alarm", "ack", "dead"]);
+    daemon.kill_and_restart();
+    wait_until("the values have come again", || {
+        let rules = document(&daemon, "rule ls");
+        rules.as_array().unwrap().iter().filter(|rule| rule["late"].as_u64() >= Some(3)).count() == 3
+    });
+    assert_eq!(count(&daemon, "alarm history --state ok"), 0);
+    sensor.publish("sensors/list", r#"{"log":[1,2,3]}"#);
+    wait_until("a live value ends the silences", || count(&daemon, "alarm history --state ok") == 3);
+}
+
+#[test]
+fn muting_and_acknowledging_need_the_role_and_the_right_to_read() {
+    let mut daemon = Daemon::new("mute-rights", "");
+    let acl = "user all\ntopic readwrite #\nuser viewer\ntopic read #\nuser fish\ntopic read sensors/fish\n\
+               user most\ntopic read sensors/#\ntopic deny sensors/meat\n";
+    let auth = daemon.write_users(&["all", "viewer", "fish", "most"], acl);
+    daemon.configure(&format!("{auth}operators = ['all', 'fish', 'most']\n{TIMED}{WARM}"));
+    daemon.start_listening();
+    let ask = |user: &str, method: &str, target: &str| {
+        Request::new(method, &format!("/api/v1/{target}")).login(&format!("{user}:secret")).send(&daemon)
+    };
+    let post = |user: &str, target: &str| ask(user, "POST", &format!("rules/warm/{target}"));
+    for room in ["fish", "meat"] {
+        Request::publish(&format!("topic=sensors/{room}"), "-10").login("all:secret").send(&daemon);
+    }
+    wait_until("both alarms are raised", || ask("all", "GET", "alarms").json()[1].is_object());
+    assert_eq!(post("all", "mute?for=1h&topic=sensors/meat").status, 200);
+
+    assert_eq!(Request::new("POST", "/api/v1/rules/warm/mute?for=1h").send(&daemon).status, 401);
+    assert_eq!(post("viewer", "ack").status, 403);
+    for (user, series) in [
+        ("viewer", "topic=sensors/fish"),
+        ("fish", "tags=room=fish"),
+        ("fish", "topic=sensors/meat"),
+        ("fish", "topic=sensors/%2B"),
+        ("most", "topic=sensors/%23"),
+    ] {
+        for target in [format!("mute?for=1h&{series}"), format!("unmute?{series}")] {
+            assert_eq!(post(user, &target).status, 403, "{user} {target}");
+        }
+    }
+    let own = post("fish", "mute?for=2h&topic=sensors/fish&tags=room=fish&exact=true&by=ann").json();
+    assert_eq!(
+        [&own["by"], &own["series"], &own["exact"]],
+        [&json!("ann (via fish)"), &json!(1), &json!(true)]
+    );
+    let listed = |user| -> Vec<Value> {
+        ask(user, "GET", "alarms/mutes")
+            .json()
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|one| one["topic"].clone())
+            .collect()
+    };
+    assert_eq!(listed("viewer"), ["sensors/meat", "sensors/fish"]);
+    assert_eq!([listed("fish"), listed("most")], [["sensors/fish"]; 2]);
+    assert_eq!(post("fish", "unmute?topic=sensors/fish").json()["ended"], 1);
+    assert_eq!(listed("all"), ["sensors/meat"]);
+
+    assert_eq!(post("fish", "ack").json()["acknowledged"], 1);
+    assert_eq!(post("fish", "forget?topic=sensors/meat").json()["forgotten"], 0);
+    assert_eq!(post("all", "ack?topic=sensors/meat&exact=true").json()["acknowledged"], 0, "it has a tag");
+    assert_eq!(post("all", "ack").json()["acknowledged"], 1);
+}

@@ -19,7 +19,7 @@ pub(super) use forms::TOPIC;
 pub use forms::{Band, Formula, Parsed};
 use forms::{Bands, CONDITION, Formulas, WINDOW};
 pub use template::Template;
-pub use topics::{has_payload_tags, is_written_topic, relayed_topics, takes_payload_tags};
+pub use topics::{feeds_rule, has_payload_tags, is_written_topic, relayed_topics, takes_payload_tags};
 
 use super::form::{COLLECTION, Flag, List, OrEmpty, TEXT, Text, Time};
 use super::ingest::{BUILT_IN_ROUTE, FILTER, ZONE};

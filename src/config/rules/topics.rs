@@ -1,5 +1,7 @@
 //! The topics that a rule can read and write, as far as the configuration tells.
 
+use std::collections::BTreeSet;
+
 use gatewayd_ingest::route::{Filter, PayloadFormat, Route};
 
 use super::{Rule, RuleKind, Template};
@@ -89,10 +91,20 @@ pub fn is_written_topic(collection: &str, topic: &str) -> bool {
 /// Filters for the topics on which filters and deadbands pass readings on to a collection.
 #[must_use]
 pub fn relayed_topics(config: &Config, collection: &str) -> Vec<String> {
-    let relays =
-        config.rules.iter().filter(|(_, rule)| matches!(rule.kind(), RuleKind::Filter | RuleKind::Deadband));
+    config.rules.iter().flat_map(|(name, rule)| relayed_by(config, name, rule, collection)).collect()
+}
+
+/// Whether a rule passes readings on to a collection that a rule reads.
+#[must_use]
+pub fn feeds_rule(config: &Config, name: &str, rule: &Rule) -> bool {
+    let read: BTreeSet<&str> = config.rules.values().map(|reader| reader.collection.as_str()).collect();
+    read.into_iter().any(|collection| !relayed_by(config, name, rule, collection).is_empty())
+}
+
+/// Filters for the topics on which one rule passes readings on to a collection.
+fn relayed_by(config: &Config, name: &str, rule: &Rule, collection: &str) -> Vec<String> {
     let mut filters = Vec::new();
-    for (name, rule) in relays {
+    if matches!(rule.kind(), RuleKind::Filter | RuleKind::Deadband) {
         for input in inputs(config, rule) {
             let output = outputs(name, &rule.output_topic(), &input);
             let stored = routes_to(config, collection).flat_map(|route| &route.filters);

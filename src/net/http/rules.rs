@@ -63,7 +63,8 @@ pub(super) async fn answer(
         RuleOperation::Forget => {
             let series = series_of(call)?;
             act(core, |rules, now, broker| {
-                Ok(Forgotten { forgotten: rules.forget_series(now, broker, call.name(), &series)? })
+                let meant = (&series, caller.allowed.as_ref());
+                Ok(Forgotten { forgotten: rules.forget_series(now, broker, call.name(), meant)? })
             })
             .await?
         }
@@ -131,7 +132,7 @@ async fn act<D: Document>(
     once_kept(core, ticket, answer).await
 }
 
-/// The series that the parameters `topic` and `tags` select.
+/// The series that the parameters `topic`, `tags` and `exact` select.
 fn series_of(call: &Call) -> Result<SeriesFilter, ApiError> {
     let topics = call.parameter("topic").unwrap_or("#");
     TopicFilter::parse(topics).map_err(|error| ApiError::BadRequest(format!("topic: {error}")))?;
@@ -142,7 +143,7 @@ fn series_of(call: &Call) -> Result<SeriesFilter, ApiError> {
     }
     let mut tags = tags.unwrap_or_default();
     tags.sort();
-    Ok(SeriesFilter { topics: topics.to_owned(), tags })
+    Ok(SeriesFilter { topics: topics.to_owned(), tags, is_exact: call.parameter("exact") == Some("true") })
 }
 
 /// As [`series_of`], but refused if that is more than the caller may read.

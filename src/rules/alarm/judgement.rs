@@ -1,19 +1,15 @@
 //! What a reading does to the alarm of its series.
 
-use std::time::Duration;
-
 use gatewayd_base::time::Mono;
 use gatewayd_series::Item;
 
 use super::Alarms;
+use super::last_message::Part;
 use super::message::shown;
 use super::timers::Timer;
 use super::watch::{Phase, Start, State, Watch};
 use crate::plan::Plan;
 use crate::step::Step;
-
-/// The time of one subscription is worked out from its age in whole milliseconds, and so varies by up to this.
-const SUBSCRIBED_PRECISION: Duration = Duration::from_millis(2);
 
 /// What the conditions say of a usable reading.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,7 +64,7 @@ impl Verdict {
 
 impl Alarms {
     /// Judges a reading, and says whether it was usable. `subscribed` is set for a retained value, if a bridge
-    /// has just subscribed to it. The far end repeats the value once for each subscription.
+    /// has just subscribed to it.
     pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>, subscribed: Option<Mono>) -> bool {
         let plan = step.plan;
         let Some(index) = self.table.find(item.origin).or_else(|| self.add(step, item.origin, Some(item)))
@@ -76,11 +72,9 @@ impl Alarms {
             return false;
         };
         let Some((_, watch)) = self.table.get_mut(index) else { return false };
-        let checksum = plan.settings.silent.map(|_| crc32fast::hash(item.payload));
-        let is_redelivered = subscribed
-            .is_some_and(|at| watch.subscribed.is_none_or(|earlier| at > earlier + SUBSCRIBED_PRECISION));
-        watch.subscribed = subscribed.or(watch.subscribed);
-        let is_repeat = is_redelivered && checksum.is_some() && checksum == watch.payload_checksum;
+        let part = plan.settings.silent.map(|_| Part::of(step, item));
+        let is_repeat = part
+            .is_some_and(|part| watch.last_message.get_or_insert_default().is_repeated_by(part, subscribed));
         if is_repeat || !watch.newest.advance(item, step.moment) {
             step.counters.late += 1;
             if plan.joins_fields && watch.known.note_unknown(plan, item) {
@@ -88,7 +82,9 @@ impl Alarms {
             }
             return false;
         }
-        watch.payload_checksum = checksum;
+        if let Some(part) = part {
+            watch.last_message.get_or_insert_default().note(part);
+        }
         self.wait_until_reading(step, index, item);
         let Some((_, watch)) = self.table.get_mut(index) else { return false };
         let verdict = Verdict::of(plan, watch, item);

@@ -17,13 +17,16 @@
 //! |---|---|
 //! | `watch`, `known` | the state of one series, and the last values of its fields |
 //! | `judgement` | what a reading does to a series |
+//! | `last_message` | which readings repeat a retained value |
 //! | `timers` | the order in which series are due |
 //! | `review` | what new settings do to a series |
 //! | `mutes` | the series whose messages are withheld for a time |
-//! | `message` | the message, its sentence, and the document for the API |
+//! | `message`, `forgetting` | the message, its sentence, and the document for the API; the last message of all |
 
+mod forgetting;
 mod judgement;
 mod known;
+mod last_message;
 mod message;
 mod mutes;
 mod review;
@@ -306,8 +309,6 @@ impl Alarms {
         self.owners.remove(&watch.topic);
         self.counts[watch.change.state as usize] -= 1;
         self.schedule.remove(index, &mut watch);
-        if let Some(deletion) = watch.deletion(&step.plan.name, &origin, step.moment) {
-            step.emit(deletion);
-        }
+        watch.last_messages(&step.plan.name, &origin, step.moment).for_each(|output| step.emit(output));
     }
 }

@@ -7,6 +7,10 @@ use crate::memo::{put_signed, read_signed};
 use crate::on_call::SeriesFilter;
 use crate::step::Moment;
 
+/// The flags of a stored mute.
+const ESTIMATED: u8 = 1;
+const EXACT: u8 = 2;
+
 /// A time in which the messages of some series are withheld.
 #[derive(Clone, Debug)]
 pub(crate) struct Mute {
@@ -72,7 +76,7 @@ impl Mutes {
                 put_bytes(out, text.as_bytes());
             }
             put_signed(out, mute.until_ms);
-            out.push(mute.is_estimated.into());
+            out.push((u8::from(mute.is_estimated) * ESTIMATED) | (u8::from(mute.series.is_exact) * EXACT));
             put_signed(out, mute.until_listened_ms);
         }
     }
@@ -83,12 +87,15 @@ impl Mutes {
             let topics = reader.string()?.to_owned();
             let tags =
                 (0..reader.integer()?).map(|_| Some((reader.string()?.into(), reader.string()?.into())));
-            let series = SeriesFilter { topics, tags: tags.collect::<Option<_>>()? };
+            let tags = tags.collect::<Option<_>>()?;
+            let by = reader.string()?.to_owned();
+            let until_ms = read_signed(reader)?;
+            let flags = reader.byte()?;
             Some(Mute {
-                series,
-                by: reader.string()?.to_owned(),
-                until_ms: read_signed(reader)?,
-                is_estimated: reader.byte()? != 0,
+                series: SeriesFilter { topics, tags, is_exact: flags & EXACT != 0 },
+                by,
+                until_ms,
+                is_estimated: flags & ESTIMATED != 0,
                 until_listened_ms: read_signed(reader)?,
             })
         };

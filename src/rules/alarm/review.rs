@@ -93,9 +93,13 @@ impl Alarms {
 
     /// Moves an alarm whose topic has changed.
     fn move_to(&mut self, step: &mut Step<'_>, index: u32, topic: Box<str>) {
-        let Some((_, watch)) = self.table.get_mut(index).filter(|(_, watch)| watch.topic != topic) else {
+        let Some((origin, watch)) = self.table.get_mut(index).filter(|(_, watch)| watch.topic != topic)
+        else {
             return;
         };
+        if let Some(forgotten) = watch.forgotten(&step.plan.name, origin, step.moment, " on this topic") {
+            step.emit(forgotten);
+        }
         if watch.change.sequence > 0 {
             step.emit(watch.empty_message());
         }

@@ -1,10 +1,10 @@
 //! What an alarm rule knows about one series, and its stored form.
 
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
-use gatewayd_base::time::Mono;
 use gatewayd_series::Item;
 
 use super::known::Known;
+use super::last_message::LastMessage;
 use super::timers::Starts;
 use crate::memo::{put_option, put_signed, read_option, read_signed};
 use crate::newest::Newest;
@@ -197,8 +197,6 @@ pub(crate) struct Watch {
     pub(super) is_heard_saved: bool,
     pub(super) newest: Newest,
     pub(super) standstill: Standstill,
-    /// The time of the last subscription of a bridge that has brought its retained value.
-    pub(super) subscribed: Option<Mono>,
     /// As JSON, the reading that raised the alarm or may raise it. Empty when there is none.
     pub(super) reading: Box<str>,
     /// The same for the reading that may clear it.
@@ -206,8 +204,8 @@ pub(crate) struct Watch {
     pub(super) known: Known,
     pub(super) told: Told,
     pub(super) acknowledgement: Option<Box<Acknowledgement>>,
-    /// The checksum of its last payload, if the rule has `silent`.
-    pub(super) payload_checksum: Option<u32>,
+    /// Is kept if the rule has `silent`.
+    pub(super) last_message: Option<Box<LastMessage>>,
     /// The checksums of the `raise` that judged it last, and of the way in which it got its tags. A memo of 0.4.0
     /// has neither.
     pub(super) raise_checksum: Option<u32>,
@@ -249,8 +247,8 @@ impl Watch {
             put_bytes(out, acknowledgement.by.as_bytes());
             put_signed(out, acknowledgement.time_ms);
         });
-        let payload_checksum = self.payload_checksum.filter(|_| self.is_heard_saved);
-        for checksum in [payload_checksum, self.raise_checksum, self.tagging_checksum] {
+        LastMessage::put(self.last_message.as_deref().filter(|_| self.is_heard_saved), out);
+        for checksum in [self.raise_checksum, self.tagging_checksum] {
             put_option(out, checksum.map(u64::from), put_integer);
         }
         self.known.put(out);
@@ -277,7 +275,8 @@ impl Watch {
         self.acknowledgement = read_option(reader, |reader| {
             Some(Box::new(Acknowledgement { by: reader.string()?.into(), time_ms: read_signed(reader)? }))
         })?;
-        self.payload_checksum = read_option(reader, Reader::integer32)?;
+        let last_message = LastMessage::read(reader)?;
+        self.last_message = self.is_heard_saved.then(|| Box::new(last_message));
         self.raise_checksum = read_option(reader, Reader::integer32)?;
         self.tagging_checksum = read_option(reader, Reader::integer32)?;
         self.known = Known::read(reader)?;

@@ -116,18 +116,21 @@ impl SummaryJob {
         let mut members: Vec<_> =
             members.filter(|(origin, _)| self.plan.takes_topic(&origin.topic)).collect();
         members.sort_unstable_by_key(|(origin, _)| *origin);
-        // Earlier windows lack what retention has removed. A summary of their rest would replace a better one.
+        // Earlier windows lack what was removed for its age or for room. A summary of their rest would be wrong.
         let oldest_ms =
             snapshot.retention_ms(&settings.collection).map(|age_ms| self.now_ms.saturating_sub(age_ms));
-        let first_whole_ms = oldest_ms.map_or(i64::MIN, |oldest_ms| windows.first_from(oldest_ms));
         let mut scan = Scan::new(&snapshot, source);
         for (origin, member) in members {
+            let unevicted_ms = member.evicted_ms().map(|evicted_ms| evicted_ms.saturating_add(1));
+            let whole_ms = oldest_ms.max(unevicted_ms);
+            let first_whole_ms = whole_ms.map_or(i64::MIN, |whole_ms| windows.first_from(whole_ms));
+            let limit = if unevicted_ms > oldest_ms { "bytes_max" } else { "retention" };
             let mut done_ms = first_whole_ms;
             for span in self.scope.spans(origin) {
                 if matches!(self.scope, Scope::Pass(_)) && span.start < first_whole_ms {
                     query.since = Some(span.start);
                     query.until = Some(span.end.min(first_whole_ms));
-                    self.report_cut(&mut scan, member, &query, &mut page)?;
+                    self.report_cut(&mut scan, member, &query, limit, &mut page)?;
                 }
                 if span.is_empty() || span.end <= done_ms {
                     continue;
@@ -146,17 +149,18 @@ impl SummaryJob {
         Ok(page)
     }
 
-    /// Notes a fault if the query, whose windows retention has cut, finds a reading that thus gets no summary.
+    /// Notes a fault if the query, whose windows the key `limit` has cut, finds a reading that thus gets no summary.
     fn report_cut(
         &self,
         scan: &mut Scan<'_>,
         member: &Member,
         query: &Query,
+        limit: &str,
         page: &mut SummaryPage,
     ) -> Result<(), QueryError> {
         scan.readings(&[member], query, &mut |_| {
-            let remedy = format!("raise collection.{}.retention", self.plan.settings.collection);
-            page.fault = Some(format!("a window that retention has cut is not summarised: {remedy}"));
+            let remedy = format!("raise collection.{}.{limit}", self.plan.settings.collection);
+            page.fault = Some(format!("a window that {limit} has cut is not summarised: {remedy}"));
             false
         })
     }

@@ -166,6 +166,11 @@ impl<'s> Change<'s> {
         };
         self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
         let cause = if cutoff.is_some() { Cause::Age } else { Cause::Room };
+        if cause == Cause::Room {
+            let last_ms = start_of(&key).saturating_add(summary.span);
+            let evicted_ms = self.outcome.evicted_ms.entry(id).or_insert(last_ms);
+            *evicted_ms = last_ms.max(*evicted_ms);
+        }
         self.note_removal(id, cause, start_of(&key), bytes.len(), summary);
         if let Some((key, _)) = first_entry(rows, &from, &to)? {
             self.extent_mut(id).first = start_of(&key);

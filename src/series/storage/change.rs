@@ -32,6 +32,8 @@ pub(crate) struct Outcome {
     pub extents: BTreeMap<SeriesId, SeriesState>,
     /// See [`Series::first_chunk_end`](crate::Series).
     pub first_chunk_ends: Vec<(SeriesId, i64)>,
+    /// For each series that has lost chunks for lack of room, the newest time in them.
+    pub evicted_ms: BTreeMap<SeriesId, i64>,
     pub marks: BTreeMap<Box<str>, Marks>,
     pub removals: Vec<Removal>,
     /// Series whose records were removed because they hold nothing.
@@ -193,10 +195,12 @@ impl Change<'_> {
         for (id, SeriesState { extent, newest }) in &self.outcome.extents {
             let name_key = keys::of_series(keys::SERIES, *id);
             let extent_key = keys::of_series(keys::EXTENT, *id);
+            let evicted_key = keys::of_series(keys::EVICTED, *id);
             let Some(series) = self.registry.get(*id) else { continue };
             if extent.chunks == 0 && !self.outcome.log.leaves_staged(*id, &series.staged) {
                 remove(rows, &name_key)?;
                 remove(rows, &extent_key)?;
+                remove(rows, &evicted_key)?;
                 self.outcome.removed.insert(*id);
                 continue;
             }
@@ -204,6 +208,12 @@ impl Change<'_> {
                 record.clear();
                 put_name(&mut record, &series.collection, series.origin.as_ref());
                 put(rows, &name_key, &record)?;
+            }
+            let evicted_ms = series.evicted_ms.max(self.outcome.evicted_ms.get(id).copied());
+            if let Some(time_ms) = evicted_ms
+                && (evicted_ms != series.evicted_ms || self.unwritten.contains(id))
+            {
+                put(rows, &evicted_key, &time_ms.to_le_bytes())?;
             }
             record.clear();
             extent.put(&mut record, newest.as_deref());

@@ -13,6 +13,7 @@
 //! | `8`, series, lowest offset of a chunk (8 bytes BE) | start and number as in its key, bits of highest - lowest offset (byte) |
 //! | `9`, collection | its offsets: `offsets` |
 //! | `10` | the moment that retention has reached (8 bytes LE): `retention` |
+//! | `10`, series | the newest time of its readings that went for lack of room (8 bytes LE): `bounds` |
 //! | `11` | while chunks of format 1 are left, the offset for the next (8 bytes LE): `migration` |
 //! | `12`, number of a transaction (8 bytes BE), number of the piece (4 bytes BE) | a piece of the staging log: `staging` |
 //! | `13`, collection, or nothing for the file | the limits that are in force: `limits` |
@@ -32,6 +33,8 @@ pub(crate) const START: u8 = 7;
 pub(crate) const INDEX: u8 = 8;
 pub(crate) const OFFSETS: u8 = 9;
 pub(crate) const RETENTION: &[u8] = &[10];
+/// Shares its kind with [`RETENTION`], since 0.4.0 takes a further kind for damage.
+pub(crate) const EVICTED: u8 = 10;
 pub(crate) const MIGRATION: &[u8] = &[11];
 pub(crate) const PIECE: u8 = 12;
 pub(crate) const LIMITS: u8 = 13;

@@ -74,7 +74,7 @@ fn a_device_that_died_is_missed_after_a_restart_and_can_be_forgotten() {
     site.world.settle();
     site.power_off(0);
     site.hold("new", -20, 20);
-    assert_eq!(site.states(), ["alarms/new/warm ok"]);
+    assert_eq!(site.states(), ["alarms/new/warm ok", "alarms/dead/warm forgotten"]);
     assert_eq!((forgotten, site.retained("alarms/dead/warm"), site.rule("warm").series), (1, None, 1));
     assert_eq!(site.history()[0].state, "forgotten");
 }
@@ -117,7 +117,14 @@ fn a_changed_rule_keeps_its_alarms_and_a_removed_one_deletes_them() {
     site.states();
     let changed = "[rule.warm]\ntopics = 'sensors/a/#'\nraise = 'value > 0'\npublish = 'alarms/{topic}'";
     site.reload(changed);
-    assert_eq!(site.states(), ["alarms/sensors/a/temp raised"]);
+    assert_eq!(
+        site.states(),
+        [
+            "alarms/warm/sensors/a/temp forgotten",
+            "alarms/sensors/a/temp raised",
+            "alarms/warm/sensors/b/temp forgotten"
+        ]
+    );
     assert_eq!(
         ["a", "b"].map(|room| site.retained(&format!("alarms/warm/sensors/{room}/temp"))),
         [None, None]
@@ -129,7 +136,7 @@ fn a_changed_rule_keeps_its_alarms_and_a_removed_one_deletes_them() {
     site.world.setup.config = super::config(&changed.replace("rule.warm", "rule.hot"));
     site.world.stop();
     site.temperature("a", 10);
-    assert_eq!(site.states(), ["alarms/sensors/a/temp raised"]);
+    assert_eq!(site.states(), ["alarms/sensors/a/temp forgotten", "alarms/sensors/a/temp raised"]);
     assert_eq!(site.retained("alarms/sensors/a/temp").unwrap()["rule"], "hot");
     site.reload("");
     site.power_off(0);

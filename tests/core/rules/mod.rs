@@ -8,6 +8,7 @@ mod clocks;
 mod costs;
 mod cuts;
 mod deadbands;
+mod expectation;
 mod model;
 mod on_call;
 mod presence;

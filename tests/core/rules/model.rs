@@ -1,198 +1,284 @@
-//! Seeded stories of one alarm rule, against a model of what the manual promises. Devices have wrong clocks and
-//! upload in batches, the rule is edited, the gateway restarts, and a copy of the rule reads behind a filter.
+//! Seeded stories of one alarm rule, against a model of what the manual promises. Devices upload in batches and in
+//! any order, pause, and have clocks that are wrong and leap. Each key of the rule is edited, and the gateway
+//! restarts. Copies of the rule read behind a filter, and behind a deadband behind that filter.
 //! `RULES_SEEDS` sets the number of stories.
-
-use std::collections::BTreeMap;
 
 use gatewayd_base::random::Random;
 use gatewayd_test_support::effort;
 use serde_json::{Value, json};
 
+use super::expectation::{Expectation, Keys, Times};
 use super::{HOUR_MS, MINUTE, Site};
 
-/// No wait ends on a whole minute, at which readings are taken.
-const FOR_MS: i64 = 150_000;
-const CLEAR_FOR_MS: i64 = 90_000;
-const CLEAR_BELOW: i64 = 3;
-const MINUTES: i64 = 40;
+const MINUTES: i64 = 36;
+const FIRST_KEYS: Keys = Keys {
+    raise_above: 8,
+    clear_below: 3,
+    for_ms: 150_000,
+    clear_for_ms: 90_000,
+    silent_ms: None,
+    level: "a",
+};
+/// The beginnings of the topics that the rule and its two copies read.
+const PLACES: [&str; 3] = ["", "copies/", "thin/copies/"];
 
-fn rules(limit: i64) -> String {
+fn rules(keys: Keys) -> String {
+    let Keys { raise_above, clear_below, for_ms, clear_for_ms, silent_ms, level } = keys;
+    let silent = silent_ms.map(|silent_ms| format!("silent = '{silent_ms}ms'\n")).unwrap_or_default();
     let alarm = format!(
-        "raise = 'value > {limit}'\nclear = 'value < {CLEAR_BELOW}'\nfor = '150s'\nclear_for = '90s'"
+        "raise = 'value > {raise_above}'\nclear = 'value < {clear_below}'\nfor = '{for_ms}ms'\n\
+         clear_for = '{clear_for_ms}ms'\n{silent}publish = 'alarms/{level}/{{topic}}'\n"
     );
     format!(
         "[ingest.logs]\ncollection = 'readings'\ntopics = 'logs/+'\ntime = 'ts'\neach = 'log'\n\
-         [rule.warm]\n{alarm}\npublish = 'alarms/{{topic}}'\n\
+         [rule.warm]\n{alarm}\
          [rule.copy]\npublish = 'copies/{{topic}}'\n[ingest.copies]\ntopics = 'copies/#'\n\
          [collection.copies]\nretention = ''\n\
-         [rule.behind]\ncollection = 'copies'\n{alarm}\npublish = 'alarms/{{topic}}'\n"
+         [rule.behind]\ncollection = 'copies'\n{alarm}\
+         [rule.thin]\ncollection = 'copies'\ndeadband = {{ ts = 0 }}\npublish = 'thin/{{topic}}'\n\
+         [ingest.thinned]\ntopics = 'thin/#'\ntime = 'ts'\n[collection.thinned]\nretention = ''\n\
+         [rule.last]\ncollection = 'thinned'\n{alarm}"
     )
 }
 
-/// The alarm of one device, as it should be.
-#[derive(Default)]
-struct Model {
-    /// The limit under which the alarm was last judged to be raised.
-    raised_over: Option<i64>,
-    /// The end of the wait for a change: by the device's clock, and by the gateway's.
-    wait: Option<(i64, i64)>,
-    last_value: i64,
-    states: Vec<&'static str>,
+/// What a story has beside wrong clocks. The manual lets a restart delay a timer and forget what was late, so no
+/// story has everything.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Plot {
+    /// Every device reports each minute.
+    PowerCuts,
+    /// Uploads, edits and clean restarts.
+    Stops,
+    /// Uploads, edits, silences, late readings, and clocks that leap.
+    Silences,
 }
 
-impl Model {
-    fn change(&mut self, limit: i64) {
-        self.wait = None;
-        self.raised_over = self.raised_over.xor(Some(limit));
-        self.states.push(if self.raised_over.is_some() { "raised" } else { "ok" });
-    }
-
-    fn pass(&mut self, now_ms: i64, limit: i64) {
-        if self.wait.is_some_and(|(_, end_ms)| end_ms <= now_ms) {
-            self.change(limit);
-        }
-    }
-
-    fn read(&mut self, now_ms: i64, limit: i64, (time_ms, value): (i64, i64)) {
-        self.wait = self.wait.map(|(own_ms, end_ms)| (own_ms, end_ms.min(now_ms + own_ms - time_ms)));
-        self.pass(now_ms, limit);
-        self.last_value = value;
-        if self.raised_over.is_some_and(|old| old != limit) && value <= limit {
-            self.change(limit);
-        }
-        self.raised_over = self.raised_over.and(Some(limit));
-        let (holds, length_ms) = if self.raised_over.is_some() {
-            (value < CLEAR_BELOW, CLEAR_FOR_MS)
-        } else {
-            (value > limit, FOR_MS)
-        };
-        self.wait = holds.then(|| self.wait.unwrap_or((time_ms + length_ms, now_ms + length_ms)));
-    }
-
-    fn edit(&mut self, limit: i64) {
-        if self.raised_over.is_none() && self.last_value <= limit {
-            self.wait = None;
-        }
-    }
+#[derive(Clone, Copy)]
+enum Order {
+    OldestFirst,
+    NewestFirst,
+    /// As from a ring buffer.
+    Rotated,
 }
 
 struct Device {
     clock_ahead_ms: i64,
-    /// The readings in one upload.
-    batch: usize,
-    is_newest_first: bool,
+    /// The minutes between two uploads, and the readings of each minute.
+    minutes: usize,
+    readings: i64,
+    order: Order,
+    /// It takes no readings before this minute.
+    paused_until: i64,
+    /// Its clock has been ahead.
+    was_ahead: bool,
+    /// Each of its readings has arrived alone, and its clock has not leapt.
+    is_steady: bool,
     value: i64,
-    unsent: Vec<(i64, i64)>,
-    model: Model,
+    unsent: Vec<Vec<(i64, i64)>>,
+    expected: Expectation,
 }
 
 fn pick<T: Copy>(random: &mut Random, values: &[T]) -> T {
     values[usize::try_from(random.below(values.len() as u64)).unwrap()]
 }
 
-fn by_topic(messages: &[(String, Value)]) -> BTreeMap<&str, Vec<&str>> {
-    let mut states: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (topic, message) in messages {
-        states.entry(topic.as_str()).or_default().push(message["state"].as_str().unwrap());
-    }
-    states
+fn clock(random: &mut Random) -> i64 {
+    pick(random, &[0, 0, -30_001, -HOUR_MS - 2, -900 * HOUR_MS - 3, 2 * HOUR_MS + 4])
 }
 
-/// Plays one story, and returns its number of changes.
-fn story(seed: u64) -> usize {
+impl Device {
+    fn new(random: &mut Random, plot: Plot, keys: Keys) -> Self {
+        let uploads = [(1, 1), (1, 1), (1, 3), (4, 1), (3, 2), (13, 1)];
+        let (minutes, readings) = if plot == Plot::PowerCuts { (1, 1) } else { pick(random, &uploads) };
+        Self {
+            clock_ahead_ms: clock(random),
+            minutes,
+            readings,
+            order: pick(random, &[Order::OldestFirst, Order::NewestFirst, Order::Rotated]),
+            paused_until: 0,
+            was_ahead: false,
+            is_steady: (minutes, readings) == (1, 1),
+            value: 0,
+            unsent: Vec::new(),
+            expected: Expectation::new(keys),
+        }
+    }
+
+    /// Takes the readings of the minute that ends at `now_ms`.
+    fn measure(&mut self, random: &mut Random, plot: Plot, minute: i64, now_ms: i64) {
+        let mut taken = Vec::new();
+        match random.below(30).checked_sub(u64::from(plot != Plot::Silences) * 30) {
+            Some(0 | 1) => self.paused_until = minute + pick(random, &[2, 7]),
+            Some(2) => {
+                self.clock_ahead_ms = clock(random);
+                self.is_steady = false;
+            }
+            Some(3) => {
+                taken.push((now_ms + self.clock_ahead_ms - 600_007, 20));
+                self.is_steady = false;
+            }
+            _ => {}
+        }
+        if minute < self.paused_until {
+            return;
+        }
+        if random.below(3) == 0 {
+            self.value = pick(random, &[0, 0, 4, 6, 10, 20, 20]);
+        }
+        let times =
+            (0..self.readings).map(|back| now_ms + self.clock_ahead_ms - back * 60_000 / self.readings);
+        taken.extend(times.map(|time_ms| (time_ms, self.value)));
+        self.was_ahead |= self.clock_ahead_ms > 0;
+        self.unsent.push(taken);
+    }
+
+    /// The next message, if one is due.
+    fn upload(&mut self, now_ms: i64) -> Option<String> {
+        if self.unsent.len() < self.minutes {
+            return None;
+        }
+        let mut log = std::mem::take(&mut self.unsent).concat();
+        log.sort_unstable();
+        for (own_ms, value) in &log {
+            self.expected.read(Times { own_ms: *own_ms, gateway_ms: now_ms }, *value);
+        }
+        let half = log.len() / 2;
+        match self.order {
+            Order::OldestFirst => {}
+            Order::NewestFirst => log.reverse(),
+            Order::Rotated => log.rotate_left(half),
+        }
+        Some(message(log))
+    }
+}
+
+fn message(log: impl IntoIterator<Item = (i64, i64)>) -> String {
+    let log: Vec<Value> = log.into_iter().map(|(ts, value)| json!({"ts": ts, "value": value})).collect();
+    json!({"log": log}).to_string()
+}
+
+fn edited(random: &mut Random, plot: Plot, keys: Keys) -> Keys {
+    match random.below(if plot == Plot::Silences { 7 } else { 6 }) {
+        0 | 1 => Keys { raise_above: 8 + 15 - keys.raise_above, ..keys },
+        2 => Keys { clear_below: 3 + 5 - keys.clear_below, ..keys },
+        3 => Keys { for_ms: pick(random, &[10_000, 150_000, 410_000]), ..keys },
+        4 => Keys { clear_for_ms: pick(random, &[10_000, 90_000, 290_000]), ..keys },
+        5 => Keys { level: if keys.level == "a" { "b" } else { "a" }, ..keys },
+        _ => Keys { silent_ms: pick(random, &[None, Some(215_000), Some(335_000)]), ..keys },
+    }
+}
+
+/// The messages about the readings of one topic, as [`Expectation`] lists them.
+fn about(messages: &[(String, Value)], topic: &str) -> Vec<String> {
+    let own = messages.iter().filter(|(_, message)| message["topic"] == topic);
+    own.map(|(on, message)| {
+        format!("{}:{}", on.split('/').nth(1).unwrap(), message["state"].as_str().unwrap())
+    })
+    .collect()
+}
+
+/// Plays one story, and returns the messages that it has expected.
+fn story(seed: u64) -> Vec<String> {
     let random = &mut Random::new(seed);
-    // A power cut may delay a timer, which only a device that reports each minute does not notice.
-    let has_cuts = seed.is_multiple_of(2);
-    let device = |_| Device {
-        clock_ahead_ms: pick(random, &[0, -30_000, -HOUR_MS, -900 * HOUR_MS, 2 * HOUR_MS]),
-        batch: if has_cuts { 1 } else { pick(random, &[1, 4, 13]) },
-        is_newest_first: random.below(2) == 0,
-        value: 0,
-        unsent: Vec::new(),
-        model: Model::default(),
-    };
-    let mut devices: Vec<Device> = (0..4).map(device).collect();
-    let mut limit = 8;
-    let mut site = Site::new(&rules(limit));
+    let plot =
+        [Plot::PowerCuts, Plot::Stops, Plot::Silences, Plot::Silences][usize::try_from(seed % 4).unwrap()];
+    let mut keys = Keys { silent_ms: (plot == Plot::Silences).then_some(215_000), ..FIRST_KEYS };
+    let mut devices: Vec<Device> = (0..4).map(|_| Device::new(random, plot, keys)).collect();
+    let mut site = Site::new(&rules(keys));
     let mut was_edited = false;
-    for _ in 0..MINUTES {
+    for minute in 0..MINUTES {
         let now_ms = site.now_ms();
         for (number, device) in devices.iter_mut().enumerate() {
-            if random.below(3) == 0 {
-                device.value = pick(random, &[0, 0, 5, 10, 20, 20]);
+            device.measure(random, plot, minute, now_ms);
+            if let Some(message) = device.upload(now_ms) {
+                site.publish(&format!("logs/{number}"), &message);
             }
-            device.unsent.push((now_ms + device.clock_ahead_ms, device.value));
-            if device.unsent.len() < device.batch {
-                continue;
-            }
-            let mut log = std::mem::take(&mut device.unsent);
-            log.iter().for_each(|reading| device.model.read(now_ms, limit, *reading));
-            if device.is_newest_first {
-                log.reverse();
-            }
-            let log: Vec<Value> = log.iter().map(|(ts, value)| json!({"ts": ts, "value": value})).collect();
-            site.publish(&format!("logs/{number}"), &json!({"log": log}).to_string());
         }
-        match random.below(16) {
-            0 if has_cuts => site.power_off(0),
-            1 => site.world.stop(),
-            2 if !has_cuts => {
-                limit = 8 + 15 - limit;
+        match (random.below(16), plot) {
+            (0, Plot::PowerCuts) => site.power_off(0),
+            (1, Plot::PowerCuts | Plot::Stops) => site.world.stop(),
+            (2..=4, Plot::Stops | Plot::Silences) => {
+                keys = edited(random, plot, keys);
                 was_edited = true;
-                site.reload(&rules(limit));
-                devices.iter_mut().for_each(|device| device.model.edit(limit));
+                site.reload(&rules(keys));
+                devices.iter_mut().for_each(|device| device.expected.edit(now_ms, keys));
             }
             _ => {}
         }
         site.world.pass(MINUTE);
-        devices.iter_mut().for_each(|device| device.model.pass(site.now_ms(), limit));
+        devices.iter_mut().for_each(|device| device.expected.pass(site.now_ms()));
     }
     let published = site.published();
-    let tested = site.tested("warm");
-    let [published, tested] = [&published, &tested].map(|messages| by_topic(messages));
-    for (number, Device { model, clock_ahead_ms, batch, .. }) in devices.iter().enumerate() {
-        let states = |all: &BTreeMap<&str, Vec<&str>>, prefix: &str| {
-            all.get(format!("alarms/{prefix}logs/{number}").as_str())
-                .map(|states| states.join(" "))
-                .unwrap_or_default()
-        };
-        let expected = model.states.join(" ");
-        assert_eq!(states(&published, ""), expected, "seed {seed}, device {number}");
-        // A filter cannot pass on a time that lies in the future.
-        if *clock_ahead_ms <= 0 || *batch == 1 {
+    let tested = if was_edited { Vec::new() } else { site.tested("warm") };
+    for (number, device) in devices.iter().enumerate() {
+        let expected = &device.expected.messages;
+        // A filter cannot pass on a time that lies in the future. The last route finds it in the payload again.
+        let is_comparable = |place: &&str| *place != PLACES[1] || device.is_steady || !device.was_ahead;
+        for place in PLACES.into_iter().filter(is_comparable) {
+            let topic = format!("{place}logs/{number}");
+            assert_eq!(&about(&published, &topic), expected, "seed {seed}, {topic}");
+        }
+        if device.clock_ahead_ms == 0 && device.is_steady && !was_edited {
             assert_eq!(
-                states(&published, "copies/"),
+                &about(&tested, &format!("logs/{number}")),
                 expected,
-                "seed {seed}, device {number}, behind a filter"
+                "seed {seed}, a test of {number}"
             );
         }
-        if *clock_ahead_ms == 0 && *batch == 1 && !was_edited {
-            assert_eq!(states(&tested, ""), expected, "seed {seed}, device {number}, in a test");
-        }
     }
-    devices.iter().map(|device| device.model.states.len()).sum()
+    devices.into_iter().flat_map(|device| device.expected.messages).collect()
 }
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "a longer run is asked for by a variable")]
 fn alarms_are_those_of_the_model() {
     let seeds = std::env::var("RULES_SEEDS").map_or_else(|_| effort(4, 16), |seeds| seeds.parse().unwrap());
-    let changes: usize = (0..seeds).map(story).sum();
-    assert!(changes as u64 >= 4 * seeds, "only {changes} changes");
+    let messages: Vec<String> = (0..seeds).flat_map(story).collect();
+    for state in [":raised", ":ok", ":silent"] {
+        let count = messages.iter().filter(|message| message.ends_with(state)).count();
+        assert!(count as u64 >= seeds / 2, "only {count} of {state}");
+    }
 }
 
 #[test]
 fn an_upload_does_what_a_test_of_its_readings_says() {
-    let mut site = Site::new(&rules(8));
+    let mut site = Site::new(&rules(FIRST_KEYS));
     let log = [(3600, 0), (3300, 15), (1800, 15), (600, 0), (300, 0)];
-    let log = log.map(|(ago_s, value)| json!({"ts": site.now_ms() - ago_s * 1000, "value": value}));
-    site.publish("logs/a", &json!({"log": log}).to_string());
+    site.publish("logs/a", &message(log.map(|(ago_s, value)| (site.now_ms() - ago_s * 1000, value))));
     let without_time = |mut messages: Vec<(String, Value)>| {
-        messages.retain(|(topic, _)| topic == "alarms/logs/a");
+        messages.retain(|(topic, _)| topic == "alarms/a/logs/a");
         messages.iter_mut().for_each(|(_, message)| drop(message["time"].take()));
         messages
     };
     let published = without_time(site.published());
-    assert_eq!(by_topic(&published)["alarms/logs/a"], ["raised", "ok"]);
+    assert_eq!(about(&published, "logs/a"), ["a:raised", "a:ok"]);
     assert_eq!(published, without_time(site.tested("warm")));
+}
+
+#[test]
+fn a_long_upload_that_comes_newest_first_is_judged_in_order_also_across_a_power_cut() {
+    const READINGS: u64 = 1800;
+    let mut site = Site::new(&rules(Keys { for_ms: 10_000, clear_for_ms: 10_000, ..FIRST_KEYS }));
+    let now_ms = site.now_ms();
+    let log = (0..READINGS.cast_signed()).map(|back| (now_ms - back * 10_000, back / 2 % 2 * 20));
+    // While the flash is held, the rules stop at a full batch.
+    site.world.hold();
+    site.publish("logs/a", &message(log));
+    assert!(site.world.persist() && site.world.persist());
+    site.power_off(0);
+    site.world.release();
+    assert!((1..READINGS).contains(&site.rule("warm").readings), "the cut has come within the upload");
+    let published = site.published();
+    for place in PLACES {
+        assert_eq!(about(&published, &format!("{place}logs/a")), ["a:raised", "a:ok"].repeat(450), "{place}");
+    }
+    assert_eq!(site.stored("copies").len() as u64, READINGS);
+}
+
+#[test]
+fn a_filter_that_feeds_no_rule_keeps_the_order_of_an_upload() {
+    let filter = "[rule.out]\ntopics = 'logs/+'\npublish = 'out/{topic}'\n";
+    let mut site = Site::new(&format!("{}{filter}", rules(FIRST_KEYS)));
+    site.publish("logs/a", &message([1, 2, 3].map(|value| (site.now_ms() - value, value))));
+    assert_eq!(site.published().iter().map(|(_, one)| &one["value"]).collect::<Vec<_>>(), [1, 2, 3]);
 }

@@ -2,7 +2,7 @@
 
 use gatewayd_rules::SeriesFilter;
 
-use super::{HOUR, HOUR_MS, MINUTE, Site};
+use super::{HOUR, HOUR_MS, MINUTE, NOTHING, Site};
 
 const RADIO: &str = "[ingest.radio]\ncollection = 'readings'\ntopics = 'radio/+site'\ntag_fields = ['id']\n";
 const WARM: &str = "[rule.warm]\nraise = 'value > 8'\n";
@@ -17,10 +17,72 @@ fn series_of_one_topic_have_their_own_alarms_and_are_forgotten_alone() {
     assert_eq!(site.states(), topics.clone().map(|topic| topic + " raised"));
     let text = &site.retained(&topics[0]).unwrap()["text"];
     assert_eq!(text, "Alarm warm for radio/north (id=11) is raised: value is 30 (limit: value > 8)");
-    let one = SeriesFilter { topics: "radio/#".into(), tags: vec![("id".into(), "11".into())] };
-    assert_eq!(site.operate(|rules, now, broker| rules.forget_series(now, broker, "warm", &one)), Ok(1));
+    let one =
+        SeriesFilter { topics: "radio/#".into(), tags: vec![("id".into(), "11".into())], is_exact: false };
+    assert_eq!(
+        site.operate(|rules, now, broker| rules.forget_series(now, broker, "warm", (&one, None))),
+        Ok(1)
+    );
     site.power_off(0);
-    assert_eq!(topics.map(|topic| site.retained(&topic).is_some()), [false, true, true]);
+    assert_eq!(topics.each_ref().map(|topic| site.retained(topic).is_some()), [false, true, true]);
+    let [(topic, last)] = &site.published()[..] else { panic!("not one message") };
+    assert_eq!((topic, &last["was"], &last["sequence"]), (&topics[0], &"raised".into(), &2.into()));
+    assert_eq!((&last["state"], &last["tags"]["id"]), (&"forgotten".into(), &"11".into()));
+}
+
+#[test]
+fn a_series_whose_tags_another_has_too_is_selected_alone() {
+    let mut site = Site::new(&format!("{RADIO}{WARM}"));
+    let plain = SeriesFilter {
+        topics: "radio/north".into(),
+        tags: vec![("site".into(), "north".into())],
+        is_exact: true,
+    };
+    let wide = SeriesFilter { is_exact: false, ..plain.clone() };
+    site.operate(|rules, now, broker| rules.mute(now, broker, "warm", (&plain, HOUR), "ann")).unwrap();
+    site.power_off(0);
+    site.publish("radio/north", r#"{"value":30}"#);
+    site.publish("radio/north", r#"{"id":11,"value":30}"#);
+    assert_eq!(site.states(), ["alarms/warm/radio/north/id=11 raised"]);
+    site.operate(|rules, now, broker| rules.mute(now, broker, "warm", (&wide, HOUR), "ann")).unwrap();
+    assert_eq!(site.operate(|rules, now, broker| rules.unmute(now, broker, "warm", &plain)), Ok(1));
+    assert_eq!(
+        site.operate(|rules, now, broker| rules.acknowledge(now, broker, "warm", (&plain, None), "ann")),
+        Ok(1)
+    );
+    assert_eq!(
+        site.operate(|rules, now, broker| rules.forget_series(now, broker, "warm", (&plain, None))),
+        Ok(1)
+    );
+    assert_eq!(site.states(), NOTHING, "nobody has heard of the muted alarm");
+    let [other] = &site.open_alarms()[..] else { panic!("not one alarm") };
+    assert_eq!((other.tags["id"].as_str(), &other.acknowledged_by), ("11", &None));
+    site.reload(RADIO);
+    assert_eq!(site.states(), ["alarms/warm/radio/north/id=11 forgotten"]);
+}
+
+#[test]
+fn a_code_in_quotes_is_no_number() {
+    for (raise, code, is_raised) in [
+        ("code = '007'", "7", false),
+        ("code = '007'", r#""7""#, false),
+        ("code = '007'", r#""007""#, true),
+        ("code != '007'", "7", true),
+        ("'1E3' = code", "1000", false),
+        ("code = '+49'", "49", false),
+        ("code = '7'", "7", true),
+        ("code = '-0.50'", "-0.5", true),
+        ("code > '08'", "9", true),
+        ("code > 6", r#""007""#, true),
+    ] {
+        let mut site = Site::new(&format!("[rule.r]\nraise = \"{raise}\""));
+        site.publish("sensors/a", &format!(r#"{{"code":{code}}}"#));
+        assert_eq!(
+            (site.open_alarms().len() == 1, site.rule("r").unreadable),
+            (is_raised, 0),
+            "{raise}, {code}"
+        );
+    }
 }
 
 #[test]

@@ -221,3 +221,37 @@ fn a_summary_follows_points_that_are_rewritten_or_deleted() {
     });
     assert_eq!(kept(&site), json!([[1, 1], [0, null], [0, null]]));
 }
+
+#[test]
+fn a_window_that_lack_of_room_has_cut_is_neither_summarised_nor_revised() {
+    let mut site = Site::with("[rule.hourly]\nevery = '1h'\nkeep = '3650d'", |setup| {
+        setup.config.collections.get_mut("readings").unwrap().bytes_max = 64 << 10;
+    });
+    site.world.step_wall(HOUR_MS - site.now_ms() % HOUR_MS);
+    let first_ms = site.now_ms();
+    let mut random = Random::new(1);
+    let counts = |site: &Site, room: &str| -> Vec<Value> {
+        let own = site.stored("hourly").into_iter().filter(|one| one["_tags"]["room"] == room);
+        own.map(|one| one["count"].clone()).collect()
+    };
+    site.publish("timed/busy", r#"{"value":1}"#);
+    site.world.pass(HOUR + MINUTE);
+    for _ in 0..40 {
+        let noise: Vec<u64> = (0..400).map(|_| random.next()).collect();
+        site.publish(
+            "timed/busy",
+            &json!({"value": 1, "noise": format!("{noise:x?}").replace(' ', "")}).to_string(),
+        );
+        site.world.pass(MINUTE);
+    }
+    site.publish("timed/new", r#"{"value":1}"#);
+    site.world.stop();
+    site.publish("timed/busy", &json!({"ts": first_ms + 5, "value": 9}).to_string());
+    site.world.pass(20 * MINUTE);
+    assert_eq!((counts(&site, "busy"), counts(&site, "new")), (vec![json!(1)], vec![json!(1)]));
+    assert!(site.stored("hourly").iter().all(|one| one["value"] == 1 && one["revision"].is_null()));
+    assert!(site.rule("hourly").fault.unwrap().contains("collection.readings.bytes_max"));
+    site.publish("timed/busy", r#"{"value":1}"#);
+    site.world.pass(HOUR);
+    assert_eq!(counts(&site, "busy"), [1, 1], "a whole window follows");
+}

@@ -104,7 +104,11 @@ impl SeriesStore {
             }
             self.registry.set_state(id, extents.remove(&id.0).unwrap_or_default());
         }
-        Ok(())
+        each_of(view, keys::EVICTED, |key, value| {
+            if let Some(series) = number(key).and_then(|id| self.registry.get_mut(SeriesId(id))) {
+                series.evicted_ms = value.try_into().ok().map(i64::from_le_bytes);
+            }
+        })
     }
 
     fn read_log(&mut self, view: &ReadView) -> Result<(), StoreError> {

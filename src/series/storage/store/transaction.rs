@@ -101,7 +101,8 @@ impl SeriesStore {
     }
 
     fn adopt(&mut self, outcome: Outcome) {
-        let Outcome { extents, first_chunk_ends, marks, removals, removed, log, counters } = outcome;
+        let Outcome { extents, first_chunk_ends, evicted_ms, marks, removals, removed, log, counters } =
+            outcome;
         self.counters = SeriesCounters { flushes: counters.flushes + 1, ..counters };
         for (id, state) in extents {
             self.unwritten.remove(&id);
@@ -110,6 +111,11 @@ impl SeriesStore {
         for (id, end) in first_chunk_ends {
             if let Some(series) = self.registry.get_mut(id) {
                 series.first_chunk_end = end;
+            }
+        }
+        for (id, time_ms) in evicted_ms {
+            if let Some(series) = self.registry.get_mut(id) {
+                series.evicted_ms = series.evicted_ms.max(Some(time_ms));
             }
         }
         let bytes_max = log_bytes_max(self.usable_bytes());
