@@ -405,6 +405,7 @@ impl Gateway {
 
     /// The next batch for the store, when it is idle and something is due.
     pub fn close_batch(&mut self, now: Now) -> Option<Batch> {
+        self.services.uplinks.note_alarms(now, &mut self.broker);
         self.broker.close_batch(now)
     }
 

@@ -219,7 +219,8 @@ impl Uplinks {
             self.entries.entry(name).or_insert_with_key(|name| {
                 let spool = context.broker.open_spool(context.now, name, self.shared.random.next());
                 let saved = self.shared.read_saved_state(name, context.broker.spool_memo(spool));
-                let machine = Machine::new(saved);
+                let mut machine = Machine::new(saved);
+                machine.sender.alarms.open(context.now, context.broker, spool, name);
                 Entry { config: unconfigured(name), spool, machine }
             });
         }
@@ -257,6 +258,7 @@ impl Uplinks {
             let is_over = |at| at <= now.mono || context.broker.spool_account(context.spool).waiting == 0;
             if machine.ends_at.is_some_and(is_over) {
                 machine.announce_state(context);
+                machine.sender.alarms.end(context);
                 context.broker.end_spool(now, context.spool);
                 return false;
             }

@@ -113,6 +113,18 @@ impl Broker {
         self.queues.spool_has_room(spool, bytes, &self.policy, self.memory.get())
     }
 
+    /// Has a spool remember the messages that `is_watched` accepts, also those for which it has no room.
+    #[doc(hidden)]
+    pub fn watch_spool(&mut self, spool: SpoolIndex, is_watched: fn(&Message) -> bool) {
+        self.queues.spool_mut(spool).is_watched = Some(is_watched);
+    }
+
+    /// The watched messages that have come since the last call, with their lanes and serial numbers.
+    #[doc(hidden)]
+    pub fn take_watched(&mut self, spool: SpoolIndex) -> Vec<(SpoolLane, Message)> {
+        std::mem::take(&mut self.queues.spool_mut(spool).watched)
+    }
+
     /// While muted, a spool takes nothing that is routed.
     pub fn mute_spool(&mut self, spool: SpoolIndex, muted: bool) {
         self.queues.spool_mut(spool).muted = muted;

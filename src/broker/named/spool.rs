@@ -84,6 +84,8 @@ impl NamedContext<'_> {
             muted: false,
             entered,
             dropped_by_ended: 0,
+            is_watched: None,
+            watched: Vec::new(),
         }));
         SpoolIndex(head)
     }
@@ -239,6 +241,10 @@ impl NamedContext<'_> {
         message.priority = 0;
         let serial = &mut message.annotations.get_or_insert_default().serial;
         serial.get_or_insert_with(|| self.take_serial(spool).to_string().into());
+        let state = self.queues.spool_mut(spool);
+        if state.is_watched.is_some_and(|is_watched| is_watched(&message)) {
+            state.watched.push((lane, message.clone()));
+        }
         let held = Held::new(message, self.context.memory);
         let Spool { plan, queues, .. } = self.queues.spool(spool);
         let rejects = plan.as_ref().is_some_and(|plan| plan.bounds.overflow == Overflow::Reject);

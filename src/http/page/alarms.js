@@ -11,7 +11,7 @@ const READING_LENGTH_MAX = 200;
 /** The lengths of a mute that the page offers. */
 const MUTE_LENGTHS = new Map([["1 hour", "1h"], ["8 hours", "8h"], ["1 day", "1d"], ["1 week", "7d"]]);
 
-/** @typedef {{rule: string, topic: string, tags: Record<string, string>}} Series */
+/** @typedef {{rule: string, topic: string, tags: Record<string, string>, exact?: boolean}} Series */
 
 /** @param {string} state */
 export const alarmPill = state => (["forgotten", "acknowledged"].includes(state) ? dim(state) : pill(state === "raised" ? "bad" : state === "ok" ? "good" : "warn", state));
@@ -70,10 +70,10 @@ function actions(alarm) {
     alarm.state === "silent" ? offer("Forget", forget) : null);
 }
 
-/** The parameters that select a series. @param {Series} series @returns {Record<string, string>} */
-function selecting({ topic, tags }) {
+/** The parameters that select the series of an alarm alone, or those of a mute. @param {Series} series @returns {Record<string, string>} */
+function selecting({ topic, tags, exact = true }) {
   const pairs = Object.entries(tags).filter(([, value]) => value.trim()).map(pair => pair.join("=").replaceAll(",", "\\,"));
-  return pairs.length > 0 ? { topic, tags: pairs.join(",") } : { topic };
+  return { topic, exact: String(exact), ...(pairs.length > 0 ? { tags: pairs.join(",") } : {}) };
 }
 
 /** @param {Series} series */
@@ -124,5 +124,5 @@ export const ruleTable = new Table("rule-list", "RuleStatus", [
   countColumn("messages", "messages"),
   countColumn("raised", "raised"),
   countColumn("silent", "silent"),
-  { label: "", member: "name", kind: "number", format: (rule, { kind }) => (kind === "alarm" ? roleButton("operator", "Mute", rule, () => mute({ rule, topic: "#", tags: {} })) : null) },
+  { label: "", member: "name", kind: "number", format: (rule, { kind }) => (kind === "alarm" ? roleButton("operator", "Mute", rule, () => mute({ rule, topic: "#", tags: {}, exact: false })) : null) },
 ]);

@@ -135,6 +135,13 @@ impl Member {
         &self.series.collection
     }
 
+    /// The newest time of its readings that were removed for lack of room.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn evicted_ms(&self) -> Option<i64> {
+        self.series.evicted_ms
+    }
+
     pub(crate) fn tail(&self) -> &[Pending] {
         self.tail.as_deref().map_or(&[], Vec::as_slice)
     }

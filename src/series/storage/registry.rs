@@ -129,6 +129,8 @@ pub struct Series {
     /// Retention removes none of its chunks until it has passed this time. It spares looking at the first chunk
     /// in every flush.
     pub(crate) first_chunk_end: i64,
+    /// The newest time of its readings that were removed for lack of room.
+    pub(crate) evicted_ms: Option<i64>,
 }
 
 impl Series {
@@ -141,6 +143,7 @@ impl Series {
             staged: Staged::default(),
             staged_since: 0,
             first_chunk_end: i64::MIN,
+            evicted_ms: None,
         }
     }
 

@@ -194,8 +194,12 @@ impl Node {
                 // Between two texts only an order is one of numbers, and only if neither stands in quotes.
                 let is_literal = |side: &Operand| matches!(side, Operand::Text(_));
                 let orders_fields = operator.orders() && !is_literal(left) && !is_literal(right);
+                let has_code = texts == Texts::AsWritten && (left.is_code() || right.is_code());
                 let (left, right) = (left.value(texts, value)?, right.value(texts, value)?);
                 let has_number = matches!(left, Field::Number(_)) || matches!(right, Field::Number(_));
+                if has_number && has_code && matches!(operator, Operator::Equal | Operator::Unequal) {
+                    return Some(*operator == Operator::Unequal);
+                }
                 if (has_number || orders_fields)
                     && let Some((left, right)) = texts.number(&left).zip(texts.number(&right))
                 {
@@ -208,6 +212,14 @@ impl Node {
 }
 
 impl Operand {
+    /// True for a text in quotes that could be read as a number, though nobody writes one so: `'007'`, `'+49'`, `'1E3'`.
+    fn is_code(&self) -> bool {
+        let Self::Text(text) = self else { return false };
+        let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+        let is_plain = digits.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'.'));
+        (!is_plain || matches!(digits, [b'0', b'0'..=b'9', ..])) && number_in(text).is_some()
+    }
+
     fn value<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Field<'f>> {
         match self {
             Self::Place(field_ref) => value(*field_ref),
