@@ -40,10 +40,20 @@ impl Meter {
                     (0..=random.below(300)).for_each(|_| meter.send(low, total));
                 }
                 Fault::SlowReturn if value > 1000 * step_max => {
-                    let steps = 2 + random.below(12);
+                    let steps = 2 + random.below(12) * (1 + 7 * random.below(2));
                     (0..steps).for_each(|step| meter.send(value * step / steps, total));
                 }
-                Fault::SlowReturn => {}
+                Fault::PartAway if value > 1000 * step_max => {
+                    let away = value / 5 + random.below(value / 2);
+                    meter.send(value - away, total);
+                    for _ in 0..40 + random.below(200) {
+                        let step = 1 + random.below(step_max / 2);
+                        value += step;
+                        total += step;
+                        meter.send(value - away, total);
+                    }
+                }
+                Fault::SlowReturn | Fault::PartAway => {}
                 Fault::Spike => meter.send(value * 1000, total),
                 Fault::Reset => value = 0,
             }
@@ -64,6 +74,8 @@ enum Fault {
     DropOut,
     /// A drop-out that ends in several steps.
     SlowReturn,
+    /// Some meters of a sum are away for long, and the others count on.
+    PartAway,
     Spike,
     Reset,
 }
@@ -102,7 +114,8 @@ fn check(seed: u64, random: &mut Random, meter: &Meter) {
 fn increase_is_what_was_counted_despite_jitter_drop_outs_spikes_and_resets() {
     for seed in 0..effort(15, 300) {
         let mut random = Random::new(seed);
-        let faults = [Fault::Jitter, Fault::DropOut, Fault::SlowReturn, Fault::Spike, Fault::Reset];
+        let faults =
+            [Fault::Jitter, Fault::DropOut, Fault::SlowReturn, Fault::PartAway, Fault::Spike, Fault::Reset];
         let meter = Meter::run(&mut random, 5_200_000, u64::MAX, 20, &faults);
         check(seed, &mut random, &meter);
     }
@@ -130,4 +143,14 @@ fn a_night_of_zeros_does_not_book_the_total_in_the_morning() {
     flush(&mut store, None);
     assert_eq!(numbers(&store, &aggregates("increase(value)")), [2]);
     assert_eq!(numbers(&store, &Query { since: Some(NOW + 9_000_000), ..aggregates("increase") }), [1]);
+}
+
+#[test]
+fn a_gap_in_the_readings_of_a_daily_count_is_no_leap() {
+    let mut store = open(&SimDisk::new(1), None);
+    let seconds = (0..50).chain(100..140).chain(200..210);
+    for second in seconds {
+        store.push(reading(NOW + second * 1000, "meter", if second < 100 { second } else { second - 100 }));
+    }
+    assert_eq!(numbers(&store, &aggregates("increase")), [49 + 109]);
 }

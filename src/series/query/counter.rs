@@ -1,7 +1,10 @@
 //! What a counter has counted, told from values that jitter, drop out, start again and wrap around.
 //!
 //! A fall alone does not say which of these has happened, so it is judged by the values that follow it.
-//! Decision 31 has the reasons for the thresholds.
+//! Decision 31 has the reasons for the thresholds. The nearest values decide most falls, and `recovery` the others.
+
+use super::QueryError;
+use super::recovery::{Cadence, Recovery};
 
 /// The different values on either side of a reading that are looked at, and the readings among which they are
 /// looked for.
@@ -16,9 +19,11 @@ const RETURN_VALUES_MAX: usize = NEIGHBOURS_MAX - 1 - PACE_VALUES_AFTER;
 const RETURN_LEAPS_MAX: usize = 16;
 /// The rises before a fall, and the values after a return, that show how fast a counter counts.
 const PACE_RISES: usize = 8;
-const PACE_VALUES_AFTER: usize = 3;
+pub(super) const PACE_VALUES_AFTER: usize = 3;
 /// Steps of more than so many times the pace are no counting.
-const RETURN_PACE: f64 = 10.0;
+pub(super) const RETURN_PACE: f64 = 10.0;
+/// A counter that counts in bursts may make steps of so many times the largest that it has made.
+const BURST_RATIO: f64 = 2.0;
 /// So many steps are even if the largest is at most so many times the smallest.
 const EVEN_STEPS_MIN: usize = 3;
 const EVEN_RATIO: f64 = 1.25;
@@ -26,7 +31,7 @@ const EVEN_RATIO: f64 = 1.25;
 /// A fall of up to this part of the counter is jitter.
 const JITTER: f64 = 0.01;
 /// A fall of up to this part is no new start.
-const DIP: f64 = 0.1;
+pub(super) const DIP: f64 = 0.1;
 /// A value of more than so many times the counter may be a spike.
 const SPIKE: f64 = 10.0;
 
@@ -71,9 +76,19 @@ impl Neighbours {
     }
 }
 
+/// One value of a counter, with its time where that is known.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    pub time_ms: Option<i64>,
+    pub value: f64,
+}
+
+/// Gives a recovery the later readings of its counter, until it is over or they are.
+pub(super) type Search<'s> = dyn FnMut(&mut Recovery) -> Result<(), QueryError> + 's;
+
 /// Follows the values of one counter.
 #[derive(Clone, Debug)]
-pub(crate) struct Counter {
+pub(super) struct Counter {
     /// The value up to which everything is counted.
     level: f64,
     /// The last value, whether it was believed or not.
@@ -84,6 +99,11 @@ pub(crate) struct Counter {
     is_returning: bool,
     /// The last fall that was believed, for as long as the counter has hardly risen since.
     fall: Option<Fall>,
+    /// The largest rise within one interval that was counted.
+    rise_max: f64,
+    cadence: Cadence,
+    /// A return that takes many values, and the value with which it ends.
+    recovery: Option<Box<(Recovery, f64)>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,30 +113,54 @@ struct Fall {
 }
 
 impl Counter {
-    pub const fn at(value: f64) -> Self {
-        Self { level: value, last: value, rises: [0.0; PACE_RISES], is_returning: false, fall: None }
+    pub fn at(value: f64) -> Self {
+        Self {
+            level: value,
+            last: value,
+            rises: [0.0; PACE_RISES],
+            is_returning: false,
+            fall: None,
+            rise_max: 0.0,
+            cadence: Cadence::default(),
+            recovery: None,
+        }
+    }
+
+    /// True during a return in several steps.
+    pub const fn is_coming_back(&self) -> bool {
+        self.is_returning || self.recovery.is_some()
     }
 
     /// Whether [`Counter::advance`] needs to know what follows this value.
     pub fn doubts(&self, value: f64) -> bool {
         let is_leap = self.level > 0.0 && value > SPIKE * self.level;
         let may_return = self.fall.is_some_and(|fall| !fall.is_still_low(value));
-        value != self.last && (is_leap || may_return || !is_near_or_above(value, self.level))
+        let is_or_was_low = !is_near_or_above(value.min(self.last), self.level);
+        value != self.last && self.recovery.is_none() && (is_leap || may_return || is_or_was_low)
     }
 
     /// Takes the next value, and returns the increase that it stands for. `following` are the different values
-    /// after it; they may be left out unless the counter [doubts](Counter::doubts) this one.
-    pub fn advance(&mut self, value: f64, following: &[f64]) -> f64 {
+    /// after it; they may be left out unless the counter [doubts](Counter::doubts) this one. `search` is called for
+    /// a fall that they do not explain.
+    pub fn advance(
+        &mut self,
+        sample: Sample,
+        following: &[f64],
+        search: &mut Search<'_>,
+    ) -> Result<f64, QueryError> {
+        let value = sample.value;
         let is_doubted = self.doubts(value);
-        if std::mem::replace(&mut self.last, value) == value {
-            return 0.0;
+        let intervals = self.cadence.intervals_until(sample.time_ms);
+        let last = std::mem::replace(&mut self.last, value);
+        if let Some(counted) = self.recover(sample) {
+            return Ok(counted);
         }
-        if is_doubted && value > self.level && self.is_spike(value, following) {
-            return 0.0;
+        if last == value || (is_doubted && value > self.level && self.is_spike(last, value, following)) {
+            return Ok(0.0);
         }
         self.is_returning &= !is_near_or_above(value, self.level);
         if self.is_returning {
-            return 0.0;
+            return Ok(0.0);
         }
         if let Some(fall) = self.fall.take_if(|fall| fall.is_undone_by(self.level, value)) {
             self.level = fall.high;
@@ -128,33 +172,58 @@ impl Counter {
             )
         {
             // The low values lasted longer than the look ahead.
-            *self = Self { level: fall.high, is_returning: true, fall: None, ..*self };
+            self.level = fall.high;
+            self.is_returning = true;
+            self.fall = None;
         } else if !is_near_or_above(value, self.level) {
-            return self.fall_to(value, following);
+            return self.fall_to(value, following, search);
         }
         if value <= self.level {
-            return 0.0;
+            return Ok(0.0);
+        }
+        let rise = value - self.level;
+        if last == self.level {
+            self.rise_max = self.rise_max.max(rise / intervals);
         }
         self.fall = self.fall.filter(|fall| fall.is_still_low(value));
         self.rises.rotate_right(1);
-        self.rises[0] = value - std::mem::replace(&mut self.level, value);
-        self.rises[0]
+        self.rises[0] = rise;
+        self.level = value;
+        Ok(rise)
     }
 
-    fn fall_to(&mut self, value: f64, following: &[f64]) -> f64 {
+    /// What a value counts during a long return; `None` outside of one, and for the value that ends it. All of them
+    /// together count no more than that value exceeds the old level.
+    fn recover(&mut self, sample: Sample) -> Option<f64> {
+        self.recovery.take_if(|recovery| recovery.1 == sample.value);
+        let (recovery, end) = &mut **self.recovery.as_mut()?;
+        let counted = recovery.add(sample).min(*end - self.level).max(0.0);
+        self.level += counted;
+        Some(counted)
+    }
+
+    fn fall_to(&mut self, value: f64, following: &[f64], search: &mut Search<'_>) -> Result<f64, QueryError> {
         let fall = Fall { high: self.level, low: value };
-        if fall.is_undone_among(following) {
-            return 0.0;
+        let following = fall.without_spikes(following);
+        if fall.is_undone_among(&following) {
+            return Ok(0.0);
         }
         if self.returns(fall, following.iter().copied()) {
             self.is_returning = true;
-            return 0.0;
+            return Ok(0.0);
+        }
+        let recovery = Recovery::new(fall.high, value, self.rise_max, self.cadence);
+        let mut ahead = recovery.clone();
+        search(&mut ahead)?;
+        if let Some(end) = ahead.end() {
+            self.recovery = Some(Box::new((recovery, end)));
+            return Ok(0.0);
         }
         self.level = value;
         self.fall = self.fall.or(Some(fall));
         let next_rise = following.iter().find(|next| **next != value).map_or(0.0, |next| next - value);
         let restart = if fall.is_dip() { 0.0 } else { value.max(0.0) };
-        fall.wrapped(self.rises[0].max(next_rise)).unwrap_or(restart)
+        Ok(fall.wrapped(self.rises[0].max(next_rise)).unwrap_or(restart))
     }
 
     /// True if the values after a fall lead back to about the old level, in steps that are far too large to be
@@ -178,15 +247,30 @@ impl Counter {
         }
         let leaps = sizes.iter().filter(|size| size.abs() > RETURN_PACE * pace).count();
         leaps <= RETURN_LEAPS_MAX
+            && sizes.iter().any(|size| *size > BURST_RATIO * self.rise_max)
             && back[0] - fall.high <= DIP * depth
             && depth > RETURN_PACE * pace * steps as f64
     }
 
-    /// True if the next value is back where the counter was.
-    fn is_spike(&self, value: f64, following: &[f64]) -> bool {
+    /// True if the counter goes on from where it was before `value`, at once or after a drop-out.
+    fn is_spike(&self, last: f64, value: f64, following: &[f64]) -> bool {
         let is_back =
             |next: f64| is_near_or_above(next, self.level) && next - self.level <= DIP * (value - self.level);
-        following.iter().copied().find(|next| *next != value).is_some_and(is_back)
+        let mut later = following.iter().copied().filter(|next| *next != value);
+        let Some(next) = later.next() else { return false };
+        if is_near_or_above(next, self.level) {
+            let has_returned = !is_near_or_above(last, self.level) && value <= SPIKE * self.level;
+            return is_back(next) && !has_returned;
+        }
+        if !is_near_or_above(last, self.level) {
+            return Fall { high: self.level, low: last }.is_spike(value, next);
+        }
+        // A counter that starts again often may well rise tenfold with its last step.
+        let has_total = self.level > RETURN_PACE * self.rise_max;
+        let fall = Fall { high: self.level, low: next };
+        has_total
+            && value > SPIKE * self.level
+            && later.find(|next| !fall.is_still_low(*next)).is_some_and(is_back)
     }
 }
 
@@ -212,14 +296,26 @@ impl Fall {
         if self.is_dip() {
             return following.iter().take(DIP_VALUES_MAX).any(|value| is_near_or_above(*value, self.high));
         }
-        let has_risen = |at: &usize| !self.is_still_low(following[*at]) && !self.is_spike(&following[*at..]);
-        let first_risen = (0..following.len()).find(has_risen);
-        first_risen.is_some_and(|at| is_near_or_above(following[at], self.high))
+        let first_risen = following.iter().find(|value| !self.is_still_low(**value));
+        first_risen.is_some_and(|value| is_near_or_above(*value, self.high))
     }
 
-    /// True if the first of these values is far above the old level, and the next is below it again.
-    fn is_spike(self, values: &[f64]) -> bool {
-        matches!(values, [value, next, ..] if *value > SPIKE * self.high && !is_near_or_above(*next, self.high))
+    /// True if a value after the fall is too high for a return, and the next is below the old level again.
+    fn is_spike(self, value: f64, next: f64) -> bool {
+        let goes_on = next > self.low && value - self.high > DIP * self.depth();
+        (goes_on || value > SPIKE * self.high.abs()) && !is_near_or_above(next, self.high)
+    }
+
+    fn without_spikes(self, following: &[f64]) -> Vec<f64> {
+        let mut values = following.to_vec();
+        values.dedup();
+        let back =
+            values.windows(2).position(|pair| pair.iter().all(|value| is_near_or_above(*value, self.high)));
+        let is_spike = |at: usize| {
+            back.is_none_or(|back| at < back)
+                && values.get(at + 1).is_some_and(|next| self.is_spike(values[at], *next))
+        };
+        (0..values.len()).filter(|at| !is_spike(*at)).map(|at| values[at]).collect()
     }
 
     /// The increase if a register has overflowed, which it has if a step like `rise` reaches its top.
@@ -248,7 +344,7 @@ fn starts_again(values: &[f64]) -> bool {
     })
 }
 
-fn is_near_or_above(value: f64, level: f64) -> bool {
+pub(super) fn is_near_or_above(value: f64, level: f64) -> bool {
     value >= level - JITTER * level.abs()
 }
 
@@ -256,14 +352,40 @@ fn is_near_or_above(value: f64, level: f64) -> bool {
 mod tests {
     use super::*;
 
-    fn increase(values: &[f64]) -> f64 {
+    /// The increase with each value. The values have the times of their positions.
+    fn steps(values: &[f64]) -> Vec<f64> {
+        let sample = |at: usize| Sample { time_ms: i64::try_from(at).ok(), value: values[at] };
         let mut counter = Counter::at(values[0]);
-        (1..values.len()).map(|at| counter.advance(values[at], &values[at + 1..])).sum()
+        let step = |at: usize| {
+            let mut following = Neighbours::default();
+            if counter.doubts(values[at]) {
+                values[at..].iter().take(200).for_each(|value| _ = following.add(0, Some(*value)));
+            }
+            let mut search = |recovery: &mut Recovery| {
+                for later in at + 1..values.len() {
+                    if !recovery.is_over() {
+                        recovery.add(sample(later));
+                    }
+                }
+                Ok(())
+            };
+            counter.advance(sample(at), &following.values, &mut search).unwrap()
+        };
+        (0..values.len()).map(step).collect()
+    }
+
+    fn increase(values: &[f64]) -> f64 {
+        steps(values).iter().sum()
+    }
+
+    /// So many values from `first` on.
+    fn run(first: u32, step: u32, count: u32) -> Vec<f64> {
+        (0..count).map(|at| f64::from(first + at * step)).collect()
     }
 
     #[test]
     fn falls_are_told_apart() {
-        let cases: [(&str, &[f64], f64); 25] = [
+        let cases: [(&str, &[f64], f64); 33] = [
             ("jitter", &[52_000.0, 52_001.0, 52_000.99, 52_002.0, 52_003.0], 3.0),
             ("jitter at the end", &[52_000.0, 52_001.0, 52_000.99], 1.0),
             ("a drop-out", &[52_000.0, 52_001.0, 0.0, 52_002.0, 52_003.0], 3.0),
@@ -281,6 +403,14 @@ mod tests {
             ("another meter with a little less", &[52_000.0, 50_000.0, 50_001.0, 50_003.0], 3.0),
             ("a new start", &[52_000.0, 52_001.0, 0.0, 1.0, 2.0], 3.0),
             ("a spike after a new start", &[2600.0, 15.0, 30.0, 30_000.0, 45.0], 45.0),
+            ("a small spike after a new start", &[2600.0, 15.0, 30.0, 5000.0, 45.0], 45.0),
+            ("a spike that is sent twice", &[2600.0, 15.0, 30_000.0, 30_000.0, 45.0], 45.0),
+            ("a spike before a drop-out", &[2599.0, 2600.0, 65_535.0, 0.0, 2601.0], 2.0),
+            ("a spike within a drop-out", &[2600.0, 0.0, 30_000.0, 0.0, 2601.0], 1.0),
+            ("a spike that ends a drop-out", &[2600.0, 0.0, 30_000.0, 2601.0], 1.0),
+            ("a spike within a return", &[1000.0, 1001.0, 0.0, 400.0, 5000.0, 401.0, 1002.0], 2.0),
+            ("a spike after a dip", &[52_000.0, 50_000.0, 4_294_967_295.0, 50_003.0], 3.0),
+            ("a drop-out after a long one", &[1000.0, 0.0, 1500.0, 0.0, 1501.0], 501.0),
             ("a new start at the end", &[52_000.0, 52_001.0, 2.0], 3.0),
             ("a new start that passes the old value", &[10.0, 0.0, 4.0, 8.0, 12.0], 12.0),
             ("a large step", &[1.0, 500.0, 501.0], 500.0),
@@ -319,7 +449,7 @@ mod tests {
 
     #[test]
     fn a_return_may_pause_while_a_part_of_the_meters_counts() {
-        for count in 1..=26 {
+        for count in (1..=40).chain([599, 600, 601, 5000]) {
             let part = (0..count).map(|step| f64::from(400 + step));
             let back = [1002, 1003].map(|value| f64::from(value + count));
             let values: Vec<f64> = [1000.0, 1001.0, 0.0].into_iter().chain(part).chain(back).collect();
@@ -328,11 +458,70 @@ mod tests {
     }
 
     #[test]
+    fn only_what_exceeds_the_old_level_counts_however_long_the_return_is() {
+        let before = run(51_999, 1, 2);
+        for count in [3, 17, 28, 29, 33, 100, 1000] {
+            let by_turns = (0..count).flat_map(|at| run(at * (52_000 / count + 1), 1, 2)).collect();
+            let cases = [
+                ("even steps", run(0, 52_000 / count, count), 52_002),
+                ("meters that count in between", by_turns, 52_000 + count),
+                ("one meter that is away", run(30_000, 1, count), 52_000 + 2 * count),
+                ("a small meter that is away", run(50_000, 1, count), 52_000 + count),
+                ("one that is back where it was", [vec![0.0], run(30_000, 1, count)].concat(), 52_001),
+                (
+                    "a drop-out meanwhile",
+                    [run(30_000, 1, count), vec![0.0], run(30_000 + count, 1, 40)].concat(),
+                    52_040 + count,
+                ),
+                (
+                    "a spike meanwhile",
+                    [run(30_000, 1, count), vec![4e9], run(30_000 + count, 1, 40)].concat(),
+                    52_040 + count,
+                ),
+            ];
+            for (what, between, back) in cases {
+                for after in [1, 9] {
+                    let values = [&before[..], &between, &run(back, 1, after)].concat();
+                    let expected = values[values.len() - 1] - values[0];
+                    assert_eq!(increase(&values), expected, "{what}, {count}, {after}");
+                }
+            }
+        }
+        let values = [before, run(30_000, 1, 100), run(52_150, 1, 2)].concat();
+        assert_eq!(steps(&values)[2..], [&[0.0][..], &[1.0; 99], &[51.0, 1.0]].concat());
+    }
+
+    #[test]
+    fn a_daily_count_in_bursts_or_with_the_sun_is_no_return() {
+        let mut random = gatewayd_base::random::Random::new(1);
+        for has_bursts in [false, true] {
+            let mut values = Vec::new();
+            let mut total = 0;
+            for _ in 0..200 {
+                let mut today = 0;
+                for minute in 0..100 {
+                    values.push(today as f64);
+                    let bursts = (20..80).contains(&minute) && random.below(8) == 0;
+                    let step =
+                        if has_bursts { 1 + 200 * u64::from(bursts) } else { 1 + minute * (99 - minute) / 9 };
+                    today += step;
+                }
+                values.push(today as f64);
+                total += today;
+            }
+            assert_eq!(increase(&values), total as f64, "{has_bursts}");
+        }
+    }
+
+    #[test]
     fn a_drop_out_of_unknown_length_is_undone_when_it_ends() {
         let mut counter = Counter::at(52_000.0);
-        let steps = [0.0, 0.0, 52_002.0].map(|value| counter.advance(value, &[]));
+        let mut advance = |value, following: &[f64]| {
+            counter.advance(Sample { time_ms: None, value }, following, &mut |_| Ok(())).unwrap()
+        };
+        let steps = [0.0, 0.0, 52_002.0].map(|value| advance(value, &[]));
         assert_eq!(steps, [0.0, 0.0, 2.0]);
         let steps = [(0.0, &[][..]), (20_000.0, &[52_003.0]), (52_003.0, &[])];
-        assert_eq!(steps.map(|(value, following)| counter.advance(value, following)), [0.0, 0.0, 1.0]);
+        assert_eq!(steps.map(|(value, following)| advance(value, following)), [0.0, 0.0, 1.0]);
     }
 }

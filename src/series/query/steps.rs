@@ -1,7 +1,8 @@
 //! Feeds the counters of `increase` and `rate`: one for each field, origin and group.
 //!
 //! A counter also sees the readings before and after the query's span, so that the increases of adjacent spans
-//! add up to that of the whole.
+//! add up to that of the whole. It begins with the nearest of them. Only when it meets a step that may be a part of a
+//! long return is its history read again.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,16 +10,25 @@ use std::ops::Range;
 use crate::query::QueryError;
 use crate::query::aggregate::Cell;
 use crate::query::batch::{Batch, Group, Projection, group_bytes};
-use crate::query::counter::{Counter, Neighbours};
+use crate::query::counter::{Counter, Neighbours, Sample};
 use crate::query::merge::Merge;
 use crate::query::order::Order;
+use crate::query::recovery::{Cycles, Recovery};
 use crate::query::snapshot::Member;
 use crate::query::walk::Context;
 use crate::terms::origin::Origin;
 use crate::terms::time::ExactTime;
 
-/// A counter with the time of its last value; `None` until it has one.
-type Tracked = Option<(i64, Counter)>;
+/// An increase of more than this part of a counter's value may be a total that returns.
+const SIGNIFICANT: f64 = 0.001;
+
+/// One counter of a query.
+struct Tracked {
+    /// The counter with the time of its last value; `None` until it has one.
+    state: Option<(i64, Counter)>,
+    /// It has seen all readings before the span that bear on it.
+    knows_history: bool,
+}
 
 /// The counters of one query.
 pub(crate) struct Counters<'q> {
@@ -46,6 +56,21 @@ impl Position<'_> {
             && batch.group(row) == self.batch.group(self.row);
         is_same.then(|| batch.fields[field].at(row).number()).flatten()
     }
+
+    /// Calls `each` with the readings of the series from this one on, as long as it returns true.
+    fn each_onwards(
+        &self,
+        context: &mut Context<'_>,
+        projection: Projection<'_>,
+        each: &mut dyn FnMut(&Batch<'_>, usize) -> bool,
+    ) -> Result<(), QueryError> {
+        if !(self.row..self.batch.len()).all(|row| each(self.batch, row)) {
+            return Ok(());
+        }
+        let last = self.batch.moment(self.batch.len() - 1);
+        Merge::new(&[self.member], projection, Order::Oldest, last.0..ExactTime::MAX)
+            .each_reading(context, |batch, row| batch.moment(row) <= last || each(batch, row))
+    }
 }
 
 impl<'q> Counters<'q> {
@@ -72,29 +97,110 @@ impl<'q> Counters<'q> {
             Some(known) => known,
             None => {
                 self.bytes += size_of_val(&key) + key.0.bytes() + group_bytes(&key.1);
-                self.bytes += size_of::<Vec<Tracked>>() + self.fields.len() * size_of::<Tracked>();
-                self.before_span(context, first)?
+                self.bytes += size_of::<Vec<Tracked>>();
+                self.bytes += self.fields.len() * (size_of::<Tracked>() + size_of::<Recovery>());
+                let knows_history = self.since == ExactTime::MIN || !self.has_one_counter(member);
+                let states = self.before_span(context, first)?;
+                states.into_iter().map(|state| Tracked { state, knows_history }).collect()
             }
         };
         for (&field, tracked) in self.fields.iter().zip(&mut all) {
             for row in rows.clone() {
                 let Some(value) = batch.fields[field].at(row).number() else { continue };
                 let time = batch.times[row];
-                let (then, counter) = tracked.get_or_insert((time, Counter::at(value)));
-                let following = if counter.doubts(value) {
-                    self.onwards(context, Position { row, ..first }, field)?
-                } else {
-                    Vec::new()
-                };
-                cells[field].add_step(
-                    std::mem::replace(then, time),
-                    time,
-                    counter.advance(value, &following),
-                );
+                let here = Position { row, ..first };
+                let (then, counter) = tracked.state.get_or_insert_with(|| (time, Counter::at(value)));
+                let mut increase = self.advance(context, here, (field, value), counter)?;
+                if !tracked.knows_history
+                    && (counter.is_coming_back() || increase > SIGNIFICANT * value.abs())
+                {
+                    tracked.knows_history = true;
+                    if let Some(replayed) = self.replay_history(context, here, field)? {
+                        (*counter, increase) = replayed;
+                    }
+                }
+                cells[field].add_step(std::mem::replace(then, time), time, increase);
             }
         }
         self.tracked.insert(key, all);
         Ok(())
+    }
+
+    /// True if all readings of a series have one origin and group. Any other series would be searched once for each of
+    /// its counters, so these see only their neighbours.
+    fn has_one_counter(&self, member: &Member) -> bool {
+        let by = &self.projection.query.by;
+        member.origin().is_some_and(|origin| by.iter().all(|by| by.of_origin(origin).is_some()))
+    }
+
+    /// Gives a counter the value of one reading, and returns the increase.
+    fn advance(
+        &self,
+        context: &mut Context<'_>,
+        here: Position<'_>,
+        (field, value): (usize, f64),
+        counter: &mut Counter,
+    ) -> Result<f64, QueryError> {
+        let following = if counter.doubts(value) { self.onwards(context, here, field)? } else { Vec::new() };
+        let sample = Sample { time_ms: Some(here.batch.times[here.row]), value };
+        counter.advance(sample, &following, &mut |recovery| {
+            if !self.has_one_counter(here.member) {
+                return Ok(());
+            }
+            let next = Position { row: here.row + 1, ..here };
+            next.each_onwards(context, self.projection, &mut |batch, row| {
+                if let Some(value) = batch.fields[field].at(row).number() {
+                    recovery.add(Sample { time_ms: Some(batch.times[row]), value });
+                }
+                !recovery.is_over()
+            })
+        })
+    }
+
+    /// A counter that has seen its history and all readings up to `here`, with the increase of that last one. `None` if
+    /// the reading is gone.
+    fn replay_history(
+        &self,
+        context: &mut Context<'_>,
+        here: Position<'_>,
+        field: usize,
+    ) -> Result<Option<(Counter, f64)>, QueryError> {
+        let end = here.batch.moment(here.row);
+        let span = self.start_of_history(context, here.member, field)?..ExactTime::of_ns(end.0.ns() + 1);
+        let mut counter = None;
+        let mut increase = None;
+        let mut merge = Merge::new(&[here.member], self.projection, Order::Oldest, span);
+        merge.drain_next(context, None, &mut |context, member, batch, rows| {
+            for row in rows.take_while(|row| batch.moment(*row) <= end) {
+                let Some(value) = batch.fields[field].at(row).number() else { continue };
+                let counter = counter.get_or_insert_with(|| Counter::at(value));
+                let step = self.advance(context, Position { member, batch, row }, (field, value), counter)?;
+                increase = (batch.moment(row) == end).then_some(step);
+            }
+            Ok(increase.is_none())
+        })?;
+        Ok(counter.zip(increase))
+    }
+
+    /// The time of the earliest reading that bears on a counter within the span.
+    fn start_of_history(
+        &self,
+        context: &mut Context<'_>,
+        member: &Member,
+        field: usize,
+    ) -> Result<ExactTime, QueryError> {
+        let mut start = self.since;
+        let mut cycles = Cycles::default();
+        let mut later = None;
+        let mut merge = Merge::new(&[member], self.projection, Order::Newest, ExactTime::MIN..self.since);
+        merge.each_reading(context, |batch, row| {
+            if let Some(value) = batch.fields[field].at(row).number() {
+                cycles.add(value, later.replace(value).unwrap_or(value));
+                start = batch.time(row);
+            }
+            !cycles.are_enough()
+        })?;
+        Ok(start)
     }
 
     /// The counters as the last readings before the query's span have left them.
@@ -102,7 +208,7 @@ impl<'q> Counters<'q> {
         &self,
         context: &mut Context<'_>,
         first: Position<'_>,
-    ) -> Result<Vec<Tracked>, QueryError> {
+    ) -> Result<Vec<Option<(i64, Counter)>>, QueryError> {
         let mut histories = vec![Neighbours::default(); self.fields.len()];
         if self.since > ExactTime::MIN {
             let mut merge =
@@ -124,7 +230,7 @@ impl<'q> Counters<'q> {
                     following.extend(history.values[..at].iter().rev());
                     following.extend(self.onwards(context, first, *field)?);
                 }
-                counter.advance(*value, &following);
+                counter.advance(Sample { time_ms: None, value: *value }, &following, &mut |_| Ok(()))?;
             }
             Ok(Some((time, counter)))
         };
@@ -139,16 +245,10 @@ impl<'q> Counters<'q> {
         field: usize,
     ) -> Result<Vec<f64>, QueryError> {
         let mut found = Neighbours::default();
-        let mut add = |batch: &Batch<'_>, row: usize| {
+        from.each_onwards(context, self.projection, &mut |batch, row| {
             found.add(batch.times[row], from.value(batch, row, field));
             !found.is_complete()
-        };
-        let wants_more = (from.row..from.batch.len()).all(|row| add(from.batch, row));
-        if wants_more {
-            let last = from.batch.moment(from.batch.len() - 1);
-            Merge::new(&[from.member], self.projection, Order::Oldest, last.0..ExactTime::MAX)
-                .each_reading(context, |batch, row| batch.moment(row) <= last || add(batch, row))?;
-        }
+        })?;
         Ok(found.values)
     }
 }
