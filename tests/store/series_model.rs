@@ -218,7 +218,7 @@ fn slowly(aggregate: &Aggregate, points: &[(ExactTime, Item<'_>)], window: &Rang
         Function::Max => numbers().reduce(f64::max),
         _ => {
             let (mut area, mut held_ms) = (0.0, 0.0);
-            let origins: BTreeSet<&Origin> = within().map(|(_, item)| item.origin).collect();
+            let origins: BTreeSet<&Origin> = points.iter().map(|(_, item)| item.origin).collect();
             for origin in origins {
                 let own = points.iter().filter(|(_, item)| item.origin == origin);
                 let mut changes: Vec<_> = own.map(|(time, item)| (*time, field.value(item))).collect();
@@ -241,7 +241,7 @@ fn slowly(aggregate: &Aggregate, points: &[(ExactTime, Item<'_>)], window: &Rang
 /// Asks one random question, and compares the answer with the model's.
 fn compare(site: &mut Site, seed: u64) {
     let ends = [site.pick_time(), ExactTime::of_ns(site.pick_time().ns() + 1)];
-    let whole = ExactTime::of_ms(NOW - DAY)..ExactTime::of_ms(NOW + DAY);
+    let whole = ExactTime::of_ms(NOW - DAY)..ExactTime::of_ms(site.now_ms + 200);
     let span = if site.random.one_in(3) { whole } else { ends[0].min(ends[1])..ends[0].max(ends[1]) };
     let mut pick = |options: &[&'static str]| {
         options[usize::try_from(site.random.below(options.len() as u64)).expect("it is small")]
@@ -266,6 +266,17 @@ fn compare(site: &mut Site, seed: u64) {
     let times = || points.iter().map(|(time, _)| *time).filter(|time| span.contains(time));
     let mut starts: Vec<Option<i64>> = times().map(|time| Some(time.ms - time.ms % every_ms?)).collect();
     starts.extend(every_ms.is_none().then_some(None));
+    if let Some(every_ms) = every_ms.filter(|_| names.starts_with("time_avg")) {
+        let first_ms = span.start.ms.max(NOW);
+        let all = std::iter::successors(Some(first_ms - first_ms % every_ms), |start| Some(start + every_ms));
+        for start in all.take_while(|start| ExactTime::of_ms(*start) < span.end) {
+            let window = ExactTime::span(start..start + every_ms);
+            let window = window.start.max(span.start)..window.end.min(span.end);
+            let holds = slowly(&query.aggregates[0], &points, &window) != Value::Missing;
+            starts.extend(holds.then_some(Some(start)));
+        }
+    }
+    starts.sort_unstable();
     starts.dedup();
 
     let snapshot = site.store.snapshot(&query).expect("the store is open").expect("it is configured");
@@ -342,4 +353,24 @@ fn a_clock_that_stands_still_between_two_milliseconds_is_read_in_order() {
     assert!(ask(&store, &everything()).0.into_iter().eq((0..12_000).map(|n| n.to_string())));
     let (first, report) = ask(&store, &Query { limit: Some(1), ..everything() });
     assert_eq!((first, report.chunks), (vec!["0".to_owned()], 1));
+}
+
+#[test]
+fn a_value_holds_in_windows_and_spans_without_a_reading() {
+    let mut store = open(&SimDisk::new(1), None);
+    for (second, topic, value) in [(0, "a", "10"), (1, "b", "2"), (35, "b", "unavailable"), (50, "a", "off")]
+    {
+        store.push(reading(NOW + second * 1000, topic, value));
+    }
+    let span = |since: i64, until: i64| Query {
+        since: Some(NOW + since * 1000),
+        until: Some(NOW + until * 1000),
+        ..aggregates("time_avg,count")
+    };
+    assert_eq!(ask(&store, &span(10, 20)).0, ["6,0"]);
+    let by_topic = Query { by: vec![gatewayd_series::FieldRef::Topic], ..span(10, 20) };
+    assert_eq!(ask(&store, &by_topic).0, ["10,0", "2,0"]);
+    let windows = ask(&store, &Query { every_ms: Some(10_000), ..span(20, 1_000_000_000) }).0;
+    assert_eq!(windows[..3], ["6,0", "7.333333333333333,1", "10,0"]);
+    assert_eq!(windows.len(), 4);
 }

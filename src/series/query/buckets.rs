@@ -26,6 +26,14 @@ const BYTES_MAX: usize = 32 << 20;
 /// Takes a bucket and the exact time of the reading that it has picked. It returns false to stop.
 type Each<'e> = dyn FnMut(&Bucket<'_>, Option<ExactTime>) -> bool + 'e;
 
+/// The windows and groups that have a result.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Windows {
+    WithReadings,
+    /// Also those in which a value of an earlier reading holds.
+    WithValues,
+}
+
 /// Aggregates of one group.
 struct Entry {
     readings: u64,
@@ -50,7 +58,7 @@ pub(crate) fn run(
     context: &mut Context<'_>,
     members: &[&Member],
     query: &Query,
-    span: Range<ExactTime>,
+    (span, windows): (Range<ExactTime>, Windows),
     each: &mut Each<'_>,
 ) -> Result<(), QueryError> {
     let mut fields: Vec<FieldRef> = Vec::new();
@@ -64,6 +72,12 @@ pub(crate) fn run(
         span.clone(),
         context.source.charge(),
     );
+    if !buckets.held.is_empty() && !span.is_empty() {
+        for member in members {
+            buckets.held.look_before_span(context, member)?;
+            buckets.check_bytes()?;
+        }
+    }
     let Some(every_ms) = query.every_ms else {
         for member in members {
             buckets.add_series(context, member)?;
@@ -71,11 +85,20 @@ pub(crate) fn run(
         if query.by.is_empty() {
             buckets.open(&Group::new());
         }
+        buckets.end_window(windows)?;
         buckets.emit(None, each);
         return Ok(());
     };
     let mut merge = Merge::new(members, buckets.projection, Order::Oldest, span.clone());
-    while let Some((time, ..)) = merge.position() {
+    let mut reached = span.start;
+    loop {
+        let next_reading = merge.position().map(|(time, ..)| time);
+        let is_within = reached < span.end && (span.end < ExactTime::MAX || next_reading.is_some());
+        let holds = windows == Windows::WithValues && is_within && buckets.held.has_number();
+        let Some(time) = holds.then_some(reached.ms).or(next_reading) else { break };
+        if holds {
+            context.source.check()?;
+        }
         let window = ExactTime::span(query.alignment.window(every_ms, time));
         let end = Order::Oldest.keys(window.clone()).end;
         buckets.held.begin_window(window.start.max(span.start)..window.end.min(span.end));
@@ -84,6 +107,8 @@ pub(crate) fn run(
                 buckets.add(context, member, batch, rows).map(|()| true)
             })?;
         }
+        reached = window.end;
+        buckets.end_window(windows)?;
         if !buckets.emit(Some(window.start.ms), each) {
             break;
         }
@@ -190,7 +215,7 @@ impl<'q> Buckets<'q> {
             }
             if !self.held.is_empty() {
                 let entry = self.entries.get_mut(batch.group(from)).expect("its values were just added");
-                self.held.add(context, member, batch, from..from + step, &mut entry.cells)?;
+                self.held.add(batch, from..from + step, &mut entry.cells);
             }
             self.check_bytes()?;
         }
@@ -228,11 +253,29 @@ impl<'q> Buckets<'q> {
         self.entries_bytes = self.entries_bytes + after - before;
     }
 
+    /// Counts the values that hold until the window's end.
+    fn end_window(&mut self, windows: Windows) -> Result<(), QueryError> {
+        if self.held.is_empty() {
+            return Ok(());
+        }
+        if windows == Windows::WithValues {
+            let silent: Vec<Group> =
+                self.held.groups().filter(|group| !self.entries.contains_key(*group)).cloned().collect();
+            for group in &silent {
+                self.open(group);
+                self.check_bytes()?;
+            }
+        }
+        self.held.end_window(|group, field, count| {
+            if let Some(entry) = self.entries.get_mut(group) {
+                count(&mut entry.cells[field]);
+            }
+        });
+        Ok(())
+    }
+
     /// Hands out the window's buckets and forgets them. False when no more are wanted.
     fn emit(&mut self, start: Option<i64>, each: &mut Each<'_>) -> bool {
-        self.held.end_window(|group, field, count| {
-            count(&mut self.entries.get_mut(group).expect("it has had a reading").cells[field]);
-        });
         self.entries_bytes = 0;
         let aggregates = self.projection.query.aggregates.iter().zip(&self.field_of);
         std::mem::take(&mut self.entries).into_iter().all(|(group, mut entry)| {

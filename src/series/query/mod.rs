@@ -16,6 +16,7 @@ pub(crate) mod memory;
 pub(crate) mod merge;
 pub(crate) mod order;
 pub(crate) mod permission;
+mod recovery;
 mod samples;
 pub(crate) mod snapshot;
 pub(crate) mod split;
@@ -39,6 +40,7 @@ use crate::terms::time::{ExactTime, Margins};
 use crate::terms::value::Value;
 use aggregate::{Aggregate, Function};
 use batch::Projection;
+use buckets::Windows;
 use condition::{Condition, FieldRef};
 use memory::Charge;
 use merge::Merge;
@@ -256,7 +258,9 @@ pub fn run(query: &Query, source: &mut dyn Source, sink: &mut dyn Sink) -> Resul
     } else if query.aggregates.is_empty() {
         scan.exact_readings(&members, query, &mut |time, item| sink.exact_item(time, item) && wants_more())?;
     } else {
-        scan.buckets(&members, query, &mut |bucket| sink.bucket(bucket) && wants_more())?;
+        scan.exact_buckets(&members, query, query.span(), &mut |bucket, _| {
+            sink.bucket(bucket) && wants_more()
+        })?;
     }
     Ok(scan.0.report)
 }
@@ -338,7 +342,7 @@ impl<'s> Scan<'s> {
             .each_reading(&mut self.0, |batch, row| each(batch.time(row), batch.values(row)))
     }
 
-    /// Calls `each` with aggregates, ordered by time and group.
+    /// Calls `each` with the aggregates of the windows and groups that have readings, ordered by time and group.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -348,11 +352,13 @@ impl<'s> Scan<'s> {
         query: &Query,
         each: &mut dyn FnMut(&Bucket<'_>) -> bool,
     ) -> Result<(), QueryError> {
-        self.exact_buckets(members, query, query.span(), &mut |bucket, _| each(bucket))
+        buckets::run(&mut self.0, members, query, (query.span(), Windows::WithReadings), &mut |bucket, _| {
+            each(bucket)
+        })
     }
 
     /// As [`Scan::buckets`] within `span`, which takes the place of the query's own. `each` also gets
-    /// [`Bucket::picked_at`] to the nanosecond.
+    /// [`Bucket::picked_at`] to the nanosecond, and the windows in which only an earlier value holds for `time_avg`.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -364,7 +370,7 @@ impl<'s> Scan<'s> {
         span: Range<ExactTime>,
         each: &mut dyn FnMut(&Bucket<'_>, Option<ExactTime>) -> bool,
     ) -> Result<(), QueryError> {
-        buckets::run(&mut self.0, members, query, span, each)
+        buckets::run(&mut self.0, members, query, (span, Windows::WithValues), each)
     }
 }
 
