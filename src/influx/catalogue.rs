@@ -20,14 +20,24 @@ pub(super) struct Series<'s> {
     pub origin: Cow<'s, Origin>,
 }
 
-impl Series<'_> {
+impl<'s> Series<'s> {
+    /// `None` for a shared series.
+    pub fn of_own(member: &'s Member) -> Option<Self> {
+        Some(Self { member, origin: Cow::Borrowed(member.origin()?) })
+    }
+
+    /// True if it is of one of these measurements, or if none is named.
+    pub fn is_of(&self, measurements: &[Names]) -> bool {
+        measurements.is_empty() || measurements.iter().any(|names| names.has(self.measurement()))
+    }
+
     pub fn measurement(&self) -> &str {
         self.origin.tag(MEASUREMENT_TAG).unwrap_or_else(|| self.member.collection())
     }
 
     /// True if its readings came by a write, or are the rows of a subquery.
     pub fn is_written(&self) -> bool {
-        self.origin.tag(MEASUREMENT_TAG).is_some() && self.origin.topic.starts_with(DATABASE_TOPICS)
+        self.origin.is_written()
     }
 
     /// Its tags by name. The topic is one, unless it only repeats database and measurement of a write.
@@ -82,8 +92,8 @@ pub(super) fn series<'s>(
 ) -> Result<Vec<Series<'s>>, Error> {
     let mut all = Vec::with_capacity(snapshot.members().len());
     for member in snapshot.members() {
-        match member.origin() {
-            Some(origin) => all.push(Series { member, origin: Cow::Borrowed(origin) }),
+        match Series::of_own(member) {
+            Some(series) => all.push(series),
             None => all.extend(
                 origins(scan, member, query)?
                     .into_iter()
@@ -91,9 +101,7 @@ pub(super) fn series<'s>(
             ),
         }
     }
-    all.retain(|series| {
-        measurements.is_empty() || measurements.iter().any(|names| names.has(series.measurement()))
-    });
+    all.retain(|series| series.is_of(measurements));
     Ok(all)
 }
 

@@ -15,6 +15,7 @@ mod groups;
 mod integral;
 mod json;
 mod keys;
+mod narrowing;
 mod parser;
 mod plan;
 mod ranking;
@@ -33,7 +34,7 @@ use jiff::tz::TimeZone;
 use answer::Answer;
 pub use answer::Form;
 pub use change::Changes;
-use gatewayd_series::{Allowed, Margins, Out, Query, QueryError, Snapshot, Source};
+use gatewayd_series::{Allowed, Condition, Margins, Out, Query, QueryError, Snapshot, Source};
 use syntax::Statement;
 
 /// The database of all collections.
@@ -141,6 +142,16 @@ impl Request {
     /// The database that a statement names, else that of the request: the query for all of it, and its
     /// snapshot.
     fn open(&self, named: Option<&str>, source: &mut dyn Source) -> Result<(Query, Snapshot), Error> {
+        self.open_part(named, None, source)
+    }
+
+    /// As [`Request::open`], with a snapshot of only those series that may meet a condition.
+    fn open_part(
+        &self,
+        named: Option<&str>,
+        condition: Option<Condition>,
+        source: &mut dyn Source,
+    ) -> Result<(Query, Snapshot), Error> {
         let name = [named, self.database.as_deref()].into_iter().flatten().find(|name| !name.is_empty());
         let name = name.unwrap_or(DATABASE_OF_ALL);
         let all_collections = name == DATABASE_OF_ALL;
@@ -150,7 +161,7 @@ impl Request {
             allowed: self.allowed.clone(),
             ..Query::default()
         };
-        match source.snapshot(&query)? {
+        match source.snapshot(&Query { condition, ..query.clone() })? {
             Some(snapshot) => Ok((query, snapshot)),
             None => refuse(format!("database not found: {name}")),
         }

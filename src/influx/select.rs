@@ -11,6 +11,7 @@ use super::catalogue::{self, Series};
 use super::filter::Filter;
 use super::groups::Groups;
 use super::keys::Keys;
+use super::narrowing::Narrowing;
 use super::plan::{self, Plan, Schema};
 use super::shared::SharedReader;
 use super::subquery::{self, Derived};
@@ -29,11 +30,23 @@ pub(super) fn run(
     let (all, snapshot) = match derive(request, select, (outer, margins), source, &mut rows_charge)? {
         // The subqueries have applied the ACL.
         Some(snapshot) => (Query::default(), snapshot),
-        None => request.open(select.scope.database.as_deref(), source)?,
+        None => open(request, select, source)?,
     };
     let all = Query { since: outer.since, until: outer.until, ..all };
     write_series(request, select, (&all, margins), &snapshot, source, output)?;
     Ok(snapshot.with_members(Vec::new()))
+}
+
+/// The query for the statement's database, and a snapshot with all series that bear on the answer.
+fn open(request: &Request, select: &Select, source: &mut dyn Source) -> Result<(Query, Snapshot), Error> {
+    let database = select.scope.database.as_deref();
+    if let Some(narrowing) = Narrowing::of(select) {
+        let (all, snapshot) = request.open_part(database, Some(narrowing.condition()), source)?;
+        if narrowing.is_enough(&snapshot) {
+            return Ok((all, snapshot));
+        }
+    }
+    request.open(database, source)
 }
 
 /// The rows of the statement's subqueries, if it has any.

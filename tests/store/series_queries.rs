@@ -217,3 +217,65 @@ fn a_shared_series_is_split_in_one_pass_for_as_many_groups_as_fit() {
         }
     }
 }
+
+/// Gives every query all series, whatever it asks for.
+struct Whole<'s>(&'s SeriesStore, usize);
+
+impl Source for Whole<'_> {
+    fn snapshot(&mut self, query: &Query) -> Result<Option<Snapshot>, QueryError> {
+        self.1 += self.0.snapshot(query)?.map_or(0, |asked| asked.members().len());
+        self.0.snapshot(&Query { condition: None, ..query.clone() })
+    }
+}
+
+#[test]
+fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
+    let mut store = open(&SimDisk::new(1), None);
+    for host in 0..200 {
+        let mut point =
+            reading(NOW + host, format!("s/{host}"), format!(r#"{{"v":{host},"odd":1,"mode":"on"}}"#));
+        point.origin.tags = vec![("host".into(), format!("h{host}").into())];
+        point.origin.tags.extend((host == 9).then(|| ("odd".into(), "x".into())));
+        point.origin.tags.push(("site".into(), format!("n{}", host % 2).into()));
+        store.push(point);
+    }
+    for (rest, series, shown) in [
+        ("v FROM readings WHERE host = 'h7'", 1, ",7]"),
+        (
+            "max(v) FROM readings WHERE site = 'n1' AND (time > 0 AND host::tag = 'h7') GROUP BY site",
+            1,
+            ",7]",
+        ),
+        ("v, odd FROM readings WHERE host = 'h7'", 2, ",7,null]"),
+        ("v FROM readings WHERE topic = 's/7' AND v > 1", 1, ",7]"),
+        ("v FROM readings WHERE host = 'h7' AND mode = 'on'", 200, ",7]"),
+        ("v FROM readings WHERE host = 'h7' AND mode != 'off'", 201, ",7]"),
+        ("v FROM readings WHERE host = 'h7' OR host = 'h8'", 200, ",8]"),
+        ("* FROM readings WHERE host = 'h7'", 200, ",7]"),
+        ("v FROM readings WHERE host = 'h7' GROUP BY *", 200, r#""odd":"""#),
+    ] {
+        let request = gatewayd_influx::Request {
+            text: format!("SELECT {rest}"),
+            parameters: None,
+            database: Some("readings".to_owned()),
+            epoch_ns: None,
+            pretty: false,
+            now_ms: NOW + 1000,
+            allowed: None,
+            zone: |_| None,
+        };
+        let answer = |source: &mut dyn Source| {
+            let mut text = Vec::new();
+            gatewayd_influx::answer(&request, source, &mut |piece| {
+                text.extend(piece);
+                true
+            })
+            .unwrap();
+            String::from_utf8(text).unwrap()
+        };
+        let mut whole = Whole(&store, 0);
+        let expected = answer(&mut whole);
+        assert_eq!((answer(&mut &store), whole.1), (expected.clone(), series), "{rest}");
+        assert!(expected.contains(shown), "{rest}: {expected}");
+    }
+}

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::Row;
+use crate::query::condition::TagFilter;
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::database::{ReadView, SeriesFile};
 use crate::storage::registry::{Series, SeriesId};
@@ -216,7 +217,8 @@ impl SeriesStore {
             return Ok(None);
         }
         let file = self.file_state().ok_or(StoreError::NotOpen)?;
-        let members = self.registry().iter_shared().filter_map(|(id, series)| {
+        let filter = TagFilter::of(query.condition.as_ref());
+        let members = self.registry().iter_shared(|tags| filter.admits(tags)).filter_map(|(id, series)| {
             if !query.all_collections && series.collection != query.collection {
                 return None;
             }

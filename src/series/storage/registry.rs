@@ -14,6 +14,7 @@ use crate::encoding::chunk::Row;
 use crate::encoding::staged::Staged;
 use crate::storage::offsets::OFFSET_FIRST;
 use crate::terms::origin::Origin;
+use crate::terms::signature::Signature;
 
 /// Bytes of all origins together.
 const ORIGINS_BYTES_MAX: usize = 32 << 20;
@@ -172,7 +173,7 @@ struct Totals {
 #[derive(Debug)]
 pub(crate) struct Registry {
     /// A snapshot shares a series until that changes.
-    series: BTreeMap<SeriesId, Arc<Series>>,
+    series: BTreeMap<SeriesId, (Arc<Series>, Signature)>,
     /// The keys are in the stored form, so that a look-up compares one piece of memory and not every tag.
     by_name: Map<Box<[u8]>, SeriesId>,
     /// The key of the last look-up.
@@ -206,7 +207,8 @@ impl Registry {
         if origin.is_none() {
             totals.shared.get_or_insert(id);
         }
-        self.series.insert(id, Arc::new(Series::new(collection, origin)));
+        let signature = Signature::of_series(origin.as_ref());
+        self.series.insert(id, (Arc::new(Series::new(collection, origin)), signature));
     }
 
     /// Keeps new series from getting this number, or a lower one.
@@ -248,19 +250,19 @@ impl Registry {
     }
 
     pub fn get(&self, id: SeriesId) -> Option<&Series> {
-        self.series.get(&id).map(Arc::as_ref)
+        self.series.get(&id).map(|(series, _)| series.as_ref())
     }
 
     pub fn get_mut(&mut self, id: SeriesId) -> Option<&mut Series> {
-        self.series.get_mut(&id).map(Arc::make_mut)
+        self.series.get_mut(&id).map(|(series, _)| Arc::make_mut(series))
     }
 
     pub fn shared(&self, id: SeriesId) -> Option<Arc<Series>> {
-        self.series.get(&id).cloned()
+        self.series.get(&id).map(|(series, _)| Arc::clone(series))
     }
 
     pub fn set_state(&mut self, id: SeriesId, state: SeriesState) {
-        let Some(series) = self.series.get_mut(&id).map(Arc::make_mut) else { return };
+        let Some(series) = self.series.get_mut(&id).map(|(series, _)| Arc::make_mut(series)) else { return };
         if let Some(totals) = self.totals.get_mut(&series.collection) {
             totals.bytes =
                 totals.bytes.saturating_sub(series.extent.bytes).saturating_add(state.extent.bytes);
@@ -272,7 +274,7 @@ impl Registry {
 
     /// Forgets a series that holds nothing.
     pub fn remove(&mut self, id: SeriesId) {
-        if let Some(series) = self.series.remove(&id) {
+        if let Some((series, _)) = self.series.remove(&id) {
             if let Some(totals) = self.totals.get_mut(&series.collection) {
                 totals.series = totals.series.saturating_sub(1);
                 totals.bytes = totals.bytes.saturating_sub(series.extent.bytes);
@@ -287,12 +289,15 @@ impl Registry {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (SeriesId, &Series)> {
-        self.series.iter().map(|(id, series)| (*id, series.as_ref()))
+        self.series.iter().map(|(id, (series, _))| (*id, series.as_ref()))
     }
 
-    /// As [`Registry::iter`], for a snapshot.
-    pub fn iter_shared(&self) -> impl Iterator<Item = (SeriesId, &Arc<Series>)> {
-        self.series.iter().map(|(id, series)| (*id, series))
+    /// As [`Registry::iter`], for a snapshot of the series whose tags `admits` accepts.
+    pub fn iter_shared(
+        &self,
+        admits: impl Fn(Signature) -> bool,
+    ) -> impl Iterator<Item = (SeriesId, &Arc<Series>)> {
+        self.series.iter().filter(move |(_, (_, tags))| admits(*tags)).map(|(id, (series, _))| (*id, series))
     }
 
     /// The bytes of each collection's chunks.

@@ -7,5 +7,6 @@ pub(crate) mod name;
 pub(crate) mod origin;
 pub(crate) mod path;
 pub(crate) mod reading;
+pub(crate) mod signature;
 pub(crate) mod time;
 pub(crate) mod value;

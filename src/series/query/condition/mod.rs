@@ -11,6 +11,7 @@ mod field_ref;
 mod limits;
 mod parser;
 mod pattern;
+mod tag_filter;
 pub mod tokenizer;
 
 use std::cmp::Ordering;
@@ -22,6 +23,7 @@ pub use expression::Expression;
 pub use field_ref::FieldRef;
 pub use parser::ConditionError;
 pub use pattern::{Pattern, PatternBudget};
+pub(crate) use tag_filter::TagFilter;
 
 /// A condition on a reading.
 #[derive(Clone, PartialEq, Debug)]
