@@ -1,12 +1,15 @@
-//! The keys of `[uplink.NAME]` that concern line protocol.
+//! The keys of `[uplink.NAME]` that concern line protocol, and the routes as a text that such an uplink keeps.
+
+use std::io;
+use std::path::{Path, PathBuf};
 
 use gatewayd_ingest::route::PayloadFormat;
 
-use super::SiteConfig;
 use super::findings::{Findings, key_path};
 use super::form::Words;
-use super::table::table;
+use super::table::{Entry, table};
 use super::uplink::{Body, Drain};
+use super::{ConfigSource, SiteConfig, schemas};
 
 table! {
     /// How an uplink writes line protocol.
@@ -22,6 +25,43 @@ table! {
 pub enum FieldNames {
     Export,
     InfluxQl,
+}
+
+impl SiteConfig {
+    /// The tables `[ingest.NAME]` as TOML, without the keys that have their defaults.
+    #[must_use]
+    pub fn show_routes(&self) -> String {
+        let mut text = String::new();
+        for section in schemas().iter().filter(|section| section.name == "ingest") {
+            let defaults: Vec<String> = section.keys().iter().filter_map(Entry::assignment).collect();
+            for (name, entries) in section.tables(self) {
+                text += &section.header_line(name);
+                text.extend(
+                    entries.iter().filter_map(Entry::assignment).filter(|line| !defaults.contains(line)),
+                );
+            }
+        }
+        text
+    }
+
+    /// The configuration that has the routes of [`SiteConfig::show_routes`], and the defaults of all else.
+    #[must_use]
+    pub fn of_routes(text: &str) -> Option<Self> {
+        Self::load(None, &OnlyText(text)).ok()
+    }
+}
+
+/// One file without drop-ins.
+struct OnlyText<'t>(&'t str);
+
+impl ConfigSource for OnlyText<'_> {
+    fn read(&self, _: &Path) -> io::Result<Vec<u8>> {
+        Ok(self.0.into())
+    }
+
+    fn list(&self, _: &Path) -> io::Result<Vec<PathBuf>> {
+        Ok(Vec::new())
+    }
 }
 
 pub(super) fn check(config: &mut SiteConfig, findings: &mut Findings) {

@@ -1,8 +1,6 @@
 //! The readings of a message with all that the series store is told of them, for a database elsewhere.
 
-use gatewayd_series::{MEASUREMENT_TAG, Reading};
-
-use super::DATABASE_TOPICS;
+use gatewayd_series::Reading;
 
 /// The readings of one message.
 #[derive(Debug, Default)]
@@ -22,13 +20,4 @@ pub struct Point {
     pub fraction_ns: u32,
     /// The fields that line protocol marked as integers.
     pub integers: Vec<Box<str>>,
-}
-
-impl Point {
-    /// True if it came by a write to InfluxDB's API.
-    #[must_use]
-    pub fn is_written(&self) -> bool {
-        let origin = &self.reading.origin;
-        origin.tag(MEASUREMENT_TAG).is_some() && origin.topic.starts_with(DATABASE_TOPICS)
-    }
 }

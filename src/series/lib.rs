@@ -50,7 +50,7 @@ pub use terms::captions;
 pub use terms::document;
 pub use terms::fields::{FieldType, field_types};
 pub use terms::name::check_collection_name;
-pub use terms::origin::{MEASUREMENT_TAG, Origin};
+pub use terms::origin::{DATABASE_TOPICS, MEASUREMENT_TAG, Origin};
 pub use terms::path::{Path, elements, members};
 pub use terms::reading::{Item, StreamPage, StreamReading};
 pub use terms::time::{ExactTime, Margins};

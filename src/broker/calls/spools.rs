@@ -107,6 +107,13 @@ impl Broker {
         self.queues.spool_account(spool)
     }
 
+    /// No message that enters the spool from now on gets a lower serial number.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_serial(&self, spool: SpoolIndex) -> u64 {
+        self.queues.spool(spool).next_serial
+    }
+
     /// True when a message of `bytes` fits without a loss.
     #[must_use]
     pub fn spool_has_room(&self, spool: SpoolIndex, bytes: u64) -> bool {

@@ -60,7 +60,9 @@ fn spool(core: &Core, uplink: String, replay: Replay, (page, fractions_ns): Exac
 /// A reading whose payload has its tags and its time too, so that no route reads it a second time.
 fn finished(reading: StreamReading, fraction_ns: u32) -> StreamReading {
     let StreamReading { origin, time, payload, .. } = reading.clone();
-    let mut writer = MessageWriter::new(Twins::Kept);
+    // A point of a write is the only one of its series and time.
+    let twins = if reading.measured && origin.is_written() { Twins::Merged } else { Twins::Kept };
+    let mut writer = MessageWriter::new(twins);
     writer.add(&Imported { origin, time_ms: time, fraction_ns, payload, ..Imported::default() }, usize::MAX);
     StreamReading { payload: writer.take().into(), ..reading }
 }

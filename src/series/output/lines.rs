@@ -82,8 +82,6 @@ pub struct LinePoint<'a> {
     pub time_ns: i128,
     /// The fields that came as integers of line protocol.
     pub integers: &'a [Box<str>],
-    /// The reading came by a write, so its topic only repeats database and measurement.
-    pub is_written: bool,
 }
 
 /// Writes lines, and remembers the type of each field.
@@ -109,9 +107,15 @@ impl LineWriter {
         let is_influxql = self.style == LineStyle::InfluxQl;
         let measurement = origin.tag(MEASUREMENT_TAG).filter(|name| !name.is_empty());
         let measurement = line_name(measurement.unwrap_or(point.collection));
-        let hides_topic = origin.tag("topic").is_some() || (is_influxql && point.is_written);
+        let is_written = origin.is_written();
+        let has_topic_tag = origin.tag("topic").is_some();
+        let hides_topic = is_written && (has_topic_tag || is_influxql);
         let topic = (!hides_topic).then_some(("topic", &*origin.topic));
-        let tags = topic.into_iter().chain(origin.tags.iter().map(|(name, value)| (&**name, &**value)));
+        let renamed = (has_topic_tag && !is_written).then(|| renamed_topic_tag(origin));
+        let own_tags = origin.tags.iter().map(|(name, value)| {
+            (renamed.as_deref().filter(|_| &**name == "topic").unwrap_or(name), &**value)
+        });
+        let tags = topic.into_iter().chain(own_tags);
         let tags: Vec<_> =
             tags.filter(|(name, value)| *name != MEASUREMENT_TAG && !value.is_empty()).collect();
 
@@ -128,7 +132,7 @@ impl LineWriter {
                 written.extend(tags.iter().any(|(tag, _)| *tag == name).then_some("_field"));
             }
             // All topics of a collection share the field of bare payloads, so that is kept for numbers.
-            let gives_way = is_bare || (is_influxql && is_placeholder(value) && !point.is_written);
+            let gives_way = is_bare || (is_influxql && is_placeholder(value) && !is_written);
             if gives_way && !found.is_number() && self.type_of_field(&measurement, &written) != Some(found) {
                 written.extend(["_", found.name()]);
             }
@@ -225,7 +229,7 @@ impl Lines {
     /// The line of a reading; `None` when it has no value.
     pub fn line(&mut self, collection: &str, time: ExactTime, item: &Item<'_>) -> Option<String> {
         let time_ns = self.free_time(time, item.origin).ns();
-        self.writer.line(&LinePoint { collection, item, time_ns, integers: &[], is_written: false })
+        self.writer.line(&LinePoint { collection, item, time_ns, integers: &[] })
     }
 
     /// InfluxDB keeps one point for each series and time. So a reading whose time is taken gets the next nanosecond.
@@ -234,7 +238,7 @@ impl Lines {
             self.fractions_ns.clear();
         }
         let mut hasher = DefaultHasher::new();
-        (origin.tag("topic").unwrap_or(&origin.topic), &origin.tags).hash(&mut hasher);
+        origin.hash(&mut hasher);
         let has_entry = |series: &u64| {
             self.fractions_ns.len() < SERIES_MAX || self.fractions_ns.contains_key(&Some(*series))
         };
@@ -246,6 +250,15 @@ impl Lines {
         self.fractions_ns.insert(series, (time.fraction_ns, fraction_ns));
         ExactTime { fraction_ns, ..time }
     }
+}
+
+/// The name under which a reading's own tag `topic` does not stand in the place of its topic.
+fn renamed_topic_tag(origin: &Origin) -> String {
+    let mut name = "topic_".to_owned();
+    while origin.tag(&name).is_some() {
+        name.push('_');
+    }
+    name
 }
 
 fn type_of(kind: Kind, value: &str, is_integer: bool) -> Option<LineType> {

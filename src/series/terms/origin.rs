@@ -5,6 +5,9 @@ use gatewayd_base::message::record::{Reader, put_bytes};
 /// The tag that holds the measurement of a reading that came as line protocol.
 pub const MEASUREMENT_TAG: &str = "_measurement";
 
+/// A write to InfluxDB's HTTP API is a message on this topic and the name of its database.
+pub const DATABASE_TOPICS: &str = "influx/";
+
 /// An origin with more bytes of topic and tags than this gets no series of its own.
 const ORIGIN_BYTES_MAX: usize = 1024;
 
@@ -21,6 +24,13 @@ impl Origin {
     #[must_use]
     pub fn tag(&self, name: &str) -> Option<&str> {
         self.tags.iter().find(|(tag, _)| &**tag == name).map(|(_, value)| &**value)
+    }
+
+    /// True if its readings came by a write to InfluxDB's API, so that its topic only repeats database and measurement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_written(&self) -> bool {
+        self.topic.starts_with(DATABASE_TOPICS) && self.tag(MEASUREMENT_TAG).is_some()
     }
 
     /// Bytes of the topic and of the tags.

@@ -1,5 +1,4 @@
-//! Keeps the types of a far end's fields, and the births of Sparkplug, in the row log. `docs/disk-format.md`
-//! describes the memos.
+//! Keeps what is known of a far end in the row log. `docs/disk-format.md` describes the memos.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -11,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::FarEnd;
 use super::births::Births;
+use super::routes::RouteHistory;
+use super::times::Carry;
 use super::types::Trial;
 
 /// Group 6.
@@ -36,6 +37,8 @@ enum Content {
         topic: String,
         tables: BTreeMap<u64, String>,
     },
+    Routes(RouteHistory),
+    Carries(Vec<Carry>),
 }
 
 /// The memos that can be read. What another one said is learned again.
@@ -60,6 +63,14 @@ pub(super) fn load(broker: &Broker, uplink: &str, far_end: &mut FarEnd) {
             Content::Births { topic, tables } => {
                 far_end.births.memos.insert(topic.clone(), number);
                 far_end.births.insert(topic, tables);
+            }
+            Content::Routes(history) => {
+                far_end.routes_memo = Some(number);
+                far_end.routes.history = history;
+            }
+            Content::Carries(carries) => {
+                far_end.carries_memo = Some(number);
+                far_end.times.carries = carries;
             }
         }
     }
@@ -94,6 +105,19 @@ pub(super) fn keep_births(now: Now, broker: &mut Broker, uplink: &str, births: &
         let content = tables.map(|tables| Content::Births { topic: topic.clone(), tables });
         let number = replace(now, broker, births.memos.remove(&topic), uplink, content);
         births.memos.extend(number.map(|number| (topic, number)));
+    }
+}
+
+pub(super) fn keep_routes(now: Now, broker: &mut Broker, uplink: &str, far_end: &mut FarEnd) {
+    let content = Content::Routes(far_end.routes.history.clone());
+    far_end.routes_memo = replace(now, broker, far_end.routes_memo, uplink, Some(content));
+}
+
+pub(super) fn keep_carries(now: Now, broker: &mut Broker, uplink: &str, far_end: &mut FarEnd) {
+    let times = &mut far_end.times;
+    if std::mem::take(&mut times.is_changed) {
+        let content = (!times.carries.is_empty()).then(|| Content::Carries(times.carries.clone()));
+        far_end.carries_memo = replace(now, broker, far_end.carries_memo, uplink, content);
     }
 }
 

@@ -125,6 +125,8 @@ pub struct Readings {
     renumbered: BTreeSet<QueueIndex>,
     /// Whether the configuration has rules.
     feeds_rules: bool,
+    /// The routes in force, as a text.
+    routes: Option<String>,
     /// Why the last flush failed, if it did.
     pub(crate) failing: Option<String>,
     /// Why the series store is not open.
@@ -153,6 +155,11 @@ impl Service for Readings {
         self.feeds_rules = !config.rules.is_empty();
         if has_first_rule && unflushed(context.broker) > 0 {
             // Readings that two power cuts find in the row log get new offsets, and rules would see them again.
+            self.want_flush();
+        }
+        let former = self.routes.replace(config.show_routes());
+        if former.is_some() && former != self.routes && unflushed(context.broker) > 0 {
+            // After a power cut, the new routes would make other readings of the messages in the row log.
             self.want_flush();
         }
     }

@@ -1,0 +1,57 @@
+//! The routes under which the messages of a spool have arrived. A collection has made its readings by those, so the
+//! far end gets them by those too, whatever has been edited since.
+
+use gatewayd_config::SiteConfig;
+use gatewayd_ingest::Collector;
+use serde::{Deserialize, Serialize};
+
+/// The edits that waiting messages can outlast. Older messages go by the oldest routes that are kept.
+const FORMER_MAX: usize = 16;
+
+/// The routes of one spool, each as [`SiteConfig::show_routes`] gives them.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct RouteHistory {
+    /// Empty until the uplink has been configured.
+    current: String,
+    /// Each with the first serial number for which it no longer holds, the oldest first.
+    former: Vec<(u64, String)>,
+}
+
+/// The routes of one spool, ready for use.
+#[derive(Debug, Default)]
+pub(super) struct Routes {
+    pub history: RouteHistory,
+    /// The former routes that were last needed, by their serial number. `None` within if they cannot be read.
+    in_use: Option<(u64, Option<Collector>)>,
+}
+
+impl Routes {
+    /// Notes the routes that hold from `next_serial` on. True if the history has changed.
+    pub fn note(&mut self, routes: &str, next_serial: u64, has_waiting: bool) -> bool {
+        let before = self.history.clone();
+        let RouteHistory { current, former } = &mut self.history;
+        let replaced = std::mem::replace(current, routes.to_owned());
+        let has_messages = former.last().is_none_or(|(end, _)| *end < next_serial);
+        if !has_waiting {
+            former.clear();
+        } else if replaced != routes && !replaced.is_empty() && has_messages {
+            former.push((next_serial, replaced));
+            former.drain(..former.len().saturating_sub(FORMER_MAX));
+        }
+        self.in_use = None;
+        self.history != before
+    }
+
+    /// The collector for a message that has arrived under former routes.
+    pub fn former_collector(&mut self, serial: u64) -> Option<&mut Collector> {
+        let (end, routes) = self.history.former.iter().find(|(end, _)| serial < *end)?;
+        self.in_use.take_if(|(known, _)| known != end);
+        let read = || (*end, SiteConfig::of_routes(routes).as_ref().map(collector_of));
+        self.in_use.get_or_insert_with(read).1.as_mut()
+    }
+}
+
+/// A collector that makes readings as the collections of this configuration do.
+pub(super) fn collector_of(config: &SiteConfig) -> Collector {
+    Collector::new(config.routes.clone())
+}
