@@ -13,7 +13,7 @@ use gatewayd_base::limits::READ_BYTES_MAX;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::RecoverySummary;
 use gatewayd_config::SiteConfig;
-use gatewayd_gateway::{Accept, End, Gateway, LoginCheck, Output, Protocol, StoreAnswer};
+use gatewayd_gateway::{Accept, End, Gateway, LoginCheck, Output, Protocol, StoreAnswer, Ticket};
 
 use super::disk::{Fault, SimDisk};
 use super::packet;
@@ -76,6 +76,8 @@ pub struct World {
     pub batches: u64,
     /// What the last start found damaged.
     pub damage: Vec<String>,
+    /// The operations that were confirmed since the start.
+    pub kept: BTreeSet<Ticket>,
     boots: u64,
     pub hold_passwords: bool,
     passwords: Vec<(ConnectionId, bool, Box<[u8]>)>,
@@ -121,6 +123,7 @@ impl World {
             recovery,
             batches: 0,
             damage,
+            kept: BTreeSet::new(),
             boots,
             hold_passwords: false,
             passwords: Vec::new(),
@@ -502,7 +505,8 @@ impl World {
                 }
             }
             Output::Close { connection, end } => self.close(connection, &end),
-            Output::Read { .. } | Output::Joined { .. } | Output::Kept { .. } | Output::LockedOut { .. } => {}
+            Output::Kept { ticket } => _ = self.kept.insert(ticket),
+            Output::Read { .. } | Output::Joined { .. } | Output::LockedOut { .. } => {}
         }
     }
 
