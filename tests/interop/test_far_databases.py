@@ -162,6 +162,12 @@ def test_influxdb_and_victoria_metrics_hold_what_the_gateway_holds(gateway):
         until(lambda: not any(uplink["waiting_messages"] for uplink in uplinks()), "the spools are empty")
         assert not any(uplink["parked_waiting"] for uplink in uplinks())
 
+        # A replay adds no point to those that were sent live.
+        for collection in ("bare", "each", "json", "timed", "plant", "home"):
+            gateway.verb(f"replay {collection} --from 1h --uplink influx")
+            gateway.logged(f"the replay of {collection} has spooled")
+        until(lambda: not any(uplink["waiting_messages"] for uplink in uplinks()), "the replays are sent")
+
         expected = set()
         for measurement, field in NUMBERS + OTHERS:
             statements = [f'SELECT "{field}" FROM "{measurement}" GROUP BY *']

@@ -53,5 +53,7 @@ impl Routes {
 
 /// A collector that makes readings as the collections of this configuration do.
 pub(super) fn collector_of(config: &SiteConfig) -> Collector {
-    Collector::new(config.routes.clone())
+    let mut collector = Collector::new(config.routes.clone());
+    collector.set_layouts(config.layouts());
+    collector
 }
