@@ -246,7 +246,7 @@ fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
             1,
             ",7]",
         ),
-        ("v, odd FROM readings WHERE host = 'h7'", 2, ",7,null]"),
+        ("v, odd FROM readings WHERE host = 'h7'", 2, ",7,1]"),
         ("v FROM readings WHERE topic = 's/7' AND v > 1", 1, ",7]"),
         ("v FROM readings WHERE host = 'h7' AND mode = 'on'", 200, ",7]"),
         ("v FROM readings WHERE host = 'h7' AND mode != 'off'", 201, ",7]"),

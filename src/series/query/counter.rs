@@ -4,7 +4,7 @@
 //! Decision 31 has the reasons for the thresholds. The nearest values decide most falls, and `recovery` the others.
 
 use super::QueryError;
-use super::recovery::{Cadence, Recovery};
+use super::recovery::{Cadence, LargestRise, Recovery};
 
 /// The different values on either side of a reading that are looked at, and the readings among which they are
 /// looked for.
@@ -99,8 +99,7 @@ pub(super) struct Counter {
     is_returning: bool,
     /// The last fall that was believed, for as long as the counter has hardly risen since.
     fall: Option<Fall>,
-    /// The largest rise within one interval that was counted.
-    rise_max: f64,
+    largest_rise: LargestRise,
     cadence: Cadence,
     /// A return that takes many values, and the value with which it ends.
     recovery: Option<Box<(Recovery, f64)>>,
@@ -120,10 +119,18 @@ impl Counter {
             rises: [0.0; PACE_RISES],
             is_returning: false,
             fall: None,
-            rise_max: 0.0,
+            largest_rise: LargestRise::at(value),
             cadence: Cadence::default(),
             recovery: None,
         }
+    }
+
+    pub const fn level(&self) -> f64 {
+        self.level
+    }
+
+    fn rise_max(&self) -> f64 {
+        self.largest_rise.of_counter_at(self.level)
     }
 
     /// True during a return in several steps.
@@ -163,7 +170,8 @@ impl Counter {
             return Ok(0.0);
         }
         if let Some(fall) = self.fall.take_if(|fall| fall.is_undone_by(self.level, value)) {
-            self.level = fall.high;
+            // What was counted meanwhile is a part of what exceeds the old level.
+            self.level = fall.high.max(value.min(fall.high + self.level - fall.low));
         } else if let Some(fall) = self.fall
             && !fall.is_still_low(value)
             && self.returns(
@@ -183,7 +191,7 @@ impl Counter {
         }
         let rise = value - self.level;
         if last == self.level {
-            self.rise_max = self.rise_max.max(rise / intervals);
+            self.largest_rise.add(last, rise / intervals);
         }
         self.fall = self.fall.filter(|fall| fall.is_still_low(value));
         self.rises.rotate_right(1);
@@ -212,7 +220,7 @@ impl Counter {
             self.is_returning = true;
             return Ok(0.0);
         }
-        let recovery = Recovery::new(fall.high, value, self.rise_max, self.cadence);
+        let recovery = Recovery::new(fall.high, value, self.rise_max(), self.cadence);
         let mut ahead = recovery.clone();
         search(&mut ahead)?;
         if let Some(end) = ahead.end() {
@@ -247,7 +255,7 @@ impl Counter {
         }
         let leaps = sizes.iter().filter(|size| size.abs() > RETURN_PACE * pace).count();
         leaps <= RETURN_LEAPS_MAX
-            && sizes.iter().any(|size| *size > BURST_RATIO * self.rise_max)
+            && sizes.iter().any(|size| *size > BURST_RATIO * self.rise_max())
             && back[0] - fall.high <= DIP * depth
             && depth > RETURN_PACE * pace * steps as f64
     }
@@ -266,7 +274,7 @@ impl Counter {
             return Fall { high: self.level, low: last }.is_spike(value, next);
         }
         // A counter that starts again often may well rise tenfold with its last step.
-        let has_total = self.level > RETURN_PACE * self.rise_max;
+        let has_total = self.level > RETURN_PACE * self.rise_max();
         let fall = Fall { high: self.level, low: next };
         has_total
             && value > SPIKE * self.level
@@ -489,6 +497,13 @@ mod tests {
         }
         let values = [before, run(30_000, 1, 100), run(52_150, 1, 2)].concat();
         assert_eq!(steps(&values)[2..], [&[0.0][..], &[1.0; 99], &[51.0, 1.0]].concat());
+    }
+
+    #[test]
+    fn a_meter_that_has_joined_a_sum_does_not_hide_later_returns() {
+        let values =
+            [run(20_000, 1, 9), run(52_000, 1, 600), run(30_000, 1, 100), run(52_700, 1, 2)].concat();
+        assert_eq!(increase(&values), 32_701.0);
     }
 
     #[test]

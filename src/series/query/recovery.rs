@@ -14,8 +14,44 @@ const PACE_GROWTH: f64 = 2.0;
 const LEAPS_SHARE: f64 = 0.75;
 /// A counter that has risen through its range so many times is one that starts again.
 const CYCLES_MAX: f64 = 3.0;
+/// The rises of one generation of [`LargestRise`].
+const GENERATION_RISES: usize = 256;
 /// The weight of the newest interval in the usual one.
 const INTERVAL_WEIGHT: f64 = 0.125;
+
+/// The largest rise within one interval that a counter has booked.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LargestRise {
+    ever: f64,
+    /// Among the rises of this generation, and of the one before.
+    recent: [f64; 2],
+    rises: usize,
+    /// The lowest value from which the counter has risen.
+    lowest: f64,
+}
+
+impl LargestRise {
+    pub const fn at(value: f64) -> Self {
+        Self { ever: 0.0, recent: [0.0; 2], rises: 0, lowest: value }
+    }
+
+    pub const fn add(&mut self, from: f64, rise: f64) {
+        if self.rises == GENERATION_RISES {
+            self.recent = [0.0, self.recent[0]];
+            self.rises = 0;
+        }
+        self.rises += 1;
+        self.recent[0] = self.recent[0].max(rise);
+        self.ever = self.ever.max(rise);
+        self.lowest = self.lowest.min(from);
+    }
+
+    /// A counter that was seen to count up from nothing may do so again, with any of those steps. For any other, an
+    /// old step is rather a meter that has joined it.
+    pub fn of_counter_at(self, level: f64) -> f64 {
+        if self.lowest <= DIP * level { self.ever } else { self.recent[0].max(self.recent[1]) }
+    }
+}
 
 /// The usual time between a counter's readings.
 #[derive(Clone, Copy, Debug, Default)]

@@ -22,6 +22,9 @@ use crate::terms::time::ExactTime;
 /// An increase of more than this part of a counter's value may be a total that returns.
 const SIGNIFICANT: f64 = 0.001;
 
+/// The readings of a history that is read again, at least. A mistake at its beginning is then forgotten.
+const HISTORY_READINGS_MIN: usize = 4096;
+
 /// One counter of a query.
 struct Tracked {
     /// The counter with the time of its last value; `None` until it has one.
@@ -110,10 +113,10 @@ impl<'q> Counters<'q> {
                 let time = batch.times[row];
                 let here = Position { row, ..first };
                 let (then, counter) = tracked.state.get_or_insert_with(|| (time, Counter::at(value)));
+                let level = counter.level();
                 let mut increase = self.advance(context, here, (field, value), counter)?;
-                if !tracked.knows_history
-                    && (counter.is_coming_back() || increase > SIGNIFICANT * value.abs())
-                {
+                let is_significant = increase.max(counter.level() - level) > SIGNIFICANT * value.abs();
+                if !tracked.knows_history && (counter.is_coming_back() || is_significant) {
                     tracked.knows_history = true;
                     if let Some(replayed) = self.replay_history(context, here, field)? {
                         (*counter, increase) = replayed;
@@ -192,13 +195,15 @@ impl<'q> Counters<'q> {
         let mut start = self.since;
         let mut cycles = Cycles::default();
         let mut later = None;
+        let mut readings = 0;
         let mut merge = Merge::new(&[member], self.projection, Order::Newest, ExactTime::MIN..self.since);
         merge.each_reading(context, |batch, row| {
             if let Some(value) = batch.fields[field].at(row).number() {
                 cycles.add(value, later.replace(value).unwrap_or(value));
                 start = batch.time(row);
+                readings += 1;
             }
-            !cycles.are_enough()
+            readings < HISTORY_READINGS_MIN || !cycles.are_enough()
         })?;
         Ok(start)
     }
