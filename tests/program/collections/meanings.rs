@@ -79,7 +79,8 @@ fn people_get_the_dates_of_their_zone_and_programs_what_they_ask_for() {
     let daemon = Daemon::started("meanings-dates", "");
     // The value is 10 for the first quarter of February 2025 in Berlin, and 2 for the rest.
     write(&daemon, "d", "m,room=a\\ b value=10 1738364400000\nm,room=a\\ b value=2 1738969200000");
-    let monthly = ["query", "d", "--every", "1mo", "--zone", "Europe/Berlin", "--agg", "time_avg"];
+    let monthly =
+        ["query", "d", "--every", "1mo", "--zone", "Europe/Berlin", "--agg", "time_avg", "--limit", "1"];
     let shown = |more: &[&str]| printed(&daemon, &[&monthly, more].concat());
     assert!(shown(&["--format", "table"]).contains("2025-02-01T00:00:00.000+01:00"));
     assert_eq!(shown(&["--format", "csv", "--dates"]), "_start,time_avg\r\n2025-02-01 00:00:00,4\r\n");
