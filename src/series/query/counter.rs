@@ -8,7 +8,7 @@ use super::recovery::{Cadence, LargestRise, Recovery};
 
 /// The different values on either side of a reading that are looked at, and the readings among which they are
 /// looked for.
-const NEIGHBOURS_MAX: usize = 32;
+pub(super) const NEIGHBOURS_MAX: usize = 32;
 const NEIGHBOUR_READINGS_MAX: usize = 4096;
 /// So many readings that are not above zero count as one. A meter that is off may send them all night.
 const IDLE_READINGS_AS_ONE: usize = 32;

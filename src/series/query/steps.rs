@@ -10,7 +10,7 @@ use std::ops::Range;
 use crate::query::QueryError;
 use crate::query::aggregate::Cell;
 use crate::query::batch::{Batch, Group, Projection, group_bytes};
-use crate::query::counter::{Counter, Neighbours, Sample};
+use crate::query::counter::{Counter, NEIGHBOURS_MAX, Neighbours, Sample};
 use crate::query::merge::Merge;
 use crate::query::order::Order;
 use crate::query::recovery::{Cycles, Recovery};
@@ -232,8 +232,11 @@ impl<'q> Counters<'q> {
             for (at, value) in history.values.iter().enumerate().rev() {
                 let mut following = Vec::new();
                 if counter.doubts(*value) {
-                    following.extend(history.values[..at].iter().rev());
+                    // It sees no more than it would within the span, so that it is judged alike.
+                    following.extend(history.values[..=at].iter().rev());
                     following.extend(self.onwards(context, first, *field)?);
+                    following.dedup();
+                    following.truncate(NEIGHBOURS_MAX);
                 }
                 counter.advance(Sample { time_ms: None, value: *value }, &following, &mut |_| Ok(()))?;
             }
