@@ -34,7 +34,7 @@ pub use points::{Point, Points};
 pub use route::{Durability, Route};
 
 /// A write to InfluxDB's API is a message on this topic and the name of its database.
-pub const DATABASE_TOPICS: &str = "influx/";
+pub const DATABASE_TOPICS: &str = gatewayd_series::DATABASE_TOPICS;
 
 fn is_write_to(collection: &str, topic: &str) -> bool {
     topic.strip_prefix(DATABASE_TOPICS) == Some(collection)

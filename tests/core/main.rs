@@ -7,6 +7,7 @@ mod backlog;
 mod endurance;
 mod flash_cost;
 mod gates;
+mod imports;
 mod named_queues;
 mod named_queues_large;
 mod overlap;

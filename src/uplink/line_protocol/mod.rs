@@ -2,12 +2,14 @@
 //!
 //! The collector of `ingest` makes the readings of a message, as it does for the collections, and the writer of
 //! exports makes their lines. This module adds what the series store would know: `births` has the aliases of
-//! Sparkplug, `times` tells readings of one time apart, and `memos` keeps births and types on flash. `answers`
-//! reads what InfluxDB says of a write that it took in part, and `types` decides what that may change.
+//! Sparkplug, `routes` the routes under which a message arrived, `times` tells readings of one time apart, and `memos`
+//! keeps all that on flash. `answers` reads what InfluxDB says of a write that it took in part, and `types` decides
+//! what that may change.
 
 mod answers;
 mod births;
 mod memos;
+mod routes;
 mod times;
 mod types;
 
@@ -16,16 +18,17 @@ use std::collections::BTreeMap;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
-use gatewayd_config::uplink::Uplink;
+use gatewayd_config::uplink::{Body, Uplink};
 use gatewayd_config::{FieldNames, SiteConfig};
 use gatewayd_ingest::{Collector, Points, Route, Taken, import};
-use gatewayd_series::{LinePoint, LineStyle, LineWriter, Origin};
+use gatewayd_series::{LinePoint, LineStyle, LineWriter};
 
 use super::parcel::Item;
 use super::{Context, UplinkContext, Uplinks};
 pub(super) use answers::review;
 use births::Births;
-use times::Times;
+use routes::Routes;
+use times::{BatchCounts, Place, Times};
 use types::Types;
 
 /// Bytes of the names whose types are remembered for one far end.
@@ -38,6 +41,8 @@ pub type Take = fn(&Message) -> Option<Taken>;
 #[derive(Debug)]
 pub(super) struct Lines {
     collector: Collector,
+    /// Has no routes, since a replayed reading has all its tags.
+    replay_collector: Collector,
     take: Take,
     /// By the name of their uplink.
     far_ends: BTreeMap<String, FarEnd>,
@@ -53,7 +58,10 @@ struct FarEnd {
     /// The memo that has the types.
     types_memo: Option<u64>,
     births: Births,
+    routes: Routes,
+    routes_memo: Option<u64>,
     times: Times,
+    carries_memo: Option<u64>,
 }
 
 impl Uplinks {
@@ -62,7 +70,7 @@ impl Uplinks {
     pub fn configure_lines(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
         let lines = &mut self.shared.lines;
         lines.take = take;
-        lines.collector.set_layouts(config.layouts());
+        lines.collector = routes::collector_of(config);
         lines.far_ends.retain(|name, _| self.entries.contains_key(name));
         memos::remove_others(context.now, context.broker, |name| self.entries.contains_key(name));
         for uplink in config.uplinks.values() {
@@ -78,32 +86,29 @@ impl Uplinks {
                 far_end.writer = LineWriter::new(far_end.writer.style, NAMES_BYTES_MAX);
                 far_end.types = Types::default();
             }
+            if uplink.body == Body::LineProtocol {
+                let next_serial = context.broker.next_serial(entry.spool);
+                let has_waiting = context.broker.spool_account(entry.spool).waiting > 0;
+                if far_end.routes.note(&config.show_routes(), next_serial, has_waiting) {
+                    memos::keep_routes(context.now, context.broker, &uplink.name, far_end);
+                }
+            }
         }
     }
 }
 
 impl Lines {
     pub fn new() -> Self {
-        Self { collector: Collector::new(Vec::new()), take: take_plainly, far_ends: BTreeMap::new() }
+        Self {
+            collector: Collector::new(Vec::new()),
+            replay_collector: Collector::new(Vec::new()),
+            take: take_plainly,
+            far_ends: BTreeMap::new(),
+        }
     }
 
     pub fn set_routes(&mut self, routes: &[Route]) {
         self.collector.set_routes(routes.to_vec());
-    }
-
-    /// The collections that take a message, each with the message as it takes it. A topic that no route takes has
-    /// the uplink's name for a collection.
-    fn takers(&self, uplink: &str, item: &Item) -> Vec<Taken> {
-        let Some(taken) = (self.take)(&item.held.message) else { return Vec::new() };
-        if item.is_replayed() && import::is_message(&taken.payload) {
-            let collection = item.serial().split('/').next().unwrap_or(uplink);
-            return vec![Taken { collection: collection.into(), tag: Some(import::mark()), ..taken }];
-        }
-        let mut collections = self.collector.collections_of(&taken);
-        if collections.is_empty() {
-            collections.push(uplink);
-        }
-        collections.into_iter().map(|name| Taken { collection: name.into(), ..taken.clone() }).collect()
     }
 }
 
@@ -117,33 +122,28 @@ impl FarEnd {
                 types: Types::default(),
                 types_memo: None,
                 births: Births::default(),
+                routes: Routes::default(),
+                routes_memo: None,
                 times: Times::default(),
+                carries_memo: None,
             };
             memos::load(broker, &config.name, &mut far_end);
             far_end
         })
     }
 
-    fn put_lines(&mut self, out: &mut String, taken: &Taken, points: &Points, serial: u64) {
-        for (point, time_ns) in points.points.iter().zip(self.times.assign(points, serial)) {
-            let renamed = with_renamed_topic_tag(&point.reading.origin).filter(|_| !point.is_written());
-            let mut item = point.reading.item();
-            item.origin = renamed.as_ref().unwrap_or(item.origin);
-            let line = self.writer.line(&LinePoint {
-                collection: &taken.collection,
-                item: &item,
-                time_ns,
-                integers: &point.integers,
-                is_written: point.is_written(),
-            });
-            out.extend(line);
+    fn put_lines(&mut self, out: &mut String, taken: &Taken, points: &Points, times_ns: Vec<i128>) {
+        for (point, time_ns) in points.points.iter().zip(times_ns) {
+            let item = &point.reading.item();
+            let point = LinePoint { collection: &taken.collection, item, time_ns, integers: &point.integers };
+            out.extend(self.writer.line(&point));
         }
-        self.types.note_written(&mut self.writer, serial);
     }
 
     /// The memos change in the batch that settles the messages at the latest.
     fn keep(&mut self, now: Now, broker: &mut Broker, uplink: &str) {
         memos::keep_types(now, broker, uplink, self);
+        memos::keep_carries(now, broker, uplink, self);
         memos::keep_births(now, broker, uplink, &mut self.births);
     }
 }
@@ -152,44 +152,63 @@ impl FarEnd {
 /// without a value.
 pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<String> {
     let uplink = context.config.name.as_str();
-    let lines = &mut context.shared.lines;
+    let Lines { collector, replay_collector, take, far_ends } = &mut context.shared.lines;
+    let far_end = FarEnd::of(far_ends, context.config, context.broker);
+    let takers_max = if far_end.writer.style == LineStyle::InfluxQl { usize::MAX } else { 1 };
     let mut text = String::new();
+    let mut counts = BatchCounts::default();
     let mut are_all_written = true;
     for item in items {
+        let Some(taken) = take(&item.held.message) else { continue };
         let serial = serial_of(item);
-        let takers = lines.takers(uplink, item);
-        let far_end = FarEnd::of(&mut lines.far_ends, context.config, context.broker);
-        let takers_max = if far_end.writer.style == LineStyle::InfluxQl { takers.len() } else { 1 };
-        let bytes_before = text.len();
-        let mut has_readings = false;
+        let is_replayed = item.is_replayed();
+        let (collector, takers) = if is_replayed && import::is_message(&taken.payload) {
+            let collection = item.serial().split('/').next().unwrap_or(uplink).into();
+            (&mut *replay_collector, vec![Taken { collection, tag: Some(import::mark()), ..taken }])
+        } else {
+            let former = if is_replayed { None } else { far_end.routes.former_collector(serial) };
+            let collector = former.unwrap_or(&mut *collector);
+            let takers = takers(collector, &taken, uplink);
+            (collector, takers)
+        };
+        let mut all_points = Vec::new();
         for taken in takers.iter().take(takers_max) {
-            let mut points = lines.collector.points(taken, &|topic| far_end.births.before(topic, serial));
+            let mut points = collector.points(taken, &|topic| far_end.births.before(topic, serial));
             if let Some(table) = points.birth.take() {
                 far_end.births.add(&taken.topic, serial, table);
             }
-            has_readings |= !points.points.is_empty();
-            far_end.put_lines(&mut text, taken, &points, serial);
+            all_points.push(points);
         }
-        are_all_written &= text.len() > bytes_before || !has_readings;
+        let bytes_before = text.len();
+        for (taken, points) in takers.iter().zip(&all_points) {
+            let times_ns = far_end.times.assign(&mut counts, points, Place { serial, is_replayed });
+            far_end.put_lines(&mut text, taken, points, times_ns);
+        }
+        far_end.types.note_written(&mut far_end.writer, serial);
+        are_all_written &= text.len() > bytes_before || all_points.iter().all(|of| of.points.is_empty());
     }
-    FarEnd::of(&mut lines.far_ends, context.config, context.broker).keep(context.now, context.broker, uplink);
+    if let Some((first, last)) = items.first().zip(items.last()) {
+        let has_more = context.broker.spool_account(context.spool).waiting > items.len() as u64;
+        let may_go_on =
+            has_more || last.is_replayed() || context.now.wall.0.cast_signed() <= counts.last_ms();
+        far_end.times.end_batch(&counts, (serial_of(first), serial_of(last)), may_go_on);
+    }
+    far_end.keep(context.now, context.broker, uplink);
     are_all_written.then_some(text)
+}
+
+/// The collections that take a message, each with the message as it takes it. A topic that no route takes has the
+/// uplink's name for a collection.
+fn takers(collector: &Collector, taken: &Taken, uplink: &str) -> Vec<Taken> {
+    let mut collections = collector.collections_of(taken);
+    if collections.is_empty() {
+        collections.push(uplink);
+    }
+    collections.into_iter().map(|name| Taken { collection: name.into(), ..taken.clone() }).collect()
 }
 
 fn serial_of(item: &Item) -> u64 {
     item.serial().rsplit('/').next().and_then(|digits| digits.parse().ok()).unwrap_or(0)
-}
-
-/// A tag named `topic` would stand in the place of the reading's topic. `None` if there is no such tag.
-fn with_renamed_topic_tag(origin: &Origin) -> Option<Origin> {
-    let at = origin.tags.iter().position(|(name, _)| &**name == "topic")?;
-    let mut renamed = origin.clone();
-    let mut name = "topic_".to_owned();
-    while origin.tag(&name).is_some() {
-        name.push('_');
-    }
-    renamed.tags[at].0 = name.into();
-    Some(renamed)
 }
 
 /// For uplinks without a gateway around them.

@@ -2,15 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use gatewayd_base::message::Message;
+use gatewayd_ingest::import::{Imported, MessageWriter};
+use gatewayd_series::Twins;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::packet::quote;
+use gatewayd_uplink::{Order, Replay};
 
 use super::site::{HTTP, Site, parse};
 
 const INFLUXQL: &str = "field_names = 'influxql'\n";
 
+const LINES: &str = "body = 'line-protocol'\nsource = '#'\nloss_topic = ''\n";
+
 fn site(keys: &str) -> Site {
-    Site::online(HTTP, &format!("body = 'line-protocol'\nsource = '#'\nloss_topic = ''\n{keys}"))
+    Site::online(HTTP, &format!("{LINES}{keys}"))
 }
 
 fn publish<T: AsRef<[u8]>>(site: &mut Site, topic: &str, bodies: impl IntoIterator<Item = T>) {
@@ -171,4 +177,114 @@ fn a_precision_in_the_url_is_left_out_and_the_names_need_line_protocol() {
         parse("[uplink.u]\nurl = 'http://h/write?precision=s&db=d'\nbody = 'line-protocol'").unwrap();
     assert_eq!(config.uplinks["u"].urls[0].path, "write?db=d");
     assert!(parse(&format!("{HTTP}{INFLUXQL}")).unwrap_err().contains("needs body = \"line-protocol\""));
+}
+
+#[test]
+fn waiting_messages_go_by_the_routes_under_which_they_arrived() {
+    let routes = [
+        "[ingest.a]\ntopics = 's/+room'\neach = 'list'\ntopic_regex = '^(?P<kind>\\w)'\n",
+        "[ingest.b]\ntopics = 's/+'\ntag_fields = 'id'\ntime = 'ts'\ntime_zone = 'Asia/Tokyo'\n",
+        "[ingest.c]\ntopics = 's/+'\ntags = { site = 'n' }\nfields = { b = { byte = 0, type = 'u8' } }\n",
+        "[ingest.d]\ntopics = 'other'\n",
+    ];
+    let body = r#"{"id":7,"ts":"2026-03-01 09:00:00","list":[{"v":1}]}"#;
+    let mut site = Site::offline(HTTP, &format!("{LINES}{INFLUXQL}{}", routes[0]));
+    publish(&mut site, "s/x", [body]);
+    site.reload(&format!("{HTTP}{LINES}{INFLUXQL}{}", routes[1]));
+    publish(&mut site, "s/x", [body]);
+    site.world.setup.config = parse(&format!("{HTTP}{LINES}{INFLUXQL}{}", routes[2])).unwrap();
+    site.restart(World::stop);
+    publish(&mut site, "s/x", [body]);
+    site.world.setup.config = parse(&format!("{HTTP}{LINES}{INFLUXQL}{}", routes[3])).unwrap();
+    site.restart(World::cut_power);
+    site.go_online();
+    let lines = arrived(&mut site);
+    let series: Vec<_> = lines.iter().map(|line| line.split(' ').next().unwrap()).collect();
+    assert_eq!(series, ["a,topic=s/x,kind=s,room=x", "b,topic=s/x,id=7", "c,topic=s/x,site=n"]);
+    assert!(lines[1].ends_with(" 1772323200000000000") && lines[2].contains(" b=123 "), "{lines:?}");
+}
+
+#[test]
+fn a_collection_keeps_the_readings_of_former_routes_through_a_power_cut() {
+    let mut site = site("[ingest.a]\ntopics = 's/+room'\n");
+    publish(&mut site, "s/x", ["1"]);
+    site.reload(&format!("{HTTP}{LINES}[ingest.a]\ntopics = 's/+floor'\n"));
+    site.restart(World::cut_power);
+    let mut tags = Vec::new();
+    let shown = site.world.workers.query("a", |item| {
+        tags.extend(item.origin.tags.iter().map(|(name, _)| name.to_string()));
+        true
+    });
+    shown.unwrap();
+    assert_eq!(tags, ["room"]);
+    site.go_online();
+    assert_eq!(untimed(&mut site), ["a,topic=s/x,room=x payload=1"]);
+}
+
+/// Spools all readings of a collection as the daemon does for a replay.
+fn replay(site: &mut Site, collection: &str) {
+    let mut page = Vec::new();
+    let shown = site.world.workers.query(collection, |item| {
+        let (origin, payload) = (item.origin.clone(), item.payload.to_vec().into());
+        let mut writer = MessageWriter::new(Twins::Kept);
+        writer.add(&Imported { origin, time_ms: item.time, payload, ..Imported::default() }, usize::MAX);
+        page.push((
+            page.len() as u64,
+            Message::received(site.world.now, &item.origin.topic, writer.take().as_bytes()),
+        ));
+        true
+    });
+    shown.unwrap();
+    let asked = Replay {
+        collection: collection.to_owned(),
+        topic: None,
+        from_ms: 0,
+        to_ms: i64::MAX,
+        offset: None,
+        readings: 0,
+    };
+    site.order(Order::Replay(Some(asked.clone())));
+    let replay = ("cloud".to_owned(), asked);
+    site.world
+        .gateway
+        .with_uplinks(site.world.now, |uplinks, context| uplinks.feed_replay(context, replay, page, None));
+}
+
+/// Lets a few batches through, loses the answer to one more, and cuts the power, until nothing waits.
+fn arrived_through_cuts(site: &mut Site) -> BTreeSet<String> {
+    for round in 0..100 {
+        site.world.pass(std::time::Duration::from_secs(2));
+        site.round();
+        for _ in 0..=round % 3 {
+            site.carry_down(usize::MAX);
+            site.carry_up(usize::MAX);
+        }
+        site.publish_to("other", [1]);
+        site.restart(World::cut_power);
+        if site.status().waiting_messages < 4 {
+            break;
+        }
+    }
+    arrived(site).into_iter().filter(|line| !line.contains("other")).collect()
+}
+
+#[test]
+fn readings_with_their_time_of_arrival_are_the_same_points_when_sent_again_and_replayed() {
+    let keys = format!("{INFLUXQL}batch.messages = 3\n[ingest.a]\ntopics = 'a/+'\neach = 'payload'\n");
+    let mut site = Site::offline(HTTP, &format!("{LINES}{keys}"));
+    let mut expected = BTreeSet::new();
+    for messages in [7, 1, 5] {
+        let at_ns = u128::from(site.world.now.wall.0) * 1_000_000;
+        for (message, topic) in (0..messages).flat_map(|message| ["a/x", "a/y"].map(|topic| (message, topic)))
+        {
+            publish(&mut site, topic, [format!("[{message},1]")]);
+            let line = |(ns, value)| format!("a,topic={topic} value={value} {}", at_ns + 2 * message + ns);
+            expected.extend([(0, message), (1, 1)].map(line));
+        }
+        site.world.pass(std::time::Duration::from_millis(5));
+    }
+    site.is_online = true;
+    assert_eq!(arrived_through_cuts(&mut site), expected);
+    replay(&mut site, "a");
+    assert_eq!(arrived_through_cuts(&mut site), expected);
 }
