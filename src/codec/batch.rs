@@ -18,8 +18,6 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::gzip::{MAGIC, inflate};
-
 /// The beginning of the topics on which a gateway unpacks batches.
 pub const TOPIC_PREFIX: &str = "$batch/";
 
@@ -140,15 +138,6 @@ pub fn gzip(body: &[u8]) -> Vec<u8> {
     encoder.write_all(body).and_then(|()| encoder.finish()).expect("memory takes every write")
 }
 
-/// The lines of a batch, inflated if they are gzip. `None` for damaged gzip, and for more than `bytes_max`.
-#[must_use]
-pub fn inflated(body: &[u8], bytes_max: usize) -> Option<Cow<'_, [u8]>> {
-    if body.starts_with(&MAGIC) {
-        return inflate(body, bytes_max).ok()?.map(Cow::Owned);
-    }
-    (body.len() <= bytes_max).then_some(Cow::Borrowed(body))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -189,15 +178,5 @@ mod tests {
         {
             assert_eq!(Line::read(wrong.as_bytes()), None, "{wrong}");
         }
-    }
-
-    #[test]
-    fn inflating_stops_at_its_bound() {
-        let packed = gzip(&[b'x'; 1000]);
-        assert_eq!(inflated(&packed, 1000).as_deref(), Some(&[b'x'; 1000][..]));
-        assert_eq!(inflated(&packed, 999), None);
-        assert_eq!(inflated(&packed.repeat(100_000), 5000), None);
-        assert_eq!(inflated(&packed[..packed.len() - 1], 1000), None);
-        assert_eq!(inflated(b"{}", 2).as_deref(), Some(&b"{}"[..]));
     }
 }

@@ -3,6 +3,7 @@
 //! A block of ten bits has the decompressor build its tables anew and yields nothing, so a bound on the output
 //! alone does not bound the time.
 
+use std::fmt;
 use std::io::{Error, ErrorKind};
 
 use miniz_oxide::inflate::TINFLStatus;
@@ -17,8 +18,8 @@ pub const MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// A body may have this many blocks, and one more for each [`BYTES_PER_BLOCK`] that it has yielded.
 const FREE_BLOCKS: usize = 2048;
 const BYTES_PER_BLOCK: usize = 1024;
-/// The output grows by at least this much.
-const GROWTH_BYTES_MIN: usize = 4096;
+/// The most bytes that one step yields.
+const STEP_BYTES_MAX: usize = 16 * 1024;
 
 const METHOD_DEFLATE: u8 = 8;
 const HAS_HEADER_CHECKSUM: u8 = 0x02;
@@ -27,51 +28,119 @@ const HAS_NAME: u8 = 0x08;
 const HAS_COMMENT: u8 = 0x10;
 const RESERVED_FLAGS: u8 = 0xe0;
 
-/// Inflates all members of `body`. `None` when more than `bytes_max` would come out.
+/// What a step of an [`Inflater`] has come to.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Progress {
+    Unfinished,
+    Finished,
+    /// More than the bound would come out.
+    TooLarge,
+}
+
+/// Inflates all members of a body in short steps.
+pub struct Inflater {
+    decompressor: Box<DecompressorOxide>,
+    bytes_max: usize,
+    /// The bytes of the body that are read.
+    read: usize,
+    /// The output, and then the room of the next step.
+    out: Vec<u8>,
+    length: usize,
+    /// Where the output of the present member begins. `None` when a header comes next.
+    member_start: Option<usize>,
+    checksum: crc32fast::Hasher,
+    blocks: usize,
+}
+
+impl fmt::Debug for Inflater {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Inflater").field("read", &self.read).field("length", &self.length).finish()
+    }
+}
+
+impl Inflater {
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            decompressor: Box::default(),
+            bytes_max,
+            read: 0,
+            out: Vec::new(),
+            length: 0,
+            member_start: None,
+            checksum: crc32fast::Hasher::new(),
+            blocks: 0,
+        }
+    }
+
+    /// What has come out so far.
+    #[must_use]
+    pub fn output(&self) -> &[u8] {
+        &self.out[..self.length]
+    }
+
+    /// Inflates at most one block and 16 KiB. Each step must get the same `body`, and only
+    /// [`Progress::Unfinished`] allows another.
+    ///
+    /// # Errors
+    /// The body is damaged, or has more blocks than a compressor makes.
+    pub fn step(&mut self, body: &[u8]) -> Result<Progress, Error> {
+        let invalid = |why| Error::new(ErrorKind::InvalidData, why);
+        let flags = TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF | TINFL_FLAG_STOP_ON_BLOCK_BOUNDARY;
+        let mut input = &body[self.read..];
+        if self.member_start.is_none() {
+            input = after_header(input).ok_or_else(|| invalid("invalid gzip header"))?;
+            self.decompressor.init();
+        }
+        let start = *self.member_start.get_or_insert(self.length);
+        self.out.resize((self.length + STEP_BYTES_MAX).min(self.bytes_max.saturating_add(1)), 0);
+        let (status, read, written) =
+            decompress(&mut self.decompressor, input, &mut self.out[start..], self.length - start, flags);
+        input = &input[read..];
+        self.checksum.update(&self.out[self.length..][..written]);
+        self.length += written;
+        if self.length > self.bytes_max {
+            return Ok(Progress::TooLarge);
+        }
+        match status {
+            TINFLStatus::HasMoreOutput => {}
+            TINFLStatus::BlockBoundary => self.blocks += 1,
+            TINFLStatus::Done => {
+                let checksum = std::mem::take(&mut self.checksum).finalize();
+                input = after_trailer(input, checksum, self.length - start)
+                    .ok_or_else(|| invalid("wrong checksum"))?;
+                if input.is_empty() {
+                    return Ok(Progress::Finished);
+                }
+                self.member_start = None;
+                self.blocks += 1;
+            }
+            _ => return Err(invalid("corrupt deflate stream")),
+        }
+        self.read = body.len() - input.len();
+        if self.blocks > FREE_BLOCKS + self.length / BYTES_PER_BLOCK {
+            return Err(invalid("it has too many small blocks; compress it in one piece"));
+        }
+        Ok(Progress::Unfinished)
+    }
+}
+
+/// Inflates all members of `body` at once, which is not for the core thread. `None` when more than `bytes_max`
+/// would come out.
 ///
 /// # Errors
 /// The body is damaged, or has more blocks than a compressor makes.
 pub fn inflate(body: &[u8], bytes_max: usize) -> Result<Option<Vec<u8>>, Error> {
-    let invalid = |why| Error::new(ErrorKind::InvalidData, why);
-    let flags = TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF | TINFL_FLAG_STOP_ON_BLOCK_BOUNDARY;
-    let mut decompressor = Box::<DecompressorOxide>::default();
-    let mut input = after_header(body).ok_or_else(|| invalid("invalid gzip header"))?;
-    let mut out = Vec::new();
-    let (mut member_start, mut length, mut blocks) = (0, 0, 0);
+    let mut inflater = Inflater::new(bytes_max);
     loop {
-        let member = &mut out[member_start..];
-        let (status, read, written) =
-            decompress(&mut decompressor, input, member, length - member_start, flags);
-        input = &input[read..];
-        length += written;
-        if length > bytes_max {
-            return Ok(None);
-        }
-        match status {
-            TINFLStatus::HasMoreOutput => {
-                let room = out.len() + out.len().max(GROWTH_BYTES_MIN);
-                out.resize(room.min(bytes_max.saturating_add(1)), 0);
-                continue;
-            }
-            TINFLStatus::BlockBoundary => {}
-            TINFLStatus::Done => {
-                input = after_trailer(input, &out[member_start..length])
-                    .ok_or_else(|| invalid("wrong checksum"))?;
-                if input.is_empty() {
-                    out.truncate(length);
-                    return Ok(Some(out));
-                }
-                input = after_header(input).ok_or_else(|| invalid("invalid gzip header"))?;
-                member_start = length;
-                decompressor.init();
-            }
-            _ => return Err(invalid("corrupt deflate stream")),
-        }
-        blocks += 1;
-        if blocks > FREE_BLOCKS + length / BYTES_PER_BLOCK {
-            return Err(invalid("it has too many small blocks; compress it in one piece"));
+        match inflater.step(body)? {
+            Progress::Unfinished => {}
+            Progress::Finished => break,
+            Progress::TooLarge => return Ok(None),
         }
     }
+    inflater.out.truncate(inflater.length);
+    Ok(Some(inflater.out))
 }
 
 fn after_header(input: &[u8]) -> Option<&[u8]> {
@@ -89,10 +158,9 @@ fn after_header(input: &[u8]) -> Option<&[u8]> {
     rest.get(if flags & HAS_HEADER_CHECKSUM == 0 { 0 } else { 2 }..)
 }
 
-/// The input after the checksum and the length of `member`, if both are right.
-fn after_trailer<'a>(input: &'a [u8], member: &[u8]) -> Option<&'a [u8]> {
-    let length = (member.len() as u64).to_le_bytes();
-    input.strip_prefix(&crc32fast::hash(member).to_le_bytes())?.strip_prefix(&length[..4])
+/// The input after the trailer of a member, if that has this checksum and length.
+fn after_trailer(input: &[u8], checksum: u32, length: usize) -> Option<&[u8]> {
+    input.strip_prefix(&checksum.to_le_bytes())?.strip_prefix(&(length as u64).to_le_bytes()[..4])
 }
 
 #[cfg(test)]

@@ -46,6 +46,10 @@ impl Default for Turns {
 }
 
 impl Turns {
+    pub const fn work_max(&self) -> u64 {
+        self.work_max
+    }
+
     pub fn deadline(&self) -> Option<Mono> {
         self.waiting.front().map(|_| Mono::ZERO)
     }

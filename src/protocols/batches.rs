@@ -3,15 +3,18 @@
 //! Each line becomes the message that the uplink would have sent alone. An endpoint checks the publisher's
 //! right to every inner topic, and a batch is published whole or not at all, so that its sender can find the
 //! message at fault by halving it.
+//!
+//! An endpoint leaves a [`Batch`] with its peer and gets no further input. Its caller runs an [`Unpacker`] in as
+//! many turns as that takes, and gives the endpoint the [`Unpacked`] messages to publish.
 
+use bytes::Bytes;
 use gatewayd_base::interface::Interface;
-use gatewayd_base::message::{Message, PROPERTIES_MQTT5};
+use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::{Broker, Envelope, Gate, Routed, Source};
-use gatewayd_codec::batch::{
-    self, ESTIMATED_HEADER, ID_HEADER, Line, PATH_HEADER, TIME_HEADER, TOPIC_PREFIX,
-};
+use gatewayd_codec::batch::{ESTIMATED_HEADER, ID_HEADER, Line, PATH_HEADER, TIME_HEADER, TOPIC_PREFIX};
+use gatewayd_codec::gzip::{self, Inflater, Progress};
 use gatewayd_codec::mqtt::PropertyList;
 
 use crate::endpoint::Peer;
@@ -25,6 +28,12 @@ const SENDER_BYTES_MAX: usize = 160;
 /// The longest identifier or list of gateways in a line.
 const HEADER_BYTES_MAX: usize = 4096;
 
+/// The work of unpacking, in the unit of [`gatewayd_base::limits::STEP_WORK`].
+const BYTES_PER_WORK: usize = 16;
+const BLOCK_WORK: u64 = 64;
+const LINE_WORK: u64 = 32;
+
+const BAD_TOPIC: &str = "a batch's topic is $batch/GATEWAY/UPLINK";
 const TOO_LARGE: &str = "the batch is damaged, or its size is larger than this gateway unpacks";
 const MALFORMED: &str = "a line of the batch is not a message with a valid topic";
 
@@ -41,25 +50,131 @@ pub(crate) fn is_batch(message: &Message) -> bool {
     message.address.starts_with(TOPIC_PREFIX) && message.exchange.is_none()
 }
 
-/// The messages of a batch, or why it is refused.
-pub(crate) fn unpack(packed: &Message, message_bytes_max: usize) -> Result<Vec<Message>, &'static str> {
-    let names = packed.address.strip_prefix(TOPIC_PREFIX).filter(|names| is_plain(names, SENDER_BYTES_MAX));
-    let (gateway, uplink) =
-        names.and_then(|names| names.rsplit_once('/')).ok_or("a batch's topic is $batch/GATEWAY/UPLINK")?;
-    let bytes_max = LINES_BYTES_MAX.saturating_add(message_bytes_max.saturating_mul(2));
-    let text = batch::inflated(&packed.body, bytes_max).ok_or(TOO_LARGE)?;
-    let mut messages = Vec::new();
-    for line in text.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()) {
-        let line = Line::read(line).ok_or(MALFORMED)?;
-        if messages.len() == MESSAGES_MAX || line.body.len() > message_bytes_max {
-            return Err(TOO_LARGE);
-        }
-        messages.push(message_of(&line, Sender { gateway, uplink }, packed).ok_or(MALFORMED)?);
-    }
-    Ok(messages)
+/// A batch that has arrived and is not unpacked yet.
+#[derive(Debug)]
+pub struct Batch {
+    topic: Box<str>,
+    body: Bytes,
+    assurance: Assurance,
+    properties: Bytes,
+    pub(crate) reply: ReplyTo,
 }
 
-fn message_of(line: &Line<'_>, sender: Sender<'_>, packed: &Message) -> Option<Message> {
+/// What the endpoint needs in order to answer a batch. Each protocol sets the fields that it has.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReplyTo {
+    pub channel: u16,
+    pub link: u32,
+    /// The packet identifier, or the delivery-id of an unsettled transfer.
+    pub identifier: Option<u32>,
+    pub is_mandatory: bool,
+}
+
+impl Batch {
+    pub(crate) fn new(packed: Message, reply: ReplyTo) -> Box<Self> {
+        let Message { address: topic, body, assurance, properties, .. } = packed;
+        Box::new(Self { topic, body, assurance, properties, reply })
+    }
+
+    /// The memory that it holds while it waits.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.topic.len() + self.body.len() + self.properties.len()
+    }
+
+    /// The message that it came as, for returning it.
+    pub(crate) fn into_message(self, now: Now) -> Message {
+        let Self { topic, body, assurance, properties, .. } = self;
+        Message { body, assurance, properties, ..Message::received(now, &topic, &[]) }
+    }
+
+    fn sender(&self) -> Option<Sender<'_>> {
+        let names =
+            self.topic.strip_prefix(TOPIC_PREFIX).filter(|names| is_plain(names, SENDER_BYTES_MAX))?;
+        names.rsplit_once('/').map(|(gateway, uplink)| Sender { gateway, uplink })
+    }
+}
+
+/// The messages of a batch, or why it is refused.
+pub type Unpacked = Result<Vec<Message>, &'static str>;
+
+/// Inflates one batch and reads its lines, in turns.
+#[derive(Debug)]
+pub struct Unpacker {
+    message_bytes_max: usize,
+    /// `None` for a batch without gzip.
+    inflater: Option<Inflater>,
+    is_inflating: bool,
+    /// The bytes of the lines that are read.
+    read: usize,
+    messages: Vec<Message>,
+}
+
+impl Unpacker {
+    #[must_use]
+    pub fn new(batch: &Batch, message_bytes_max: usize) -> Self {
+        let is_inflating = batch.body.starts_with(&gzip::MAGIC);
+        let bytes_max = LINES_BYTES_MAX.saturating_add(message_bytes_max.saturating_mul(2));
+        let inflater = is_inflating.then(|| Inflater::new(bytes_max));
+        Self { message_bytes_max, inflater, is_inflating, read: 0, messages: Vec::new() }
+    }
+
+    /// Goes on with the `batch` that it was made for, and takes what that costs from `work_left`. `None` when
+    /// the work has run out first. Each call makes some progress.
+    pub fn advance(&mut self, batch: &Batch, work_left: &mut u64) -> Option<Unpacked> {
+        let Some(sender) = batch.sender() else { return Some(Err(BAD_TOPIC)) };
+        loop {
+            match self.step(batch, sender) {
+                Ok(Some(work)) => *work_left = work_left.saturating_sub(work),
+                Ok(None) => return Some(Ok(std::mem::take(&mut self.messages))),
+                Err(why) => return Some(Err(why)),
+            }
+            if *work_left == 0 {
+                return None;
+            }
+        }
+    }
+
+    /// Inflates a little, or reads one line. Returns the work, and `None` at the end.
+    fn step(&mut self, batch: &Batch, sender: Sender<'_>) -> Result<Option<u64>, &'static str> {
+        let work_of = |bytes: usize| (bytes / BYTES_PER_WORK) as u64;
+        if let Some(inflater) = self.inflater.as_mut().filter(|_| self.is_inflating) {
+            let before = inflater.output().len();
+            self.is_inflating = match inflater.step(&batch.body) {
+                Ok(Progress::Unfinished) => true,
+                Ok(Progress::Finished) => false,
+                Ok(Progress::TooLarge) | Err(_) => return Err(TOO_LARGE),
+            };
+            return Ok(Some(BLOCK_WORK + work_of(inflater.output().len() - before)));
+        }
+        let text = self.inflater.as_ref().map_or(&*batch.body, Inflater::output);
+        let Some(bytes) = text[self.read..].split_inclusive(|byte| *byte == b'\n').next() else {
+            return Ok(None);
+        };
+        self.read += bytes.len();
+        if bytes.trim_ascii().is_empty() {
+            return Ok(Some(1 + work_of(bytes.len())));
+        }
+        let line = Line::read(bytes).ok_or(MALFORMED)?;
+        if self.messages.len() == MESSAGES_MAX || line.body.len() > self.message_bytes_max {
+            return Err(TOO_LARGE);
+        }
+        self.messages.push(message_of(&line, sender, batch.assurance).ok_or(MALFORMED)?);
+        Ok(Some(LINE_WORK + work_of(bytes.len())))
+    }
+}
+
+/// Unpacks in one piece what an endpoint has left with `peer`, for a caller that has no turns.
+pub(crate) fn unpack_at_once(peer: &mut Peer, message_bytes_max: u64) -> Option<(Batch, Unpacked)> {
+    let batch = *peer.take_batch()?;
+    let mut unpacker = Unpacker::new(&batch, usize::try_from(message_bytes_max).unwrap_or(usize::MAX));
+    let mut work_left = u64::MAX;
+    let unpacked = unpacker.advance(&batch, &mut work_left)?;
+    Some((batch, unpacked))
+}
+
+/// The message gets its time when it is published.
+fn message_of(line: &Line<'_>, sender: Sender<'_>, assurance: Assurance) -> Option<Message> {
     let Sender { gateway, uplink } = sender;
     // The serial of a replayed reading begins with its collection, which takes the place of the uplink.
     let is_replayed = line.serial.contains('/');
@@ -85,10 +200,8 @@ fn message_of(line: &Line<'_>, sender: Sender<'_>, packed: &Message) -> Option<M
     Some(Message {
         address: line.topic.as_ref().into(),
         body: line.body.to_vec().into(),
-        assurance: packed.assurance,
+        assurance,
         retain: line.retain,
-        received_at: packed.received_at,
-        received_trusted: packed.received_trusted,
         properties: headers.into_bytes().into_boxed_slice().into(),
         ..Message::default()
     })
@@ -142,6 +255,7 @@ pub(crate) fn publish(
     let mut all = Routed::nowhere();
     let mut last_batch = None;
     for message in messages {
+        let message = Message { received_at: now.wall, received_trusted: now.wall_trusted, ..message };
         let source = Source::allowed(interface, peer.identity()).losing_refusals(is_refusal_a_loss);
         let one = broker.publish_from(now, source, message, envelope).routed;
         peer.count_published();

@@ -11,6 +11,8 @@ use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Held};
 
+use crate::batches::Batch;
+
 /// The time for each step of a login, unless the listener sets another.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -34,6 +36,8 @@ pub struct Peer {
     messages_in: u32,
     messages_out: u32,
     explanation: Option<Box<str>>,
+    /// The batch that its last packet has brought, until the endpoint's caller takes it.
+    pub(crate) batch: Option<Box<Batch>>,
 }
 
 impl Peer {
@@ -52,6 +56,7 @@ impl Peer {
             messages_in: 0,
             messages_out: 0,
             explanation: None,
+            batch: None,
         }
     }
 
@@ -75,6 +80,13 @@ impl Peer {
     #[inline]
     pub(crate) const fn count_published(&mut self) {
         self.messages_in = self.messages_in.wrapping_add(1);
+    }
+
+    /// The batch that the last packet has brought. The endpoint must get no input before it has published that.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn take_batch(&mut self) -> Option<Box<Batch>> {
+        self.batch.take()
     }
 
     /// Counts and traces a message that was pushed to the peer.

@@ -9,6 +9,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Delivery, Settlement};
 use gatewayd_protocols::amqp::{Context, Next};
+use gatewayd_protocols::batches::{Batch, Unpacked};
 
 use super::endpoint::End;
 use super::versions::{Amqp, Handled};
@@ -49,7 +50,7 @@ impl Gateway {
                 break;
             }
             let handled = self.with_amqp(now, id, |connection, context| connection.handle(context, rest));
-            let Some(Handled { consumed, needed, next }) = handled else { return bytes.len() };
+            let Some(Handled { consumed, needed, next, batch }) = handled else { return bytes.len() };
             self.insight.counters.packets_received += u64::from(consumed > 0);
             taken += consumed;
             if let Some(endpoint) = self.connections.live(id) {
@@ -58,6 +59,9 @@ impl Gateway {
             let has_ended = self.follow_amqp_step(now, id, next);
             if has_ended {
                 return bytes.len();
+            }
+            if let Some(batch) = batch {
+                self.await_unpacking(now, id, batch);
             }
             self.drain(now);
             if consumed == 0 {
@@ -102,6 +106,22 @@ impl Gateway {
             }
         }
         false
+    }
+
+    pub(super) fn publish_amqp_batch(
+        &mut self,
+        now: Now,
+        id: ConnectionId,
+        batch: Batch,
+        unpacked: Unpacked,
+    ) {
+        let next =
+            self.with_amqp(now, id, |connection, context| connection.publish_batch(context, batch, unpacked));
+        if let Some(next) = next {
+            self.follow_amqp_step(now, id, next);
+        }
+        self.drain(now);
+        self.release_frames(now, id);
     }
 
     /// Gives the endpoint the result of its password check.

@@ -9,6 +9,7 @@ use gatewayd_base::time::Now;
 use gatewayd_broker::{Delivery, SEVERAL_IDENTIFIERS, TraceStep};
 use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_config::Overlap;
+use gatewayd_protocols::batches::{Batch, Unpacked};
 use gatewayd_protocols::mqtt::connection::{self, Connection, Context, Next};
 use gatewayd_protocols::mqtt::delivery::{Delivered, Delivering};
 
@@ -57,8 +58,13 @@ impl Gateway {
                     taken += consumed;
                     self.insight.counters.packets_received += 1;
                     let subscribes = matches!(packet, ControlPacket::Subscribe(_));
-                    let next = self.with_mqtt(now, id, |c, context| c.handle(context, packet));
-                    self.follow_mqtt_step(now, id, next);
+                    let handled = self.with_mqtt(now, id, |connection, context| {
+                        (connection.handle_in_turns(context, packet), connection.peer.take_batch())
+                    });
+                    match handled {
+                        Some((_, Some(batch))) => self.await_unpacking(now, id, batch),
+                        _ => self.follow_mqtt_step(now, id, handled.map(|(next, _)| next)),
+                    }
                     self.drain(now);
                     if subscribes {
                         self.system_topics_wanted(now);
@@ -104,6 +110,18 @@ impl Gateway {
             Some(Next::End(end)) => self.end(now, id, End::Mqtt(end)),
         }
         self.release_packets(now, id);
+    }
+
+    pub(super) fn publish_mqtt_batch(
+        &mut self,
+        now: Now,
+        id: ConnectionId,
+        batch: &Batch,
+        unpacked: Unpacked,
+    ) {
+        let next =
+            self.with_mqtt(now, id, |connection, context| connection.publish_batch(context, batch, unpacked));
+        self.follow_mqtt_step(now, id, next);
     }
 
     /// Gives the endpoint the result of its password check.

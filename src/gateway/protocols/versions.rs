@@ -7,6 +7,7 @@ use gatewayd_codec::amqp091::ProtocolHeader;
 use gatewayd_protocols::amqp::{Context, End, Next};
 use gatewayd_protocols::amqp10::{self, Product};
 use gatewayd_protocols::amqp091;
+use gatewayd_protocols::batches::{Batch, Unpacked};
 use gatewayd_protocols::endpoint::Peer;
 
 use super::{containers, interop, management};
@@ -24,6 +25,8 @@ pub(crate) struct Handled {
     /// The size of the frame that stays in the input, as far as it is known.
     pub needed: usize,
     pub next: Next,
+    /// The batch that the frame has completed.
+    pub batch: Option<Box<Batch>>,
 }
 
 /// Calls a method that the endpoints of both versions have.
@@ -96,8 +99,15 @@ impl Amqp {
     }
 
     pub fn handle(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Handled {
-        let (consumed, needed, next) = either!(self.handle(context, bytes));
-        Handled { consumed, needed, next }
+        let (consumed, needed, next) = either!(self.handle_in_turns(context, bytes));
+        Handled { consumed, needed, next, batch: self.peer_mut().take_batch() }
+    }
+
+    pub fn publish_batch(&mut self, context: &mut Context<'_>, batch: Batch, unpacked: Unpacked) -> Next {
+        match self {
+            Self::V091(connection) => connection.publish_batch(context, batch, unpacked),
+            Self::V10(connection) => connection.publish_batch(context, &batch, unpacked),
+        }
     }
 
     pub fn verified(&mut self, context: &mut Context<'_>, genuine: bool) -> Next {

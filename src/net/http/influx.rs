@@ -39,7 +39,7 @@ const FORM_BYTES_MAX: usize = 64 << 10;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// Bounds the batches that are in memory in inflated form.
+/// Bounds the threads that inflate bodies, and the batches that are in memory in inflated form.
 static BATCH_PERMITS: Semaphore = Semaphore::const_new(2);
 
 /// Turns InfluxDB's other two ways to log in, `Token user:password` and `u` with `p`, into Basic.
@@ -116,7 +116,13 @@ async fn query(
     let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
     let accepted = Form::accepted(accept.unwrap_or_default());
     let (form, _) = Body::receive(state, &caller, request, FORM_BYTES_MAX).await?;
-    let form = form.inflated()?;
+    let form = if form.is_gzip {
+        let permit = BATCH_PERMITS.acquire().await.map_err(ApiError::unavailable)?;
+        let inflated = spawn_blocking(move || (form.inflated(), permit));
+        inflated.await.map_err(ApiError::unavailable)?.0?
+    } else {
+        form.bytes
+    };
     let request =
         http::influx::query(core.now(), call, &form, caller.allowed.clone()).map_err(ApiError::BadRequest)?;
     let permit = retry(|| state.request_limits.acquire_query(&caller).ok()).await;

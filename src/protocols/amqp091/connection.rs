@@ -21,13 +21,14 @@ use gatewayd_broker::{Broker, Delivery};
 use super::channel::Channel;
 use super::codec::method::{basic, channel, connection, tx};
 use super::codec::{
-    self, Decoded, FRAME_OVERHEAD_BYTES, Frame, FrameType, Method, MethodId, PROTOCOL_HEADER, ProtocolHeader,
-    ReplyCode, encode_heartbeat,
+    self, Arguments as _, Decoded, FRAME_OVERHEAD_BYTES, Frame, FrameType, Method, MethodId, PROTOCOL_HEADER,
+    ProtocolHeader, ReplyCode, encode_heartbeat,
 };
 use super::fault::Fault;
 use super::transport::{CONNECTION_CHANNEL, Transport};
 use crate::amqp::rights::may_go_on_consuming;
 use crate::amqp::{Context, End, Next};
+use crate::batches::{self, Batch, Unpacked};
 use crate::endpoint::{Cause, Peer};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -106,6 +107,16 @@ impl Connection {
     /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in
     /// the input, and the next step.
     pub fn handle(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
+        let (consumed, needed, next) = self.handle_in_turns(context, bytes);
+        match batches::unpack_at_once(self.peer_mut(), context.message_bytes_max) {
+            Some((batch, unpacked)) => (consumed, needed, self.publish_batch(context, batch, unpacked)),
+            None => (consumed, needed, next),
+        }
+    }
+
+    /// As [`Connection::handle`], but a batch is left for [`Peer::take_batch`].
+    #[doc(hidden)]
+    pub fn handle_in_turns(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
         if self.state == State::AwaitHeader {
             return self.handle_header(context, bytes);
         }
@@ -503,14 +514,32 @@ impl Connection {
             Ok(()) => Next::Continue,
             Err(fault) => {
                 let method = if fault.method == MethodId::NONE { id } else { fault.method };
-                let fault = Fault { method, ..fault };
-                if fault.code.is_hard() {
-                    return self.close_connection(context, &fault);
-                }
-                self.close_channel(context, number, &fault);
-                Next::Continue
+                self.fail_on_channel(context, number, &Fault { method, ..fault })
             }
         }
+    }
+
+    /// Publishes and answers the batch that the connection has received, unless its channel was closed meanwhile.
+    #[doc(hidden)]
+    pub fn publish_batch(&mut self, context: &mut Context<'_>, batch: Batch, unpacked: Unpacked) -> Next {
+        let number = batch.reply.channel;
+        let Some(channel) = self.channels.get_mut(&number).filter(|channel| channel.is_open()) else {
+            return Next::Continue;
+        };
+        match channel.publish_batch(&mut self.transport, context, batch, unpacked) {
+            Ok(()) => Next::Continue,
+            Err(fault) => {
+                self.fail_on_channel(context, number, &Fault { method: basic::Publish::ID, ..fault })
+            }
+        }
+    }
+
+    fn fail_on_channel(&mut self, context: &mut Context<'_>, number: u16, fault: &Fault) -> Next {
+        if fault.code.is_hard() {
+            return self.close_connection(context, fault);
+        }
+        self.close_channel(context, number, fault);
+        Next::Continue
     }
 
     fn open_channel(&mut self, number: u16) -> Result<(), Fault> {

@@ -21,7 +21,7 @@ use super::stream_declaration::read_only;
 use super::transport::Transport;
 use crate::amqp::rights::may_publish;
 use crate::amqp::{ALSO_MAX, Context, REPLY_TO, Reserved};
-use crate::batches;
+use crate::batches::{self, Batch, ReplyTo, Unpacked};
 use crate::stream::means_collection;
 
 /// A publish whose content is being received.
@@ -210,8 +210,11 @@ impl Channel {
             may_publish(&transport.peer, context, exchange, address)?;
         }
         if batches::is_batch(&message) {
-            let routed = self.route_batch(transport, context, &message, mandatory)?;
-            self.confirm(transport, context, routed);
+            if self.transaction.is_some() {
+                return Err(Fault::precondition("a batch cannot be published in a transaction"));
+            }
+            let reply = ReplyTo { channel: self.number, is_mandatory: mandatory, ..ReplyTo::default() };
+            transport.peer.batch = Some(Batch::new(message, reply));
             return Ok(());
         }
         let mut pending = Pending { exchange, message, also, mandatory, reserved: None };
@@ -239,29 +242,32 @@ impl Channel {
         }
     }
 
-    /// Unpacks a batch. A mandatory one is returned whole if any of its messages has no queue.
-    #[cold]
-    fn route_batch(
-        &self,
+    /// Publishes and confirms a batch. A mandatory one is returned whole if any of its messages has no queue.
+    pub(super) fn publish_batch(
+        &mut self,
         transport: &mut Transport,
         context: &mut Context<'_>,
-        packed: &Message,
-        mandatory: bool,
-    ) -> Result<Routed, Fault> {
-        if self.transaction.is_some() {
-            return Err(Fault::precondition("a batch cannot be published in a transaction"));
-        }
-        let bytes_max = usize::try_from(context.message_bytes_max).unwrap_or(usize::MAX);
-        let messages = batches::unpack(packed, bytes_max).map_err(Fault::precondition)?;
+        batch: Batch,
+        unpacked: Unpacked,
+    ) -> Result<(), Fault> {
+        let messages = unpacked.map_err(Fault::precondition)?;
         for message in &messages {
             may_publish(&transport.peer, context, ExchangeIndex::SHARED, &message.address)?;
         }
-        let routed =
-            batches::publish_for_amqp(context.broker, context.now, &mut transport.peer, messages, mandatory);
-        if routed.queues == 0 && mandatory {
-            send_return(transport, self.number, packed, &(context.properties)(packed));
+        let is_mandatory = batch.reply.is_mandatory;
+        let routed = batches::publish_for_amqp(
+            context.broker,
+            context.now,
+            &mut transport.peer,
+            messages,
+            is_mandatory,
+        );
+        if routed.queues == 0 && is_mandatory {
+            let packed = batch.into_message(context.now);
+            send_return(transport, self.number, &packed, &(context.properties)(&packed));
         }
-        Ok(routed)
+        self.confirm(transport, context, routed);
+        Ok(())
     }
 
     /// Routes a message. A mandatory message that no queue takes is returned to the client.

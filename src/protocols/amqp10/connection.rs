@@ -22,6 +22,7 @@ use super::management::Manage;
 use super::session::Session;
 use super::transport::{CHANNEL_MAX, FRAME_BYTES_MAX, HANDLE_MAX, Intake, Transport, channel_of, handle_of};
 use crate::amqp::{Context, End, Next};
+use crate::batches::{self, Batch, Unpacked};
 use crate::endpoint::{Cause, Peer};
 
 /// The idle time-out that the gateway announces. It waits twice as long before it closes. Section 2.4.5.
@@ -111,6 +112,16 @@ impl Connection {
     /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in
     /// the input, and the next step.
     pub fn handle(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
+        let (consumed, needed, next) = self.handle_in_turns(context, bytes);
+        match batches::unpack_at_once(self.peer_mut(), context.message_bytes_max) {
+            Some((batch, unpacked)) => (consumed, needed, self.publish_batch(context, &batch, unpacked)),
+            None => (consumed, needed, next),
+        }
+    }
+
+    /// As [`Connection::handle`], but a batch is left for [`Peer::take_batch`].
+    #[doc(hidden)]
+    pub fn handle_in_turns(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
         let frame_bytes_max = match (self.state, bytes.first_chunk()) {
             (State::Open | State::Closing, _) => FRAME_BYTES_MAX as usize,
             (State::AwaitHeader | State::AwaitPlainHeader, Some(header)) => {
@@ -195,6 +206,16 @@ impl Connection {
             ));
         }
         Ok(())
+    }
+
+    /// Publishes and answers the batch that the connection has received, unless its link was detached meanwhile.
+    #[doc(hidden)]
+    pub fn publish_batch(&mut self, context: &mut Context<'_>, batch: &Batch, unpacked: Unpacked) -> Next {
+        let channel = batch.reply.channel;
+        if let Some(session) = self.sessions.iter_mut().find(|session| session.window.channel == channel) {
+            session.publish_batch(&mut self.transport, context, batch.reply, unpacked);
+        }
+        Next::Continue
     }
 
     fn handle_on_channel(

@@ -10,7 +10,7 @@ use super::container::Container;
 use super::fault::Fault;
 use crate::amqp::rights::may_publish;
 use crate::amqp::{ALSO_MAX, Context};
-use crate::batches;
+use crate::batches::{self, Batch, ReplyTo, Unpacked};
 use crate::endpoint::Peer;
 
 /// The outcome of a published message.
@@ -96,13 +96,15 @@ impl Route {
 
     /// Routes a message. If its header does not say whether it is durable, it is durable unless the transfer
     /// is settled: stock clients leave the field out, and `accepted` promises that the message is on flash.
+    /// `None` for a batch, which is left with the peer.
     pub fn publish(
         &self,
         peer: &mut Peer,
         context: &mut Context<'_>,
         sections: &Sections<'_>,
-        is_settled: bool,
-    ) -> Result<(Gate, Outcome), Fault> {
+        unsettled: Option<u32>,
+    ) -> Result<Option<(Gate, Outcome)>, Fault> {
+        let is_settled = unsettled.is_none();
         let exchange = self.resolve(peer, context)?;
         check_user_id(peer, sections.properties)?;
         let annotations = read_annotations(sections.message_annotations)?;
@@ -128,12 +130,12 @@ impl Route {
             ..Message::default()
         };
         if batches::is_batch(&message) {
-            return publish_batch(peer, context, &message);
+            return Ok(receive_batch(peer, context, message, unsettled));
         }
         let waiter = (!is_settled).then_some(peer.id.into());
         let routed =
             context.publish(peer, message, Envelope { exchange, also: &also, waiter, ..Envelope::default() });
-        Ok(outcome_of(context, routed))
+        Ok(Some(outcome_of(context, routed)))
     }
 }
 
@@ -146,23 +148,36 @@ fn outcome_of(context: &Context<'_>, routed: Routed) -> (Gate, Outcome) {
     (routed.gate, outcome)
 }
 
-/// Unpacks a batch. It is released whole if any of its messages has no queue.
+fn rejected(condition: &'static str, why: &str) -> (Gate, Outcome) {
+    (Gate::Open, Outcome::Rejected(Box::new(Fault::new(condition, why))))
+}
+
+/// Leaves a batch with the peer, or returns its refusal.
 #[cold]
-fn publish_batch(
+fn receive_batch(
     peer: &mut Peer,
-    context: &mut Context<'_>,
-    packed: &Message,
-) -> Result<(Gate, Outcome), Fault> {
-    let rejected = |condition, why| Ok((Gate::Open, Outcome::Rejected(Box::new(Fault::new(condition, why)))));
+    context: &Context<'_>,
+    packed: Message,
+    unsettled: Option<u32>,
+) -> Option<(Gate, Outcome)> {
     if context.broker.is_congested() {
         // The link's credit counts a batch by its packed size.
-        return rejected(condition::RESOURCE_LIMIT_EXCEEDED, "too much waits for the flash");
+        return Some(rejected(condition::RESOURCE_LIMIT_EXCEEDED, "too much waits for the flash"));
     }
-    let messages =
-        match batches::unpack(packed, usize::try_from(context.message_bytes_max).unwrap_or(usize::MAX)) {
-            Ok(messages) => messages,
-            Err(why) => return rejected(condition::DECODE_ERROR, why),
-        };
+    peer.batch = Some(Batch::new(packed, ReplyTo { identifier: unsettled, ..ReplyTo::default() }));
+    None
+}
+
+/// Routes the messages of a batch. It is released whole if any of them has no queue.
+pub(super) fn publish_batch(
+    peer: &mut Peer,
+    context: &mut Context<'_>,
+    unpacked: Unpacked,
+) -> Result<(Gate, Outcome), Fault> {
+    let messages = match unpacked {
+        Ok(messages) => messages,
+        Err(why) => return Ok(rejected(condition::DECODE_ERROR, why)),
+    };
     for message in &messages {
         may_publish(peer, context, ExchangeIndex::SHARED, &message.address)?;
     }

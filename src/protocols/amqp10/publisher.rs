@@ -8,12 +8,13 @@ use std::collections::VecDeque;
 
 use gatewayd_broker::{Broker, Gate};
 
-use super::codec::{Disposition, Flow, Role, Sections, Transfer, condition};
+use super::codec::{Disposition, Flow, Role, Sections, Transfer, Value, condition};
 use super::fault::Fault;
-use super::publication::{Outcome, Route};
+use super::publication::{Outcome, Route, publish_batch};
 use super::transport::{Intake, Transport};
 use super::window::Window;
 use crate::amqp::{Context, Reserved};
+use crate::batches::Unpacked;
 
 /// The credit that a client gets. It is renewed when half is used, unless this many messages wait for their
 /// outcome.
@@ -174,8 +175,7 @@ impl Publisher {
         })
     }
 
-    /// Routes a delivery. A fault of the message becomes the outcome `rejected`. It is returned as an error
-    /// if the delivery is settled and so has no outcome, or if it concerns the whole link.
+    /// Routes a delivery, or leaves it with the peer if it is a batch.
     pub fn publish(
         &mut self,
         transport: &mut Transport,
@@ -183,9 +183,8 @@ impl Publisher {
         incoming: &Incoming<'_>,
     ) -> Result<(), Fault> {
         let sections = incoming.sections()?;
-        let is_settled = incoming.unsettled.is_none();
-        let fixed = if let Destination::Fixed(route) = &self.destination { Some(route) } else { None };
-        let mut publish = |route: &Route| route.publish(&mut transport.peer, context, &sections, is_settled);
+        let unsettled = incoming.unsettled;
+        let mut publish = |route: &Route| route.publish(&mut transport.peer, context, &sections, unsettled);
         let published = match &self.destination {
             Destination::Fixed(route) => publish(route),
             Destination::BySubject(exchange) => {
@@ -195,6 +194,35 @@ impl Publisher {
                 Route::of_message(&sections).and_then(|route| publish(&route))
             }
         };
+        let Some(published) = published.transpose() else { return Ok(()) };
+        self.owe(transport, context, unsettled, sections.properties, published)
+    }
+
+    /// Routes the messages of the batch that came as the delivery `unsettled`.
+    pub fn publish_batch(
+        &mut self,
+        transport: &mut Transport,
+        context: &mut Context<'_>,
+        unsettled: Option<u32>,
+        unpacked: Unpacked,
+    ) -> Result<(), Fault> {
+        let published = publish_batch(&mut transport.peer, context, unpacked);
+        self.owe(transport, context, unsettled, Value::Null, published)
+    }
+
+    /// Notes the outcome of a delivery with these `properties`. A fault of the message becomes `rejected`. It is
+    /// returned as an error if the delivery is settled and so has no outcome, or if it concerns the whole link.
+    #[inline]
+    fn owe(
+        &mut self,
+        transport: &mut Transport,
+        context: &mut Context<'_>,
+        unsettled: Option<u32>,
+        properties: Value<'_>,
+        published: Result<(Gate, Outcome), Fault>,
+    ) -> Result<(), Fault> {
+        let is_settled = unsettled.is_none();
+        let fixed = if let Destination::Fixed(route) = &self.destination { Some(route) } else { None };
         let (gate, outcome, result) = match published {
             Ok((gate, Outcome::Released))
                 if fixed.and_then(|route| route.missing_queue(context)).is_some() =>
@@ -208,9 +236,9 @@ impl Publisher {
             }
             Err(fault) => (Gate::Open, Outcome::Rejected(Box::new(fault)), Ok(())),
         };
-        if let Some(id) = incoming.unsettled {
+        if let Some(id) = unsettled {
             context.await_gate(&gate, &transport.peer);
-            let is_request = !sections.properties.items().nth(REPLY_TO_FIELD).unwrap_or_default().is_null();
+            let is_request = !properties.items().nth(REPLY_TO_FIELD).unwrap_or_default().is_null();
             let request = is_request.then(|| transport.requests.publish());
             transport.owed += 1;
             self.owed.push_back(Owed { id, gate, outcome, request });

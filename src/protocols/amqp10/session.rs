@@ -22,6 +22,7 @@ use super::transport::{Transport, handle_of};
 use super::window::Window;
 use crate::amqp::Context;
 use crate::amqp::rights::may_go_on_consuming;
+use crate::batches::{ReplyTo, Unpacked};
 
 #[derive(Debug)]
 pub(super) struct Session {
@@ -158,7 +159,25 @@ impl Session {
         if let Err(fault) = taken {
             self.detach(transport, context, transfer.handle, &fault);
         }
+        if let Some(batch) = &mut transport.peer.batch {
+            batch.reply = ReplyTo { channel: self.window.channel, link: transfer.handle, ..batch.reply };
+        }
         Ok(())
+    }
+
+    pub fn publish_batch(
+        &mut self,
+        transport: &mut Transport,
+        context: &mut Context<'_>,
+        reply: ReplyTo,
+        unpacked: Unpacked,
+    ) {
+        let kind = self.links.get_mut(&reply.link).map(|link| &mut link.kind);
+        let Some(LinkKind::Publisher(publisher)) = kind else { return };
+        self.is_busy = true;
+        if let Err(fault) = publisher.publish_batch(transport, context, reply.identifier, unpacked) {
+            self.detach(transport, context, reply.link, &fault);
+        }
     }
 
     fn respond(

@@ -13,7 +13,7 @@ use super::codec::{
 use super::connection::{Connection, Context, End, Next, assurance};
 use super::replies::Reply;
 use super::version5::{Version5, relayed};
-use crate::batches;
+use crate::batches::{self, Batch, ReplyTo, Unpacked};
 use crate::endpoint::Cause;
 
 const NEVER_RELEASED: ProtocolError = ProtocolError {
@@ -73,10 +73,10 @@ impl Connection {
     #[inline]
     fn route(&mut self, context: &mut Context<'_>, publish: &codec::Publish<'_>, message: Message) -> Next {
         let Some(queue) = self.queue.sure("CONNECT opened a session") else { return Next::Continue };
-        let envelope = Envelope { session: Some(queue), ..Envelope::default().awaited_by(self.peer.id) };
         if batches::is_batch(&message) {
-            return self.route_batch(context, publish, &message, envelope);
+            return self.receive_batch(context, publish, message);
         }
+        let envelope = self.envelope(queue);
         let rights = self.rights(context);
         let is_refusal_a_loss = self.version5.is_none() && publish.packet_identifier.is_some();
         let source = Source::bound_by(Interface::Mqtt, &rights).losing_refusals(is_refusal_a_loss);
@@ -116,27 +116,48 @@ impl Connection {
         Next::Continue
     }
 
-    /// Unpacks a batch. MQTT 3 refuses one by closing, since a PUBACK would have its sender delete all of it.
+    #[inline]
+    fn envelope(&self, session: QueueIndex) -> Envelope<'static> {
+        Envelope { session: Some(session), ..Envelope::default().awaited_by(self.peer.id) }
+    }
+
     #[cold]
-    fn route_batch(
+    fn receive_batch(
         &mut self,
         context: &mut Context<'_>,
         publish: &codec::Publish<'_>,
-        packed: &Message,
-        envelope: Envelope<'_>,
+        packed: Message,
     ) -> Next {
-        let rights = self.rights(context);
-        let allowed = rights.may_publish(&packed.address);
+        let is_allowed = self.rights(context).may_publish(&packed.address);
         let (QualityOfService::AtLeastOnce, Some(identifier)) = (publish.qos, publish.packet_identifier)
         else {
             return Next::End(End::Protocol(BATCH_NOT_TAKEN));
         };
-        let (reason, gate) = match allowed.then(|| batches::unpack(packed, context.policy.message_bytes_max))
-        {
-            Some(Ok(mut messages)) if messages.iter().all(|one| rights.may_publish(&one.address)) => {
+        if !is_allowed {
+            return self.answer_batch(context, identifier, ReasonCode::NotAuthorized, Gate::Open);
+        }
+        let reply = ReplyTo { identifier: Some(identifier.number().into()), ..ReplyTo::default() };
+        self.peer.batch = Some(Batch::new(packed, reply));
+        Next::Continue
+    }
+
+    /// Publishes and answers the batch that the connection has received.
+    #[doc(hidden)]
+    pub fn publish_batch(&mut self, context: &mut Context<'_>, batch: &Batch, unpacked: Unpacked) -> Next {
+        let identifier =
+            batch.reply.identifier.and_then(|number| PacketIdentifier::new(number.try_into().ok()?));
+        let Some((queue, identifier)) =
+            self.queue.zip(identifier).sure("a batch came with QoS 1 in a session")
+        else {
+            return Next::Continue;
+        };
+        let rights = self.rights(context);
+        let (reason, gate) = match unpacked {
+            Ok(mut messages) if messages.iter().all(|one| rights.may_publish(&one.address)) => {
                 for message in &mut messages {
                     message.note_publisher(self.peer.user.as_deref(), &self.peer.client_identifier);
                 }
+                let envelope = self.envelope(queue);
                 let sender = batches::Publisher {
                     interface: Interface::Mqtt,
                     peer: &mut self.peer,
@@ -145,11 +166,23 @@ impl Connection {
                 let routed = batches::publish(context.broker, context.now, sender, messages, envelope);
                 // MQTT 3 acknowledges what a full queue has refused, as it does for a single message.
                 let is_told = self.version5.is_some() || routed.unkept;
-                (outcome(&routed, allowed, is_told), routed.gate)
+                let is_allowed = true;
+                (outcome(&routed, is_allowed, is_told), routed.gate)
             }
-            Some(Err(_)) => (ReasonCode::PayloadFormatInvalid, Gate::Open),
-            Some(Ok(_)) | None => (ReasonCode::NotAuthorized, Gate::Open),
+            Ok(_) => (ReasonCode::NotAuthorized, Gate::Open),
+            Err(_) => (ReasonCode::PayloadFormatInvalid, Gate::Open),
         };
+        self.answer_batch(context, identifier, reason, gate)
+    }
+
+    /// MQTT 3 refuses a batch by closing, since a PUBACK would have its sender delete all of it.
+    fn answer_batch(
+        &mut self,
+        context: &mut Context<'_>,
+        identifier: PacketIdentifier,
+        reason: ReasonCode,
+        gate: Gate,
+    ) -> Next {
         if self.version5.is_none() && reason.is_failure() {
             return Next::End(End::Protocol(BATCH_NOT_TAKEN));
         }

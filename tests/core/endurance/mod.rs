@@ -1,6 +1,7 @@
 //! The machine beside greedy clients and over a long life. A test decides when time passes; the store takes
 //! no time.
 
+mod batches;
 mod insight;
 mod rounds;
 mod turns;
