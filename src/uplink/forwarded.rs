@@ -17,6 +17,12 @@ pub struct Arrival {
     pub is_estimated: bool,
 }
 
+/// `GATEWAY/UPLINK` and the serial number of an identifier.
+pub(super) fn split_serial(id: &str) -> Option<(&str, u64)> {
+    let (spool, serial) = id.rsplit_once('/')?;
+    Some((spool, serial.parse().ok()?))
+}
+
 impl Protocols {
     /// The arrival at the first gateway, for a message that another gateway has forwarded.
     #[must_use]
@@ -36,9 +42,7 @@ impl Protocols {
     #[must_use]
     pub fn forwarded_id_hash(&self, message: &Message) -> u32 {
         let id = self.forwarded_id(message).unwrap_or_default();
-        let numbered =
-            id.rsplit_once('/').and_then(|(spool, serial)| Some((spool, serial.parse::<u64>().ok()?)));
-        let (spool, serial) = numbered.unwrap_or((&id, 0));
+        let (spool, serial) = split_serial(&id).unwrap_or((&id, 0));
         let place = u32::try_from(serial % u64::from(ID_HASHES)).expect("it is below a million");
         (crc32fast::hash(spool.as_bytes()) % ID_HASHES + place) % ID_HASHES
     }

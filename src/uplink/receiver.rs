@@ -19,6 +19,8 @@ use super::link::{Command, Token, Verdict};
 
 /// The number of commands that are remembered in order to recognise a repeat.
 const REMEMBERED_MAX: usize = 256;
+/// The longest identifier that is remembered whole. AMQP 0-9-1 and Azure allow no longer one.
+const ID_BYTES_MAX: usize = 255;
 /// With so many answers waiting for flash the connection is not read.
 const OWED_MAX: usize = 1024;
 
@@ -30,9 +32,17 @@ pub(super) struct Receiver {
     /// Answers that have not been sent, the oldest first.
     owed: VecDeque<(Token, Handled)>,
     /// Fingerprints of commands that were published, with their gates.
-    published: VecDeque<(u64, Gate)>,
+    published: VecDeque<(Fingerprint, Gate)>,
     /// Fingerprints of commands that no queue took at their first delivery.
-    released: VecDeque<u64>,
+    released: VecDeque<Fingerprint>,
+}
+
+/// What a repeat of a command has in common with it.
+#[derive(PartialEq, Eq, Debug)]
+struct Fingerprint {
+    id: Box<str>,
+    /// The checksums of the rest of the identifier, of the topic and of the body.
+    checksums: [u32; 3],
 }
 
 /// The result of handling a message from the far end.
@@ -220,9 +230,11 @@ fn publish(context: &mut UplinkContext<'_>, message: Message) -> Result<(Gate, b
     if routed.refused { Err(Rejection::QueueFull) } else { Ok((routed.gate, routed.queues > 0)) }
 }
 
-fn fingerprint(Command { id, message, .. }: &Command) -> u64 {
-    let name = [id.as_deref().unwrap_or_default(), &message.address].join("\0");
-    u64::from(crc32fast::hash(name.as_bytes())) << 32 | u64::from(crc32fast::hash(&message.body))
+fn fingerprint(Command { id, message, .. }: &Command) -> Fingerprint {
+    let id = id.as_deref().unwrap_or_default();
+    let (id, rest) = id.split_at(id.floor_char_boundary(ID_BYTES_MAX));
+    let checksums = [rest.as_bytes(), message.address.as_bytes(), &message.body].map(crc32fast::hash);
+    Fingerprint { id: id.into(), checksums }
 }
 
 fn remember<T>(recent: &mut VecDeque<T>, item: T) {

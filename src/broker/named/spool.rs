@@ -16,6 +16,7 @@ use std::time::Duration;
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::time::Now;
 
 use super::NamedContext;
 use super::charges::queue_bytes;
@@ -42,8 +43,20 @@ const SEGMENTS_MAX: usize = 8;
 /// Serial numbers that one write of the record reserves.
 const SERIALS_RESERVED: u64 = 1_000_000_000;
 
+/// A start skips up to this many serial numbers when the clock cannot tell it from other starts on the same
+/// record, as after a restore. Thirty years of daily starts stay below 2^53, which JSON's numbers hold.
+const SERIALS_SKIPPED_MAX: u64 = 1 << 40;
+
 /// A message that no acknowledgement waits for reaches flash within this.
 const UNACKNOWLEDGED_FLUSH: Duration = Duration::from_secs(1);
+
+/// The first serial number of a run: above those that are `reserved`, and above the clock's microseconds.
+fn first_serial(now: Now, reserved: u64, random: u64) -> u64 {
+    let clock_us = now.wall.0.saturating_mul(1000);
+    let is_told_by_clock = now.wall_trusted && clock_us >= reserved;
+    let skipped_max = if is_told_by_clock { SERIALS_RESERVED / 4 } else { SERIALS_SKIPPED_MAX };
+    reserved.max(clock_us).min(u64::MAX / 2) + random % skipped_max
+}
 
 impl NamedContext<'_> {
     pub fn open_spool(&mut self, name: &str, random: u64) -> SpoolIndex {
@@ -74,11 +87,10 @@ impl NamedContext<'_> {
         let named = self.queues.spool_named(head);
         let mut record = Reader::new(&named.options.arguments);
         let reserved = record.integer().unwrap_or(0);
-        let floor = reserved.max(self.context.now.wall.0.saturating_mul(1000)).min(u64::MAX / 2);
         named.kind = NamedKind::Spool(Box::new(Spool {
             plan: None,
             queues,
-            next_serial: floor + random % (SERIALS_RESERVED / 4),
+            next_serial: first_serial(self.context.now, reserved, random),
             reserved,
             memo: record.remaining().to_vec(),
             muted: false,

@@ -6,13 +6,13 @@ use gatewayd_broker::{self as broker, Broker};
 use gatewayd_codec::batch::ID_HEADER;
 use gatewayd_config::uplink::Protocol;
 use gatewayd_documents::{Problem, UplinkStatus};
-use gatewayd_ingest::Forwarded;
+use gatewayd_ingest::{Forwarded, Taken};
 use gatewayd_uplink::link::amqp10::Amqp10Link;
 use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
 use gatewayd_uplink::link::mqtt::MqttLink;
 use gatewayd_uplink::link::{Link, LinkSetup};
-use gatewayd_uplink::{Context, Protocols, UplinkOutput, Uplinks};
+use gatewayd_uplink::{Context, Protocols, SeenIds, UplinkOutput, Uplinks};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{FILL_WARNING, ProblemKind, with_remedies};
@@ -30,9 +30,18 @@ fn header(message: &Message, name: &str) -> Option<Value> {
 /// Where a message was first received, if another gateway has forwarded it.
 pub(super) fn forwarded(message: &Message) -> Option<Forwarded> {
     let arrival = PROTOCOLS.first_arrival(message)?;
-    let received_at = arrival.at.0.cast_signed();
+    let received_at = arrival.at.0.cast_signed().min(Forwarded::RECEIVED_AT_MAX);
     let forwarded = Forwarded { received_at, id_hash: PROTOCOLS.forwarded_id_hash(message) };
     Some(if arrival.is_estimated { forwarded.estimated() } else { forwarded })
+}
+
+/// Marks a forwarded message whose identifier is new to its collection.
+pub(super) fn mark_if_new(seen: &mut SeenIds, message: &Message, taken: &mut Taken) {
+    if let Some(forwarded) = &mut taken.forwarded
+        && seen.note(&PROTOCOLS, &taken.collection, message)
+    {
+        *forwarded = forwarded.new_since_start();
+    }
 }
 
 fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {

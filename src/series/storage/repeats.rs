@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::ops::Range;
+use std::sync::Arc;
 
 use foldhash::quality::FixedState;
 use gatewayd_base::hash_map::{self, Map};
@@ -29,6 +30,10 @@ const SHARED_COMPARED_MAX: usize = 1 << 17;
 const CACHED_BYTES_MAX: usize = 5 << 20;
 /// The memory of a millisecond in the cache, without its readings.
 const MILLISECOND_BYTES: usize = 160;
+
+/// Added to the fraction of a forwarded reading whose identifier has not come since the gateway started. Only a twin
+/// from before the start can then be the same reading.
+pub const NEW_SINCE_START: u32 = 1 << 30;
 
 /// What becomes of readings that have the same series and exact time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -53,13 +58,15 @@ pub(crate) struct Arrival {
     readings: usize,
     /// The readings of earlier messages have lower offsets than this.
     pub first_offset: u64,
+    /// The present reading repeats none from this offset on.
+    original_end: u64,
     /// For each series and fingerprint, how many of its readings were taken for repeats.
     repeats: BTreeMap<(SeriesId, u64), usize>,
 }
 
 impl Arrival {
     pub const fn new(twins: Twins, readings: usize, first_offset: u64) -> Self {
-        Self { twins, readings, first_offset, repeats: BTreeMap::new() }
+        Self { twins, readings, first_offset, original_end: u64::MAX, repeats: BTreeMap::new() }
     }
 }
 
@@ -91,6 +98,8 @@ struct Stored {
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     seed: u64,
+    /// For each collection, an offset from which all readings came since the start. It outlasts the cache.
+    start_offsets: BTreeMap<Arc<str>, u64>,
     milliseconds: BTreeMap<(SeriesId, i64, Twins), Millisecond>,
     milliseconds_bytes: usize,
     chunks: BTreeMap<ChunkKey, Chunk>,
@@ -110,7 +119,17 @@ impl Repeats {
 
     /// The file changes.
     pub fn clear_cache(&mut self) {
-        *self = Self::new(self.seed);
+        *self = Self { start_offsets: std::mem::take(&mut self.start_offsets), ..Self::new(self.seed) };
+    }
+
+    /// Notes in `arrival` whether its next reading is [`NEW_SINCE_START`], and returns the fraction without that mark.
+    pub fn begin_reading(&mut self, collection: &Arc<str>, fraction_ns: u32, arrival: &mut Arrival) -> u32 {
+        arrival.original_end = if fraction_ns & NEW_SINCE_START == 0 {
+            u64::MAX
+        } else {
+            *self.start_offsets.entry(Arc::clone(collection)).or_insert(arrival.first_offset)
+        };
+        fraction_ns & !NEW_SINCE_START
     }
 
     /// The readings of a tail before `offset_end` that have this fingerprint: how many, and where the last is.
@@ -261,11 +280,15 @@ impl SeriesStore {
     /// True when an earlier message has brought this reading.
     pub(crate) fn is_repeat(&mut self, id: SeriesId, row: &Row, arrival: &mut Arrival) -> bool {
         let Some(fingerprint) = self.repeats.fingerprint(row, Twins::Kept) else { return false };
-        let tail = self.tails.get_mut(&id).and_then(|tail| tail.indexed(row.time, Twins::Kept));
+        let original_end = arrival.original_end;
+        // All readings of a tail came since the start.
+        let tail = self.tails.get_mut(&id).filter(|_| original_end == u64::MAX);
+        let tail = tail.and_then(|tail| tail.indexed(row.time, Twins::Kept));
         let pending =
             tail.and_then(|tail| self.repeats.in_tail(tail, Twins::Kept, fingerprint, arrival.first_offset));
         let stored = self.file.as_ref().zip(self.registry.get(id)).map_or(0, |(file, series)| {
-            self.repeats.on_flash(file, (id, series), row, arrival).map_or(0, <[Stored]>::len)
+            let twins = self.repeats.on_flash(file, (id, series), row, arrival).unwrap_or_default();
+            twins.partition_point(|twin| twin.offset < original_end)
         });
         let earlier = stored + pending.map_or(0, |(count, _)| count);
         if earlier == 0 {

@@ -162,6 +162,7 @@ impl SeriesStore {
     }
 
     fn push_reading(&mut self, reading: Reading, fraction_ns: u32, rules: Rules, arrival: &mut Arrival) {
+        let fraction_ns = self.repeats.begin_reading(&reading.collection, fraction_ns, arrival);
         let is_estimate = fraction_ns & ESTIMATED_ELSEWHERE != 0;
         let fraction_ns = fraction_ns & !ESTIMATED_ELSEWHERE;
         let earliest_ms = self.earliest_under(rules, reading.time).filter(|_| !is_estimate);

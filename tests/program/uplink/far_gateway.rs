@@ -201,3 +201,29 @@ fn equal_pulses_and_readings_of_an_unset_clock_are_each_stored_once() {
     let unset = rows("sensors/unset");
     assert_eq!((unset.matches("_topic").count(), unset.matches("estimated").count()), (20, 20), "{unset}");
 }
+
+#[test]
+fn equal_readings_whose_identifiers_have_one_hash_are_each_stored_once() {
+    let mut far = Daemon::started("uplink-far", "");
+    let now_ms = jiff::Timestamp::now().as_millisecond();
+    let send = |far: &Daemon, gateway: &str, millions: u64| {
+        let offset = u64::from(crc32fast::hash(format!("{gateway}/u").as_bytes())) % 1_000_000;
+        let serial = millions * 1_000_000 - offset;
+        let line = format!(r#"{{"id":"{serial}","topic":"sensors/a","time":{now_ms},"payload":{{"n":1}}}}"#);
+        mqtt::publish(far, &format!("$batch/{gateway}/u"), &line);
+    };
+    let ids = [("north", 1), ("south", 1), ("north", 2)];
+    for (gateway, millions) in [ids, ids].concat() {
+        send(&far, gateway, millions);
+    }
+    assert_eq!(stored(&far, "sensors/a").len(), 3);
+    // The first start reads the messages from the row log again, and the second finds them in the collection.
+    far.kill_and_restart();
+    assert_eq!(stored(&far, "sensors/a").len(), 3);
+    far.terminate();
+    far.start_listening();
+    for (gateway, millions) in ids {
+        send(&far, gateway, millions);
+    }
+    assert_eq!(stored(&far, "sensors/a").len(), 3);
+}

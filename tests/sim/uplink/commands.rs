@@ -64,6 +64,17 @@ fn only_a_command_that_is_known_to_be_young_and_allowed_reaches_the_actuator() {
 }
 
 #[test]
+fn equal_commands_whose_identifiers_have_one_checksum_are_both_published() {
+    let (mut site, now_s) = site("", 0, true);
+    // The two words have the same CRC-32.
+    for id in ["plumless", "buckeroo", "plumless"] {
+        site.session().deliver("valve.7", "toggle", Some(id), Some(now_s));
+    }
+    site.pass(1);
+    assert_eq!((site.world.lines_of("valve").len(), site.status().commands["repeated"]), (2, 1));
+}
+
+#[test]
 fn a_command_expires_while_its_actuator_is_away() {
     let (mut site, now_s) = site("", 0, true);
     site.world.reset("valve");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use gatewayd_test_support::driver::World;
+use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
@@ -213,4 +213,27 @@ fn a_week_offline_is_bounded_and_a_live_value_overtakes_its_backlog() {
         assert!(site.world.gateway.broker().status().memory_bytes < 8 << 20);
     }
     assert_eq!(next, minutes * 600);
+}
+
+#[test]
+fn gateways_that_are_restored_from_one_backup_give_out_serial_numbers_that_lie_far_apart() {
+    for clock_trusted in [false, true] {
+        let mut site = Site::with(AMQP, Setup { clock_trusted, ..Setup::default() });
+        site.go_online();
+        site.publish([0]);
+        site.settle();
+        site.world.shut_down();
+        let backup = site.world.disk.copy(1);
+        for number in 1..=4 {
+            site.world.restart_on(backup.copy(1));
+            site.restart(|_| {});
+            site.publish([number]);
+            site.settle();
+        }
+        let serial = |id: &str| id.strip_prefix("gw/cloud/").unwrap().parse::<u64>().unwrap();
+        let mut serials: Vec<u64> = site.cloud.stored.iter().map(|one| serial(&one.id)).collect();
+        serials.sort_unstable();
+        assert_eq!(site.cloud.bodies(), ["0", "1", "2", "3", "4"]);
+        assert!(serials.windows(2).all(|pair| pair[1] - pair[0] > 1_000_000_000), "{serials:?}");
+    }
 }
