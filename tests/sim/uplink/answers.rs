@@ -1,15 +1,15 @@
-//! What each answer of the far end does to a message, over both protocols.
+//! What each answer of the far end does to a message, over each protocol that has it.
 
 use gatewayd_base::random::Random;
 use gatewayd_test_support::driver::World;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
-use super::site::{AMQP, MQTT5, MQTT311, Site};
+use super::site::{AMQP, AMQP10, MQTT5, MQTT311, Site};
 
 /// A site for each protocol whose cloud gives `answer` to messages that hold "odd". Sends 1, odd and 3.
-fn sites(keys: &str, answer: Answer) -> [Site; 2] {
-    [AMQP, MQTT5].map(|table| {
+fn sites(keys: &str, answer: Answer) -> [Site; 3] {
+    [AMQP, AMQP10, MQTT5].map(|table| {
         let mut site = Site::online(table, keys);
         site.cloud.answer =
             Box::new(move |arrival| if arrival.body.contains("odd") { answer } else { Answer::Confirm });
@@ -80,7 +80,7 @@ fn a_missing_binding_does_not_empty_the_spool_into_the_parking_queue() {
 
 #[test]
 fn many_returns_do_not_hold_up_what_can_be_routed() {
-    let [mut site, _] = sites("", Answer::Return);
+    let [mut site, ..] = sites("", Answer::Return);
     site.publish(std::iter::repeat_n("odd", 2000).chain(["4"]));
     site.settle();
     assert_eq!(site.cloud.bodies(), ["1", "3", "4"]);
@@ -110,7 +110,7 @@ fn a_refused_message_is_parked_alone_also_out_of_a_batch() {
 
 #[test]
 fn a_missing_right_takes_the_link_down_slowly_and_parks_nothing() {
-    for table in [AMQP, MQTT5] {
+    for table in [AMQP, AMQP10, MQTT5] {
         let mut site = Site::online(table, "");
         site.cloud.answer = Box::new(|_| Answer::Forbid);
         site.publish(1..=2);
@@ -137,7 +137,7 @@ fn one_missing_answer_ends_a_link_that_looks_healthy() {
 
 #[test]
 fn a_blocked_link_sends_nothing_and_is_left_after_ten_minutes() {
-    let [mut site, _] = sites("", Answer::Confirm);
+    let [mut site, ..] = sites("", Answer::Confirm);
     site.session().block(true);
     site.settle();
     site.publish([4]);
@@ -187,7 +187,7 @@ fn a_message_that_is_too_large_does_not_hold_up_a_bridge_in_either_direction() {
 #[test]
 fn garbled_answers_end_at_worst_a_connection() {
     let mut random = Random::new(1);
-    for table in [AMQP, MQTT5, MQTT311] {
+    for table in [AMQP, MQTT5, MQTT311, AMQP10] {
         let mut site = Site::online(table, "backoff.max = '1s'");
         for number in 0..60 {
             site.publish([number]);

@@ -1,4 +1,4 @@
-//! A model of the far end: a server of AMQP 0-9-1, MQTT or HTTP that records what arrives and answers as it is
+//! A model of the far end: a server of AMQP, MQTT or HTTP that records what arrives and answers as it is
 //! told.
 
 use std::collections::BTreeMap;
@@ -7,9 +7,10 @@ use gatewayd_codec::amqp091::method::{basic, channel, confirm, connection, excha
 use gatewayd_codec::amqp091::{
     self as amqp, Arguments, BasicProperties, FieldTable, FrameType, LongString, Method, ShortString,
 };
-use gatewayd_codec::batch;
+use gatewayd_codec::gzip;
 use gatewayd_codec::mqtt::{self as mqtt, ControlPacket, Properties, ProtocolVersion, ReasonCode};
 
+use super::amqp10;
 use super::web::{self, WebSocket};
 
 const FRAME_BYTES: u32 = 4096;
@@ -34,12 +35,12 @@ pub enum Answer {
     Refuse,
     /// The connection ends for lack of a right.
     Forbid,
-    /// Over HTTP only: an error of the server, and a right that is missing for this message.
+    /// Over HTTP and AMQP 1.0 only: a fault of the server or its queues, and a right that is missing for this message.
     Fail,
     Deny,
     /// The connection ends without a word.
     HangUp,
-    /// A refusal by a reason code that MQTT 5 does not allow in PUBACK.
+    /// A refusal by a reason code that MQTT 5 does not allow in PUBACK, or by detaching the link of AMQP 1.0.
     Irregular,
     /// Neither stored nor answered, while heartbeats go on.
     Ignore,
@@ -79,6 +80,7 @@ pub struct Session {
     pub number: u64,
     input: Vec<u8>,
     is_amqp: bool,
+    amqp10: Option<amqp10::Broker>,
     has_input: bool,
     websocket: Option<WebSocket>,
     /// The body that is arriving.
@@ -120,7 +122,7 @@ impl Cloud {
         self.stored.iter().map(|arrival| arrival.body.as_str()).collect()
     }
 
-    fn take(&mut self, arrival: Arrival) -> Answer {
+    pub fn take(&mut self, arrival: Arrival) -> Answer {
         self.offered += 1;
         self.second.1 += 1;
         let answer = match self.rate_limit {
@@ -193,6 +195,11 @@ impl Session {
     }
 
     fn handle(&mut self, cloud: &mut Cloud, input: &[u8]) -> Option<usize> {
+        if let Some(broker) = &mut self.amqp10 {
+            let consumed = broker.handle(cloud, self.number, input, &mut self.output);
+            self.has_hung_up = broker.has_hung_up;
+            return consumed;
+        }
         if self.is_amqp {
             let amqp::Decoded::Frame { frame, consumed } = amqp::decode(input, FRAME_BYTES as usize).unwrap()
             else {
@@ -215,7 +222,10 @@ impl Session {
             return Some(length);
         }
         if self.version.is_none() && *input.first()? == b'A' {
-            assert_eq!(input.get(..8)?, amqp::PROTOCOL_HEADER);
+            if input.get(..8)? != amqp::PROTOCOL_HEADER {
+                self.amqp10 = Some(amqp10::Broker::default());
+                return self.handle(cloud, input);
+            }
             self.is_amqp = true;
             let (server_properties, mechanisms, locales) =
                 (FieldTable::EMPTY, LongString(b"PLAIN"), LongString(b"en_US"));
@@ -450,7 +460,8 @@ impl Session {
 
 /// A body as text, inflated if it is gzip.
 pub fn text_of(body: &[u8]) -> String {
-    String::from_utf8(batch::inflated(body, usize::MAX).unwrap().into()).unwrap()
+    let inflated = body.starts_with(&gzip::MAGIC).then(|| gzip::inflate(body, usize::MAX).unwrap().unwrap());
+    String::from_utf8(inflated.unwrap_or_else(|| body.to_vec())).unwrap()
 }
 
 fn short(text: &str) -> ShortString<'_> {

@@ -8,13 +8,20 @@ use gatewayd_test_support::effort;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
-use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
+use super::site::{AMQP, AMQP10, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
 
-const WAYS: [(&str, Answer); 12] = [
+const WAYS: [(&str, Answer); 19] = [
     (AMQP, Answer::Return),
     (AMQP, Answer::Refuse),
     (AMQP, Answer::Forbid),
     (AMQP, Answer::HangUp),
+    (AMQP10, Answer::Return),
+    (AMQP10, Answer::Refuse),
+    (AMQP10, Answer::Irregular),
+    (AMQP10, Answer::Forbid),
+    (AMQP10, Answer::Deny),
+    (AMQP10, Answer::Fail),
+    (AMQP10, Answer::HangUp),
     (MQTT5, Answer::Return),
     (MQTT5, Answer::Refuse),
     (MQTT5, Answer::Irregular),
@@ -24,6 +31,12 @@ const WAYS: [(&str, Answer); 12] = [
     (HTTP, Answer::Refuse),
     (HTTP, Answer::HangUp),
 ];
+
+/// The quick tier has one of the ways of AMQP 1.0 in its long runs.
+fn ways_of_long_runs() -> impl Iterator<Item = (&'static str, Answer)> {
+    WAYS.into_iter()
+        .filter(|(table, answer)| *table != AMQP10 || effort(0, 1) == 1 || *answer == Answer::Deny)
+}
 
 /// A site whose cloud gives `answer` to the messages of topics that end in "bad".
 fn site(table: &str, keys: &str, answer: Answer) -> Site {
@@ -47,6 +60,7 @@ fn losses(site: &Site) -> usize {
 #[test]
 fn one_message_never_blocks_the_rest() {
     for (table, answer) in WAYS.into_iter().chain([
+        (AMQP10, Answer::Ignore),
         (MQTT311, Answer::Ignore),
         (WEBSOCKET, Answer::Forbid),
         (HTTP, Answer::Irregular),
@@ -72,7 +86,7 @@ fn one_message_never_blocks_the_rest() {
 
 #[test]
 fn a_denied_topic_that_keeps_publishing_costs_few_connections() {
-    for (table, answer) in WAYS {
+    for (table, answer) in ways_of_long_runs() {
         let mut site = site(table, "", answer);
         site.go_online();
         for second in 0..effort(120, 400) {
@@ -91,7 +105,7 @@ fn a_denied_topic_that_keeps_publishing_costs_few_connections() {
 
 #[test]
 fn a_wrong_setting_parks_nothing_is_shown_and_loses_nothing() {
-    for (table, answer) in WAYS {
+    for (table, answer) in ways_of_long_runs() {
         let mut site = site(table, "[queue.default]\nmessages_max = 100", answer);
         site.publish_to("sensors/bad", 0..1100);
         site.go_online();
@@ -116,7 +130,9 @@ fn a_wrong_setting_parks_nothing_is_shown_and_loses_nothing() {
 
 #[test]
 fn a_message_behind_thousands_of_bad_ones_arrives_and_a_full_parking_queue_drops_none() {
-    for (table, answer) in [(AMQP, Answer::Return), (AMQP, Answer::Forbid), (MQTT311, Answer::HangUp)] {
+    for (table, answer) in
+        [(AMQP, Answer::Return), (AMQP, Answer::Forbid), (AMQP10, Answer::Deny), (MQTT311, Answer::HangUp)]
+    {
         let mut site = site(table, "[queue.default]\nmessages_max = 1200", answer);
         site.publish_to("sensors/bad", 0..3000);
         site.publish(["good"]);
@@ -196,6 +212,7 @@ fn a_web_server_that_fails_at_all_or_at_random_gets_few_requests_and_nothing_is_
 fn a_first_url_that_answers_and_takes_nothing_is_left() {
     let ways = [
         (AMQP, Answer::Busy),
+        (AMQP10, Answer::Busy),
         (MQTT5, Answer::Busy),
         (HTTP, Answer::Busy),
         (HTTP, Answer::Fail),
@@ -222,7 +239,7 @@ fn a_first_url_that_answers_and_takes_nothing_is_left() {
 
 #[test]
 fn a_message_that_keeps_the_far_end_busy_is_parked_by_hand() {
-    for table in [AMQP, MQTT5, HTTP] {
+    for table in [AMQP, AMQP10, MQTT5, HTTP] {
         let mut site = site(table, "in_flight = 1", Answer::Busy);
         site.publish_to("sensors/bad", ["x"]);
         site.publish(0..5);

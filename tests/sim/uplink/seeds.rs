@@ -12,7 +12,7 @@ use gatewayd_test_support::effort;
 use gatewayd_uplink::{DialEvent, Order};
 
 use super::cloud::{Answer, Arrival};
-use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
+use super::site::{AMQP, AMQP10, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
 use crate::number;
 
 const STEPS: usize = 500;
@@ -62,7 +62,8 @@ impl Run {
     fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let is_plain = seed <= LAST_PLAIN_SEED;
-        let tables = if is_plain { [AMQP, AMQP, MQTT5, MQTT311] } else { [HTTP, HTTP, WEBSOCKET, AMQP] };
+        let amqp = if seed.is_multiple_of(2) { AMQP10 } else { AMQP };
+        let tables = if is_plain { [AMQP, AMQP, MQTT5, MQTT311] } else { [HTTP, HTTP, WEBSOCKET, amqp] };
         let (table, window) = (pick(&mut random, &tables), pick(&mut random, &[3, 8, 50]));
         let drain = pick(&mut random, &["fifo", "fifo", "interleave", "newest_first"]);
         let extras = [

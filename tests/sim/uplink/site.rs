@@ -14,6 +14,7 @@ use gatewayd_uplink::{Dial, DialEvent, Order, UplinkOutput, Uplinks};
 use super::cloud::{Cloud, Session};
 
 pub const AMQP: &str = "[uplink.cloud]\nurl = 'amqp://cloud.test'\n";
+pub const AMQP10: &str = "[uplink.cloud]\nurl = 'amqp://cloud.test'\nprotocol = 'amqp10'\n";
 pub const MQTT5: &str = "[bridge.cloud]\nurl = 'mqtt://cloud.test'\ntopics = 'sensors/#'\n";
 pub const MQTT311: &str =
     "[bridge.cloud]\nurl = 'mqtt://cloud.test'\ntopics = 'sensors/#'\nprotocol = 'mqtt311'\n";
