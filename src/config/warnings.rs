@@ -26,6 +26,7 @@ pub fn warnings(
     routes(config, &mut warn);
     collections(config, &mut warn);
     super::rules::warnings(config, &mut warn);
+    super::uplink::warnings(config, &mut warn);
     origins(config, &mut warn);
     futile_bindings(config).into_iter().for_each(|(key, text)| warn(&key, text));
     for name in config.queues.named.keys() {

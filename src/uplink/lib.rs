@@ -28,6 +28,7 @@ mod packing;
 mod parcel;
 mod receiver;
 mod saved_state;
+mod seen;
 mod sender;
 mod shaping;
 mod sources;
@@ -46,6 +47,7 @@ use machine::Machine;
 pub use moving::MoveRefused;
 pub use saved_state::Replay;
 use saved_state::SavedState;
+pub use seen::SeenIds;
 pub use status::{State, advice};
 
 use gatewayd_auth::{Acl, Denials};
@@ -58,7 +60,7 @@ use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{
     self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolIndex, SpoolLane, SpoolPlan,
 };
-use gatewayd_config::uplink::{BridgeTopic, Uplink, Url, Webhook};
+use gatewayd_config::uplink::{BatchForm, BridgeTopic, Uplink, Url, Webhook};
 use gatewayd_config::{Config, Overflow, SiteConfig};
 use gatewayd_documents::UplinkStatus;
 
@@ -156,6 +158,7 @@ struct Shared {
     labels: BTreeMap<String, String>,
     /// The keys that shape a body, by the name of the uplink.
     webhooks: BTreeMap<String, Webhook>,
+    batch_forms: BTreeMap<String, BatchForm>,
     message_bytes_max: usize,
     protocols: Protocols,
     lines: Lines,
@@ -193,6 +196,7 @@ impl Uplinks {
             gateway_id,
             labels: BTreeMap::new(),
             webhooks: BTreeMap::new(),
+            batch_forms: BTreeMap::new(),
             message_bytes_max: 0,
             protocols,
             lines,
@@ -237,6 +241,8 @@ impl Uplinks {
         let webhooks = config.webhooks.iter().map(|(name, webhook)| (name.to_owned(), webhook.clone()));
         let former = std::mem::replace(&mut self.shared.webhooks, webhooks.collect());
         self.shared.labels.clone_from(&config.gateway.labels);
+        self.shared.batch_forms =
+            config.all_uplinks().map(|uplink| (uplink.name.clone(), config.batch_form(uplink))).collect();
         self.configure(context, config);
         for (name, entry) in &mut self.entries {
             if former.get(name) != self.shared.webhooks.get(name) {

@@ -5,8 +5,9 @@ use std::borrow::Cow;
 
 use gatewayd_base::message::{Message, swap_separators};
 use gatewayd_codec::batch::{self, ESTIMATED_HEADER, Line, PATH_HEADER, Spacing, TIME_HEADER};
-use gatewayd_config::uplink::{Body, TOPIC_PLACEHOLDER, Uplink};
+use gatewayd_config::uplink::{BatchForm, Body, Protocol, TOPIC_PLACEHOLDER, Uplink};
 
+use super::alarms::is_deletion;
 use super::connector::Connection;
 use super::link::{CONTENT_ENCODING, HeaderValue, LinkEvent, Offer, Outcome, Outgoing, Token};
 use super::parcel::{Item, Parcel};
@@ -14,6 +15,10 @@ use super::{Shared, UplinkContext, line_protocol};
 
 /// The longest message-id that Azure Service Bus accepts.
 const ID_BYTES_MAX: usize = 128;
+/// The fewest bytes by which a protocol frames the name and the value of a header.
+const HEADER_FRAMING_BYTES: usize = 3;
+/// The most bytes by which a protocol frames the content type and the encoding of a batch.
+const BATCH_FRAMING_BYTES: usize = 32;
 
 /// A batch as the one message that it travels in.
 #[derive(Debug)]
@@ -27,7 +32,8 @@ pub(super) struct Packed {
 
 impl Parcel {
     /// Offers the parcel to the link. With batching on, a lone message is a batch of one, so that consumers
-    /// see one format. `None` when the batch has turned out larger than `batch.bytes`.
+    /// see one format, unless `batch_form` allows both. `None` when the batch is to be halved: it has turned out
+    /// larger than `batch.bytes`, or than its messages.
     pub fn offer(
         &mut self,
         context: &mut UplinkContext<'_>,
@@ -81,7 +87,22 @@ impl Parcel {
             time_to_live_ms: None,
             redelivered: first.redelivered,
         };
+        if self.is_cheaper_singly(context, &batch) {
+            return (self.items.len() == 1).then(|| link.offer(now, token, &first.outgoing(context), wire));
+        }
         Some(link.offer(now, token, &batch, wire))
+    }
+
+    /// True when the messages may go singly, and `batch` is not certain to take fewer bytes.
+    fn is_cheaper_singly(&self, context: &UplinkContext<'_>, batch: &Outgoing<'_>) -> bool {
+        let (config, shared) = (context.config, &*context.shared);
+        if shared.batch_forms.get(&config.name) != Some(&BatchForm::Cheapest)
+            || self.items.len() == 1 && self.first().needs_line(config, shared)
+        {
+            return false;
+        }
+        let singly: usize = self.items.iter().map(|item| least_bytes(&item.outgoing(context), config)).sum();
+        singly <= least_bytes(batch, config) + BATCH_FRAMING_BYTES
     }
 
     /// `None` when a message cannot be written as line protocol.
@@ -120,6 +141,16 @@ impl Item {
         } else {
             [gateway, &config.name, self.serial()].join("/")
         }
+    }
+
+    /// True for a message that would not arrive as the same one without its line. HTTP has no request for a
+    /// deletion, and a gateway must get a repeat under the identifier that the line has.
+    fn needs_line(&self, config: &Uplink, shared: &Shared) -> bool {
+        let message = &self.held.message;
+        let has_other_id = || {
+            shared.protocols.forwarded_id(message).is_some() || self.id(config, shared).len() > ID_BYTES_MAX
+        };
+        config.protocol == Protocol::Http && is_deletion(message) || is_for_gateway(config) && has_other_id()
     }
 
     fn outgoing<'a>(&'a self, context: &'a UplinkContext<'_>) -> Outgoing<'a> {
@@ -184,6 +215,18 @@ impl Item {
         };
         line.put(out, if is_for_gateway { Spacing::Exact } else { Spacing::Joined });
     }
+}
+
+/// The bytes of a message on the line, without the frame of the message and the publisher's properties.
+fn least_bytes(outgoing: &Outgoing<'_>, config: &Uplink) -> usize {
+    let key_bytes = if config.protocol == Protocol::Http { 0 } else { outgoing.key.len() };
+    let bytes = key_bytes + outgoing.message.body.len();
+    if config.protocol == Protocol::Mqtt311 {
+        return bytes;
+    }
+    let headers =
+        outgoing.headers.iter().map(|(name, value)| HEADER_FRAMING_BYTES + name.len() + value.least_bytes());
+    bytes + outgoing.id.len() + outgoing.content_type.map_or(0, str::len) + headers.sum::<usize>()
 }
 
 /// True when the far end is a gateway that unpacks the batches.

@@ -154,3 +154,48 @@ fn every_protocol_gets_through_a_proxy_and_a_refusal_is_named() {
         }
     }
 }
+
+#[test]
+fn the_test_of_a_database_fails_at_a_400_unless_influxdb_2_gives_it() {
+    use std::io::{BufRead as _, BufReader, Write as _};
+
+    for (head, passes) in
+        [("204 None", true), ("400 Bad", false), ("400 Bad\r\nX-Platform-Error-Code: invalid", true)]
+    {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/write", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                std::thread::spawn(move || {
+                    BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty)?;
+                    write!(&stream, "HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n").ok()
+                });
+            }
+        });
+        let edge =
+            Daemon::started("uplink-edge", &format!("[uplink.cloud]\nurl = '{url}'\nbody = 'line-protocol'"));
+        match verb(&edge, "uplink test cloud") {
+            Ok(steps) => assert!(passes && steps.contains("an empty write was let in"), "{head}: {steps}"),
+            Err(error) => assert!(!passes && error.contains("400"), "{head}: {error}"),
+        }
+    }
+}
+
+#[test]
+fn batches_that_save_no_bytes_are_warned_of() {
+    let bridge = "[bridge.b]\nurl = 'mqtt://127.0.0.1:1'\ntopics = 'a/#'\nbatch.messages = 9\n";
+    for (keys, warns) in [
+        ("protocol = 'mqtt311'", true),
+        ("gateway_headers = false", true),
+        ("protocol = 'mqtt311'\nbatch_topic = '$batch/{id}/{name}'", false),
+        ("", false),
+    ] {
+        let edge = Daemon::new("uplink-edge", &format!("{bridge}{keys}"));
+        let (_, out, err) = crate::support::verbs::run(&edge, &["check-config"]);
+        assert_eq!(
+            format!("{out}{err}").contains("bridge.b.batch.messages: batches save no bytes"),
+            warns,
+            "{out}{err}"
+        );
+    }
+}

@@ -2,6 +2,7 @@
 //! the protocol.
 
 mod azure;
+mod batching;
 mod checks;
 mod forms;
 mod http;
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
+pub use batching::{BatchForm, Batching};
+pub(super) use batching::{check as check_batching, warnings};
 pub(super) use checks::check;
 use forms::{BANDWIDTH, FarEndForm, PasswordForm, SHORT_TEXT, SOURCE, Share, UrlForm};
 pub use http::is_free_http_header;
@@ -120,7 +123,7 @@ uplink_tables! {
         batch: Batch = Batch::default(), Nested;
         /// Remote topic for batches that span topics. Another gatewayd unpacks `"$batch/{id}/{name}"`.
         batch_topic: Option<String> = None, OrEmpty(SHORT_TEXT, "that of the messages");
-        /// Compression of batches.
+        /// Compression of batches. On a `$batch/` topic the default is `"gzip"`.
         gzips as "compress": bool = false, Words(&[("none", false), ("gzip", true)]);
         /// Average sending rate.
         bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "unlimited");
@@ -339,6 +342,14 @@ impl Uplink {
     #[must_use]
     pub fn path(&self) -> String {
         format!("{}.{}", if self.protocol.is_mqtt() { "bridge" } else { "uplink" }, self.name)
+    }
+
+    /// True when the far end at `url` is an IoT Hub, under Azure's name or another.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_for_iot_hub(&self, url: &Url) -> bool {
+        let is_azure = url.is_azure() || self.auth == Auth::Sas;
+        url.host.contains(".azure-devices.") || is_azure && self.address.starts_with("/devices/")
     }
 
     /// The queue in which it parks what the far end does not take.

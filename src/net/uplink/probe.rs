@@ -180,8 +180,7 @@ impl Probe {
 
     /// IoT Hub allows a device one connection.
     fn would_displace_uplink(&self) -> bool {
-        self.url.host.contains(".azure-devices.")
-            && self.core.gateway().uplinks().is_connected(&self.config.name)
+        self.config.is_for_iot_hub(&self.url) && self.core.gateway().uplinks().is_connected(&self.config.name)
     }
 
     fn note(&self, event: &LinkEvent) {

@@ -153,6 +153,15 @@ pub enum HeaderValue<'a> {
 }
 
 impl HeaderValue<'_> {
+    /// The bytes that the value takes in every protocol.
+    pub(crate) fn least_bytes(&self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::Integer(_) => self.to_text().len().min(size_of::<i64>()),
+            Self::Flag(_) => 0,
+        }
+    }
+
     /// The value for a protocol whose headers are text.
     fn to_text(&self) -> Cow<'_, str> {
         match self {

@@ -130,6 +130,8 @@ fn a_device_signs_with_its_decoded_key_and_a_wrong_key_is_named() {
     let edge = Daemon::started("uplink-device", &table);
     sense(&edge, "sensors/a", 7..8);
     azure.model.wait_for("/devices/pump/messages/events 7");
+    assert!(verb(&edge, "uplink test cloud").unwrap().contains("not tried, since IoT Hub would end"));
+    assert!(verb(&edge, "uplink test cloud --send").unwrap_err().contains("pause the uplink first"));
     let wrong = Daemon::started("uplink-device", &table.replace("c2VjcmV0", "d3Jvbmch"));
     assert!(verb(&wrong, "uplink test cloud").unwrap_err().contains("the token was refused with 401"));
 }

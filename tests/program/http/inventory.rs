@@ -55,6 +55,10 @@ fn retained_messages_are_listed_and_cleared_without_a_word_to_subscribers() {
     let (_, out, err) = run(&daemon, &["retained", "ls"]);
     assert_eq!(out.lines().count(), 1001);
     assert_eq!(err, "there are 1201 rows in all; --offset 1000 shows the next\n");
+    client.send("new/a", "on", 1, true);
+    client.wait_acknowledged();
+    let listed = printed(&daemon, &["retained", "ls", "new/#"]);
+    assert!(["2B", "on"].iter().all(|cell| listed.split_whitespace().any(|word| word == *cell)), "{listed}");
     let mut subscriber = Client::new(&daemon).subscribed("old/0007", 1);
     assert_eq!(subscriber.receive(), "1");
     assert_eq!(printed(&daemon, &["retained", "rm", "old/#"]), "deleted 1200 retained messages\n");

@@ -47,6 +47,7 @@ fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
         ("[bridge.cloud]\ntopics = 'a'\n", "url.file = 'a'", "only an HTTP URL"),
         (AMQP, "compress = 'gzip'", "needs batches"),
         (AMQP, "session_id = '{id}'", "amqp10"),
+        (MQTT5, "batch_form = 'cheapest'", "bridge.cloud.batch_form: needs batches"),
         (MQTT5, "state_topic = 'a/#'", "is no topic"),
         (MQTT5, "exchange = 'x'", "unknown key"),
     ] {

@@ -10,7 +10,7 @@ use gatewayd_uplink::Order;
 use serde_json::Value;
 
 use super::cloud::Answer;
-use super::site::{AMQP, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
+use super::site::{AMQP, AMQP10, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
 use crate::trace::show;
 
 const PACKED: &str = "batch_topic = 'north/all'\ncompress = 'gzip'\n";
@@ -46,6 +46,49 @@ fn a_noisy_reading_of_36_bytes_costs_at_most_25_on_the_line() {
     }
 }
 
+/// The bytes on the line for so many readings on so many topics, and the messages that they came in.
+fn cost(table: &str, keys: &str, readings: usize, topics: usize) -> (u64, usize) {
+    let mut site = Site::online(table, keys);
+    site.world.counts_only = true;
+    let bytes = |site: &Site| site.status().bytes_sent + site.status().bytes_received;
+    let before = bytes(&site);
+    for number in 0..readings {
+        let topic = format!("sensors/meter-{}/power", number % topics);
+        site.world
+            .queue("sensor", &format!("PUBLISH topic={topic} qos=1 id=1 payload={{\"value\":{number}.5}}"));
+    }
+    site.pass(2);
+    assert_eq!(site.status().confirmed, readings as u64, "{table}{keys}");
+    (bytes(&site) - before, site.cloud.stored.len())
+}
+
+#[test]
+fn the_cheapest_form_never_costs_more_than_single_messages() {
+    let bare = format!("{MQTT5}gateway_headers = false\n");
+    let tables = [MQTT311, MQTT5, &bare, AMQP, AMQP10, HTTP];
+    for table in &tables[..effort(2, 6).try_into().unwrap()] {
+        for (readings, topics) in [(1, 1), (20, 10), (50, 4)] {
+            let (singly, _) = cost(table, "", readings, topics);
+            for compress in ["none", "gzip"] {
+                let keys = format!("batch.messages = 100\nbatch_form = 'cheapest'\ncompress = '{compress}'");
+                let (bytes, messages) = cost(table, &keys, readings, topics);
+                assert!(bytes <= singly, "{table}{keys}: {bytes} for {singly}");
+                let pays = readings == 50 && (compress == "gzip" || ![MQTT311, &bare].contains(table));
+                assert!(!pays || messages <= topics && bytes < singly, "{table}{keys}: {messages}");
+            }
+        }
+    }
+}
+
+#[test]
+fn batches_for_a_gateway_have_gzip_unless_that_is_turned_off() {
+    let keys = "batch.messages = 100\nbatch_topic = '$batch/{id}/{name}'\n";
+    let [(singly, _), (packed, _), (plain, _)] =
+        ["", keys, &format!("{keys}compress = 'none'")].map(|keys| cost(MQTT311, keys, 300, 300));
+    show(format_args!("300 topics: {singly} bytes singly, {packed} in batches, {plain} without gzip"));
+    assert!(packed < singly / 2 && plain > singly, "{singly} {packed} {plain}");
+}
+
 #[test]
 fn a_batch_spans_topics_with_their_prefixes_and_keeps_the_mark_of_an_untrusted_clock() {
     let bridge = MQTT5.replace("'sensors/#'", "'sensors/# out 1 \"\" n/'");
@@ -77,7 +120,9 @@ fn the_window_holds_sixteen_batches_unless_it_is_written() {
 
 #[test]
 fn a_denied_topic_soon_stops_costing_its_batches_anything() {
-    for (table, answer) in [(AMQP, Answer::Forbid), (MQTT311, Answer::HangUp), (MQTT5, Answer::Return)] {
+    for (table, answer) in
+        [(AMQP, Answer::Forbid), (AMQP10, Answer::Deny), (MQTT311, Answer::HangUp), (MQTT5, Answer::Return)]
+    {
         let mut site = Site::online(table, "batch_topic = '$batch/{id}/{name}'\nbatch.messages = 16");
         site.cloud.answer =
             Box::new(move |one| if one.body.contains("/bad") { answer } else { Answer::Confirm });

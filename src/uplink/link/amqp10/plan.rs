@@ -140,7 +140,7 @@ impl Plan {
 fn far_end(LinkSetup { uplink, url, .. }: LinkSetup<'_>) -> FarEnd {
     if !url.is_azure() && uplink.auth != Auth::Sas {
         FarEnd::Broker
-    } else if url.host.contains(".azure-devices.") || uplink.address.starts_with("/devices/") {
+    } else if uplink.is_for_iot_hub(url) {
         FarEnd::IotHub
     } else {
         FarEnd::ServiceBus

@@ -1,0 +1,56 @@
+//! The later key of `[uplink.NAME]` and `[bridge.NAME]` that concerns batches, and the doubt about their cost.
+
+use super::{Body, Protocol, Uplink};
+use crate::findings::Findings;
+use crate::form::Words;
+use crate::table::table;
+use crate::{Config, SiteConfig};
+
+table! {
+    /// The form of an uplink's batches.
+    pub struct Batching {
+        /// With `"cheapest"`, messages go singly whenever their batch would take more bytes.
+        batch_form: BatchForm = BatchForm::Lines,
+            Words(&[("lines", BatchForm::Lines), ("cheapest", BatchForm::Cheapest)]);
+    }
+}
+
+/// What the far end's consumers can read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum BatchForm {
+    /// Only batches, even of one message.
+    Lines,
+    /// Both batches and single messages.
+    Cheapest,
+}
+
+impl SiteConfig {
+    /// The key `batch_form` of an uplink or a bridge.
+    #[must_use]
+    pub fn batch_form(&self, uplink: &Uplink) -> BatchForm {
+        let section = if uplink.protocol.is_mqtt() { &self.bridge_batching } else { &self.uplink_batching };
+        section.of(&uplink.name).batch_form
+    }
+}
+
+pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
+    for uplink in config.all_uplinks().filter(|uplink| config.batch_form(uplink) == BatchForm::Cheapest) {
+        let key = format!("{}.batch_form", uplink.path());
+        if uplink.body != Body::Payload {
+            findings.refuse(&key, "has no effect on line protocol; remove it");
+        } else if uplink.batch.messages == 1 {
+            findings.refuse(&key, "needs batches; set batch.messages, for example to 500");
+        }
+    }
+}
+
+/// Where a single message has no headers, a line is longer than the message.
+pub(crate) fn warnings(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    for uplink in config.all_uplinks().filter(|uplink| uplink.batch.messages > 1 && !uplink.gzips) {
+        if uplink.protocol == Protocol::Mqtt311 || uplink.protocol.is_mqtt() && !uplink.gateway_headers {
+            let text = "batches save no bytes here, since each line has an identifier, a topic and a time: set \
+                        compress = \"gzip\", and batch_topic if there are many topics";
+            warn(&format!("{}.batch.messages", uplink.path()), text.to_owned());
+        }
+    }
+}
