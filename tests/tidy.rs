@@ -123,7 +123,7 @@ const CODECS: Layers = Layers {
         ("amqp091", &[]),
         ("amqp10", &[]),
         ("gzip", &[]),
-        ("batch", &["gzip"]),
+        ("batch", &[]),
         ("http", &[]),
         ("websocket", &["http"]),
     ],

@@ -18,7 +18,7 @@ use super::lines::{self, UplinkLines};
 use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
 use super::table::{Entry, SectionOf, Table, entries};
-use super::uplink::{self, Webhook};
+use super::uplink::{self, Batching, Webhook};
 
 /// Declares [`SiteConfig`]: a row for each later table, with the name of its section and its [`LaterShape`]. A row's
 /// comment introduces the section in the manuals, unless [`Config`] has that section too.
@@ -74,6 +74,10 @@ later_sections! {
     on_call as "rule": ByName<OnCall>;
     /// How each uplink writes line protocol.
     lines as "uplink": ByName<UplinkLines>;
+    /// The form of each uplink's batches.
+    uplink_batching as "uplink": ByName<Batching>;
+    /// The form of each bridge's batches.
+    bridge_batching as "bridge": ByName<Batching>;
     /// Messages whose age is not known.
     ages as "limits": Ages;
     /// How each route decodes binary payloads.
@@ -88,6 +92,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     uplink::check_webhooks,
     rules::check_on_call,
     lines::check,
+    uplink::check_batching,
     super::binary::check,
 ];
 

@@ -31,6 +31,7 @@ mod stores;
 mod system_topics;
 mod tickets;
 mod turns;
+mod unpacking;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -142,6 +143,7 @@ pub struct Gateway {
     connections: Connections,
     deadlines: Deadlines,
     turns: turns::Turns,
+    unpacking: unpacking::Unpacking,
     outputs: VecDeque<Output>,
     /// Connections with output that the driver has not been told about yet.
     dirty: Vec<ConnectionId>,
@@ -194,6 +196,7 @@ impl Gateway {
             connections: Connections::default(),
             deadlines: Deadlines::default(),
             turns: turns::Turns::default(),
+            unpacking: unpacking::Unpacking::default(),
             outputs: VecDeque::new(),
             dirty: Vec::new(),
             congested: Vec::new(),
@@ -360,6 +363,7 @@ impl Gateway {
         self.drain(now);
         self.resume_held_back(now);
         self.take_turn(now);
+        self.unpack_batches(now);
         self.serve_streams(now);
     }
 
@@ -422,6 +426,7 @@ impl Gateway {
             self.deadlines.next(),
             self.reply_deadlines.first().map(|(at, _)| *at),
             self.turns.deadline(),
+            self.unpacking.deadline(&self.broker),
             self.system_topics_deadline(),
             self.streams.deadline(&self.broker),
             self.logins.next(),
@@ -578,6 +583,7 @@ impl Gateway {
         }
         endpoint.ended = true;
         self.input_bytes -= std::mem::take(&mut endpoint.input).len();
+        self.input_bytes -= self.unpacking.forget(id);
         endpoint.pause = Pause::Ended;
         self.insight.note_end(now, &self.broker, endpoint, &end);
         self.end_endpoint(now, id, &end);

@@ -7,7 +7,7 @@
 pub mod amqp;
 pub mod amqp091;
 pub mod amqp10;
-mod batches;
+pub mod batches;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 pub mod endpoint;

@@ -40,7 +40,7 @@ pub use storage::copy;
 pub use storage::limits::DefaultLimits;
 pub use storage::outlook::{Limit, Outlook};
 pub use storage::registry::{Extent, Series, SeriesId};
-pub use storage::repeats::Twins;
+pub use storage::repeats::{NEW_SINCE_START, Twins};
 pub use storage::retention::{Cause, Removal};
 pub use storage::store::{
     FlushTo, OpenReport, Rules, SeriesCounters, SeriesOptions, SeriesStore, UNCONFIGURED_MAX,

@@ -94,7 +94,16 @@ const NOT_TUNED: [(&str, &[&str]); 7] = [
     ),
     (
         "it belongs to a feature that no story has yet",
-        &["body", "field_names", "json", "markup", "time_zone", "downlink", "limits.keep_alive_max"],
+        &[
+            "batch_form",
+            "body",
+            "field_names",
+            "json",
+            "markup",
+            "time_zone",
+            "downlink",
+            "limits.keep_alive_max",
+        ],
     ),
     (
         "at its limits a year takes too many rounds, or the line too long for the calm at the end",

@@ -3,6 +3,7 @@
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Delivery, Settlement};
+use gatewayd_protocols::batches::{Batch, Unpacked};
 
 use super::endpoint::{End, ProtocolEndpoint};
 use crate::Gateway;
@@ -16,6 +17,15 @@ impl Gateway {
             ProtocolEndpoint::Mqtt(_) => self.handle_packets(now, id, bytes),
             ProtocolEndpoint::Undecided(..) | ProtocolEndpoint::Amqp(_) => self.handle_frames(now, id, bytes),
         }
+    }
+
+    /// Has the endpoint publish and answer the batch that it has received.
+    pub(crate) fn publish_batch(&mut self, now: Now, id: ConnectionId, batch: Batch, unpacked: Unpacked) {
+        match self.connections.live(id).map(|endpoint| &endpoint.protocol) {
+            Some(ProtocolEndpoint::Mqtt(_)) => self.publish_mqtt_batch(now, id, &batch, unpacked),
+            _ => self.publish_amqp_batch(now, id, batch, unpacked),
+        }
+        self.drain(now);
     }
 
     /// Tells the endpoint whether the password that it asked about is genuine.

@@ -1,10 +1,11 @@
-//! The uplink's world: the real gateway, a line, and a model of the cloud over AMQP 0-9-1, MQTT 5, MQTT
-//! 3.1.1, WebSocket and HTTP.
+//! The uplink's world: the real gateway, a line, and a model of the cloud over both versions of AMQP
+//! and of MQTT, WebSocket and HTTP.
 //!
 //! `seeds` brings misfortune at random; the other files each show a group of rules.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod alarms;
+mod amqp10;
 mod answers;
 mod cloud;
 mod commands;

@@ -123,6 +123,7 @@ pub struct Readings {
     /// Collections whose row log may lack readings in between. A replay would shift their stream offsets to
     /// ones that readers have seen, so it gives new ones.
     renumbered: BTreeSet<QueueIndex>,
+    forwarded_ids: gatewayd_uplink::SeenIds,
     /// Whether the configuration has rules.
     feeds_rules: bool,
     /// The routes in force, as a text.
@@ -302,13 +303,15 @@ impl Readings {
         }
         // The next flush settles a message that is no reading like any other.
         let Some(taken) = taken_of(message) else { return };
-        self.delivered.push(SeriesRequest::Take(Taken {
+        let mut taken = Taken {
             collection,
             sequence: delivery.tag,
             estimated,
             replayed: replayed && !self.renumbered.contains(&index),
             ..taken
-        }));
+        };
+        super::uplinks::mark_if_new(&mut self.forwarded_ids, message, &mut taken);
+        self.delivered.push(SeriesRequest::Take(taken));
     }
 
     fn hand_over(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
