@@ -1,13 +1,15 @@
 // The views of open alarms, their history, the mutes, and the rules.
 
 import { get, roleButton, send } from "./api.js";
-import { confirmed, dim, element, notify, payloadText, picked, pill, prose, topicText } from "./dom.js";
-import { localTime, words } from "./format.js";
+import { chartAddress } from "./charted.js";
+import { button, confirmed, dim, element, notify, picked, pill, prose, topicText } from "./dom.js";
+import { age, HOUR, localTime, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
+import { SERIES_MAX } from "./plot.js";
 import { ageColumn, choice, countColumn, momentColumn, PagedTable, Table, textColumn, topicColumn, wordColumn } from "./table.js";
 
 /** @import { Column } from "./table.js" */
 
-const READING_LENGTH_MAX = 200;
+const SENTENCE_LENGTH_MAX = 500;
 /** The lengths of a mute that the page offers. */
 const MUTE_LENGTHS = new Map([["1 hour", "1h"], ["8 hours", "8h"], ["1 day", "1d"], ["1 week", "7d"]]);
 
@@ -17,33 +19,28 @@ const MUTE_LENGTHS = new Map([["1 hour", "1h"], ["8 hours", "8h"], ["1 day", "1d
 export const alarmPill = state => (["forgotten", "acknowledged"].includes(state) ? dim(state) : pill(state === "raised" ? "bad" : state === "ok" ? "good" : "warn", state));
 
 /** @param {Series} series */
-export function alarmSubject({ topic, tags }) {
-  const named = Object.entries(tags).map(([name, value]) => `${name}=${value}`);
-  return element("div", {}, topicText(topic), element("div", { class: "dim" }, named.join(", ")));
-}
+const alarmSubject = ({ topic, tags }) => element("div", {}, topicText(topic), element("div", { class: "dim" }, tagsText(tags)));
+
+/** A change that 0.4.0 has recorded has no sentence of its own. @param {Api.Alarm} alarm */
+const sentence = ({ text, rule, topic, state }) => shortened(withoutOverrides(text || `Alarm ${rule} for ${topic} is ${state}`), SENTENCE_LENGTH_MAX);
 
 /** @type {Column<Api.Alarm>[]} */
-const ALARM_COLUMNS = [
-  { label: "topic", member: "topic", kind: "text", format: (_, alarm) => alarmSubject(alarm) },
+export const ALARM_COLUMNS = [
+  { label: "alarm", member: "text", kind: "text", format: (_, alarm) => element("div", {}, sentence(alarm), element("div", { class: "dim" }, handling(alarm))) },
   { label: "state", member: "state", kind: "word", format: alarmPill },
-  textColumn("rule", "rule"),
-  { label: "reading", member: "reading", kind: "text", format: reading => (reading === null ? null : payloadText(JSON.stringify(reading), { encoding: null }, READING_LENGTH_MAX)) },
 ];
-/** @type {Column<Api.Alarm>} */
-const HANDLING_COLUMN = { label: "handling", member: "acknowledged_by", kind: "text", format: (_, alarm) => handling(alarm) };
 const alarmState = choice("State", { "": "all alarms", raised: "raised", silent: "silent" });
 const alarmTable = new PagedTable("alarm-list", "Alarm", [alarmState], [
   ...ALARM_COLUMNS,
   momentColumn("since", "since_ms"),
   ageColumn("for", "since_ms"),
-  HANDLING_COLUMN,
   { label: "", member: "topic", kind: "text", format: (_, alarm) => actions(alarm) },
 ]);
 const historyTable = new PagedTable("alarm-history", "Alarm", [], [
   ...ALARM_COLUMNS,
   wordColumn("before", "was"),
   momentColumn("changed", "time_ms"),
-  HANDLING_COLUMN,
+  { label: "", member: "topic", kind: "number", format: (_, alarm) => chartButton(alarm, false) },
 ]);
 const muteTable = new Table("mute-list", "Mute", [
   { label: "topic", member: "topic", kind: "text", format: (_, series) => alarmSubject(series) },
@@ -56,30 +53,54 @@ const muteTable = new Table("mute-list", "Mute", [
 
 /** @param {Api.Alarm} alarm */
 function handling({ acknowledged_by: by, acknowledged_ms: time, muted_until_ms: until }) {
-  const notes = [by === null ? null : `acknowledged by ${by}, ${localTime(time)}`, until === null ? null : `muted until ${localTime(until)}`];
-  return element("div", {}, ...notes.map(note => (note === null ? null : element("div", {}, note))));
+  return [by !== null && `acknowledged by ${by}, ${localTime(time)}`, until !== null && `muted until ${localTime(until)}`].filter(Boolean).join(" · ");
 }
+
+/** @param {Api.Alarm} alarm @param {boolean} isOpen */
+const chartButton = (alarm, isOpen) => button({ "aria-label": `Chart ${alarm.topic}` }, () => openChart(alarm, isOpen), "Chart");
 
 /** @param {Api.Alarm} alarm */
 function actions(alarm) {
   /** @param {string} verb @param {(series: Series) => unknown} action */
   const offer = (verb, action) => roleButton("operator", verb, alarm.topic, () => action(alarm));
   return element("div", { class: "controls" },
+    chartButton(alarm, true),
     alarm.acknowledged_by === null ? offer("Acknowledge", acknowledge) : null,
     offer("Mute", mute),
     alarm.state === "silent" ? offer("Forget", forget) : null);
 }
 
-/** The parameters that select the series of an alarm alone, or those of a mute. @param {Series} series @returns {Record<string, string>} */
-function selecting({ topic, tags, exact = true }) {
-  const pairs = Object.entries(tags).filter(([, value]) => value.trim()).map(pair => pair.join("=").replaceAll(",", "\\,"));
-  return { topic, exact: String(exact), ...(pairs.length > 0 ? { tags: pairs.join(",") } : {}) };
+/** An open alarm as it stands above the tiles. @param {Api.Alarm} alarm */
+export function alarmLine(alarm) {
+  const notes = [`· for ${age(alarm.since_ms)}`, handling(alarm)].filter(Boolean).join(" · ");
+  return element("div", { class: `alarm ${alarm.state === "raised" ? "bad" : "warn"}` }, element("p", {}, sentence(alarm), " ", dim(notes)), actions(alarm));
+}
+
+/** The parameters that select the series of an alarm alone, or those of a mute. @param {Series} series */
+const selecting = ({ topic, tags, exact = true }) => ({ topic, exact, ...tagsParameter(tags) });
+
+/** Goes to the chart of the fields that the rule watches, from well before the alarm on. @param {Api.Alarm} alarm @param {boolean} isOpen */
+async function openChart(alarm, isOpen) {
+  /** @type {Api.RuleConditions[]} */
+  const rules = await get(["conditions"]);
+  const rule = rules.find(one => one.rule === alarm.rule);
+  const series = { topic: alarm.topic, ...tagsParameter(alarm.tags), ...(rule ? { collection: rule.collection } : null) };
+  /** @type {Api.Tiles} */
+  const { tiles } = await get(["tiles"], { ...series, hidden: true, lines: false });
+  const tile = tiles.find(one => tagsText(one.tags) === tagsText(alarm.tags)) ?? tiles[0];
+  if (!tile?.main) throw new Error(`There is no reading of ${alarm.topic} to chart.`);
+  const limited = tile.fields.filter(({ field }) => rule?.limits.some(limit => limit.field === field));
+  const named = tile.fields.filter(({ field }) => rule?.raise?.split(/[^\p{L}\d_.]+/u).includes(field));
+  const values = [limited, named].find(fields => fields.length > 0) ?? [tile.main];
+  const hours = Math.ceil((2 * (now() - alarm.since_ms)) / HOUR);
+  const around = { from: String(alarm.since_ms - 3 * HOUR), to: String(Math.min(now(), alarm.time_ms + 3 * HOUR)) };
+  location.hash = chartAddress(tile, values.slice(0, SERIES_MAX), isOpen ? { span: `${Math.max(1, hours)}h` } : around);
 }
 
 /** @param {Series} series */
 async function acknowledge(series) {
   await send("POST", ["rules", series.rule, "ack"], selecting(series));
-  notify(`The alarm of ${series.topic} is acknowledged.`);
+  notify(`The alarm ${series.rule} is acknowledged.`);
 }
 
 /** @param {Series} series */
@@ -112,8 +133,25 @@ export const showMutes = async () => muteTable.show(await get(["alarms", "mutes"
 
 export const showAlarmHistory = () => historyTable.load(["alarms", "history"], {}, "No alarm has been raised yet.");
 
-export const ruleTable = new Table("rule-list", "RuleStatus", [
-  { label: "name", member: "name", kind: "text", format: (name, { fault }) => element("div", {}, name, element("div", { class: "dim" }, prose(fault ?? ""))) },
+/** What each rule does, by its name. @type {Map<string, Api.RuleConditions>} */
+let conditions = new Map();
+
+/** @param {Api.RuleStatus} rule */
+function ruleText({ name, fault }) {
+  const { text = "", topics = [] } = conditions.get(name) ?? {};
+  return element("div", {}, element("strong", {}, name), " ", dim(topics.join(", ")), element("div", {}, text), element("div", { class: "dim" }, prose(fault ?? "")));
+}
+
+/** @param {Api.Status} state */
+export async function showRules(state) {
+  /** @type {Api.RuleConditions[]} */
+  const all = await get(["conditions"]);
+  conditions = new Map(all.map(one => [one.rule, one]));
+  ruleTable.show(state.rules, "There is no rule. A [rule.NAME] table adds one.");
+}
+
+const ruleTable = new Table("rule-list", "RuleStatus", [
+  { label: "rule", member: "name", kind: "text", format: (_, rule) => ruleText(rule) },
   wordColumn("kind", "kind"),
   { label: "state", member: "state", kind: "word", format: state => pill(state === "running" ? "good" : state === "stalled" ? "bad" : "warn", words(state)) },
   textColumn("reads", "collection"),

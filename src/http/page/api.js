@@ -60,7 +60,7 @@ export async function request(path, query = {}, options = {}) {
 /** @param {string[]} path @param {Query} query */
 export const get = async (path, query = {}) => (await request(path, query)).json();
 
-/** @param {"POST" | "DELETE"} method @param {string[]} path @param {Query} query */
+/** @param {"POST" | "PUT" | "DELETE"} method @param {string[]} path @param {Query} query */
 export const send = async (method, path, query = {}) => (await request(path, query, { method })).json();
 
 /**
@@ -88,8 +88,9 @@ export async function loadCallerAndSchemas() {
   if (schemas.Status) return;
   // This finds out whether a login is needed, and leaves the header Authorization to a proxy that has passwords of its own.
   if (token() === null) await send("POST", ["login"]).catch(error => needsLogin(error) && Promise.reject(error));
-  caller = await get(["caller"]);
-  schemas = (await get(["openapi.json"])).components.schemas;
+  const [user, description] = await Promise.all([get(["caller"]), get(["openapi.json"])]);
+  caller = user;
+  schemas = description.components.schemas;
 }
 
 /** Makes the next `loadCallerAndSchemas` ask again. */

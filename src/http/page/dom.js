@@ -9,6 +9,8 @@ import { refresh } from "./refresh.js";
 const STATE_ATTRIBUTES = ["class", "aria-current", "aria-expanded", "aria-pressed"];
 const TOPIC_LENGTH_MAX = 500;
 const PAYLOAD_LENGTH_MAX = 2000;
+/** The mark of each series in a chart, as a polygon: its corners, how far it is turned, and the reach of every second corner. */
+const MARKS = [[16, 0, 1], [4, 0.5, 1], [3, 0, 1], [4, 0, 1], [3, 0.5, 1], [10, 0, 0.45], [8, 1, 0.4], [3, 0.75, 1]];
 
 /**
  * @template {HTMLElement} T
@@ -41,6 +43,14 @@ export function element(tag, attributes = {}, ...children) {
   return made;
 }
 
+/** An element of SVG. @param {string} tag @param {Record<string, string>} attributes @param {Node[]} children */
+export function drawing(tag, attributes, ...children) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
+  made.append(...children);
+  return made;
+}
+
 /**
  * Makes `children` the content of `parent`. Nodes that stay are changed in place, so that a refresh does not take away
  * focus, a selection or a click that has begun.
@@ -63,6 +73,15 @@ export function update(parent, children) {
     } else if (!old.isEqualNode(child)) old.replaceWith(child);
   });
   for (const old of before.slice(children.length)) old.remove();
+}
+
+/** Focus follows a button or link that a change moves. @param {Element} parent @param {() => void} change */
+export function keepingFocus(parent, change) {
+  const focused = document.activeElement;
+  change();
+  if (!focused || focused.isConnected) return;
+  const successor = [...parent.querySelectorAll("button, a")].find(one => one.ariaLabel === focused.ariaLabel);
+  if (successor instanceof HTMLElement) successor.focus({ preventScroll: true });
 }
 
 /** Elements that agree in this are the same element in another state. @param {HTMLElement} node */
@@ -156,8 +175,20 @@ export const topicText = topic =>
 export const payloadText = (payload, { encoding }, lengthMax = PAYLOAD_LENGTH_MAX) =>
   element("code", {}, encoding && encoding !== "utf-8" ? dim(`${encoding} `) : null, shortened(payload, lengthMax));
 
+/** The corners of a series' mark, from -1 to 1. Its shape tells the series apart where colour does not. @param {number} index of a series in its chart */
+export function markCorners(index) {
+  const [corners, turn, reach] = MARKS[index];
+  return Array.from({ length: corners }, (_, at) => {
+    const [angle, radius] = [(2 * Math.PI * (at + turn)) / corners, (at % 2 ? reach : 1) * (corners > 10 ? 0.85 : 1.1)];
+    return [radius * Math.sin(angle), -radius * Math.cos(angle)];
+  });
+}
+
 /** @param {number} index of a series in its chart */
-export const swatch = index => element("i", { class: "swatch", style: `background: var(--series-${index})` });
+export function swatch(index) {
+  const polygon = markCorners(index).map(corner => corner.map(part => `${Math.round(50 + 45 * part)}%`).join(" "));
+  return element("i", { class: "swatch", style: `background: var(--series-${index}); clip-path: polygon(${polygon.join()})` });
+}
 
 /** @param {number} percent */
 export function fillBar(percent) {

@@ -24,6 +24,31 @@ export const counted = (value, noun) => `${count(value)} ${noun}${value === 1 ? 
 /** Without the noise of floating point, and with all digits of a large counter. @param {number} value */
 export const brief = value => String(Number(Math.abs(value) >= 1e4 ? value.toFixed(3) : value.toPrecision(7)));
 
+/**
+ * A measured number with its unit. Thousands are set apart by narrow blanks, which no language takes for a decimal sign.
+ * @param {number} value @param {{unit?: string | null, decimals?: number | null}} field
+ */
+export function quantity(value, { unit, decimals }) {
+  const digits = (typeof decimals === "number" ? value.toFixed(decimals) : brief(value)).replace(/^-(?=[0.]+$)/u, "");
+  const grouped = digits.replace(/^-?\d{5,}/u, whole => whole.replaceAll(/\B(?=(?:\d{3})+$)/gu, "\u202F"));
+  return unit ? `${grouped} ${unit}` : grouped;
+}
+
+/** A number, also one that was sent as a text; null for anything else. @param {unknown} value */
+export const numberOf = value => (typeof value === "number" || (typeof value === "string" && /^-?\d+(?:\.\d+)?$/u.test(value)) ? Number(value) : null);
+
+/** Whether a field's name says nothing about it. @param {string} field */
+export const isPlainField = field => field === "value" || field === "payload";
+
+/** @param {Record<string, string>} tags */
+export const tagsText = tags => Object.entries(tags).map(pair => pair.join("=")).join(", ");
+
+/** The parameter that selects series by these tags, if there are any. @param {Record<string, string>} tags @returns {Record<string, string>} */
+export function tagsParameter(tags) {
+  const pairs = Object.entries(tags).filter(([, value]) => value.trim()).map(pair => pair.join("=").replaceAll(",", "\\,"));
+  return pairs.length > 0 ? { tags: pairs.join(",") } : {};
+}
+
 /** Messages a second. @param {number} messages @param {number} lengthMs */
 export const rate = (messages, lengthMs) => (lengthMs > 0 ? Number(((messages * SECOND) / lengthMs).toPrecision(3)) : 0);
 
@@ -35,6 +60,9 @@ export const words = name => name.replaceAll("_", " ");
 
 /** @param {string} text @param {number} lengthMax */
 export const shortened = (text, lengthMax) => (text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text);
+
+/** A name could otherwise turn the rest of its sentence around, digits included. @param {string} text */
+export const withoutOverrides = text => text.replaceAll(/[\u202A-\u202E\u2066-\u2069]/gu, "");
 
 /** @param {number | null} value */
 export function bytes(value) {

@@ -1,8 +1,10 @@
 // The frame: header, navigation, and the one loop that refreshes the open view.
 
-import { ruleTable, showAlarmHistory, showAlarms, showMutes } from "./alarms.js";
+import { showAlarmHistory, showAlarms, showMutes, showRules } from "./alarms.js";
 import { callerLabel, forgetSchemas, get, loadCallerAndSchemas, needsLogin, Refusal } from "./api.js";
+import { showCaptions } from "./captions.js";
 import { closeDetails, showDetails } from "./details.js";
+import { showDisplays } from "./displays.js";
 import { byId, element, reason, update } from "./dom.js";
 import { counted, SECOND, seconds, setGatewayTime } from "./format.js";
 import { collectionTable, showDenials, showHealth, showUsers } from "./health.js";
@@ -10,12 +12,15 @@ import { showBindings, showClients, showDisconnects, showExchanges, showQueues, 
 import { askForLogin, awaitsLogin } from "./login.js";
 import { enterMessages, showFollowed, stopFollowing } from "./messages.js";
 import { showOverview } from "./overview.js";
+import { showPlant } from "./plant.js";
+import { showPolls } from "./polls.js";
 import { showOutage, showProblems } from "./problems.js";
-import { hasChart, readingsChart, rememberChart, restoreChart, showReadings } from "./readings.js";
+import { enterReadings, readingsChart, showReadings } from "./readings.js";
 import { refresh, refreshWanted } from "./refresh.js";
 import { showRetained, showTree } from "./topics.js";
 import { enterTrace, showTrace } from "./trace.js";
 import { uplinkTable } from "./uplinks.js";
+import { startWall } from "./wall.js";
 
 /** @import { Tone } from "./dom.js" */
 
@@ -28,14 +33,19 @@ const REFRESH_MS = 2 * SECOND;
 
 /** The views under each heading of the navigation. @type {Record<string, View[]>} */
 const HEADINGS = {
-  Overview: [{ id: "overview", show: showOverview }],
-  Readings: [{ id: "readings", show: state => showReadings(state.collections), enter: enterReadings }],
+  Plant: [
+    { id: "plant", label: "Tiles", show: showPlant },
+    { id: "captions", label: "Names and units", show: showCaptions },
+    { id: "displays", label: "Wall displays", show: showDisplays },
+  ],
+  Readings: [{ id: "readings", show: showReadings, enter: enterReadings }],
   Alarms: [
     { id: "alarms", label: "Open", show: showAlarms },
     { id: "history", label: "History", show: showAlarmHistory },
     { id: "mutes", label: "Mutes", show: showMutes },
-    { id: "rules", label: "Rules", show: state => ruleTable.show(state.rules, "There is no rule. A [rule.NAME] table adds one.") },
+    { id: "rules", label: "Rules", show: showRules },
   ],
+  Overview: [{ id: "overview", show: showOverview }],
   Topics: [
     { id: "topics", label: "Tree", show: showTree },
     { id: "retained", label: "Retained", show: showRetained },
@@ -47,6 +57,7 @@ const HEADINGS = {
     { id: "sessions", label: "Sessions", show: showSessions },
     { id: "subscriptions", label: "Subscriptions", show: showSubscriptions },
     { id: "disconnects", label: "Disconnects", show: showDisconnects },
+    { id: "polls", label: "Modbus polls", show: showPolls },
   ],
   Queues: [
     { id: "queues", label: "Queues", show: showQueues },
@@ -61,12 +72,6 @@ const HEADINGS = {
 const VIEWS = Object.values(HEADINGS).flat();
 
 let [view] = VIEWS;
-
-/** @param {URLSearchParams} address */
-function enterReadings(address) {
-  restoreChart(address);
-  if (hasChart()) rememberChart();
-}
 
 /** @param {string} id @param {string} label @param {boolean} isCurrent */
 const link = (id, label, isCurrent) => element("a", { href: `#view=${id}`, ...(isCurrent ? { "aria-current": "page" } : null) }, label);
@@ -115,6 +120,7 @@ async function refreshOnce() {
   showFrame(state);
   if (!(await showDetails(state))) await view.show(state);
   byId("connection").textContent = "live";
+  byId("main").classList.remove("outdated");
 }
 
 /** @param {unknown} error */
@@ -125,6 +131,7 @@ function showFailure(error) {
   byId("connection").textContent = state;
   if (needsLogin(error)) return askForLogin();
   showState("bad", state);
+  byId("main").classList.add("outdated");
   showOutage(reason(error), "The figures below are out of date. The page keeps trying.");
 }
 
@@ -139,8 +146,17 @@ async function keepRefreshing() {
   }
 }
 
-byId("skip").onclick = () => (view.id === "readings" ? readingsChart : byId("main")).focus();
-addEventListener("hashchange", navigate);
-document.addEventListener("visibilitychange", () => refresh());
-navigate();
-keepRefreshing();
+function startConsole() {
+  byId("skip").onclick = () => (view.id === "readings" ? readingsChart : byId("main")).focus();
+  document.addEventListener("visibilitychange", () => refresh());
+  navigate();
+  keepRefreshing();
+}
+
+const wallKey = () => new URLSearchParams(location.hash.slice(1)).get("wall");
+const startKey = wallKey();
+
+// A page is a wall display or the console for as long as it is loaded.
+addEventListener("hashchange", () => (wallKey() === null && startKey === null ? navigate() : location.reload()));
+if (startKey === null) startConsole();
+else startWall(startKey);

@@ -1,11 +1,11 @@
 // The overview: the path from devices through queues and collections to uplinks, the last hour's rates, alarms and flash.
 
-import { alarmPill, alarmSubject } from "./alarms.js";
+import { ALARM_COLUMNS } from "./alarms.js";
 import { get, meaning } from "./api.js";
 import { Chart } from "./chart.js";
 import { byId, element, fillBar, pill, swatch, update } from "./dom.js";
 import { bytes, count, counted, MINUTE, now, rate, SECOND, total } from "./format.js";
-import { ageColumn, Figures, figuresOf, Table, textColumn } from "./table.js";
+import { ageColumn, Figures, figuresOf, Table } from "./table.js";
 import { uplinkPill } from "./uplinks.js";
 
 /** Collections or uplinks that the path names. */
@@ -17,12 +17,7 @@ const RATES = /** @type {const} */ ([["received", "received"], ["lost", "lost"],
 const [deviceFigures, queueFigures, collectionFigures, uplinkFigures, flashFigures] =
   ["path-devices", "path-queues", "path-collections", "path-uplinks", "overview-flash"].map(id => new Figures(id));
 const rateChart = new Chart("rates");
-const newestAlarms = new Table("newest-alarms", "Alarm", [
-  { label: "topic", member: "topic", kind: "text", format: (_, alarm) => alarmSubject(alarm) },
-  { label: "state", member: "state", kind: "word", format: alarmPill },
-  textColumn("rule", "rule"),
-  ageColumn("for", "since_ms"),
-]);
+const newestAlarms = new Table("newest-alarms", "Alarm", [...ALARM_COLUMNS, ageColumn("for", "since_ms")]);
 
 /** @param {number | Record<string, number>} messages @param {Api.TrafficPeriod} period */
 const rateIn = (messages, period) => rate(typeof messages === "number" ? messages : total(messages), period.length_ms);

@@ -1,7 +1,7 @@
 // Documents as tables and as lists of figures. Each figure names its member, whose description becomes its hover text.
 
 import { hasRole, meaning, request } from "./api.js";
-import { attempt, button, byId, dim, element, payloadText, prose, topicText, update } from "./dom.js";
+import { attempt, button, byId, dim, element, keepingFocus, payloadText, prose, topicText, update } from "./dom.js";
 import { age, bytes, count, duration, localTime, NONE } from "./format.js";
 
 /** @import { Query } from "./api.js" */
@@ -123,19 +123,11 @@ export class Table {
     /** @param {Api.Documents[Schema]} row */
     const cells = row => this.columns.map(({ label, member, kind, format }, at) =>
       element("td", { class: kind, "data-label": label, title: terms[at].meaning }, format(row[member], row)));
-    this.#keepingFocus(() => update(this.#body, rows.map(row => element("tr", {}, ...cells(row)))));
+    keepingFocus(this.#body, () => update(this.#body, rows.map(row => element("tr", {}, ...cells(row)))));
     this.#glossary.show(terms);
     this.#empty.textContent = rows.length > 0 ? "" : whenEmpty;
     this.#empty.hidden = rows.length > 0;
     this.node.hidden = this.#glossary.node.hidden = rows.length === 0;
-  }
-
-  /** Focus follows a button whose row moves. @param {() => void} change */
-  #keepingFocus(change) {
-    const focused = document.activeElement;
-    change();
-    if (!focused || focused.isConnected) return;
-    [...this.#body.querySelectorAll("button")].find(one => one.ariaLabel === focused.ariaLabel)?.focus({ preventScroll: true });
   }
 }
 
@@ -166,11 +158,15 @@ export class PagedTable extends Table {
     return this.#search.value;
   }
 
+  set search(text) {
+    this.#search.value = text;
+    this.#turnTo(0);
+  }
+
   /** Forgets the rows, the search and the page, before the table lists something else. */
   reset() {
-    this.#search.value = "";
+    this.search = "";
     this.#controls.hidden = true;
-    this.#turnTo(0);
     this.show([], "");
   }
 
@@ -208,7 +204,9 @@ export class PagedTable extends Table {
 /** @param {string[]} path @param {Query} query @param {number} offset @returns {Promise<{rows: any[], total: number, hidden: number}>} */
 export async function pageOf(path, query, offset) {
   const answer = await request(path, { ...query, offset, limit: PAGE_ROWS });
-  return { rows: await answer.json(), total: Number(answer.headers.get("X-Total-Count")), hidden: Number(answer.headers.get("X-Hidden-Count")) };
+  const body = await answer.json();
+  // The list of tiles comes inside a document.
+  return { rows: body.tiles ?? body, total: Number(answer.headers.get("X-Total-Count")), hidden: Number(answer.headers.get("X-Hidden-Count")) };
 }
 
 /** @param {number} offset @param {number} length @param {number} total */

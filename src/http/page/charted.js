@@ -1,0 +1,208 @@
+// A value in the chart of readings: how an address names it, and what the gateway knows of it.
+
+import { get, Refusal } from "./api.js";
+import { DAY, HOUR, isoTime, isPlainField, MINUTE, now, numberOf, quantity, SECOND } from "./format.js";
+import { periodStart } from "./scales.js";
+
+/** @import { Query } from "./api.js" */
+/** @import { Line } from "./plot.js" */
+/** @import { Period, Point, Span } from "./scales.js" */
+
+/** @typedef {{step: number | Period, span: Span, points: Point[], loadedAt: number}} Loaded */
+
+const FORMS = ["line", "band", "day", "month"];
+const LIMIT_WORDS = new Map([[">", "above"], [">=", "from"], ["<", "below"], ["<=", "up to"]]);
+
+/** Grows whenever what is known of the tiles may be out of date. */
+let edition = 0;
+
+/** Makes each charted value ask for its name, unit and alarms again. */
+export function forgetTiles() {
+  edition++;
+}
+
+export class Charted {
+  /** Null while the series is unknown, and for a topic filter that matches several. @type {Api.Tile | null} */
+  tile = null;
+  /** Null until it has been given one. @type {number | null} */
+  panel = null;
+  #tileAt = 0;
+  #edition = -1;
+  /** @type {Loaded | null} */
+  #loaded = null;
+  /** @type {{answer: Api.TileAlarms, span: Span} | null} */
+  #alarms = null;
+
+  /** @param {{collection: string, topic: string, where: string, id: string, field: string, form: string}} named `id` is that of the tile, or empty */
+  constructor({ collection, topic, where, id, field, form }) {
+    this.collection = collection;
+    this.topic = topic;
+    this.where = where;
+    this.id = id;
+    this.field = field;
+    this.form = FORMS.includes(form) ? form : "line";
+  }
+
+  /** @param {Api.Tile} tile @param {Pick<Api.TileValue, "field" | "value">} value */
+  static of(tile, { field, value }) {
+    const { collection, topic, id } = tile;
+    const made = new Charted({ collection, topic, where: "", id, field, form: numberOf(value) === null ? "band" : "line" });
+    made.tile = tile;
+    return made;
+  }
+
+  /** @param {URLSearchParams} address */
+  static allIn(address) {
+    return address.getAll("topic").map((topic, at) => {
+      /** @param {string} name */
+      const part = name => address.getAll(name)[at] ?? "";
+      const [collection, field] = [part("collection") || "readings", part("field") || "value"];
+      const made = new Charted({ collection, topic, where: part("where"), id: part("tile"), field, form: part("as") });
+      if (/^\d$/u.test(part("panel"))) made.panel = Number(part("panel"));
+      return made;
+    });
+  }
+
+  /** @param {URLSearchParams} address */
+  appendTo(address) {
+    const { collection, topic, where, id, field, form, panel } = this;
+    for (const [name, value] of Object.entries({ collection, topic, where, tile: id, field, as: form, panel: panel ?? "" })) address.append(name, String(value));
+  }
+
+  get isState() {
+    return this.form === "band";
+  }
+
+  /** Of its bars. @returns {Period | null} */
+  get period() {
+    return this.form === "day" || this.form === "month" ? this.form : null;
+  }
+
+  /** Its name, unit and decimals, if the newest readings have the field. */
+  get value() {
+    return this.tile?.fields.find(({ field }) => field === this.field);
+  }
+
+  get label() {
+    const fieldName = this.value?.name ?? this.field;
+    return [this.tile?.name ?? this.topic, this.where, isPlainField(fieldName) ? "" : fieldName].filter(Boolean).join(" ");
+  }
+
+  /** The times of its first and last reading. @returns {Span | null} */
+  get extent() {
+    return this.tile && { from: this.tile.earlier.length > 0 ? 0 : this.tile.first_at_ms, to: this.tile.last_at_ms };
+  }
+
+  /** Before this time, the history of alarms has been forgotten. */
+  get alarmsKnownSince() {
+    return this.#alarms?.answer.known_since_ms ?? null;
+  }
+
+  /** Asks for its tile once a minute. */
+  async describe() {
+    if (this.where || (this.#edition === edition && Math.abs(now() - this.#tileAt) < MINUTE)) return;
+    const askedIn = edition;
+    if (this.id) {
+      const before = this.tile;
+      this.tile = await get(["tiles", this.id]).catch(error => (error instanceof Refusal && error.status === 404 ? null : Promise.reject(error)));
+      if (before?.earlier.length !== this.tile?.earlier.length) this.#loaded = null;
+    } else {
+      /** @type {Api.Tiles} */
+      const { tiles } = await get(["tiles"], { collection: this.collection, topic: this.topic, hidden: true, lines: false, limit: 2 });
+      this.tile = tiles.length === 1 ? tiles[0] : null;
+    }
+    [this.#edition, this.#tileAt, this.#alarms] = [askedIn, now(), null];
+  }
+
+  /** @param {Span} span @param {number} everyMs @returns {Promise<Line>} */
+  async line(span, everyMs) {
+    const { label, isState, period } = this;
+    const points = period ? await this.#bars(span, period) : await this.#points(span, everyMs);
+    return { label, isState, period, points, unit: this.value?.unit, decimals: this.value?.decimals, ...(period ? null : await this.#alarmsIn(span)) };
+  }
+
+  /** The limits of its field, and its times in alarm. Those of a rule about other fields are left out. @param {Span} span */
+  async #alarmsIn(span) {
+    if (!this.tile) return null;
+    if (!this.#alarms || span.from < this.#alarms.span.from) {
+      const answer = await get(["tiles", this.tile.id, "alarms"], { since: isoTime(span.from), until: isoTime(Math.max(span.to, now() + HOUR)) });
+      this.#alarms = { answer, span };
+    }
+    const { limits, spans } = this.#alarms.answer;
+    const own = limits.filter(limit => limit.field === this.field);
+    /** @param {Api.AlarmSpan} one */
+    const concerns = ({ rule, state }) => state === "silent" || own.some(limit => limit.rule === rule) || limits.every(limit => limit.rule !== rule);
+    const episodes = spans.filter(concerns).map(({ state, since_ms: from, until_ms: until }) => ({ state, from, to: until ?? now() }));
+    return {
+      limits: own.map(({ rule, operator, value }) => ({ value, text: `${rule}: ${LIMIT_WORDS.get(operator)} ${quantity(value, { unit: this.value?.unit })}` })),
+      episodes: episodes.filter(({ from, to }) => from <= span.to && to >= span.from),
+    };
+  }
+
+  /** @param {Query} query @returns {Promise<{time: number, results: (number | string | null)[]}[]>} */
+  async #query(query) {
+    const { collection, topic, where, field, tile } = this;
+    /** @type {Query} */
+    const series = tile || this.id ? { tile: tile?.id ?? this.id } : { topic, ...(where ? { where } : null) };
+    /** @type {Record<string, number>[]} */
+    const rows = await get(["collections", collection, "query"], { ...series, field, format: "json", ...query });
+    return rows.map(({ _start: time, ...results }) => ({ time, results: Object.values(results) }));
+  }
+
+  /** @param {Query} query @returns {Promise<Point[]>} */
+  async #queryPoints(query) {
+    const rows = await this.#query({ agg: this.isState ? "last" : "avg,min,max", ...query });
+    return rows.flatMap(({ time, results }) => {
+      if (this.isState) return results[0] === null ? [] : /** @type {Point} */ ({ time, value: String(results[0]) });
+      const [value, low, high] = results.map(Number);
+      return results.every(one => Number.isFinite(one)) ? { time, value, low, high } : [];
+    });
+  }
+
+  /**
+   * A live chart asks only for its newest points, and for all once a minute: readings can arrive late.
+   * @param {Span} span @param {number} everyMs
+   */
+  async #points(span, everyMs) {
+    const old = this.#loaded?.step === everyMs ? this.#loaded : null;
+    if (old?.span === span) return old.points;
+    const goesOn = old !== null && old.span.from <= span.from && old.span.to <= span.to && now() < old.loadedAt + MINUTE;
+    const since = goesOn ? Math.max(span.from, Math.floor((old.span.to - 5 * SECOND) / everyMs) * everyMs) : span.from;
+    let points = await this.#queryPoints({ since: isoTime(since), until: isoTime(span.to), every: `${everyMs}ms` });
+    if (since > span.from && old) points = [...old.points.filter(point => point.time < since), ...points];
+    else if (this.isState && since > 0) {
+      const before = await this.#queryPoints({ since: isoTime(Math.max(0, since - 7 * DAY)), until: isoTime(since) });
+      points = [...before.map(({ value }) => ({ time: since - everyMs, value })), ...points];
+    }
+    // Of the points before the span, a band keeps the state that holds at its start.
+    const past = points.filter(point => point.time + everyMs <= span.from).length;
+    points = points.slice(this.isState ? Math.max(0, past - 1) : past);
+    this.#loaded = { step: everyMs, span, points, loadedAt: goesOn ? old.loadedAt : now() };
+    return points;
+  }
+
+  /**
+   * What a counter has added in each whole day or month that the span touches. Once a minute, only the newest are asked for again.
+   * @param {Span} span @param {Period} period
+   */
+  async #bars(span, period) {
+    const whole = { from: Math.max(0, periodStart(span.from, period)), to: periodStart(span.to - 1, period, 1) };
+    const old = this.#loaded;
+    const goesOn = old?.step === period && old.span.from === whole.from && old.span.to === whole.to;
+    if (goesOn && (now() < old.loadedAt + MINUTE || whole.to < old.loadedAt)) return old.points;
+    const since = goesOn ? Math.max(whole.from, periodStart(old.loadedAt - HOUR, period)) : whole.from;
+    const { timeZone: zone } = Intl.DateTimeFormat().resolvedOptions();
+    const rows = await this.#query({ agg: "increase", since: isoTime(since), until: isoTime(whole.to), every: period === "day" ? "1d" : "1mo", zone });
+    const bars = rows.flatMap(({ time, results: [value] }) => (typeof value === "number" ? { time, value, until: periodStart(time, period, 1) } : []));
+    const points = [...(goesOn ? old.points.filter(bar => bar.time < since) : []), ...bars];
+    this.#loaded = { step: period, span: whole, points, loadedAt: now() };
+    return points;
+  }
+}
+
+/** The address of a chart of one series. @param {Api.Tile} tile @param {Pick<Api.TileValue, "field" | "value">[]} values @param {Record<string, string>} more */
+export function chartAddress(tile, values, more) {
+  const address = new URLSearchParams({ view: "readings", ...more });
+  for (const value of values) Charted.of(tile, value).appendTo(address);
+  return `#${address}`;
+}

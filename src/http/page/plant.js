@@ -1,0 +1,134 @@
+// The first page: the open alarms as sentences, and a tile for each series, by group.
+
+import { alarmLine } from "./alarms.js";
+import { get } from "./api.js";
+import { editButton } from "./captions.js";
+import { chartAddress } from "./charted.js";
+import { attempt, button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
+import { count, counted, MINUTE, now } from "./format.js";
+import { PAGE_ROWS, position } from "./table.js";
+import { tileElement } from "./tile.js";
+
+/** @import { Query } from "./api.js" */
+
+const PAGE_TILES = 60;
+const ALARMS_MAX = 3;
+
+const search = typedById("tile-search", HTMLInputElement);
+const groupChoice = typedById("tile-group", HTMLSelectElement);
+const [previous, next] = ["tiles-previous", "tiles-next"].map(id => typedById(id, HTMLButtonElement));
+
+let offset = 0;
+/** alarm, stale, or empty for all. */
+let wantedState = "";
+/** The small lines change slowly, so most refreshes leave them out. @type {Map<string, Api.Tile["line"]>} */
+let lines = new Map();
+let linesAt = 0;
+
+/** @param {number} to */
+function turnTo(to) {
+  offset = Math.max(0, to);
+  linesAt = 0;
+}
+
+/** @returns {Promise<Api.Tiles>} */
+async function loadTiles() {
+  const wantsLines = Math.abs(now() - linesAt) > MINUTE;
+  /** @type {Query} */
+  const query = { search: search.value, offset, limit: PAGE_TILES, lines: wantsLines };
+  if (groupChoice.value) query.group = JSON.parse(groupChoice.value);
+  if (wantedState) query.state = wantedState;
+  /** @type {Api.Tiles} */
+  const answer = await get(["tiles"], query);
+  if (answer.tiles.length === 0 && offset > 0) {
+    turnTo(0);
+    return loadTiles();
+  }
+  if (wantsLines) [lines, linesAt] = [new Map(answer.tiles.map(tile => [tile.id, tile.line])), now()];
+  if (answer.tiles.some(({ id, main }) => main && typeof main.value !== "string" && !lines.get(id))) linesAt = 0;
+  return answer;
+}
+
+/** @param {Api.Tile} tile @param {boolean} isOneOfMany */
+function linkedTile(tile, isOneOfMany) {
+  const { id, name, main, stale, alarm } = tile;
+  // Among many, the list beside the chart is narrowed to this series, so that its other values are at hand.
+  const href = chartAddress(tile, main ? [main] : [], { span: "1d", ...(isOneOfMany ? { search: name } : null) });
+  const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
+  const note = alarm?.state === "raised" ? `${handling}: ${alarm.rule}` : handling;
+  return tileElement({ name, href, main, stale, line: lines.get(id) ?? null, alarm: alarm?.state ?? null, note }, editButton(tile));
+}
+
+/** @param {Api.Tiles} answer */
+function showGroups({ tiles, groups, total }) {
+  const isGrouped = groups.some(group => group.name);
+  const sections = [...new Set(tiles.map(tile => tile.group))].map(name => {
+    const own = tiles.filter(tile => tile.group === name);
+    const heading = isGrouped ? element("h2", {}, name || "Without a group") : null;
+    return element("div", { class: "group", style: `--tiles: ${own.length}` }, heading, element("ul", {}, ...own.map(tile => linkedTile(tile, total > PAGE_ROWS))));
+  });
+  keepingFocus(byId("tiles"), () => update(byId("tiles"), sections));
+}
+
+/** @param {Api.Tiles} answer */
+function showFilters({ groups, alarms, stale, total, tiles }) {
+  const chosen = groupChoice.value;
+  const values = new Set([...groups.map(group => JSON.stringify(group.name)), chosen].filter(Boolean));
+  const options = [...values].map(value => element("option", { value }, JSON.parse(value) || "Without a group"));
+  update(groupChoice, [element("option", { value: "" }, "All groups"), ...options]);
+  if (groupChoice.value !== chosen) groupChoice.value = chosen;
+  groupChoice.hidden = values.size < 2 && !chosen;
+  /** @param {string} state @param {number} number @param {string} text */
+  const filter = (state, number, text) => (number === 0 && wantedState !== state ? [] : button({ class: "chip", "aria-pressed": String(wantedState === state) }, () => {
+    wantedState = wantedState === state ? "" : state;
+    turnTo(0);
+  }, `${count(number)} ${text}`));
+  update(byId("tile-states"), [filter("alarm", alarms, "in alarm"), filter("stale", stale, "stale")].flat());
+  byId("tile-pager").hidden = total <= PAGE_TILES;
+  byId("tile-position").textContent = position(offset, tiles.length, total);
+  previous.disabled = offset === 0;
+  next.disabled = offset + tiles.length >= total;
+}
+
+/** @param {Api.Alarms} alarms */
+function showOpenAlarms({ newest, raised, silent }) {
+  const shown = newest.toSorted((a, b) => Number(b.state === "raised") - Number(a.state === "raised")).slice(0, ALARMS_MAX).map(alarmLine);
+  const more = raised + silent - shown.length;
+  if (more > 0 && shown.length > 0) shown.push(element("a", { href: "#view=alarms" }, dim(`and ${counted(more, "more alarm")}`)));
+  keepingFocus(byId("plant-alarms"), () => update(byId("plant-alarms"), shown));
+}
+
+/** @param {Api.Status} state */
+export async function showPlant(state) {
+  const answer = await loadTiles();
+  showOpenAlarms(state.alarms);
+  showFilters(answer);
+  showGroups(answer);
+  const isFiltered = Boolean(search.value || groupChoice.value || wantedState);
+  byId("no-tiles").hidden = answer.total > 0;
+  byId("no-tiles").textContent = isFiltered ? "Nothing matches." : "No readings yet. Publish a value to a topic such as sensors/room, and its tile appears here.";
+}
+
+/** Arrow keys move between the tiles as they stand on the screen. @param {KeyboardEvent} event */
+function moveFocus(event) {
+  const tiles = [...byId("tiles").querySelectorAll("li")].toSorted((a, b) => a.offsetTop - b.offsetTop || a.offsetLeft - b.offsetLeft);
+  const at = tiles.findIndex(tile => tile.contains(document.activeElement));
+  if (at < 0 || event.ctrlKey || event.metaKey || event.altKey) return;
+  const { offsetLeft: left, offsetTop: top } = tiles[at];
+  /** The nearest in the next row. @param {HTMLElement[]} others */
+  const nearest = others => {
+    const rowTop = others.find(tile => tile.offsetTop !== top)?.offsetTop;
+    return others.filter(tile => tile.offsetTop === rowTop).toSorted((a, b) => Math.abs(a.offsetLeft - left) - Math.abs(b.offsetLeft - left)).at(0);
+  };
+  const target = new Map(Object.entries({
+    ArrowLeft: tiles[at - 1], ArrowRight: tiles[at + 1], ArrowUp: nearest(tiles.slice(0, at).toReversed()), ArrowDown: nearest(tiles.slice(at)),
+    Home: tiles[0], End: tiles.at(-1),
+  })).get(event.key);
+  target?.querySelector("a")?.focus();
+  if (target) event.preventDefault();
+}
+
+search.oninput = groupChoice.oninput = () => attempt(() => turnTo(0));
+previous.onclick = () => attempt(() => turnTo(offset - PAGE_TILES));
+next.onclick = () => attempt(() => turnTo(offset + PAGE_TILES));
+byId("tiles").onkeydown = moveFocus;

@@ -1,0 +1,83 @@
+// The view of Modbus polls, and the details of one with its units and its test.
+
+import { get, Refusal, roleButton, send } from "./api.js";
+import { Details } from "./details.js";
+import { byId, dim, element, opener, pill, prose, reason, update } from "./dom.js";
+import { count, duration, NONE, SECOND, words } from "./format.js";
+import { refresh } from "./refresh.js";
+import { countColumn, durationColumn, Table, textColumn, topicColumn } from "./table.js";
+
+/** @param {string} state */
+const statePill = state => pill(state === "ok" ? "good" : ["down", "silent"].includes(state) ? "bad" : "warn", state);
+
+/** @param {number | null} ms */
+const shortTime = ms => (ms !== null && ms < 10 * SECOND ? `${count(ms)} ms` : duration(ms));
+
+/** @param {{error: string | null, advice?: string | null}} subject */
+const troubleText = ({ error, advice }) => element("div", {}, prose(error ?? ""), element("div", { class: "dim" }, prose(advice ?? "")));
+
+const pollTable = new Table("poll-list", "PollStatus", [
+  { label: "name", member: "name", kind: "text", format: (name, poll) => element("div", {}, opener(`poll ${name}`, () => openPoll(name), name), troubleText(poll)) },
+  { label: "state", member: "state", kind: "word", format: statePill },
+  { label: "bus", member: "bus", kind: "text", format: (bus, { url }) => element("div", {}, bus, element("div", { class: "dim" }, url)) },
+  { label: "answering", member: "units", kind: "number", format: units => `${units.filter(({ state }) => ["ok", "degraded"].includes(state)).length} of ${units.length}` },
+  { label: "every", member: "every_ms", kind: "number", format: shortTime },
+  { label: "took", member: "took_ms", kind: "number", format: shortTime },
+  countColumn("published", "published"),
+  countColumn("skipped", "skipped"),
+  { label: "failures", member: "failures", kind: "word", format: failuresByKind },
+]);
+const pollDetails = new Details("poll", showPoll);
+const unitTable = new Table("poll-units", "PolledUnit", [
+  countColumn("unit", "unit"),
+  { label: "state", member: "state", kind: "word", format: statePill },
+  topicColumn("topic", "topic"),
+  durationColumn("last answer", "answer_age_ms"),
+  { label: "trouble", member: "error", kind: "text", format: error => prose(error ?? "") },
+  { label: "", member: "unit", kind: "number", format: unit => roleButton("operator", "Test", `unit ${unit}`, () => test(openedName, unit)) },
+]);
+const fieldTable = new Table("poll-test", "PollTestField", [
+  textColumn("field", "name"),
+  { label: "value", member: "value", kind: "word", format: (value, { unit }) => (value === null ? NONE : `${value} ${unit ?? ""}`) },
+  { label: "registers", member: "registers", kind: "text", format: (registers, { table, address }) => element("div", {}, dim(`${table} ${address} `), registers) },
+  { label: "trouble", member: "error", kind: "text", format: (_, field) => troubleText(field) },
+]);
+
+let openedName = "";
+
+/** @param {Api.PollStatus["failures"]} failures */
+function failuresByKind(failures) {
+  const kinds = Object.entries(failures).filter(([, times]) => times > 0).toSorted((a, b) => b[1] - a[1]);
+  return kinds.length === 0 ? dim("none") : element("div", {}, ...kinds.map(([kind, times]) => element("div", {}, `${words(kind)} ${count(times)}`)));
+}
+
+/** @param {string} name */
+function openPoll(name) {
+  openedName = name;
+  byId("poll-test").hidden = true;
+  pollDetails.open(`poll ${name}`);
+}
+
+/** @param {string} name @param {number} unit */
+async function test(name, unit) {
+  byId("poll-test").hidden = false;
+  byId("poll-tested").textContent = `Test of unit ${unit}`;
+  fieldTable.show([], "Testing…");
+  refresh();
+  /** @type {Api.PollTest} */
+  const { fields, error } = await send("POST", ["polls", name, "test"], { unit })
+    // The refusal of a failed test lists the fields too.
+    .catch(refusal => (refusal instanceof Refusal && refusal.body.fields ? refusal.body : { fields: [], error: reason(refusal) }));
+  if (name === openedName) fieldTable.show(fields, error ?? "");
+}
+
+async function showPoll() {
+  /** @type {Api.PollStatus[]} */
+  const polls = await get(["polls"]);
+  const poll = polls.find(({ name }) => name === openedName);
+  if (!poll) return pollDetails.close();
+  update(byId("poll-trouble"), [troubleText(poll)]);
+  unitTable.show(poll.units, "");
+}
+
+export const showPolls = async () => pollTable.show(await get(["polls"]), "No Modbus device is polled. The tables [bus.NAME] and [poll.NAME] add one.");

@@ -1,0 +1,99 @@
+// The arithmetic of charts: round steps, the local calendar, gaps, and which lines can share a value axis.
+
+import { DAY, exactTime, HOUR, MINUTE, SECOND, zoneOffsetMs } from "./format.js";
+
+/** @typedef {{from: number, to: number}} Span */
+/** @typedef {{low: number, high: number}} Range */
+/** @typedef {"day" | "month"} Period */
+
+/**
+ * A bar is a point that lasts `until` some time.
+ * @typedef {{time: number, value: number | string, low?: number, high?: number, until?: number}} Point
+ */
+
+const TIME_STEPS = [
+  1, 2, 5, 10, 20, 50, 100, 200, 500,
+  ...[SECOND, MINUTE].flatMap(unit => [1, 2, 5, 10, 15, 30].map(times => times * unit)),
+  ...[1, 2, 3, 6, 12].map(times => times * HOUR),
+  ...[1, 2, 7, 14, 30, 60, 90, 180, 365].map(times => times * DAY),
+];
+const MONTH = 30 * DAY;
+/** A line lies flat if it fills less than this share of its axis. */
+const FLAT_SHARE = 1 / 25;
+/** Values differ in size if one is so many times the other. */
+const SIZE_RATIO_MAX = 10;
+
+/** A round length of time that cuts a span into at most so many parts. @param {Span} span @param {number} parts */
+export function timeStep({ from, to }, parts) {
+  const least = (to - from) / parts;
+  return TIME_STEPS.find(step => step >= least) ?? Math.ceil(least / DAY) * DAY;
+}
+
+/** The local midnight at which a time's day or month begins, or a `later` one. @param {number} time @param {Period} period */
+export function periodStart(time, period, later = 0) {
+  const date = new Date(time);
+  const [year, month] = [date.getFullYear(), date.getMonth()];
+  return (period === "day" ? new Date(year, month, date.getDate() + later) : new Date(year, month + later, 1)).getTime();
+}
+
+/** `2026-11-29` or `2026-11`. @param {number} time @param {Period} period */
+export const periodName = (time, period) => exactTime(time).slice(0, period === "day" ? 10 : 7);
+
+/** The marks of a time axis. Those of days and months follow the calendar. @param {Span} span @param {number} parts */
+export function timeTicks(span, parts) {
+  const step = timeStep(span, parts);
+  const ticks = [];
+  if (step >= DAY) {
+    const period = step >= MONTH ? "month" : "day";
+    const stride = Math.round(step / (period === "month" ? MONTH : DAY));
+    for (let time = periodStart(span.from - 1, period, 1); time <= span.to; time = periodStart(time, period, stride)) {
+      ticks.push({ time, label: periodName(time, period) });
+    }
+    return ticks;
+  }
+  const offset = zoneOffsetMs(span.to);
+  for (let time = Math.ceil((span.from + offset) / step) * step - offset; time <= span.to; time += step) {
+    const text = exactTime(time);
+    const clock = text.slice(11, step >= MINUTE ? 16 : step >= SECOND ? 19 : 23);
+    ticks.push({ time, label: text.endsWith("00:00:00.000") ? text.slice(0, 10) : clock });
+  }
+  return ticks;
+}
+
+/** The least and the greatest value. Bars reach down to zero. @param {Point[]} points @returns {Range} */
+export function rangeOf(points) {
+  const values = points.flatMap(({ value, low, high, until }) => [low ?? Number(value), high ?? Number(value), until ? 0 : Number(value)]);
+  return { low: Math.min(...values), high: Math.max(...values) };
+}
+
+/** Round values that enclose a range, in about so many steps. @param {Range} range @param {number} parts */
+export function valueTicks({ low, high }, parts) {
+  if (low > high) return [];
+  if (high - low <= Math.abs(high) * 1e-12) [low, high] = [low - Math.abs(low) / 20, high + (Math.abs(high) / 20 || 1)];
+  const least = high / parts - low / parts;
+  const step = [1, 2, 5, 10].map(times => times * 10 ** Math.floor(Math.log10(least))).find(one => one >= least) ?? least;
+  const first = Math.floor(low / step);
+  return Array.from({ length: Math.min(parts + 3, Math.ceil(high / step) - first + 1) }, (_, at) => (first + at) * step);
+}
+
+/** Whether two lines can be read on one axis: they are of one size, and neither presses the other flat. @param {Range} a @param {Range} b */
+export function fitTogether(a, b) {
+  const sizes = [a, b].map(({ low, high }) => Math.max(Math.abs(low), Math.abs(high)));
+  const joint = Math.max(a.high, b.high) - Math.min(a.low, b.low);
+  const spreads = [a, b].map(({ low, high }) => high - low).filter(spread => spread > 0);
+  if (spreads.some(spread => spread < FLAT_SHARE * joint)) return false;
+  return spreads.length === 2 || Math.max(...sizes) <= SIZE_RATIO_MAX * Math.min(...sizes);
+}
+
+/** A silence of more than this is a gap: four times the usual distance of the points. @param {Point[]} points */
+export function gapMs(points) {
+  const distances = points.slice(1).map((point, at) => point.time - points[at].time).toSorted((a, b) => a - b);
+  return 4 * (distances[Math.floor((distances.length - 1) / 2)] ?? Infinity);
+}
+
+/** The points between gaps. @param {Point[]} points */
+export function runsOf(points) {
+  const gap = gapMs(points);
+  const starts = points.flatMap((point, at) => (at === 0 || point.time - points[at - 1].time > gap ? [at] : []));
+  return starts.map((start, at) => points.slice(start, starts[at + 1]));
+}

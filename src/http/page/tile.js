@@ -1,0 +1,81 @@
+// A tile: the name of a series, its main value, its last day as a small line, and in words whatever is wrong with it.
+
+import { drawing, element, topicText } from "./dom.js";
+import { duration, isPlainField, NONE, now, numberOf, quantity, SECOND, shortened } from "./format.js";
+
+/** @import { Child } from "./dom.js" */
+
+/**
+ * `alarm` is raised or silent, and `note` is said after it. A tile `isOutdated` while the gateway does not answer.
+ * @typedef {{
+ *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, stale: boolean,
+ *   alarm: string | null, note: string, isOutdated?: boolean,
+ * }} Face
+ */
+
+const TEXT_LENGTH_MAX = 40;
+/** A longer name, such as a topic, gets smaller letters and a third line. */
+const NAME_LENGTH_LONG = 28;
+/** A younger value does not count its seconds, so that the page stays calm. */
+const FRESH_MS = 10 * SECOND;
+const LINE_HEIGHT = 30;
+
+/** Without decimals of its own, a number gets as many as a glance takes in. @param {Api.TileValue} main */
+function valueText({ value, decimals }) {
+  const number = numberOf(value);
+  if (number === null) return typeof value === "boolean" ? (value ? "yes" : "no") : shortened(String(value), TEXT_LENGTH_MAX);
+  const rounded = Math.abs(number) >= 1000 ? Math.round(number) : Number(number.toPrecision(4));
+  // A hyphen is too short to be seen across a room.
+  return quantity(decimals === null ? rounded : number, { decimals }).replace(/^-/u, "−");
+}
+
+/** A counter's line is its use, and is drawn as bars from zero. @param {(number | null)[]} line @param {boolean} isCounter */
+function smallLine(line, isCounter) {
+  const known = line.filter(value => value !== null);
+  const [low, high] = [Math.min(...known, isCounter ? 0 : Infinity), Math.max(...known)];
+  /** @param {number} value */
+  const y = value => (LINE_HEIGHT - 3 - (high > low ? (value - low) / (high - low) : isCounter ? 0 : 0.5) * (LINE_HEIGHT - 6)).toFixed(1);
+  let [stroke, area] = ["", ""];
+  line.forEach((value, at) => {
+    if (value === null) return;
+    if (isCounter) {
+      area += `M${at + 0.15} ${LINE_HEIGHT}V${y(value)}h.7V${LINE_HEIGHT}`;
+      return;
+    }
+    const corner = `${at + 0.5} ${y(value)}`;
+    const start = (line[at - 1] ?? null) === null ? `${at} ${y(value)}` : "";
+    const isLast = (line[at + 1] ?? null) === null;
+    stroke += `${start && `M${start}`}L${corner}${isLast ? "h.5" : ""}`;
+    area += `${start && `M${at} ${LINE_HEIGHT}L${start}`}L${corner}${isLast ? `h.5V${LINE_HEIGHT}` : ""}`;
+  });
+  const box = { viewBox: `0 0 ${line.length || 1} ${LINE_HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" };
+  return drawing("svg", box, drawing("path", { class: isCounter ? "bars" : "area", d: area }), drawing("path", { class: "stroke", d: stroke }));
+}
+
+/** The classes of a tile, and the words that say the same. @param {Face} face */
+function condition({ alarm, note, stale, isOutdated }) {
+  if (isOutdated) return { classes: "warn stale", text: alarm ? "Was in alarm" : "Last known" };
+  if (alarm === "raised") return { classes: stale ? "bad stale" : "bad", text: `${stale ? "Alarm, stale" : "Alarm"}${note}` };
+  if (alarm) return { classes: "warn stale", text: `Silent${note}` };
+  return stale ? { classes: "warn stale", text: "Stale" } : { classes: "", text: "" };
+}
+
+/** @param {Face} face @param {Child} action */
+export function tileElement(face, action = null) {
+  const { name, href, main, line, isOutdated } = face;
+  const { classes, text } = condition(face);
+  const [value, unit] = [main ? valueText(main) : NONE, main?.unit ?? ""];
+  const title = href ? element("a", { href, title: name, "aria-label": name }, topicText(name)) : topicText(name);
+  const ageMs = now() - (main?.time_ms ?? 0);
+  const ageText = ageMs < FRESH_MS && !isOutdated ? "just now" : `${duration(ageMs)} ago`;
+  const fieldName = main && !isPlainField(main.name) ? main.name : "";
+  // The style sheet makes a long value smaller, so that no digit is cut off.
+  const width = Math.ceil(value.length + 0.55 * unit.length);
+  return element("li", { class: `tile ${classes}` },
+    element("div", { class: "title" }, element("h3", { class: name.length > NAME_LENGTH_LONG ? "long" : "" }, title), action),
+    element("div", { class: "value", style: `--letters: ${width}` }, element("b", {}, value), unit ? element("span", {}, ` ${unit}`) : null),
+    smallLine(line ?? [], main?.counter ?? false),
+    element("div", { class: "foot" },
+      text ? element("strong", {}, text) : element("span", {}, fieldName),
+      element("span", { class: "age" }, main ? ageText : "no value")));
+}
