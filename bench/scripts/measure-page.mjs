@@ -1,5 +1,6 @@
-// The gateway's CPU time with and without ten viewers in Chromium, while 2 000 topics get a message a second each. Every
-// viewer has the latest values and a live chart of three series open. Usage: node bench/scripts/measure-page.mjs PROGRAM [SECONDS]
+// What the console costs while 2 000 series get a reading a second each: the time until Chromium shows the first page, and the gateway's CPU
+// time without viewers, with ten on the first page, and with ten who each have the latest values and a live chart of three series open.
+// Usage: node bench/scripts/measure-page.mjs PROGRAM [SECONDS]
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
@@ -8,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import plant from "../../tests/interop/programs/plant.cjs";
 
 const [program, seconds = "60"] = process.argv.slice(2);
-const [TOPICS, VIEWERS] = [2000, 10];
+const [TOPICS, VIEWERS, VISITS] = [2000, 10, 5];
 /** A loopback address of this process alone. */
 const host = `127.${64 + ((process.pid >> 16) % 64)}.${(process.pid >> 8) % 256}.${process.pid % 256}`;
 const folder = fs.mkdtempSync(`${os.tmpdir()}/measure-page-`);
@@ -40,14 +41,40 @@ const publisher = setInterval(() => {
 console.log(`no viewer: ${await load()} % of one core`);
 
 const browser = await plant.browser();
-for (let viewer = 0; viewer < VIEWERS; viewer++) {
+const origin = `http://${host}:20002/`;
+
+/** @returns {Promise<number>} milliseconds from the start of a visit with an empty cache until the first page has been painted with its values */
+async function firstPageMs() {
   const page = await browser.newPage();
-  page.on("response", response => (response.ok() ? answers++ : refusals++));
-  await page.goto(`http://${host}:20002/#span=1h${[0, 1, 2].map(n => `&topic=sensors/${viewer * 3 + n}`).join("")}`);
+  await page.goto(origin, { waitUntil: "commit" });
+  // The first page of 0.4.0 has figures in place of tiles.
+  const shown = await page.waitForFunction(() => document.querySelector(".tile a, #path dd")
+    && new Promise(resolve => requestAnimationFrame(() => setTimeout(() => resolve(performance.now())))));
+  const tookMs = Math.round(await shown.jsonValue());
+  await page.close();
+  return tookMs;
 }
-answers = 0;
-console.log(`${VIEWERS} viewers: ${await load()} % of one core; ${answers} answers, ${refusals} refusals`);
-console.log(`the page: ${(await (await fetch(`http://${host}:20002/`)).arrayBuffer()).byteLength} bytes`);
+
+/** @param {string} what @param {(viewer: number) => string} fragment */
+async function measureViewers(what, fragment) {
+  const pages = [];
+  for (let viewer = 0; viewer < VIEWERS; viewer++) {
+    const page = await browser.newPage();
+    page.on("response", response => (response.ok() ? answers++ : refusals++));
+    await page.goto(origin + fragment(viewer));
+    pages.push(page);
+  }
+  [answers, refusals] = [0, 0];
+  console.log(`${VIEWERS} viewers of ${what}: ${await load()} % of one core; ${answers} answers, ${refusals} refusals`);
+  for (const page of pages) await page.close();
+}
+
+const visits = [];
+for (let visit = 0; visit < VISITS; visit++) visits.push(await firstPageMs());
+console.log(`the first page is usable after ${visits[0]} ms, and at later visits after ${visits.slice(1).join(", ")} ms`);
+await measureViewers("the first page", () => "");
+await measureViewers("a chart", viewer => `#span=1h${[0, 1, 2].map(n => `&topic=sensors/${viewer * 3 + n}`).join("")}`);
+console.log(`the page: ${(await (await fetch(origin)).arrayBuffer()).byteLength} bytes`);
 
 clearInterval(publisher);
 sensor.socket.destroy();

@@ -1,5 +1,6 @@
-"""The console in Debian's Chromium, driven by programs/page.cjs. `PAGE_SCREENSHOTS=FOLDER` keeps a picture of each view."""
+"""The console in Debian's Chromium, driven by programs/page*.cjs. `PAGE_SCREENSHOTS=FOLDER` keeps a picture of each view."""
 
+import subprocess
 
 import pytest
 from helpers.gateway import PROGRAMS, ROOT, Authority, run
@@ -20,3 +21,17 @@ def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
     gateway.set("uplink.hook.backoff", first="100ms", max="200ms").start()
     addresses = [f"https://{gateway.address('https')}", gateway.address("mqtt"), gateway.address("amqp"), gateway.address("wss")]
     run("node", PROGRAMS / "page.cjs", *addresses, cwd=ROOT, timeout=600)
+
+
+def test_a_browser_shows_the_plant_by_name_with_its_alarms_charts_and_a_wall_display(gateway):
+    gateway.users(ada="secret").set("auth", admins=["ada"]).set("ingest.readings", time="at")
+    gateway.set("rule.warm", topics=["sensors/0x00158d0001a2b301"], clear="temperature < -17", **{"raise": "temperature > -15"})
+    # Nobody listens there, so the bus is down.
+    gateway.set("bus.cellar", url=f"tcp://{gateway.address('amqps')}").set("poll.meters", bus="cellar", units=[3])
+    gateway.set("poll.meters.fields.volts", input=0, type="u16").start()
+    line = ["node", PROGRAMS / "page_plant.cjs", f"http://{gateway.address('http')}", gateway.address("mqtt")]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, cwd=ROOT) as browser:
+        for wish in browser.stdout:
+            {"kill": gateway.kill, "start": gateway.start}[wish.strip()]()
+            print("done", file=browser.stdin, flush=True)
+    assert browser.returncode == 0

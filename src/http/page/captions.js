@@ -121,6 +121,7 @@ async function saveCaption(entered) {
     const changed = changes(entered, ["field_name", "unit", "decimals", "counter"], ` ${at}`);
     return Object.keys(changed).length > 0 ? { field: fieldAt(at), ...changed } : [];
   });
+  /** @type {Record<string, string>} */
   const which = tileId === null ? { topic: entered.topic, ...(entered.tags ? { tags: entered.tags } : null) } : { tile: tileId };
   /** @type {Api.CaptionSet | null} */
   let last = null;

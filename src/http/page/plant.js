@@ -70,6 +70,16 @@ function showGroups({ tiles, groups, total }) {
   keepingFocus(byId("tiles"), () => update(byId("tiles"), sections));
 }
 
+/** The button that narrows the tiles to one state, if any tile has it. @param {string} state @param {number} tiles @param {string} text */
+function stateButton(state, tiles, text) {
+  const isWanted = wantedState === state;
+  if (tiles === 0 && !isWanted) return [];
+  return button({ class: "chip tick", "aria-pressed": String(isWanted) }, () => {
+    wantedState = isWanted ? "" : state;
+    turnTo(0);
+  }, `${count(tiles)} ${text}`);
+}
+
 /** @param {Api.Tiles} answer */
 function showFilters({ groups, alarms, stale, total, tiles }) {
   const chosen = groupChoice.value;
@@ -78,12 +88,7 @@ function showFilters({ groups, alarms, stale, total, tiles }) {
   update(groupChoice, [element("option", { value: "" }, "All groups"), ...options]);
   if (groupChoice.value !== chosen) groupChoice.value = chosen;
   groupChoice.hidden = values.size < 2 && !chosen;
-  /** @param {string} state @param {number} number @param {string} text */
-  const filter = (state, number, text) => (number === 0 && wantedState !== state ? [] : button({ class: "chip", "aria-pressed": String(wantedState === state) }, () => {
-    wantedState = wantedState === state ? "" : state;
-    turnTo(0);
-  }, `${count(number)} ${text}`));
-  update(byId("tile-states"), [filter("alarm", alarms, "in alarm"), filter("stale", stale, "stale")].flat());
+  update(byId("tile-states"), [stateButton("alarm", alarms, "in alarm"), stateButton("stale", stale, "stale")].flat());
   byId("tile-pager").hidden = total <= PAGE_TILES;
   byId("tile-position").textContent = position(offset, tiles.length, total);
   previous.disabled = offset === 0;
@@ -92,6 +97,7 @@ function showFilters({ groups, alarms, stale, total, tiles }) {
 
 /** @param {Api.Alarms} alarms */
 function showOpenAlarms({ newest, raised, silent }) {
+  /** @type {HTMLElement[]} */
   const shown = newest.toSorted((a, b) => Number(b.state === "raised") - Number(a.state === "raised")).slice(0, ALARMS_MAX).map(alarmLine);
   const more = raised + silent - shown.length;
   if (more > 0 && shown.length > 0) shown.push(element("a", { href: "#view=alarms" }, dim(`and ${counted(more, "more alarm")}`)));

@@ -71,6 +71,7 @@ async function test(name, unit) {
   if (name === openedName) fieldTable.show(fields, error ?? "");
 }
 
+/** @returns {Promise<void>} */
 async function showPoll() {
   /** @type {Api.PollStatus[]} */
   const polls = await get(["polls"]);

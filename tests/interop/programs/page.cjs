@@ -69,7 +69,7 @@ async function readings(page, { sensor, from, to }) {
   await press(page, "Next page");
   await see(page, "#latest .position", "51–100 of 400");
   await search(page, "#latest", "ROOM 496");
-  await see(page, "#latest tbody", /^sensors\/room-49622.6/);
+  await see(page, "#latest tbody", /^sensors\/room-496✎22.6/);
   await search(page, "#latest", "");
   await see(page, "#latest tr", /boiler.*burner true.*mode heating/);
   for (const field of ["flow", "back", "burner", "mode"]) await press(page, `Chart sensors/boiler ${field}`);
@@ -79,7 +79,7 @@ async function readings(page, { sensor, from, to }) {
   for (const [id, time] of Object.entries({ from, to })) await page.fill(`#${id}`, new Date(time).toISOString().slice(0, 19).replace(/:00$/, ""));
   await see(page, "#said", / ms,/);
   await page.reload();
-  await charted(page, /flow: \d+ points, [1-9]\d* gaps?;.*back.*burner: 2 states.*mode: 2 states/);
+  await charted(page, /flow \(panel 1\): \d+ points, [1-9]\d* gaps?;.*back.*burner: 2 states.*mode: 2 states/);
   await chart(page);
 }
 

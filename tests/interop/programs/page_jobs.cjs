@@ -30,7 +30,7 @@ exports.keyboard = async page => {
   for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
   assert.match(await focused(page), /^Chart\. /);
   await page.locator("#latest td button").first().focus();
-  for (const key of ["ArrowDown", "ArrowDown", "ArrowRight"]) await page.keyboard.press(key);
+  for (const key of ["ArrowDown", "ArrowDown", "ArrowRight", "ArrowRight"]) await page.keyboard.press(key);
   assert.match(await focused(page), /^Chart sensors\/boiler \w+$/);
   for (const key of ["Tab", "Tab"]) await page.keyboard.press(key);
   assert.equal(await focused(page), "Time span");
@@ -45,13 +45,13 @@ exports.meters = async (page, { sensor }) => {
   }
   await page.selectOption("[aria-label=Collection]", "meters");
   await page.selectOption("#latest [aria-label=Order]", "oldest");
-  await see(page, "#latest tr:first-child", /^meters\/hall\/east\/stoppedwatts 5\d h \d+ min, stale$/);
-  await see(page, "#latest tr", /^meters\/hall\/east\/mainvolts 230watts 4000\d+ (s|min)$/);
+  await see(page, "#latest tr:first-child", /^meters\/hall\/east\/stopped✎watts 5\d h \d+ min, stale$/);
+  await see(page, "#latest tr", /^meters\/hall\/east\/main✎(volts 230|watts 4000){2}\d+ (s|min)$/);
   assert.equal(await page.locator("#latest tr:first-child wbr").count(), 4);
   for (const field of ["watts", "volts"]) await press(page, `Chart meters/hall/east/main ${field}`);
-  await charted(page, /watts: \d+ points.*volts \(right axis\): \d+ points/);
-  await inspect(page, "axes");
-  await press(page, "Switch the axis of meters/hall/east/main volts");
+  await charted(page, /watts \(panel 1\): \d+ points.*volts \(panel 2\): \d+ points/);
+  await inspect(page, "panels");
+  await press(page, "Move meters/hall/east/main volts to another panel");
   await charted(page, /volts: \d+ points/);
   await page.reload();
   await charted(page, /watts: \d+ points.*volts: \d+ points/);
@@ -63,9 +63,9 @@ exports.alarms = async (page, { sensor }) => {
   const reports = setInterval(report, 300);
   await see(page, "#alarm-count", "1 alarm");
   await go(page, "Overview");
-  await see(page, "#newest-alarms tbody", `${topic}raised`);
+  await see(page, "#newest-alarms tbody", `${topic} is raised`);
   await page.click("#alarm-count");
-  await see(page, "#alarm-list tbody", /raisedwarm.*"celsius":9/);
+  await see(page, "#alarm-list tbody", /warm .* is raised: celsius is 9/);
   clearInterval(reports);
   await see(page, "#alarm-list .pill", "silent");
   await inspect(page, "alarms");
@@ -84,10 +84,10 @@ exports.alarms = async (page, { sensor }) => {
   await press(page, "Forget");
   await see(page, "#alarm-list", "No alarm is open");
   await go(page, "Alarms", "History");
-  await see(page, "#alarm-history tbody", /^meters.*forgotten.*silent.*raised/);
+  await see(page, "#alarm-history tbody", /^Alarm.*forgotten.*silent.*raised/);
   await inspect(page, "history");
   await go(page, "Alarms", "Rules");
-  await see(page, "#rule-list tbody", /^warmalarmrunningmeters/);
+  await see(page, "#rule-list tbody", /^warm meters\/\+.*celsius > 8.*alarmrunningmeters/);
   await inspect(page, "rules");
 };
 

@@ -1,4 +1,4 @@
-// What the tasks of page.cjs and page_jobs.cjs share: the addresses, a page that is logged in, and a user's moves on it.
+// What the tasks of page.cjs, page_jobs.cjs and page_plant.cjs share: the addresses, a page that is logged in, and a user's moves on it.
 const assert = require("node:assert/strict");
 const plant = require("./plant.cjs");
 
@@ -31,7 +31,8 @@ async function logIn(page, user, password) {
   await page.keyboard.press("Enter");
 }
 
-async function open(browser, screen, user, password = "secret") {
+/** A page in a context of its own, whose faults are collected. */
+async function watched(browser, screen) {
   const context = await browser.newContext({ ...SCREENS[screen], ignoreHTTPSErrors: true, timezoneId: "UTC" });
   const page = Object.assign(await context.newPage(), { screen });
   page.setDefaultTimeout(60_000);
@@ -39,6 +40,11 @@ async function open(browser, screen, user, password = "secret") {
   page.on("console", message => message.text().includes("Content Security Policy") && faults.push(message.text()));
   page.on("request", request => new URL(request.url()).origin === origin || faults.push(`a request to ${request.url()}`));
   page.on("response", response => /^basic/i.test(response.headers()["www-authenticate"] ?? "") && faults.push(`the browser's own login at ${response.url()}`));
+  return page;
+}
+
+async function open(browser, screen, user, password = "secret") {
+  const page = await watched(browser, screen);
   await page.goto(origin);
   await logIn(page, user, password);
   await page.locator("#caller", { hasText: user }).waitFor({ state: "attached" });
@@ -55,7 +61,7 @@ async function statusOf(page, method, path, body, token) {
 
 /** What holds in every view. */
 async function inspect(page, name) {
-  const fullPage = ["health", "readings", "overview", "trace"].includes(name);
+  const fullPage = ["health", "readings", "overview", "trace", "plant", "limit", "panels", "bars"].includes(name);
   if (process.env.PAGE_SCREENSHOTS) await page.screenshot({ path: `${process.env.PAGE_SCREENSHOTS}/${page.screen}-${name}.png`, fullPage });
   const found = await page.evaluate(() => ({
     markup: document.querySelectorAll("img").length,
@@ -68,5 +74,5 @@ async function inspect(page, name) {
 
 module.exports = {
   amqpAddress, charted, device, faults, go, inspect, logIn, MARKUP, mqttAddress, open, press, range, SCREENS, search, see, statusOf, tokenOf,
-  webhookAddress,
+  watched, webhookAddress,
 };
