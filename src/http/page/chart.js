@@ -74,6 +74,7 @@ export class Chart {
     canvas.ondblclick = () => onZoom?.(null);
     canvas.onkeydown = event => this.#key(event);
     new ResizeObserver(() => this.#paint()).observe(canvas);
+    matchMedia("(prefers-color-scheme: dark)").onchange = () => this.#paint();
   }
 
   /** @param {Line[]} lines @param {Span} span */
@@ -141,7 +142,7 @@ export class Chart {
     this.#plot = new Plot(this.#pen, this.lines, this.span);
     this.#plot.paint();
     this.#hover.hidden = this.#cursor === null || this.lines.length === 0;
-    if (this.#cursor !== null) this.#showCursor(this.#cursor);
+    if (this.#cursor !== null) this.#showCursor(Math.min(this.#cursor, this.#plot.right));
   }
 
   /** @param {number} x */

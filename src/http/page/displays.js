@@ -114,7 +114,7 @@ async function revoke(name) {
 export async function showDisplays() {
   update(byId("display-actions"), [roleButton("operator", "New", "wall display", () => openForm(null))]);
   if (!hasRole("operator")) return displayTable.show([], "Needs the role operator.");
-  displayTable.show(await get(["displays"], { limit: 1000 }), "There is no wall display yet.");
+  displayTable.show(await get(["displays"]), "There is no wall display yet.");
 }
 
 onSubmit("display-form", saveDisplay);

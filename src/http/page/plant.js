@@ -49,23 +49,25 @@ async function loadTiles() {
   return answer;
 }
 
-/** @param {Api.Tile} tile @param {boolean} isOneOfMany */
-function linkedTile(tile, isOneOfMany) {
+/** @param {Api.Tile} tile @param {Api.Tiles} answer */
+function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const { id, name, main, stale, alarm } = tile;
   // Among many, the list beside the chart is narrowed to this series, so that its other values are at hand.
-  const href = chartAddress(tile, main ? [main] : [], { span: "1d", ...(isOneOfMany ? { search: name } : null) });
+  const href = chartAddress(tile, main ? [main] : [], { span: "1d", ...(total > PAGE_ROWS ? { search: name } : null) });
   const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
   const note = alarm?.state === "raised" ? `${handling}: ${alarm.rule}` : handling;
-  return tileElement({ name, href, main, stale, line: lines.get(id) ?? null, alarm: alarm?.state ?? null, note }, editButton(tile));
+  const [line, gapMax] = [lines.get(id) ?? null, tile.stale_after_ms / stepMs];
+  return tileElement({ name, href, main, stale, line, gapMax, alarm: alarm?.state ?? null, note }, editButton(tile));
 }
 
 /** @param {Api.Tiles} answer */
-function showGroups({ tiles, groups, total }) {
+function showGroups(answer) {
+  const { tiles, groups } = answer;
   const isGrouped = groups.some(group => group.name);
   const sections = [...new Set(tiles.map(tile => tile.group))].map(name => {
     const own = tiles.filter(tile => tile.group === name);
     const heading = isGrouped ? element("h2", {}, name || "Without a group") : null;
-    return element("div", { class: "group", style: `--tiles: ${own.length}` }, heading, element("ul", {}, ...own.map(tile => linkedTile(tile, total > PAGE_ROWS))));
+    return element("div", { class: "group", style: `--tiles: ${own.length}` }, heading, element("ul", {}, ...own.map(tile => linkedTile(tile, answer))));
   });
   keepingFocus(byId("tiles"), () => update(byId("tiles"), sections));
 }

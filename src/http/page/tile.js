@@ -6,16 +6,17 @@ import { duration, isPlainField, NONE, now, numberOf, quantity, SECOND, shortene
 /** @import { Child } from "./dom.js" */
 
 /**
- * `alarm` is raised or silent, and `note` is said after it. A tile `isOutdated` while the gateway does not answer.
+ * `alarm` is raised or silent, and `note` is said after it. Points of the `line` up to `gapMax` apart are joined.
+ * A tile `isOutdated` while the gateway does not answer.
  * @typedef {{
- *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, stale: boolean,
+ *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, gapMax: number, stale: boolean,
  *   alarm: string | null, note: string, isOutdated?: boolean,
  * }} Face
  */
 
 const TEXT_LENGTH_MAX = 40;
 /** A longer name, such as a topic, gets smaller letters and a third line. */
-const NAME_LENGTH_LONG = 28;
+const NAME_LENGTH_LONG = 22;
 /** A younger value does not count its seconds, so that the page stays calm. */
 const FRESH_MS = 10 * SECOND;
 const LINE_HEIGHT = 30;
@@ -27,6 +28,20 @@ function valueText({ value, decimals }) {
   const rounded = Math.abs(number) >= 1000 ? Math.round(number) : Number(number.toPrecision(4));
   // A hyphen is too short to be seen across a room.
   return quantity(decimals === null ? rounded : number, { decimals }).replace(/^-/u, "−");
+}
+
+/**
+ * Joins the points of a sensor that reports less often than the line has points. A longer silence stays a gap.
+ * @param {(number | null)[]} line @param {number} gapMax in points
+ */
+function joined(line, gapMax) {
+  return line.map((value, at) => {
+    if (value !== null) return value;
+    const before = line.findLastIndex((one, place) => place < at && one !== null);
+    const after = line.findIndex((one, place) => place > at && one !== null);
+    if (before < 0 || after < 0 || after - before > gapMax) return null;
+    return Number(line[before]) + ((Number(line[after]) - Number(line[before])) * (at - before)) / (after - before);
+  });
 }
 
 /** A counter's line is its use, and is drawn as bars from zero. @param {(number | null)[]} line @param {boolean} isCounter */
@@ -62,7 +77,7 @@ function condition({ alarm, note, stale, isOutdated }) {
 
 /** @param {Face} face @param {Child} action */
 export function tileElement(face, action = null) {
-  const { name, href, main, line, isOutdated } = face;
+  const { name, href, main, line, gapMax, isOutdated } = face;
   const { classes, text } = condition(face);
   const [value, unit] = [main ? valueText(main) : NONE, main?.unit ?? ""];
   const title = href ? element("a", { href, title: name, "aria-label": name }, topicText(name)) : topicText(name);
@@ -74,7 +89,7 @@ export function tileElement(face, action = null) {
   return element("li", { class: `tile ${classes}` },
     element("div", { class: "title" }, element("h3", { class: name.length > NAME_LENGTH_LONG ? "long" : "" }, title), action),
     element("div", { class: "value", style: `--letters: ${width}` }, element("b", {}, value), unit ? element("span", {}, ` ${unit}`) : null),
-    smallLine(line ?? [], main?.counter ?? false),
+    main?.counter ? smallLine(line ?? [], true) : smallLine(joined(line ?? [], gapMax), false),
     element("div", { class: "foot" },
       text ? element("strong", {}, text) : element("span", {}, fieldName),
       element("span", { class: "age" }, main ? ageText : "no value")));

@@ -59,8 +59,8 @@ function draw() {
   const area = byId("wall-tiles");
   const columns = columnsFor(each, area);
   area.style.cssText = `--columns: ${columns}; --rows: ${Math.ceil(each / columns) || 1}`;
-  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, stale, alarm, acknowledged }) =>
-    tileElement({ name, main, line, stale, alarm, note: acknowledged ? ", seen" : "", isOutdated })));
+  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, stale, stale_after_ms: staleMs, alarm, acknowledged }) =>
+    tileElement({ name, main, line, gapMax: staleMs / (wall?.line_step_ms ?? 1), stale, alarm, note: acknowledged ? ", seen" : "", isOutdated })));
 }
 
 /** @param {number} pages */
