@@ -57,12 +57,12 @@ async function populate(sensor) {
 async function readings(page, { sensor, from, to }) {
   await go(page, "Readings");
   await see(page, "#latest .position", "1–50 of 400");
-  await press(page, `Chart sensors/${MARKUP} \\"${MARKUP}\\"`);
+  await press(page, `Chart sensors/${MARKUP} ${MARKUP}`);
   await charted(page, /onerror.*: 1 state/);
   const { y, height } = await page.locator("#chart canvas").boundingBox();
   assert.ok(y >= 0 && y + height <= page.viewportSize().height + 1, "a picked value shows its chart");
   await inspect(page, "markup");
-  await press(page, `Remove sensors/${MARKUP} \\"${MARKUP}\\"`);
+  await press(page, `Remove sensors/${MARKUP} ${MARKUP}`);
   sensor.publish("sensors/0-first", 22.5);
   await charted(page, page.screen === "desktop" ? /0-first: 2 points, \d gaps?$/ : /0-first: 3 points, \d gaps?$/);
   await press(page, "Remove sensors/0-first");
