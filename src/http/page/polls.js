@@ -16,11 +16,14 @@ const shortTime = ms => (ms !== null && ms < 10 * SECOND ? `${count(ms)} ms` : d
 /** @param {{error: string | null, advice?: string | null}} subject */
 const troubleText = ({ error, advice }) => element("div", {}, prose(error ?? ""), element("div", { class: "dim" }, prose(advice ?? "")));
 
+/** @param {Api.PollStatus} poll */
+const answering = ({ state, units }) => (state === "down" ? 0 : units.filter(unit => unit.state !== "silent" && unit.answer_age_ms !== null).length);
+
 const pollTable = new Table("poll-list", "PollStatus", [
   { label: "name", member: "name", kind: "text", format: (name, poll) => element("div", {}, opener(`poll ${name}`, () => openPoll(name), name), troubleText(poll)) },
   { label: "state", member: "state", kind: "word", format: statePill },
   { label: "bus", member: "bus", kind: "text", format: (bus, { url }) => element("div", {}, bus, element("div", { class: "dim" }, url)) },
-  { label: "answering", member: "units", kind: "number", format: units => `${units.filter(({ state }) => ["ok", "degraded"].includes(state)).length} of ${units.length}` },
+  { label: "answering", member: "units", kind: "number", format: (units, poll) => `${answering(poll)} of ${units.length}` },
   { label: "every", member: "every_ms", kind: "number", format: shortTime },
   { label: "took", member: "took_ms", kind: "number", format: shortTime },
   countColumn("published", "published"),
