@@ -152,7 +152,7 @@ async function polls(page) {
   await inspectBoth(page, "polls");
   await press(page, "Open poll meters");
   await press(page, "Test unit 3");
-  await see(page, "#poll-test", /refused/i);
+  await see(page, "#poll-test tbody", /^volts.*the bus is down/);
   await press(page, "Close");
 }
 
