@@ -215,9 +215,9 @@ async function taggedSeries(page) {
   await statusOf(page, "POST", "write?db=telegraf", "cpu,host=a idle=10\ncpu,host=b idle=90\n");
   await go(page, "Readings");
   await page.selectOption("[aria-label=Collection]", "telegraf");
-  await press(page, "Chart influx/telegraf/cpu host='b' idle");
+  await press(page, "Chart influx/telegraf/cpu (host=b) idle");
   await page.hover("#chart canvas");
-  await see(page, "#chart .hover", /host='b' idle 90$/);
+  await see(page, "#chart .hover", /\(host=b\) idle 90$/);
 }
 
 async function asViewer(page) {
