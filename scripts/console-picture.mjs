@@ -6,7 +6,6 @@ import { createInterface } from "node:readline";
 import plant from "../tests/interop/programs/plant.cjs";
 
 const [program, path = new URL("../docs/console.png", import.meta.url).pathname] = process.argv.slice(2);
-const CHART = "topic=sensors/freezer1&field=celsius&topic=sensors/hall&field=humidity_percent&span=1d";
 const PATIENCE_MS = 120_000;
 
 /** @param {import("node:stream").Readable} output of the demo @returns {Promise<string>} */
@@ -28,12 +27,12 @@ const ended = once(demo, "exit");
 try {
   const address = await consoleAddress(demo.stdout);
   demo.stdout.resume();
-  const page = await browser.newPage({ viewport: { width: 1280, height: 734 } });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 682 } });
   page.setDefaultTimeout(PATIENCE_MS);
-  await page.goto(`${address}#${CHART}`);
+  await page.goto(address);
   // One freezer warms up and another falls silent.
   await page.getByText("2 alarms").waitFor();
-  await page.getByRole("img", { name: /right axis/u }).waitFor();
+  await page.getByText("2 in alarm").waitFor();
   await page.screenshot({ path });
   execFileSync("pngquant", ["--force", "--strip", "--nofs", "--output", path, "128", path]);
 } finally {
