@@ -132,6 +132,7 @@ impl LoadedSettings {
                     acl.iter().flat_map(|acl| rights::warnings(&config, acl, users.as_ref(), source)),
                 );
                 warnings.extend(uplinks_without_roots(&config, &places, source));
+                warnings.extend(gatewayd_modbus::warnings(&config, &places));
                 Ok(Self {
                     config,
                     files: files(path, source),

@@ -14,12 +14,22 @@ pub enum Interface {
     Uplink,
     /// The alarms about the gateway's own problems.
     Health,
+    /// The polls of Modbus devices.
+    Poll,
 }
 
 impl Interface {
     /// In the order of their numbers.
-    pub const ALL: [Self; 7] =
-        [Self::Mqtt, Self::Amqp, Self::Http, Self::Rule, Self::Presence, Self::Uplink, Self::Health];
+    pub const ALL: [Self; 8] = [
+        Self::Mqtt,
+        Self::Amqp,
+        Self::Http,
+        Self::Rule,
+        Self::Presence,
+        Self::Uplink,
+        Self::Health,
+        Self::Poll,
+    ];
 
     /// The name in metrics, lists and traces.
     #[must_use]
@@ -32,6 +42,7 @@ impl Interface {
             Self::Presence => "presence",
             Self::Uplink => "uplink",
             Self::Health => "health",
+            Self::Poll => "poll",
         }
     }
 
@@ -40,7 +51,7 @@ impl Interface {
     pub const fn takes_messages(self) -> bool {
         match self {
             Self::Mqtt | Self::Amqp | Self::Http | Self::Uplink => true,
-            Self::Rule | Self::Presence | Self::Health => false,
+            Self::Rule | Self::Presence | Self::Health | Self::Poll => false,
         }
     }
 
@@ -49,7 +60,13 @@ impl Interface {
     pub const fn confirms_transient_messages(self) -> bool {
         match self {
             Self::Amqp => true,
-            Self::Mqtt | Self::Http | Self::Rule | Self::Presence | Self::Uplink | Self::Health => false,
+            Self::Mqtt
+            | Self::Http
+            | Self::Rule
+            | Self::Presence
+            | Self::Uplink
+            | Self::Health
+            | Self::Poll => false,
         }
     }
 }

@@ -49,6 +49,11 @@ impl ApiRequest {
         matches!(self.layout, Layout::Text(_))
     }
 
+    /// Whether the answer is printed also when it tells of a test that has failed.
+    pub(crate) fn prints_failed_test(&self) -> bool {
+        self.call().is_some_and(|call| matches!(call.route.operation, Operation::Poll(_)))
+    }
+
     /// A note that the answer is not all of a list of `total` rows, if that is so.
     pub(crate) fn note_on_rest(&self, total: usize) -> Option<String> {
         let call = self.call()?;

@@ -242,6 +242,7 @@ pub(super) static VERBS: &[Verb] = &[
     messaging::QUEUES,
     super::rule::ALARM,
     super::rule::RULE,
+    super::poll::POLL,
     super::uplink::UPLINK,
     super::uplink::REPLAY,
     messaging::LOSSES,

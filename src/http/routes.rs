@@ -74,6 +74,7 @@ pub enum Operation {
     Login,
     Logout,
     Plant(super::plant::PlantOperation),
+    Poll(super::polls::PollOperation),
 }
 
 /// The callers that may use a route.
@@ -224,6 +225,7 @@ static TABLES: &[&[Route]] = &[
     super::influx::ROUTES,
     super::uplinks::ROUTES,
     super::rules::ROUTES,
+    super::polls::ROUTES,
 ];
 
 /// All routes.

@@ -23,6 +23,7 @@ use super::guard::passwords::Passwords;
 use super::health::RoundReviews;
 use super::http::followers::Followers;
 use super::loss_log::LossLog;
+use super::modbus::BusDriver;
 use super::socket::clients::ClientSockets;
 use super::stores::rules::run_rules;
 use super::stores::store_thread::Load;
@@ -44,6 +45,7 @@ pub(super) struct Rounds {
     dialer: Rc<Dialer>,
     followers: Rc<Followers>,
     page_tasks: PageTasks,
+    bus_driver: BusDriver,
     loss_log: Rc<LossLog>,
     reviews: RoundReviews,
 }
@@ -64,6 +66,7 @@ impl Rounds {
             dialer,
             followers,
             page_tasks,
+            bus_driver: BusDriver::default(),
             loss_log: Rc::default(),
             reviews: RoundReviews::default(),
         })
@@ -71,6 +74,10 @@ impl Rounds {
 
     pub fn core(&self) -> &Core {
         &self.core
+    }
+
+    pub const fn bus_driver(&self) -> &BusDriver {
+        &self.bus_driver
     }
 
     /// Runs a round whenever one is asked for or a deadline of the gateway has come. It never returns.
@@ -130,6 +137,7 @@ impl Rounds {
             core.gateway_mut().persisted(core.now(), persisted);
         }
         self.dialer.round();
+        self.bus_driver.round(core);
         while let Some(request) = self.next_backlog_request(now) {
             core.store().backlog(request);
         }

@@ -201,6 +201,11 @@ impl Target {
                 }
                 Ok(exit)
             }
+            Ok((424, body, _)) if request.prints_failed_test() => {
+                printer.piece(body.as_bytes())?;
+                printer.end()?;
+                self.failed(Ok((424, body)), io)
+            }
             Err(error) if began => writeln!(io.err, "the answer broke off: {error}").map(|()| Exit::Failed),
             answer => self.failed(answer.map(|(status, body, _)| (status, body)), io),
         }

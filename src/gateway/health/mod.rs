@@ -164,7 +164,7 @@ const ABOUT_CHARS_MAX: usize = 128;
 
 /// Whether a problem of this kind shows only some time after a start.
 fn shows_slowly(kind: ProblemKind) -> bool {
-    matches!(kind.subject(), "uplink" | "rule" | "route" | "collection")
+    matches!(kind.subject(), "uplink" | "rule" | "route" | "collection" | "bus" | "poll")
 }
 
 /// How long a problem must be gone before its alarm ends. A level may cross its mark again and again.

@@ -21,6 +21,7 @@ mod limits;
 mod lists;
 mod login;
 mod messages;
+mod polls;
 mod request_body;
 mod response;
 mod rules;

@@ -138,8 +138,10 @@ fn latest_known_time(state_path: &Path) -> Wall {
 }
 
 async fn resolve(url: &Url) -> Result<Vec<SocketAddr>, String> {
-    let host = url.host.clone();
-    let port = url.port;
+    resolve_host(url.host.clone(), url.port).await
+}
+
+pub(in crate::net) async fn resolve_host(host: String, port: u16) -> Result<Vec<SocketAddr>, String> {
     if let Ok(address) = host.parse() {
         return Ok(vec![SocketAddr::new(address, port)]);
     }
@@ -160,7 +162,7 @@ fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     order.into_iter().map(|at| addresses[at]).collect()
 }
 
-async fn connect(addresses: &[SocketAddr]) -> Result<(TcpStream, SocketAddr), String> {
+pub(in crate::net) async fn connect(addresses: &[SocketAddr]) -> Result<(TcpStream, SocketAddr), String> {
     let mut failures = Vec::new();
     for address in addresses {
         let time_limit = if addresses.last() == Some(address) { STEP_TIMEOUT } else { ADDRESS_TIMEOUT };
@@ -176,7 +178,7 @@ async fn connect(addresses: &[SocketAddr]) -> Result<(TcpStream, SocketAddr), St
 
 /// Runs blocking work on a thread of its own, so that a silent name server does not occupy the runtime's few
 /// blocking threads.
-async fn off_thread<T: Send + 'static>(
+pub(in crate::net) async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     let permit = THREAD_PERMITS.acquire().await.expect("it is never closed");
@@ -190,7 +192,7 @@ async fn off_thread<T: Send + 'static>(
 }
 
 /// Describes an error of a connection for the operator.
-pub(super) fn describe(error: &io::Error) -> String {
+pub(in crate::net) fn describe(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => "the far end closed the connection".to_owned(),
         _ => error.to_string().split(" (os error").next().unwrap_or_default().to_owned(),

@@ -4,7 +4,7 @@
 //! changed, `probe` serves `uplink test`, and `replay` reads collections for `gatewayd replay`.
 
 mod connection;
-mod dial;
+pub(super) mod dial;
 mod probe;
 mod proxy;
 pub(super) mod replay;

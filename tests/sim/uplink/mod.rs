@@ -19,6 +19,6 @@ mod pace;
 mod room;
 mod seeds;
 mod shapes;
-mod site;
+pub mod site;
 mod spool;
 mod web;

@@ -1,0 +1,90 @@
+//! The URL of a bus, which says how it is reached and how its frames look.
+
+use std::fmt;
+use std::net::Ipv6Addr;
+use std::path::{Path, PathBuf};
+
+pub(super) const FORMS: &str = "\"tcp://HOST:502\", \"rtu:/dev/ttyUSB0\" or \"rtu+tcp://HOST:PORT\"";
+
+const TCP_PORT: u16 = 502;
+
+/// The way to a bus. An IPv6 address has no brackets here.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum BusUrl {
+    Tcp { host: String, port: u16 },
+    RtuOverTcp { host: String, port: u16 },
+    Rtu(PathBuf),
+}
+
+impl BusUrl {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        match text.split_once(':') {
+            Some(("tcp", rest)) => {
+                let (host, port) = host_and_port(rest)?;
+                Ok(Self::Tcp { host, port: port.unwrap_or(TCP_PORT) })
+            }
+            Some(("rtu+tcp", rest)) => {
+                let (host, port) = host_and_port(rest)?;
+                Ok(Self::RtuOverTcp {
+                    host,
+                    port: port.ok_or("needs the converter's port: rtu+tcp://HOST:PORT")?,
+                })
+            }
+            Some(("rtu", rest)) => {
+                let path = rest.strip_prefix("//").unwrap_or(rest);
+                if !path.starts_with('/') || path.contains(char::is_control) {
+                    return Err(
+                        "needs the whole path of a serial port, as in \"rtu:/dev/ttyUSB0\"".to_owned()
+                    );
+                }
+                Ok(Self::Rtu(path.into()))
+            }
+            _ => Err(format!("is not {FORMS}")),
+        }
+    }
+
+    /// Whether its frames are those of RTU, which have no transaction number.
+    #[must_use]
+    pub const fn is_rtu(&self) -> bool {
+        !matches!(self, Self::Tcp { .. })
+    }
+
+    #[must_use]
+    pub fn serial_port(&self) -> Option<&Path> {
+        if let Self::Rtu(path) = self { Some(path) } else { None }
+    }
+}
+
+/// Reads `//HOST` or `//HOST:PORT`.
+fn host_and_port(text: &str) -> Result<(String, Option<u16>), String> {
+    let malformed = || format!("is not {FORMS}");
+    let authority = text.strip_prefix("//").ok_or_else(malformed)?.trim_end_matches('/');
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if !authority.ends_with(']') => {
+            (host, Some(port.parse().ok().filter(|port| *port > 0).ok_or_else(malformed)?))
+        }
+        _ => (authority, None),
+    };
+    let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    let in_brackets = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    match in_brackets {
+        Some(address) if address.parse::<Ipv6Addr>().is_ok() => Ok((address.to_owned(), port)),
+        None if is_name => Ok((host.to_owned(), port)),
+        _ => Err(malformed()),
+    }
+}
+
+impl fmt::Display for BusUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (scheme, host, port) = match self {
+            Self::Tcp { host, port } => ("tcp", host, port),
+            Self::RtuOverTcp { host, port } => ("rtu+tcp", host, port),
+            Self::Rtu(path) => return write!(f, "rtu:{}", path.display()),
+        };
+        if host.contains(':') {
+            write!(f, "{scheme}://[{host}]:{port}")
+        } else {
+            write!(f, "{scheme}://{host}:{port}")
+        }
+    }
+}

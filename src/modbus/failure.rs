@@ -1,0 +1,135 @@
+//! Why a request or a field gave no value: the kinds that are counted, their words and their cures.
+
+use gatewayd_base::units::show_duration;
+use gatewayd_codec::modbus::Fault;
+use gatewayd_config::modbus::{Bus, BusUrl};
+
+const ILLEGAL_FUNCTION: u8 = 1;
+const ILLEGAL_ADDRESS: u8 = 2;
+const ILLEGAL_VALUE: u8 = 3;
+/// The exceptions by which a Modbus gateway says that a unit behind it does not answer.
+const NO_PATH: u8 = 10;
+const NO_RESPONSE: u8 = 11;
+
+/// The names under which failures are counted and published.
+pub(crate) const KINDS: [&str; 7] =
+    ["timeout", "connection", "damaged", "mismatch", "illegal_address", "exception", "no_value"];
+
+/// Why a request or a field gave no value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Failure {
+    Timeout,
+    /// The link cannot be opened.
+    BusDown,
+    /// The link ended before the answer.
+    Disconnected,
+    Damaged,
+    Mismatch,
+    Exception(u8),
+    /// The registers hold a pattern of `missing`, or a float that is no number.
+    NoValue,
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Damaged => Self::Damaged,
+            Fault::Mismatch => Self::Mismatch,
+        }
+    }
+}
+
+impl Failure {
+    /// Its place in [`KINDS`].
+    pub const fn index(self) -> usize {
+        match self {
+            Self::Timeout | Self::Exception(NO_PATH | NO_RESPONSE) => 0,
+            Self::BusDown | Self::Disconnected => 1,
+            Self::Damaged => 2,
+            Self::Mismatch => 3,
+            Self::Exception(ILLEGAL_ADDRESS) => 4,
+            Self::Exception(_) => 5,
+            Self::NoValue => 6,
+        }
+    }
+
+    pub const fn kind(self) -> &'static str {
+        KINDS[self.index()]
+    }
+
+    /// Whether the unit itself has said so.
+    pub const fn is_answer(self) -> bool {
+        match self {
+            Self::Exception(NO_PATH | NO_RESPONSE) => false,
+            Self::Exception(_) | Self::NoValue => true,
+            Self::Timeout | Self::BusDown | Self::Disconnected | Self::Damaged | Self::Mismatch => false,
+        }
+    }
+
+    /// Whether a request for fewer registers may succeed.
+    pub const fn is_about_addresses(self) -> bool {
+        matches!(self, Self::Exception(ILLEGAL_ADDRESS | ILLEGAL_VALUE))
+    }
+
+    pub fn describe(self, bus: &Bus) -> String {
+        match self {
+            Self::Timeout => format!("no answer within {}", show_duration(bus.timeout)),
+            Self::BusDown => "the bus is down".to_owned(),
+            Self::Disconnected => "the connection ended before the answer".to_owned(),
+            Self::Damaged => "the answer is damaged or incomplete".to_owned(),
+            Self::Mismatch => "the answer is that of another unit or request".to_owned(),
+            Self::Exception(code) => format!("exception {code}, {}", exception_name(code)),
+            Self::NoValue => "the registers say that there is no value".to_owned(),
+        }
+    }
+
+    pub const fn cure(self, bus: &Bus) -> &'static str {
+        let is_serial = matches!(bus.url, BusUrl::Rtu(_));
+        match self {
+            Self::BusDown if is_serial => {
+                "check that the adapter is plugged in, and run gatewayd doctor; the port is tried at each turn"
+            }
+            Self::BusDown => "check the address, the port and the device's power; it is tried at each turn",
+            Self::Timeout if is_serial => {
+                "check the unit's address and power, line, and whether A and B are swapped"
+            }
+            Self::Timeout | Self::Damaged if !is_serial => {
+                "check the unit's address and power, and whether the url needs tcp:// or rtu+tcp://"
+            }
+            Self::Timeout | Self::Damaged => {
+                "check line, the terminators, and that no two units share an address"
+            }
+            Self::Disconnected => {
+                "check the unit's address, and whether another master holds the only connection"
+            }
+            Self::Mismatch => "raise the bus's timeout, and check that it has no second master",
+            Self::Exception(NO_PATH | NO_RESPONSE) => {
+                "check the unit's address and power, and the converter's line"
+            }
+            Self::Exception(ILLEGAL_FUNCTION) => {
+                "the unit has no such table: try input for holding, or the reverse"
+            }
+            Self::Exception(ILLEGAL_ADDRESS | ILLEGAL_VALUE) => {
+                "compare the field's table, address and type with the device's manual"
+            }
+            Self::Exception(_) => {
+                "look the exception up in the device's manual; a busy device needs a longer pause"
+            }
+            Self::NoValue => "check the sensor, and the field's type and order",
+        }
+    }
+}
+
+const fn exception_name(code: u8) -> &'static str {
+    match code {
+        ILLEGAL_FUNCTION => "illegal function",
+        ILLEGAL_ADDRESS => "illegal data address",
+        ILLEGAL_VALUE => "illegal data value",
+        4 => "device failure",
+        5 => "acknowledge",
+        6 => "device busy",
+        NO_PATH => "gateway path unavailable",
+        NO_RESPONSE => "the unit behind the gateway does not respond",
+        _ => "which has no standard meaning",
+    }
+}

@@ -1,0 +1,12 @@
+//! Modbus polls in the real gateway, against a model of devices on a line.
+//!
+//! `seeds` brings misfortune at random; the other files each show a group of rules.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod failures;
+mod keys;
+mod plant;
+mod schedule;
+mod seeds;
+mod site;
+mod trials;

@@ -1,0 +1,229 @@
+//! Devices on a bus, and the driver that carries their bytes. Each register holds a number of its own, so a value
+//! in a wrong field shows.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use gatewayd_base::random::Random;
+use gatewayd_base::time::Mono;
+use gatewayd_codec::modbus::crc;
+use gatewayd_documents::PollTest;
+use gatewayd_modbus::{BusOutput, LinkEvent, LinkId};
+use gatewayd_test_support::driver::World;
+
+pub const HOLDING: u8 = 3;
+pub const INPUT: u8 = 4;
+
+/// A request as a device sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Asked {
+    pub unit: u8,
+    pub function: u8,
+    pub address: u16,
+    pub count: u16,
+}
+
+/// What happens to an answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mishap {
+    Late,
+    Doubled,
+    Cut,
+    Echoed,
+    Damaged,
+    OfOtherUnit,
+    Lost,
+    HungUp,
+}
+
+pub const MISHAPS: [Mishap; 8] = {
+    use Mishap::{Cut, Damaged, Doubled, Echoed, HungUp, Late, Lost, OfOtherUnit};
+    [Late, Doubled, Cut, Echoed, Damaged, OfOtherUnit, Lost, HungUp]
+};
+
+/// The number that a register holds unless a test sets it.
+pub fn register(unit: u8, function: u8, address: u16) -> u16 {
+    u16::from(unit) * 1000 + u16::from(function == INPUT) * 500 + address % 500
+}
+
+pub fn bit(unit: u8, function: u8, address: u16) -> bool {
+    Random::new(u64::from(register(unit, 0, address)) * 4 + u64::from(function)).below(2) == 1
+}
+
+pub struct Plant {
+    pub dead_units: BTreeSet<u8>,
+    /// Addresses that are refused with exception 2.
+    pub holes: BTreeSet<u16>,
+    /// Addresses whose requests get no answer.
+    pub ignored: BTreeSet<u16>,
+    /// Registers of all units that hold something else than their number.
+    pub registers: BTreeMap<u16, u16>,
+    pub is_unplugged: bool,
+    pub answer_time: Duration,
+    /// Chooses what happens to each answer.
+    pub mishap: Box<dyn FnMut() -> Option<Mishap>>,
+    pub asked: Vec<(Mono, Asked)>,
+    pub openings: usize,
+    pub link: Option<LinkId>,
+    pub tests: Vec<PollTest>,
+    random: Random,
+    is_rtu: bool,
+    timeout: Duration,
+    /// Bytes on their way, in the order of the line.
+    arrivals: VecDeque<(Mono, Vec<u8>)>,
+}
+
+impl Plant {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            dead_units: BTreeSet::new(),
+            holes: BTreeSet::new(),
+            ignored: BTreeSet::new(),
+            registers: BTreeMap::new(),
+            is_unplugged: false,
+            answer_time: Duration::from_millis(10),
+            mishap: Box::new(|| None),
+            asked: Vec::new(),
+            openings: 0,
+            link: None,
+            tests: Vec::new(),
+            random: Random::new(seed),
+            is_rtu: false,
+            timeout: Duration::ZERO,
+            arrivals: VecDeque::new(),
+        }
+    }
+
+    /// Lets time pass until the next event of the gateway or the plant, or until `end`.
+    pub fn step(&mut self, world: &mut World, end: Mono) {
+        self.serve(world);
+        let events = [world.gateway.poll_timeout(), self.arrivals.front().map(|(at, _)| *at)];
+        let next = events.into_iter().flatten().fold(end, Mono::min);
+        world.pass(next.since(world.now.mono));
+        while let Some((_, bytes)) = self.arrivals.pop_front_if(|(at, _)| *at <= world.now.mono) {
+            self.tell(world, LinkEvent::Received(&bytes));
+        }
+        self.serve(world);
+    }
+
+    /// Ends the link. A serial line, also behind a converter, still carries what is on its way.
+    pub fn hang_up(&mut self, world: &mut World) {
+        self.tell(world, LinkEvent::Ended("no such device"));
+        self.forget_link();
+    }
+
+    pub fn forget_link(&mut self) {
+        self.link = None;
+        if !self.is_rtu {
+            self.arrivals.clear();
+        }
+    }
+
+    fn tell(&self, world: &mut World, event: LinkEvent<'_>) {
+        if let Some(link) = self.link {
+            world.gateway.with_buses(world.now, |buses, context| buses.handle(context, link, event));
+        }
+    }
+
+    fn serve(&mut self, world: &mut World) {
+        while let Some(output) = world.gateway.poll_bus_output() {
+            match output {
+                BusOutput::Open { link, bus } => {
+                    assert_eq!(self.link.replace(link), None, "a bus has one link");
+                    self.openings += 1;
+                    self.is_rtu = bus.url.is_rtu();
+                    self.timeout = bus.timeout;
+                    if self.is_unplugged { self.hang_up(world) } else { self.tell(world, LinkEvent::Opened) }
+                }
+                BusOutput::Send { link, frame } if self.link == Some(link) => self.answer(world, &frame),
+                BusOutput::Close { link } if self.link == Some(link) => self.forget_link(),
+                BusOutput::Send { .. } | BusOutput::Close { .. } => {}
+                BusOutput::Tested { result, .. } => self.tests.push(*result),
+            }
+        }
+        world.settle();
+    }
+
+    fn answer(&mut self, world: &mut World, request: &[u8]) {
+        let body = if self.is_rtu { &request[..6] } else { &request[6..] };
+        assert_eq!(self.framed(request, body), request, "a request is one whole frame");
+        let [address, count] = [2, 4].map(|at| u16::from_be_bytes([body[at], body[at + 1]]));
+        let asked = Asked { unit: body[0], function: body[1], address, count };
+        assert!((1..=4).contains(&asked.function), "only functions that read leave the gateway: {asked:?}");
+        assert!((1..=if asked.function < HOLDING { 2000 } else { 125 }).contains(&count), "{asked:?}");
+        let now = world.now.mono;
+        self.asked.push((now, asked));
+        if self.dead_units.contains(&asked.unit) || touches(asked, &self.ignored) {
+            return;
+        }
+        let mut frame = self.framed(request, &self.answer_body(asked));
+        let mut at = now + self.answer_time;
+        match (self.mishap)() {
+            None => {}
+            Some(Mishap::Late) => at = now + self.timeout.mul_f64(1.0 + self.below(80) as f64 / 100.0),
+            Some(Mishap::Doubled) => {
+                self.send(at, &frame);
+                at = at + Duration::from_millis(self.below(30) as u64);
+            }
+            Some(Mishap::Cut) => frame.truncate(self.below(frame.len())),
+            Some(Mishap::Echoed) => self.send(now, request),
+            Some(Mishap::Damaged) => {
+                // TCP's own checksum guards the values.
+                let guarded_from = if self.is_rtu { frame.len() } else { 4 };
+                frame[self.below(guarded_from)] ^= 1 << self.below(8);
+            }
+            Some(Mishap::OfOtherUnit) => {
+                let other = self.framed(request, &self.answer_body(Asked { unit: asked.unit + 1, ..asked }));
+                self.send(at, &other);
+            }
+            Some(Mishap::Lost) => return,
+            Some(Mishap::HungUp) => {
+                self.send(at, &frame);
+                return self.hang_up(world);
+            }
+        }
+        self.send(at, &frame);
+    }
+
+    fn answer_body(&self, asked: Asked) -> Vec<u8> {
+        let Asked { unit, function, address, count } = asked;
+        if touches(asked, &self.holes) {
+            return vec![unit, function | 0x80, 2];
+        }
+        let addresses: Vec<u16> = (address..=address + (count - 1)).collect();
+        let value =
+            |at: &u16| self.registers.get(at).copied().unwrap_or_else(|| register(unit, function, *at));
+        let packed =
+            |eight: &[u16]| eight.iter().rfold(0, |byte, at| byte << 1 | u8::from(bit(unit, function, *at)));
+        let data: Vec<u8> = if function < HOLDING {
+            addresses.chunks(8).map(packed).collect()
+        } else {
+            addresses.iter().flat_map(|at| value(at).to_be_bytes()).collect()
+        };
+        [vec![unit, function, data.len().try_into().unwrap()], data].concat()
+    }
+
+    fn framed(&self, request: &[u8], body: &[u8]) -> Vec<u8> {
+        if self.is_rtu {
+            [body, &crc(body).to_le_bytes()].concat()
+        } else {
+            [&request[..2], &[0, 0, 0, body.len().try_into().unwrap()], body].concat()
+        }
+    }
+
+    /// Puts bytes on the line, in two pieces.
+    fn send(&mut self, at: Mono, bytes: &[u8]) {
+        let at = self.arrivals.back().map_or(at, |(last, _)| at.max(*last));
+        let (first, second) = bytes.split_at(self.below(bytes.len() + 1));
+        self.arrivals.push_back((at, first.to_vec()));
+        self.arrivals.push_back((at + Duration::from_millis(1), second.to_vec()));
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        self.random.below(bound as u64).try_into().unwrap()
+    }
+}
+
+fn touches(asked: Asked, addresses: &BTreeSet<u16>) -> bool {
+    addresses.range(asked.address..=asked.address + (asked.count - 1)).next().is_some()
+}

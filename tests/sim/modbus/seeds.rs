@@ -1,0 +1,142 @@
+//! Answers that are late, doubled, cut, echoed, damaged or another unit's, with reloads, tests and power cuts in
+//! between. No field ever shows another's register, and afterwards everything is read again.
+
+use std::collections::BTreeSet;
+
+use gatewayd_base::random::Random;
+use gatewayd_test_support::effort;
+use serde_json::Value;
+
+use super::plant::{HOLDING, INPUT, MISHAPS, Mishap, Plant, bit, register};
+use super::site::{BUSES, Heard, RTU, Site, poll};
+
+const TABLES: [&str; 4] = ["coil", "discrete", "holding", "input"];
+
+fn pick<T: Copy>(random: &mut Random, choices: &[T]) -> T {
+    choices[usize::try_from(random.below(choices.len() as u64)).unwrap()]
+}
+
+/// Two polls of the same units. A field is named `FUNCTION_ADDRESS_REGISTERS`.
+fn drawn_polls(random: &mut Random) -> String {
+    let mut text = String::new();
+    for name in ["p", "q"] {
+        let (every, registers_max) = (pick(random, &["1s", "3s", "10s"]), pick(random, &[2, 3, 125]));
+        text += &format!("[poll.{name}]\nbus = 'b'\nunits = [1, 2, 3]\nevery = '{every}'\n");
+        text += &format!("registers_max = {registers_max}\n");
+        let field = |_| (pick(random, &[1, 2, 3, 3, 3, 4]), random.below(14), 1 + random.below(2));
+        for (function, address, registers) in (0..8).map(field).collect::<BTreeSet<(usize, _, _)>>() {
+            let kind = if function > 2 && registers == 2 { "u32" } else { "u16" };
+            let place = format!("{} = {address}", TABLES[function - 1]);
+            text += &format!("fields.{function}_{address}_{registers} = {{ {place}, type = '{kind}' }}\n");
+        }
+    }
+    text
+}
+
+fn drawn_bus(random: &mut Random, bus: &str) -> String {
+    let (pause, idle_close) = (pick(random, &["0s", "0s", "20ms"]), pick(random, &["0s", "10ms", "2s"]));
+    format!("{bus}timeout = '200ms'\npause = '{pause}'\nidle_close = '{idle_close}'\n")
+}
+
+fn expected(unit: u8, name: &str) -> Value {
+    let parts: Vec<u8> = name.split('_').map(|part| part.parse().unwrap()).collect();
+    let (function, address) = (parts[0], u16::from(parts[1]));
+    let word = |offset| u32::from(register(unit, function, address + offset));
+    match (function, parts[2]) {
+        (HOLDING | INPUT, 1) => word(0).into(),
+        (HOLDING | INPUT, _) => (word(0) << 16 | word(1)).into(),
+        _ => bit(unit, function, address).into(),
+    }
+}
+
+fn run(seed: u64) {
+    let random = &mut Random::new(seed);
+    let kind = BUSES[usize::try_from(seed % 3).unwrap()];
+    let mut bus = drawn_bus(random, kind);
+    let mut site = Site::new(&bus, &drawn_polls(random));
+    let (mut fate, rarity) = (Random::new(!seed), pick(random, &[3, 10]));
+    site.plant = Plant::new(seed);
+    site.plant.mishap = Box::new(move || (fate.below(rarity) == 0).then(|| pick(&mut fate, &MISHAPS)));
+    for _ in 0..12 {
+        site.pass_ms(random.below(8000));
+        match random.below(8) {
+            0 => site.cut_power(),
+            1 => site.reload(&bus, &drawn_polls(random)),
+            2 => {
+                bus = drawn_bus(random, kind);
+                site.reload(&bus, &drawn_polls(random));
+            }
+            3 => site.plant.holes = [pick(random, &[2, 5, 9])].into(),
+            4 => {
+                _ = site
+                    .world
+                    .gateway
+                    .with_buses(site.world.now, |buses, context| buses.test(context, "p", None, None))
+            }
+            _ => {}
+        }
+    }
+    site.plant.mishap = Box::new(|| None);
+    site.plant.holes.clear();
+    site.pass(75);
+    for Heard { unit, values, .. } in &site.heard {
+        for (name, value) in values.as_object().unwrap().iter().filter(|(name, _)| *name != "_errors") {
+            assert_eq!(*value, expected(*unit, name), "seed {seed}: {name} of unit {unit}");
+        }
+    }
+    for poll in site.world.gateway.buses().status(site.world.now.mono) {
+        assert!(poll.units.iter().all(|unit| unit.state == "ok"), "seed {seed}: {poll:?}");
+    }
+    assert!(site.heard.len() > 30, "seed {seed}");
+}
+
+#[test]
+fn no_field_ever_shows_the_register_of_another() {
+    let seeds = std::env::var("MODBUS_SEEDS").map_or_else(|_| effort(6, 24), |count| count.parse().unwrap());
+    (0..seeds).for_each(run);
+}
+
+#[test]
+fn each_mishap_is_counted_under_its_kind_or_costs_nothing() {
+    use Mishap::{Cut, Damaged, Doubled, Echoed, HungUp, Late, Lost, OfOtherUnit};
+    let rows: [(Mishap, &[&str]); 8] = [
+        (Late, &["timeout"]),
+        (Lost, &["timeout"]),
+        (Cut, &["damaged", "timeout"]),
+        (Damaged, &["damaged", "timeout"]),
+        (OfOtherUnit, &["mismatch"]),
+        (Doubled, &[]),
+        (Echoed, &[]),
+        (HungUp, &[]),
+    ];
+    for bus in BUSES {
+        for (mishap, kinds) in rows {
+            let mut site = Site::new(bus, &poll("units = 1", [0, 2, 4]));
+            let mut fates = [None, Some(mishap)].into_iter();
+            site.plant.mishap = Box::new(move || fates.next().flatten());
+            site.pass(9);
+            let failures: Vec<_> =
+                site.status().failures.into_iter().filter(|(_, count)| *count > 0).collect();
+            let values = site.last();
+            assert_eq!([&values["h0"], &values["h4"]], [1000, 1004], "{bus} {mishap:?}");
+            if let [(kind, 1)] = &failures[..] {
+                assert!(kinds.contains(&kind.as_str()), "{bus} {mishap:?}: {kind}");
+                assert_eq!((&values["h2"], &values["_errors"]["h2"]), (&Value::Null, &kind.as_str().into()));
+            } else {
+                assert!(failures.is_empty() && kinds.is_empty(), "{bus} {mishap:?}: {failures:?}");
+                assert_eq!(values["h2"], 1002, "{bus} {mishap:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn equal_answers_on_rtu_cost_one_more_request_and_no_wait() {
+    let mut site = Site::new(RTU, &poll("units = 1", [0, 2]));
+    site.plant.registers = [(0, 0), (2, 0)].into();
+    site.pass(3);
+    assert_eq!(site.last().to_string(), r#"{"h0":0,"h2":0}"#);
+    let addresses: Vec<_> = site.plant.asked.iter().map(|(_, asked)| asked.address).collect();
+    assert_eq!(addresses, [0, 2, 2]);
+    assert!(site.status().took_ms.unwrap() < 50);
+}
