@@ -1,6 +1,5 @@
 //! Modbus polls in the program, against a meter on a socket: the verbs, the metrics and reloads. The simulator has
 //! the failures, and tests/interop has other implementations and serial ports.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
 use std::io::{Read, Write};
