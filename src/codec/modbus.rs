@@ -134,7 +134,7 @@ impl Request {
         }
         let body_bytes = match *input {
             [_, 1..=4, data_bytes, ..] => ANSWER_HEAD_BYTES + usize::from(data_bytes),
-            [_, EXCEPTION_FLAG.., _, ..] => ANSWER_HEAD_BYTES,
+            [_, EXCEPTION_FLAG..=u8::MAX, _, ..] => ANSWER_HEAD_BYTES,
             [_, _, _, ..] => return Err(Fault::Damaged),
             _ => return Ok(None),
         };

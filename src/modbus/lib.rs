@@ -167,7 +167,7 @@ impl Buses {
         }
     }
 
-    /// When [`Buses::handle_timeout`] has something to do.
+    /// When [`Buses::advance`] has something to do.
     #[must_use]
     #[inline]
     pub fn poll_timeout(&self, is_held_back: impl Fn() -> bool) -> Option<Mono> {
@@ -176,7 +176,8 @@ impl Buses {
         self.buses.iter().map(deadline).min()
     }
 
-    pub fn handle_timeout(&mut self, context: Context) {
+    /// Does what is due.
+    pub fn advance(&mut self, context: Context) {
         for bus in &mut self.buses {
             if bus.is_held_back || bus.deadline() <= context.now {
                 bus.advance(context, &mut self.outbox);

@@ -25,7 +25,7 @@ pub fn answers(input: &[u8]) -> bool {
     while let [action, length, rest @ ..] = steps {
         let (bytes, later) = rest.split_at(rest.len().min(usize::from(*length)));
         steps = later;
-        buses.handle_timeout(context);
+        buses.advance(context);
         while let Some(output) = buses.poll_output() {
             match output {
                 BusOutput::Open { link, .. } => {

@@ -35,7 +35,7 @@ impl Service for Buses {
     }
 
     fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {
-        self.handle_timeout(context.for_buses());
+        self.advance(context.for_buses());
         publish_readings(self, context);
     }
 

@@ -194,7 +194,7 @@ impl Plant {
         let value =
             |at: &u16| self.registers.get(at).copied().unwrap_or_else(|| register(unit, function, *at));
         let packed =
-            |eight: &[u16]| eight.iter().rfold(0, |byte, at| byte << 1 | u8::from(bit(unit, function, *at)));
+            |eight: &[u16]| eight.iter().rfold(0, |byte, at| (byte << 1) | u8::from(bit(unit, function, *at)));
         let data: Vec<u8> = if function < HOLDING {
             addresses.chunks(8).map(packed).collect()
         } else {

@@ -17,7 +17,7 @@ fn only_adjacent_fields_share_a_request_and_no_value_is_split() {
     let asked: Vec<_> =
         site.plant.asked.iter().map(|(_, one)| (one.function, one.address, one.count)).collect();
     assert_eq!(asked, [(1, 0, 2), (3, 0, 2), (3, 2, 2), (3, 5, 1), (3, 65535, 1), (4, 4, 1)]);
-    assert_eq!((&site.last()["a"], &site.last()["b"]), (&(1002 << 16 | 1003).into(), &true.into()));
+    assert_eq!((&site.last()["a"], &site.last()["b"]), (&((1002 << 16) | 1003).into(), &true.into()));
 }
 
 #[test]

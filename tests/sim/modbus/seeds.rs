@@ -44,7 +44,7 @@ fn expected(unit: u8, name: &str) -> Value {
     let word = |offset| u32::from(register(unit, function, address + offset));
     match (function, parts[2]) {
         (HOLDING | INPUT, 1) => word(0).into(),
-        (HOLDING | INPUT, _) => (word(0) << 16 | word(1)).into(),
+        (HOLDING | INPUT, _) => ((word(0) << 16) | word(1)).into(),
         _ => bit(unit, function, address).into(),
     }
 }
