@@ -15,6 +15,10 @@ pub(super) struct Port(AsyncFd<SerialPort>);
 
 impl Port {
     /// Opens the port of `bus`. An adapter may take its time, so another thread waits for it.
+    #[expect(
+        deprecated,
+        reason = "its successor needs code that is forbidden here, and the port owns its descriptor"
+    )]
     pub async fn open(path: &Path, bus: &Bus) -> Result<Self, String> {
         let (owned_path, line, rs485) = (path.to_owned(), bus.line, bus.rs485);
         let port = off_thread(move || open_blocking(&owned_path, line, rs485)).await;

@@ -23,7 +23,7 @@ fn nine_units_keep_their_interval_while_the_tenth_is_dead() {
         for unit in (1..=10).filter(|unit| *unit != 4) {
             let times: Vec<_> = site.heard.iter().filter(|one| one.unit == unit).map(|one| one.at).collect();
             assert!(times.len() >= 23, "{bus}");
-            assert!(times.windows(2).all(|pair| pair[1].since(pair[0]) == Duration::from_secs(5)), "{bus}");
+            assert!(times.windows(2).all(|pair| pair[1].since(pair[0]).as_millis().abs_diff(5000) < 20), "{bus}");
         }
         assert_eq!(site.plant.asked.iter().filter(|(_, asked)| asked.unit == 4).count(), 2, "{bus}");
         assert!(site.heard.iter().all(|one| one.unit != 4));

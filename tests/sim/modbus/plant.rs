@@ -193,8 +193,9 @@ impl Plant {
         let addresses: Vec<u16> = (address..=address + (count - 1)).collect();
         let value =
             |at: &u16| self.registers.get(at).copied().unwrap_or_else(|| register(unit, function, *at));
-        let packed =
-            |eight: &[u16]| eight.iter().rfold(0, |byte, at| (byte << 1) | u8::from(bit(unit, function, *at)));
+        let packed = |eight: &[u16]| {
+            eight.iter().rfold(0, |byte, at| (byte << 1) | u8::from(bit(unit, function, *at)))
+        };
         let data: Vec<u8> = if function < HOLDING {
             addresses.chunks(8).map(packed).collect()
         } else {

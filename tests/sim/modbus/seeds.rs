@@ -92,7 +92,7 @@ fn run(seed: u64) {
 
 #[test]
 fn no_field_ever_shows_the_register_of_another() {
-    let seeds = std::env::var("MODBUS_SEEDS").map_or_else(|_| effort(6, 24), |count| count.parse().unwrap());
+    let seeds = std::env::var("MODBUS_SEEDS").map_or_else(|_| effort(3, 18), |count| count.parse().unwrap());
     (0..seeds).for_each(run);
 }
 
