@@ -23,7 +23,10 @@ fn nine_units_keep_their_interval_while_the_tenth_is_dead() {
         for unit in (1..=10).filter(|unit| *unit != 4) {
             let times: Vec<_> = site.heard.iter().filter(|one| one.unit == unit).map(|one| one.at).collect();
             assert!(times.len() >= 23, "{bus}");
-            assert!(times.windows(2).all(|pair| pair[1].since(pair[0]).as_millis().abs_diff(5000) < 20), "{bus}");
+            assert!(
+                times.windows(2).all(|pair| pair[1].since(pair[0]).as_millis().abs_diff(5000) < 20),
+                "{bus}"
+            );
         }
         assert_eq!(site.plant.asked.iter().filter(|(_, asked)| asked.unit == 4).count(), 2, "{bus}");
         assert!(site.heard.iter().all(|one| one.unit != 4));
@@ -149,8 +152,9 @@ fn a_warm_register_and_an_unplugged_unit_reach_the_far_end_after_an_outage_and_a
     plant.dead_units.insert(2);
     plant.registers.insert(0, (-123_i16).cast_unsigned());
     pass(&mut site, &mut plant, 120);
+    let before = site.world.now.mono;
     site.restart(World::cut_power);
-    plant.forget_link();
+    plant.note_restart(before, site.world.now.mono);
     assert!(site.cloud.stored.is_empty());
     site.go_online();
     pass(&mut site, &mut plant, 30);

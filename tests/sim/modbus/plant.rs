@@ -112,7 +112,13 @@ impl Plant {
         self.forget_link();
     }
 
-    pub fn forget_link(&mut self) {
+    /// The gateway has started again, and its clock that said `before` now says `after`.
+    pub fn note_restart(&mut self, before: Mono, after: Mono) {
+        self.forget_link();
+        self.arrivals.iter_mut().for_each(|(at, _)| *at = after + at.since(before));
+    }
+
+    fn forget_link(&mut self) {
         self.link = None;
         if !self.is_rtu {
             self.arrivals.clear();

@@ -55,8 +55,9 @@ impl Site {
     }
 
     pub fn cut_power(&mut self) {
+        let before = self.world.now.mono;
         self.world.cut_power();
-        self.plant.forget_link();
+        self.plant.note_restart(before, self.world.now.mono);
         self.subscribe();
     }
 
