@@ -43,7 +43,7 @@ const SHELL: Layers = Layers {
     rows: &[
         ("backup", &["message", "series", "store"]),
         ("tls", &["config"]),
-        ("settings", &["auth", "config", "gateway::check_topology", "store", "tls"]),
+        ("settings", &["auth", "config", "gateway::check_topology", "modbus::warnings", "store", "tls"]),
         (
             "cli",
             &[
@@ -58,6 +58,7 @@ const SHELL: Layers = Layers {
                 "http::compat",
                 "http::openapi",
                 "http::plant",
+                "http::polls",
                 "http::routes",
                 "http::rules",
                 "http::uplinks",
@@ -85,6 +86,7 @@ const SHELL: Layers = Layers {
                 "influx",
                 "ingest",
                 "message",
+                "modbus",
                 "mqtt",
                 "rules",
                 "series",
@@ -125,6 +127,7 @@ const CODECS: Layers = Layers {
         ("gzip", &[]),
         ("batch", &[]),
         ("http", &[]),
+        ("modbus", &[]),
         ("websocket", &["http"]),
     ],
 };
@@ -161,7 +164,7 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
 const PARTIAL_USES: [(&str, &str, &[&str]); 9] = [
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
     ("src/gateway/", "gatewayd_store::", STORE_PARTS_OF_GATEWAY),
-    ("src/config/", "gatewayd_ingest::", &["route"]),
+    ("src/config/", "gatewayd_ingest::", &["binary", "route"]),
     ("src/http/", "gatewayd_uplink::", &["State"]),
     ("src/protocols/mqtt/", "gatewayd_codec::", &["mqtt"]),
     ("src/protocols/amqp091/", "gatewayd_codec::", &["amqp091"]),

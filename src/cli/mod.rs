@@ -21,6 +21,7 @@ mod named_files;
 mod parser;
 mod plant;
 mod plot;
+mod poll;
 mod printer;
 mod progress;
 mod reload;

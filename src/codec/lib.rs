@@ -9,5 +9,6 @@ pub mod amqp10;
 pub mod batch;
 pub mod gzip;
 pub mod http;
+pub mod modbus;
 pub mod mqtt;
 pub mod websocket;

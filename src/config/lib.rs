@@ -20,6 +20,7 @@ mod health;
 mod ingest;
 mod lines;
 mod listeners;
+pub mod modbus;
 mod model;
 mod mqtt;
 mod queues;

@@ -15,6 +15,7 @@ use super::captions::{self, DeclaredCaption};
 use super::findings::Findings;
 use super::health::{self, Health};
 use super::lines::{self, UplinkLines};
+use super::modbus::{self, Bus, Poll};
 use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
 use super::table::{Entry, SectionOf, Table, entries};
@@ -68,6 +69,10 @@ later_sections! {
     captions as "caption": ByName<DeclaredCaption>;
     /// Tells somebody of the gateway's problems.
     health as "health": Health;
+    /// A Modbus connection or serial line, which polls share.
+    buses as "bus": ByName<Bus>;
+    /// Reads registers of Modbus devices, and publishes one JSON object for each device.
+    polls as "poll": ByName<Poll>;
     /// The bodies of webhooks.
     webhooks as "uplink": ByName<Webhook>;
     /// What an alarm does for those who are on call.
@@ -89,6 +94,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     // In the order of the rows.
     captions::check,
     health::check,
+    modbus::check,
     uplink::check_webhooks,
     rules::check_on_call,
     lines::check,

@@ -67,6 +67,11 @@ problem_kinds! {
     RuleFault: "rule_fault", "rule", Warning;
     RuleWithoutFields: "rule_without_fields", "rule", Warning;
 
+    BusDown: "bus_down", "bus", Warning;
+    UnitSilent: "unit_silent", "poll", Warning;
+    FieldsFailing: "fields_failing", "poll", Warning;
+    PollSkipping: "poll_skipping", "poll", Warning;
+
     UplinkTroubled: "uplink_troubled", "uplink", Warning;
     SpoolFilling: "spool_filling", "uplink", Warning;
     MessagesParked: "messages_parked", "uplink", Warning;

@@ -13,6 +13,7 @@ pub mod metrics;
 pub mod openapi;
 pub mod page;
 pub mod plant;
+pub mod polls;
 pub mod query_string;
 mod readings;
 mod request;

@@ -46,7 +46,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_problem_start_time_seconds", Gauge, &["name", "about", "severity"], "When each problem began"),
     Family("gatewayd_clock_trusted", Gauge, &[], "1 while the clock is trusted"),
     Family("gatewayd_certificate_expiry_timestamp_seconds", Gauge, &["certificate"], "Server certificate expiry"),
-    Family("gatewayd_messages_received_total", Counter, &["protocol"], "Publishes, also those of rule, presence, uplink and health"),
+    Family("gatewayd_messages_received_total", Counter, &["protocol"], "Publishes, also those of rule, presence, uplink, health and poll"),
     Family("gatewayd_messages_sent_total", Counter, &["protocol"], "Deliveries, including repeats and those to an uplink"),
     Family("gatewayd_messages_dropped_total", Counter, &["class", "reason"], "Copies dropped"),
     Family("gatewayd_losses_unacknowledged_messages", Gauge, &[], "Losses awaiting `losses ack`"),
@@ -125,6 +125,12 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_rule_late_total", Counter, &["rule"], "Readings behind newer ones, or behind their summary"),
     Family("gatewayd_rule_faults_total", Counter, &["rule"], "Readings and messages that it could not handle"),
     Family("gatewayd_rule_lag_seconds", Gauge, &["rule"], "Time for which it has been behind its collection"),
+    Family("gatewayd_bus_up", Gauge, &["bus"], "0 while a Modbus connection or port cannot be opened"),
+    Family("gatewayd_poll_messages_total", Counter, &["poll"], "Messages that a poll has published"),
+    Family("gatewayd_poll_skipped_total", Counter, &["poll"], "Turns that it has skipped"),
+    Family("gatewayd_poll_duration_seconds", Gauge, &["poll"], "Length of its last turn"),
+    Family("gatewayd_poll_silent_units", Gauge, &["poll"], "Units that have not answered in three turns"),
+    Family("gatewayd_poll_failures_total", Counter, &["poll", "kind"], "Failed requests, and fields without a value"),
     Family("gatewayd_uplink_waiting_messages", Gauge, &["uplink"], "Spool length"),
     Family("gatewayd_uplink_waiting_bytes", Gauge, &["uplink"], "Spool size"),
     Family("gatewayd_uplink_fill_ratio", Gauge, &["uplink"], "Spool fill level"),
@@ -152,6 +158,7 @@ macro_rules! named {
     };
 }
 
+mod polls;
 mod rules;
 mod uplinks;
 
@@ -218,6 +225,7 @@ pub fn render(
         collection_metrics(&mut scrape, overview, *counters);
     }
     rules::write(&mut scrape, &gateway.rules().status(now));
+    polls::write(&mut scrape, gateway, now);
     uplinks::write(&mut scrape, &view.uplink_status(now));
     scrape.family(named!("process_resident_memory_bytes")).one(process.resident_bytes);
     scrape.family(named!("process_cpu_seconds_total")).one(process.cpu_s);

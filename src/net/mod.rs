@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `core` | the gateway, the clock and the handles of the threads, shared by all tasks |
 //! | `socket`, `guard`, `stores`, `uplink` | clients' sockets; access; the store threads; uplinks' sockets |
+//! | `modbus` | the sockets and serial ports of buses |
 //! | `rounds` | the loop that carries out what the gateway wants done |
 //! | `reload`, `http`, `accept` | new settings; the HTTP API; the way from a listener to a protocol |
 //! | `health` | the problems of the disk and the files, and when all problems are reviewed |
@@ -28,6 +29,7 @@ mod identity;
 mod import;
 pub mod log;
 mod loss_log;
+mod modbus;
 mod notices;
 mod process;
 mod rehearsal;

@@ -5,6 +5,7 @@
 
 mod conversation;
 mod examples;
+mod modbus;
 mod parsers;
 
 /// One thing to fuzz.
@@ -20,6 +21,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "mqtt", run: conversation::mqtt, examples: examples::mqtt },
     Target { name: "amqp091", run: conversation::amqp, examples: examples::amqp091 },
     Target { name: "amqp10", run: conversation::amqp, examples: examples::amqp10 },
+    Target { name: "modbus", run: modbus::answers, examples: modbus::examples },
     Target { name: "payloads", run: parsers::payload, examples: examples::payloads },
     Target { name: "questions", run: parsers::question, examples: examples::questions },
     Target { name: "files", run: parsers::file, examples: examples::files },

@@ -24,6 +24,7 @@ mod logins;
 mod manual;
 mod newcomer;
 mod parsers;
+mod polls;
 mod released;
 mod reload;
 mod rules;

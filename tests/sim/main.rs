@@ -28,6 +28,7 @@ mod liveness;
 mod machine;
 mod misfortune;
 mod mistakes;
+mod modbus;
 mod model;
 mod mutations;
 mod network;

@@ -14,7 +14,7 @@ const TUNED_SECTIONS: [&str; 9] =
     ["mqtt", "gateway", "auth", "limits", "storage", "collection", "uplink", "bridge", "log"];
 
 /// Keys and whole sections that are not drawn here, by their reason.
-const NOT_TUNED: [(&str, &[&str]); 7] = [
+const NOT_TUNED: [(&str, &[&str]); 8] = [
     (
         "the story's settings choose it, because the books depend on it",
         &[
@@ -45,6 +45,7 @@ const NOT_TUNED: [(&str, &[&str]); 7] = [
         "only the shell reads it: sockets, TLS and files",
         &["listener", "tls", "auth.password_file", "auth.acl_file", "storage.path", "storage.reserve_free"],
     ),
+    ("tests/sim/modbus has the devices that it needs, and draws it", &["bus", "poll"]),
     (
         "it names the site, a user, or something at the far end",
         &[

@@ -3,6 +3,7 @@
 //! A new service is an implementation of [`Service`] and a line in `services!`. Its driver reaches it through
 //! [`Gateway::with_services`].
 
+mod buses;
 pub(crate) mod captions;
 mod context;
 pub(crate) mod displays;
@@ -14,6 +15,7 @@ pub(crate) mod workers;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker, Delivery, Gate};
 use gatewayd_documents::Problem;
+use gatewayd_modbus::Buses;
 use gatewayd_uplink::Uplinks;
 
 use crate::{Gateway, GatewayPolicy, SiteSettings, StoreCondition, Ticket};
@@ -124,6 +126,7 @@ services! {
     readings: Readings,
     uplinks: Uplinks,
     rules: RuleService,
+    buses: Buses,
     workers: Workers,
 }
 

@@ -9,7 +9,7 @@ use super::error::ApiError;
 use super::response::{HttpResponse, ok, stream_after_first_piece, whole};
 use super::state::HttpState;
 use super::{
-    administration, admission, collections, influx, inventory, lists, login, messages, rules, uplinks,
+    administration, admission, collections, influx, inventory, lists, login, messages, polls, rules, uplinks,
     workers,
 };
 use crate::net::core::Core;
@@ -78,6 +78,7 @@ pub(super) async fn answer(
         Operation::AclLines => ok(&core.gateway().view().acl_lines()),
         Operation::Trace => messages::trace(core, call, &caller).await?,
         Operation::Uplink(operation) => uplinks::answer(state, operation, call).await?,
+        Operation::Poll(operation) => polls::answer(state, operation, call).await?,
         Operation::Inventory(operation) => inventory::answer(core, operation, call, &caller).await?,
         Operation::Login => login::log_in(core, caller)?,
         Operation::Logout => login::log_out(state, &caller),
