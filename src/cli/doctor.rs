@@ -32,9 +32,6 @@ use gatewayd_gateway::ProblemKind;
 /// The uptime in seconds from which rates are extrapolated to a day or a month.
 const RATE_SINCE_S: u64 = 600;
 
-/// The words before a payload in a finding.
-pub(super) const EXAMPLE: &str = "; the first was ";
-
 /// This is said only when no finding is a problem.
 const HEALTHY: &str = "gateway: healthy";
 
@@ -131,8 +128,27 @@ fn exit_of(findings: &[Finding]) -> Exit {
     if findings.iter().any(is_problem) { Exit::Failed } else { Exit::Ok }
 }
 
-/// Runs all checks on this machine. The daemon calls it for the console and for `--url`.
+/// Whether findings may show a payload.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Examples {
+    Shown,
+    Withheld,
+}
+
+/// Runs all checks on this machine, for a person who may read everything.
 pub fn findings(
+    config: &Config,
+    file: Option<&Path>,
+    now: Now,
+    ask: &AskGateway<'_>,
+    files: &dyn ConfigSource,
+) -> Vec<Finding> {
+    findings_with(Examples::Shown, config, file, now, ask, files)
+}
+
+/// Runs all checks on this machine. The daemon calls it for the console and for `--url`.
+pub(crate) fn findings_with(
+    examples: Examples,
     config: &Config,
     file: Option<&Path>,
     now: Now,
@@ -157,7 +173,7 @@ pub fn findings(
             write_rate(status, &mut found);
             routes(config, ask, &mut found);
             collections::check(config, &status.collections, &mut found);
-            collections::check_payloads(&status.collections, ask, &mut found);
+            collections::check_payloads(&status.collections, examples, ask, &mut found);
             uplinks::check(config, status, &mut found);
             running(status, &mut found);
         }

@@ -59,7 +59,9 @@ pub use collection::{IngestTest, ingest_test};
 #[cfg_attr(clippy, expect(deprecated, reason = "the library offers it"))]
 pub use compat::{Invocation, Request, Show, parse, render_status, run_local};
 pub use control::{SYSTEM_SOCKET, control_socket, no_answer};
-pub(crate) use doctor::{disk_problem, file_problems, show_findings_as_json, wrong_settings};
+pub(crate) use doctor::{
+    Examples, disk_problem, file_problems, findings_with, show_findings_as_json, wrong_settings,
+};
 pub use doctor::{doctor, findings, show_findings};
 #[doc(hidden)]
 pub use import::readings::ReadingsImport;

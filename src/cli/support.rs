@@ -10,20 +10,23 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::cell::printable;
-use super::doctor::{AskGateway, EXAMPLE, finding_line, findings};
+use super::doctor::{AskGateway, Examples, finding_line, findings_with};
 use super::{Exit, Io};
 use gatewayd_base::time::{Now, calendar};
-use gatewayd_config::reference::{without_possible_secrets, without_web_paths};
+use gatewayd_config::reference::harmless_settings;
 use gatewayd_config::{ConfigSource, SiteConfig};
-use gatewayd_documents::Finding;
+use gatewayd_documents::{Denial, Disconnect, Document, Finding, Loss, Queue, Status};
+
+/// [`harmless`] of one type.
+type Harmless = fn(Value) -> String;
 
 /// The running gateway's documents that are copied, each under its heading.
-const DOCUMENTS: [(&str, &str); 5] = [
-    ("Status", "/api/v1/status"),
-    ("The 20 fullest queues", "/api/v1/queues?limit=20"),
-    ("Loss receipts", "/api/v1/losses"),
-    ("Denials", "/api/v1/denials"),
-    ("The last 20 disconnects", "/api/v1/disconnects?limit=20"),
+const DOCUMENTS: [(&str, &str, Harmless); 5] = [
+    ("Status", "/api/v1/status", harmless::<Status>),
+    ("The 20 fullest queues", "/api/v1/queues?limit=20", harmless::<Vec<Queue>>),
+    ("Loss receipts", "/api/v1/losses", harmless::<Vec<Loss>>),
+    ("Denials", "/api/v1/denials", harmless::<Vec<Denial>>),
+    ("The last 20 disconnects", "/api/v1/disconnects?limit=20", harmless::<Vec<Disconnect>>),
 ];
 
 /// The gateway that the file is about.
@@ -49,24 +52,24 @@ pub(crate) fn support(
             let config =
                 config.map_err(|errors| errors.iter().map(|error| format!("\n{error}")).collect::<String>());
             let found = findings_of_gateway(ask).or_else(|_| match &config {
-                Ok(config) => Ok(findings(config, path, now, ask, io.files)),
+                Ok(config) => Ok(findings_with(Examples::Withheld, config, path, now, ask, io.files)),
                 Err(_) => Err("the configuration is wrong".to_owned()),
             });
             sections.push(("Findings", found.map(|found| finding_lines(&found))));
             sections.push((
                 "Effective configuration",
-                config.map(|config| without_possible_secrets(&config.show_effective())),
+                config.map(|config| harmless_settings(&config.show_effective())),
             ));
         }
         Subject::Remote => {
             sections.push(("Findings", findings_of_gateway(ask).map(|found| finding_lines(&found))));
             let toml = ask("/api/v1/config")
-                .map(|config| without_possible_secrets(config["toml"].as_str().unwrap_or_default()));
+                .map(|config| harmless_settings(config["toml"].as_str().unwrap_or_default()));
             sections.push(("Effective configuration", toml));
         }
     }
-    for (heading, path) in DOCUMENTS {
-        sections.push((heading, ask(path).map(|document| format!("{:#}", without_payloads(document)))));
+    for (heading, path, harmless) in DOCUMENTS {
+        sections.push((heading, ask(path).map(harmless)));
     }
     sections.push(("Recent log of the running gateway", ask("/api/v1/log").map(|lines| log_lines(&lines))));
     if matches!(subject, Subject::Local(None)) {
@@ -77,7 +80,7 @@ pub(crate) fn support(
     for (heading, content) in sections {
         let content = content.unwrap_or_else(|why| format!("not available: {why}"));
         text.push_str(&format!("===== {heading} =====\n"));
-        content.lines().for_each(|line| text.push_str(&(printable(&without_web_paths(line)) + "\n")));
+        content.lines().for_each(|line| text.push_str(&(printable(line) + "\n")));
         text.push('\n');
     }
     if file == "-" {
@@ -124,30 +127,22 @@ fn versions(subject: &Subject<'_>, now: Now, ask: &AskGateway<'_>, files: &dyn C
 }
 
 fn findings_of_gateway(ask: &AskGateway<'_>) -> Result<Vec<Finding>, String> {
-    serde_json::from_value(ask("/api/v1/doctor")?).map_err(|error| super::unreadable_answer(&error))
+    serde_json::from_value(ask("/api/v1/doctor?no_payloads=true")?)
+        .map_err(|error| super::unreadable_answer(&error))
 }
 
 fn finding_lines(findings: &[Finding]) -> String {
-    let without_example = |line: String| line.split(EXAMPLE).next().unwrap_or_default().to_owned() + "\n";
-    findings.iter().map(finding_line).map(without_example).collect()
+    findings.iter().map(|finding| finding_line(finding) + "\n").collect()
 }
 
 fn log_lines(lines: &Value) -> String {
     lines.as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join("\n")
 }
 
-/// A document without the members that show what a client sent.
-fn without_payloads(document: Value) -> Value {
-    match document {
-        Value::Array(items) => items.into_iter().map(without_payloads).collect(),
-        Value::Object(members) => {
-            let kept = members
-                .into_iter()
-                .filter(|(name, _)| !matches!(name.as_str(), "payload" | "examples" | "reading" | "text"));
-            kept.map(|(name, member)| (name, without_payloads(member))).collect()
-        }
-        other => other,
-    }
+/// The part of a document of the type `D` that is known to be harmless.
+fn harmless<D: Document>(mut document: Value) -> String {
+    D::keep_harmless(&mut document);
+    format!("{document:#}")
 }
 
 /// The end of the service's journal. Unlike the running gateway's memory, it tells of earlier runs.

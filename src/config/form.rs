@@ -22,6 +22,13 @@ pub trait Form<T> {
 
     fn describe(&self) -> Description;
 
+    /// What `support` may pass on of the result of [`Form::show`], or of a list of such. It is nothing, unless a form
+    /// says otherwise.
+    #[doc(hidden)]
+    fn harmless_part(&self, _shown: &str) -> Option<String> {
+        None
+    }
+
     /// Lays `written` over what earlier files said.
     fn apply(&self, value: &mut T, written: &mut Written<'_>) {
         if let Some(read) = self.read(written) {
@@ -65,6 +72,10 @@ impl Form<bool> for Flag {
     fn describe(&self) -> Description {
         Description::of("true or false")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// A whole number between a minimum and a maximum, both included.
@@ -91,6 +102,10 @@ impl<T: TryFrom<u64> + ToString> Form<T> for Count {
     fn describe(&self) -> Description {
         Description::of(format!("{} to {}", self.0, self.1))
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// A size in bytes between a minimum and a maximum: text with a unit, or a whole number.
@@ -113,6 +128,10 @@ impl Form<u64> for Size {
     fn describe(&self) -> Description {
         Description::of(format!("{} to {}", show_bytes(self.0), show_bytes(self.1)))
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// A duration between a minimum and a maximum, both included.
@@ -134,6 +153,10 @@ impl Form<Duration> for Time {
 
     fn describe(&self) -> Description {
         Description::of(format!("{} to {}", show_duration(self.0), show_duration(self.1)))
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 
@@ -161,6 +184,10 @@ impl<T: Copy + PartialEq> Form<T> for Words<T> {
             Some((last, rest)) if !rest.is_empty() => format!("{} or {last}", rest.join(", ")),
             _ => words.concat(),
         })
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 
@@ -195,6 +222,10 @@ impl<T> Form<T> for Text<T> {
     fn describe(&self) -> Description {
         Description::of(self.0)
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// A path, seen from the folder of the file that names it.
@@ -218,6 +249,10 @@ impl Form<PathBuf> for FilePath {
 
     fn describe(&self) -> Description {
         Description::of("a path")
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 
@@ -251,6 +286,10 @@ impl Form<BTreeMap<String, String>> for Labels {
     fn describe(&self) -> Description {
         Description::of("a table of texts")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// A list. One value by itself is a list of one.
@@ -270,6 +309,10 @@ impl<T, F: Form<T>> Form<Vec<T>> for List<F> {
 
     fn describe(&self) -> Description {
         Description::of(format!("a list, each {}", self.0.describe().takes))
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        self.0.harmless_part(shown)
     }
 }
 
@@ -296,6 +339,10 @@ impl<T, F: Form<T>> Form<Option<T>> for OrEmpty<F> {
             _ => *value = self.read(written).flatten(),
         }
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        self.0.harmless_part(shown)
+    }
 }
 
 /// A key of a named table that must be written. The text describes its value in the message. The default of
@@ -313,6 +360,27 @@ impl<T, F: Form<T>> Form<T> for Required<F> {
 
     fn describe(&self) -> Description {
         Description { required: Some(self.1), ..self.0.describe() }
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        self.0.harmless_part(shown)
+    }
+}
+
+/// A value that may be a secret. Neither a message nor `support` repeats it.
+pub(super) struct Private<F>(pub F);
+
+impl<T, F: Form<T>> Form<T> for Private<F> {
+    fn read(&self, written: &mut Written<'_>) -> Option<T> {
+        self.0.read(&mut written.private())
+    }
+
+    fn show(&self, value: &T) -> Option<String> {
+        self.0.show(value)
+    }
+
+    fn describe(&self) -> Description {
+        self.0.describe()
     }
 }
 
@@ -336,6 +404,10 @@ impl<T: Table> Form<T> for Nested {
 
     fn apply(&self, table: &mut T, written: &mut Written<'_>) {
         written.fill(table);
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        T::KEYS.iter().all(|key| (key.harmless_part)("").is_some()).then(|| shown.to_owned())
     }
 }
 

@@ -86,6 +86,10 @@ impl Form<TimeFormat> for WordOrPattern {
     fn describe(&self) -> Description {
         Description::of(format!("{}, or {}", TIME_FORMATS.describe().takes, TIME_PATTERN.0))
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 keys! {

@@ -28,7 +28,8 @@ impl Document<'_> {
         for (key, value) in &self.root {
             let name = key.get_ref().as_ref();
             let is_table = value.get_ref().is_table();
-            let mut written = Written { file: self.file, path: join("", name), value, findings };
+            let mut written =
+                Written { file: self.file, path: join("", name), value, findings, is_private: false };
             match sections.iter().find(|section| section.name == name) {
                 Some(_) if is_table => {}
                 Some(section) => written.not_a_table(&section.header()),
@@ -77,7 +78,13 @@ impl<'a> Reader<'a> {
         let has_named = self.schema(Naming::Named).is_some();
         let others = self.other_keys::<T>(Naming::Plain);
         for &(file, value) in &self.layers {
-            let mut written = Written { file, path: self.section.to_owned(), value, findings: self.findings };
+            let mut written = Written {
+                file,
+                path: self.section.to_owned(),
+                value,
+                findings: self.findings,
+                is_private: false,
+            };
             for (key, value) in written.members() {
                 let is_named_table = has_named && value.get_ref().is_table();
                 if !is_named_table {
@@ -95,7 +102,8 @@ impl<'a> Reader<'a> {
         let named = self.schema(Naming::Named);
         let has_plain = self.schema(Naming::Plain).is_some();
         for &(file, value) in &self.layers {
-            let mut parent = Written { file, path: section.to_owned(), value, findings: self.findings };
+            let mut parent =
+                Written { file, path: section.to_owned(), value, findings: self.findings, is_private: false };
             for (key, value) in parent.members().filter(|(_, value)| !has_plain || value.get_ref().is_table())
             {
                 let name = key.get_ref().as_ref();
@@ -135,8 +143,14 @@ impl<'a> Reader<'a> {
         let others = self.other_keys::<T>(Naming::Named);
         for &(file, section) in &self.layers {
             if let Some(value) = section.get_ref().get(name).filter(|value| value.get_ref().is_table()) {
-                Written { file, path: join(self.section, name), value, findings: self.findings }
-                    .fill_beside(&mut table, &others);
+                Written {
+                    file,
+                    path: join(self.section, name),
+                    value,
+                    findings: self.findings,
+                    is_private: false,
+                }
+                .fill_beside(&mut table, &others);
             }
         }
         table
@@ -164,7 +178,14 @@ impl<'a> Reader<'a> {
         }
         let mut table = T::default();
         for &(file, value) in &self.layers {
-            Written { file, path: self.section.to_owned(), value, findings: self.findings }.pick(&mut table);
+            Written {
+                file,
+                path: self.section.to_owned(),
+                value,
+                findings: self.findings,
+                is_private: false,
+            }
+            .pick(&mut table);
         }
         table
     }
@@ -177,7 +198,13 @@ impl<'a> Reader<'a> {
         }
         let mut tables = BTreeMap::new();
         for &(file, value) in &self.layers {
-            let mut parent = Written { file, path: self.section.to_owned(), value, findings: self.findings };
+            let mut parent = Written {
+                file,
+                path: self.section.to_owned(),
+                value,
+                findings: self.findings,
+                is_private: false,
+            };
             for (key, value) in parent.members().filter(|(_, value)| value.get_ref().is_table()) {
                 let name = key.get_ref().as_ref();
                 parent.member(name, value).pick::<T>(tables.entry(name.to_owned()).or_default());
@@ -212,6 +239,8 @@ pub struct Written<'a> {
     path: String,
     value: &'a Spanned<DeValue<'a>>,
     findings: &'a mut Findings,
+    /// No message repeats the value.
+    is_private: bool,
 }
 
 impl<'a> Written<'a> {
@@ -229,14 +258,14 @@ impl<'a> Written<'a> {
         let found = match self.value() {
             DeValue::Table(_) => "a table".to_owned(),
             DeValue::Array(_) => "a list".to_owned(),
-            _ => self.file.snippet(self.value.span()),
+            _ => self.snippet(),
         };
         self.report(Problem::WrongType { wants: wants.to_owned(), found })
     }
 
     /// Repeats the value, unless it looks like a secret; `reason` ends the sentence.
     pub fn bad_value<T>(&mut self, reason: impl Display) -> Option<T> {
-        self.report(Problem::BadValue(format!("{} {reason}", self.file.snippet(self.value.span()))))
+        self.report(Problem::BadValue(format!("{} {reason}", self.snippet())))
     }
 
     /// The value of `result`, or its error as the reason of [`Self::bad_value`].
@@ -254,14 +283,35 @@ impl<'a> Written<'a> {
         self.findings.errors.len()
     }
 
+    fn snippet(&self) -> String {
+        if self.is_private { "(text withheld)".to_owned() } else { self.file.snippet(self.value.span()) }
+    }
+
+    /// The same value as one that may be a secret.
+    pub(super) fn private(&mut self) -> Written<'_> {
+        Written { is_private: true, ..self.item(self.value) }
+    }
+
     /// An item of this list.
     pub(super) fn item<'b>(&'b mut self, value: &'b Spanned<DeValue<'b>>) -> Written<'b> {
-        Written { file: self.file, path: self.path.clone(), value, findings: self.findings }
+        Written {
+            file: self.file,
+            path: self.path.clone(),
+            value,
+            findings: self.findings,
+            is_private: self.is_private,
+        }
     }
 
     /// A member of this table.
     pub(super) fn member<'b>(&'b mut self, name: &str, value: &'b Spanned<DeValue<'b>>) -> Written<'b> {
-        Written { file: self.file, path: join(&self.path, name), value, findings: self.findings }
+        Written {
+            file: self.file,
+            path: join(&self.path, name),
+            value,
+            findings: self.findings,
+            is_private: self.is_private,
+        }
     }
 
     pub(super) fn members(
@@ -333,7 +383,7 @@ impl<'a> Written<'a> {
         let found = match self.value() {
             DeValue::Array(_) => "a list; single brackets, and each table once".to_owned(),
             DeValue::String(_) => "text".to_owned(),
-            _ => self.file.snippet(self.value.span()),
+            _ => self.snippet(),
         };
         self.report::<()>(Problem::WrongType { wants: format!("a table: {header}"), found });
     }

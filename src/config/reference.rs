@@ -38,38 +38,25 @@ impl Config {
     }
 }
 
-/// An effective configuration without what may be a secret: the texts in tables whose members the operator names,
-/// such as `headers`, and the paths of web addresses. A table is shown only if the schema knows its keys.
+/// Of an effective configuration, the values that their forms call harmless. The text may be that of another version.
 #[must_use]
-pub fn without_possible_secrets(effective: &str) -> String {
-    let keys: Vec<Entry> = schemas().iter().flat_map(Schema::keys).collect();
-    let has_known_keys = |name: &str| keys.iter().any(|key| key.name == name && !key.form.keys.is_empty());
-    let shown = |line: &str| match line.split_once(" = ") {
-        Some((name, value)) if value.starts_with("{ ") && value.contains('"') && !has_known_keys(name) => {
-            format!("{name} = (hidden)\n")
+pub fn harmless_settings(effective: &str) -> String {
+    let mut section = "";
+    let mut text = String::new();
+    for line in effective.lines() {
+        if let Some(header) = line.strip_prefix('[') {
+            section = header.split(['.', ']']).next().unwrap_or_default();
         }
-        _ => without_web_paths(line) + "\n",
-    };
-    effective.lines().map(shown).collect()
-}
-
-/// A text in which each web address ends after its host, since a webhook's key is often in its path.
-#[must_use]
-pub fn without_web_paths(text: &str) -> String {
-    let mut shown = String::new();
-    for word in text.split_inclusive([' ', '"']) {
-        let address = word
-            .split_once("://")
-            .filter(|(scheme, _)| scheme.ends_with("http") || scheme.ends_with("https"));
-        match address.and_then(|(scheme, rest)| Some((scheme, rest.split_once(['/', '?'])?.0))) {
-            Some((scheme, host)) => {
-                shown += &format!("{scheme}://{host}/...");
-                shown.extend(word.chars().last().filter(|end| matches!(end, ' ' | '"')));
+        match line.split_once(" = ") {
+            None | Some((_, "\"\"" | "[]" | "{}")) => text.push_str(line),
+            Some((key, shown)) => {
+                let harmless = SiteConfig::harmless_part(section, key, shown);
+                text.push_str(&format!("{key} = {}", harmless.as_deref().unwrap_or("(hidden)")));
             }
-            None => shown += word,
         }
+        text.push('\n');
     }
-    shown
+    text
 }
 
 impl Schema {

@@ -81,6 +81,10 @@ impl Form<Secret> for SecretForm {
     fn describe(&self) -> Description {
         Description::of("{ file = \"PATH\" }, { credential = \"NAME\" } or { env = \"NAME\" }")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 impl fmt::Display for Secret {

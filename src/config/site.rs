@@ -18,8 +18,8 @@ use super::lines::{self, UplinkLines};
 use super::modbus::{self, Bus, Poll};
 use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
-use super::table::{Entry, SectionOf, Table, entries};
 use super::uplink::{self, Batching, Webhook};
+use super::table::{Entry, SectionOf, Table, entries, harmless_part};
 
 /// Declares [`SiteConfig`]: a row for each later table, with the name of its section and its [`LaterShape`]. A row's
 /// comment introduces the section in the manuals, unless [`Config`] has that section too.
@@ -47,6 +47,13 @@ macro_rules! later_sections {
                     base: Config::read(documents, findings),
                     $($field: LaterShape::read(&mut Reader::new($name, documents, findings)),)+
                 }
+            }
+
+            /// The harmless part of `shown` as a value of `key` in `section`.
+            pub(super) fn harmless_part(section: &str, key: &str, shown: &str) -> Option<String> {
+                Config::harmless_part(section, key, shown)$(.or_else(|| {
+                    (section == $name).then(|| harmless_part::<<$type as LaterShape>::Table>(key, shown))?
+                }))+
             }
 
             /// The sections in which `other` differs, in the order of the shipped file.

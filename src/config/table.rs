@@ -24,6 +24,9 @@ pub trait Table: Default + 'static {
     const KEYS: &'static [Key<Self>];
 }
 
+/// [`Form::harmless_part`](super::form::Form::harmless_part) of one key.
+pub(super) type HarmlessPart = fn(&str) -> Option<String>;
+
 /// One row of a table: a key, with the functions that read, show and describe its value.
 pub struct Key<T> {
     pub name: &'static str,
@@ -31,6 +34,7 @@ pub struct Key<T> {
     pub(super) apply: fn(&mut T, &mut Written<'_>),
     pub(super) show: fn(&T) -> Option<String>,
     pub(super) describe: fn() -> Description,
+    pub(super) harmless_part: HarmlessPart,
 }
 
 /// A key with its value in some table, for everything that prints.
@@ -51,6 +55,11 @@ pub fn entries<T: Table>(table: &T) -> Vec<Entry> {
         form: (key.describe)(),
     };
     T::KEYS.iter().map(entry).collect()
+}
+
+/// The harmless part of `shown` as a value of the key `name`, if `T` has that key.
+pub(super) fn harmless_part<T: Table>(name: &str, shown: &str) -> Option<String> {
+    (T::KEYS.iter().find(|key| key.name == name)?.harmless_part)(shown)
 }
 
 /// The type that a section is read into: one [`Table`] for `[limits]`, a map or a list of them for
@@ -157,6 +166,7 @@ macro_rules! keys {
                 apply: |table, written| $crate::form::Form::<$type>::apply(&$form, &mut table.$field, written),
                 show: |table| $crate::form::Form::<$type>::show(&$form, &table.$field),
                 describe: || $crate::form::Form::<$type>::describe(&$form),
+                harmless_part: |shown| $crate::form::Form::<$type>::harmless_part(&$form, shown),
             },)+];
         }
     };
@@ -187,6 +197,13 @@ macro_rules! sections {
             /// The values of `documents`, before the sections are checked against each other.
             pub(super) fn read(documents: &[Document<'_>], findings: &mut Findings) -> Self {
                 Self { $($field: Shape::read(&mut Reader::new($name, documents, findings)),)+ }
+            }
+
+            /// The harmless part of `shown` as a value of `key` in `section`.
+            pub(super) fn harmless_part(section: &str, key: &str, shown: &str) -> Option<String> {
+                None$(.or_else(|| {
+                    (section == $name).then(|| $crate::table::harmless_part::<<$type as Shape>::Table>(key, shown))?
+                }))+
             }
 
             pub(super) fn differing_sections(&self, other: &Self) -> Vec<&'static str> {

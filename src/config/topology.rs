@@ -86,6 +86,10 @@ impl Form<Arguments> for ArgumentTable {
     fn describe(&self) -> Description {
         Description::of("a table of texts, whole numbers and flags")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 fn read_argument(written: &mut Written<'_>) -> Option<Argument> {

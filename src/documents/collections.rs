@@ -88,9 +88,9 @@ documents! {
         /// When the gateway received it.
         pub received_at: i64,
         /// What is wrong with it.
-        pub why: String,
+        pub why: String as private,
         /// Its first bytes.
-        pub payload: String,
+        pub payload: String as private,
     }
 
     /// What the limits of a configuration would remove.

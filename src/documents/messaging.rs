@@ -80,7 +80,7 @@ documents! {
         /// Topic, or routing key with `/` between its words.
         pub address: String,
         /// The first 64 KiB of the payload.
-        pub payload: String,
+        pub payload: String as private,
         /// `base64` when the payload is not UTF-8.
         pub encoding: Option<String>,
         /// Size of the whole payload.
@@ -106,7 +106,7 @@ documents! {
         /// Topic that it was published to.
         pub topic: String,
         /// Its payload.
-        pub payload: String,
+        pub payload: String as private,
         /// `utf-8`, or `hex` when the payload is not UTF-8.
         pub encoding: String,
         /// Quality of service: 0, 1 or 2.

@@ -69,7 +69,7 @@ documents! {
         /// The topic on which the alarm is retained.
         pub published_on: String,
         /// One sentence for a person. It is empty for a change that 0.4.0 has recorded.
-        pub text: String,
+        pub text: String as private,
         /// Who has acknowledged this state; null if nobody has.
         pub acknowledged_by: Option<String>,
         /// When that was.
@@ -145,7 +145,7 @@ documents! {
         /// Its topic.
         pub topic: String,
         /// Its payload as text.
-        pub payload: String,
+        pub payload: String as private,
     }
 
     /// The result of making a rule forget series.

@@ -37,6 +37,13 @@ pub struct Member {
 pub trait Document: Serialize {
     const SHAPE: &'static Shape;
 
+    /// Removes from the JSON of such a document all that is not known to be harmless: payloads, what is made of
+    /// them, and the members of another version.
+    #[doc(hidden)]
+    fn keep_harmless(json: &mut Value) {
+        private(json);
+    }
+
     /// The document as JSON text on one line.
     fn to_json(&self) -> String {
         serde_json::to_string(self).expect("all keys of a document are text")
@@ -52,6 +59,8 @@ macro_rules! scalars {
     ($($shape:ident: $($type:ty),+;)+) => {
         $($(impl Document for $type {
             const SHAPE: &'static Shape = &Shape::$shape;
+
+            fn keep_harmless(_: &mut Value) {}
         })+)+
     };
 }
@@ -61,28 +70,62 @@ scalars! {
     Integer: u8, u16, u32, u64, usize, i64;
     Number: f64;
     Text: String;
-    Any: Value;
+}
+
+impl Document for Value {
+    const SHAPE: &'static Shape = &Shape::Any;
 }
 
 impl<T: Document> Document for Option<T> {
     const SHAPE: &'static Shape = &Shape::Nullable(T::SHAPE);
+
+    fn keep_harmless(json: &mut Value) {
+        T::keep_harmless(json);
+    }
 }
 
 impl<T: Document> Document for Vec<T> {
     const SHAPE: &'static Shape = &Shape::List(T::SHAPE);
+
+    fn keep_harmless(json: &mut Value) {
+        json.as_array_mut().into_iter().flatten().for_each(T::keep_harmless);
+    }
 }
 
 impl<T: Document> Document for BTreeMap<String, T> {
     const SHAPE: &'static Shape = &Shape::Map(T::SHAPE);
+
+    fn keep_harmless(json: &mut Value) {
+        json.as_object_mut().into_iter().flatten().for_each(|(_, value)| T::keep_harmless(value));
+    }
+}
+
+/// [`Document::keep_harmless`] of one type.
+pub(crate) type KeepHarmless = fn(&mut Value);
+
+/// [`Document::keep_harmless`] for a value of which nothing is harmless.
+pub(crate) fn private(json: &mut Value) {
+    if !json.is_null() {
+        *json = Value::from("(hidden)");
+    }
+}
+
+/// [`Document::keep_harmless`] for an object with these members.
+pub(crate) fn keep_harmless_members(json: &mut Value, members: &[(&str, KeepHarmless)]) {
+    for (name, value) in json.as_object_mut().into_iter().flatten() {
+        let known = members.iter().find(|(known, _)| known == name);
+        known.map_or(private as KeepHarmless, |(_, keep_harmless)| *keep_harmless)(value);
+    }
 }
 
 /// Defines structures that are [`Document`]s. Every structure and member needs a comment. A missing member
-/// reads as its default, so that the command line can ask a gateway of another version.
+/// reads as its default, so that the command line can ask a gateway of another version. A text that is made of
+/// a payload is marked `as private`.
 macro_rules! documents {
     ($(
         $(#[doc = $summary:literal])+
         pub struct $name:ident {
-            $($(#[doc = $meaning:literal])+ pub $member:ident: $type:ty,)+
+            $($(#[doc = $meaning:literal])+ pub $member:ident: $type:ty $(as $mark:ident)?,)+
         }
     )+) => {$(
         $(#[doc = $summary])+
@@ -102,6 +145,15 @@ macro_rules! documents {
                     shape: <$type as $crate::Document>::SHAPE,
                 }),+],
             };
+
+            #[inline]
+            fn keep_harmless(json: &mut serde_json::Value) {
+                const MEMBERS: &[(&str, $crate::shape::KeepHarmless)] = &[$((
+                    stringify!($member),
+                    [$($crate::shape::$mark,)? <$type as $crate::Document>::keep_harmless][0],
+                )),+];
+                $crate::shape::keep_harmless_members(json, MEMBERS);
+            }
         }
     )+};
 }

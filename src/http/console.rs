@@ -79,6 +79,7 @@ pub(super) static ROUTES: &[Route] = &[
     },
     Route {
         access: Access::Operator,
+        parameters: &[text("no_payloads", "Leave out the examples of malformed payloads").of(Kind::Flag)],
         ..json::<Vec<Finding>>(
             Operation::Doctor,
             "/api/v1/doctor",

@@ -16,7 +16,7 @@ use gatewayd_base::time::Mono;
 use gatewayd_config::uplink::{Backoff, Uplink, Url};
 
 use super::link::{Failure, FailureKind, Link, Step, Wire};
-use super::{Dial, Shared, UplinkContext, UplinkOutput};
+use super::{Dial, Reason, Shared, UplinkContext, UplinkOutput};
 
 /// Time for each step of connecting.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -32,7 +32,7 @@ const FALLBACK_FOR: Duration = Duration::from_secs(600);
 const ONE_WAY_MIN: Duration = Duration::from_secs(2);
 const REDIRECTS_MAX: u8 = 3;
 /// The far end's text is cut to this many characters.
-const REASON_CHARS_MAX: usize = 300;
+pub(super) const REASON_CHARS_MAX: usize = 300;
 
 /// Holds an uplink's one connection, and decides when and where to connect after it has ended.
 #[derive(Debug, Default)]
@@ -43,14 +43,14 @@ pub(super) struct Connector {
     /// The connection was closed for lack of work, and none is opened until there is some.
     pub is_closed_for_idleness: bool,
     /// Why the last connection ended, until a new one is ready.
-    pub failure: Option<(Step, String)>,
+    pub failure: Option<(Step, Reason)>,
     pub failures: BTreeMap<Step, u64>,
     /// The URL at which a link last became ready under the present configuration.
     pub last_ready: Option<Url>,
     /// The remote filters of earlier configurations, which a session at the far end may still have.
     pub stale_filters: Vec<String>,
     /// Why the down-link or the inbound topics could not be set up. Connections only send meanwhile.
-    inbound_failure: Option<String>,
+    inbound_failure: Option<Reason>,
     /// The number of times in a row that they could not.
     inbound_failures: u32,
     /// The next connection leaves out the down-link and the inbound topics.
@@ -78,7 +78,7 @@ pub(super) struct Connection {
     /// Received bytes that do not make a whole frame yet.
     pub input: Vec<u8>,
     /// Since when the far end has not been reading, and the reason that it gave.
-    pub blocked: Option<(Mono, String)>,
+    pub blocked: Option<(Mono, Reason)>,
     pub has_sent: bool,
     pub has_answered: bool,
     pub has_confirmed: bool,
@@ -189,7 +189,8 @@ impl Connector {
 
     /// Why nothing, or not everything, is received while the uplink sends.
     pub fn inbound_refusal(&self) -> Option<&str> {
-        self.inbound_failure.as_deref().or_else(|| self.connection.as_ref()?.link.inbound_refusal())
+        let failure = self.inbound_failure.as_ref().map(Reason::as_str);
+        failure.or_else(|| self.connection.as_ref()?.link.inbound_refusal())
     }
 
     /// Closes in good order to try for a better connection. What is wrong with this one stays on show.
@@ -237,6 +238,7 @@ impl Connector {
         context: &mut UplinkContext<'_>,
         mut connection: Connection,
         failure: Failure,
+        reason: Reason,
         has_found_cause: bool,
     ) {
         let now = context.now.mono;
@@ -265,13 +267,13 @@ impl Connector {
             }
             _ if self.may_blame_inbound(&connection, &failure, config) => {
                 *self.failures.entry(connection.step).or_default() += 1;
-                self.inbound_failure = Some(printable(&failure.reason));
+                self.inbound_failure = Some(reason);
                 self.inbound_failures = self.inbound_failures.saturating_add(1);
                 self.omits_inbound = true;
             }
             kind => {
                 *self.failures.entry(connection.step).or_default() += 1;
-                self.failure = Some((connection.step, printable(&failure.reason)));
+                self.failure = Some((connection.step, reason));
                 let url = self.url(config).cloned();
                 self.rests_at = None;
                 self.redirect = None;

@@ -7,15 +7,15 @@ use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
 use gatewayd_config::uplink::{Drain, Protocol, Uplink};
 
-use super::UplinkContext;
 use super::alarms::Alarms;
-use super::connector::{Connection, Connector, STEP_TIMEOUT, printable};
+use super::connector::{Connection, Connector, STEP_TIMEOUT};
 use super::link::{Failure, FailureKind, LinkEvent, Outcome, Step};
 use super::receiver::Receiver;
 use super::saved_state::SavedState;
 use super::sender::Sender;
 use super::sources::Sources;
 use super::status::{LoggedState, State, is_half_full};
+use super::{Reason, UplinkContext};
 
 /// When the far end blocks the connection for longer than this, the next URL is tried.
 const BLOCKED_MAX: Duration = Duration::from_secs(600);
@@ -137,8 +137,9 @@ impl Machine {
             // These messages go back to the spool, and must not wait there for a whole `connect_interval`.
             self.connector.rests_at = None;
         }
+        let reason = Reason::new(&failure.reason, context.config, self.sender.payloads_in_flight());
         let has_found_cause = self.sender.failed(context, &failure, &connection);
-        self.connector.fail(context, connection, failure, has_found_cause);
+        self.connector.fail(context, connection, failure, reason, has_found_cause);
         if !was_ready && self.connector.failure.is_some() {
             self.sender.release(context);
         }
@@ -370,7 +371,8 @@ impl Machine {
                     self.sender.answered(context, token, outcome, is_last);
                 }
                 LinkEvent::Blocked(reason) => {
-                    connection.blocked.get_or_insert_with(|| (now, printable(&reason)));
+                    let reason = Reason::new(&reason, context.config, self.sender.payloads_in_flight());
+                    connection.blocked.get_or_insert((now, reason));
                 }
                 LinkEvent::Unblocked => {
                     if connection.blocked.is_some() {

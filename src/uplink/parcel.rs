@@ -119,6 +119,10 @@ pub(super) fn find_key(topic: &str, config: &Uplink, former: &[BridgeTopic]) -> 
 }
 
 impl Parcel {
+    pub fn payloads(&self) -> impl Iterator<Item = &[u8]> {
+        self.items.iter().map(|item| &item.held.message.body[..])
+    }
+
     pub fn of(item: Item, now: Mono) -> Self {
         Self {
             bytes: item.bytes(),

@@ -12,7 +12,7 @@ use gatewayd_documents::UplinkStatus;
 use super::link::Step;
 use super::machine::Machine;
 use super::saved_state::unsent_losses;
-use super::{UplinkContext, UplinkOutput};
+use super::{Reason, UplinkContext, UplinkOutput};
 
 /// The interval at which the log repeats a troubled state.
 const REMINDER: Duration = Duration::from_secs(3600);
@@ -177,7 +177,7 @@ impl Machine {
         let mut status = UplinkStatus {
             name: config.name.clone(),
             protocol: config.protocol.name().to_owned(),
-            url: self.connector.url(config).map(ToString::to_string).unwrap_or_default(),
+            url: self.connector.url(config).map(|url| config.shown_url(url)).unwrap_or_default(),
             state: state.name().to_owned(),
             state_age_ms: self.logged.since.map_or(0, |since| millis(now.mono.since(since))),
             troubled: state.is_troubled() || self.connector.inbound_refusal().is_some() || reads_stream,
@@ -233,12 +233,12 @@ impl Machine {
         if config.protocol == Protocol::Http
             && let Some(throttle) = &self.sender.throttle
         {
-            return Some((throttle.reason.clone(), advice(Step::Transfer, config).to_owned()));
+            return Some((throttle.reason.to_string(), advice(Step::Transfer, config).to_owned()));
         }
         if !self.delivers_nothing(now) {
             return None;
         }
-        let reason = self.sender.tally.last_refusal.clone()?;
+        let reason = self.sender.tally.last_refusal.as_ref()?.to_string();
         let suspects = if config.protocol == Protocol::Http {
             "check the rights of its login, and that the body is what the far end wants: the key json shapes it"
         } else {
@@ -264,11 +264,11 @@ impl Machine {
                 (format!("{}: {why}", step.name()), advice)
             }
             State::Blocked => match &self.connector.connection.as_ref()?.blocked {
-                Some((_, reason)) => (reason.clone(), far_end()),
+                Some((_, reason)) => (reason.to_string(), far_end()),
                 None => self.explain_objection(now.mono, config)?,
             },
             State::Throttled if self.sender.is_failing() => self.explain_objection(now.mono, config)?,
-            State::Throttled => (self.sender.throttle.as_ref()?.reason.clone(), far_end()),
+            State::Throttled => (self.sender.throttle.as_ref()?.reason.to_string(), far_end()),
             State::Paused => ("by the operator".to_owned(), format!("`gatewayd uplink resume {name}`")),
             State::Removed if self.saved.moves_to.is_some() => (
                 format!("its messages move to {}", self.saved.moves_to.as_ref()?),
@@ -290,7 +290,12 @@ impl Machine {
                     .to_owned(),
             ),
             _ if parked > 0 || self.sender.objections.deferred() > 0 => (
-                self.sender.tally.last_refusal.clone().unwrap_or_else(|| "messages are parked".to_owned()),
+                self.sender
+                    .tally
+                    .last_refusal
+                    .as_ref()
+                    .map_or("messages are parked", Reason::as_str)
+                    .to_owned(),
                 format!(
                     "check the far end's rules and limits; `gatewayd queue peek {0}` shows parked messages, \
                      `gatewayd uplink flush {name} --parked` sends them again, `gatewayd queue purge {0}` \

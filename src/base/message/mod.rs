@@ -9,6 +9,7 @@ mod rank;
 pub mod record;
 mod value;
 
+use std::fmt;
 use std::rc::Rc;
 
 pub use annotations::{Annotations, Death, DeathReason, Publisher};
@@ -74,7 +75,7 @@ impl Assurance {
 }
 
 /// A message as its publisher meant it. Immutable once routed; every taker shares one copy.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Default)]
 pub struct Message {
     /// Levels joined by `/`. A level may hold any character but `/`, a dot included, so the list of levels
     /// can be read back; AMQP shows the same list with `/` and `.` swapped.
@@ -97,6 +98,24 @@ pub struct Message {
     pub time_to_live_ms: Option<u64>,
     /// The gateway's own notes about the message.
     pub annotations: Option<Box<Annotations>>,
+}
+
+/// Body and properties are shown by their lengths, so that no line of the log gets them by accident.
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Message")
+            .field("address", &self.address)
+            .field("body_bytes", &self.body.len())
+            .field("assurance", &self.assurance)
+            .field("retain", &self.retain)
+            .field("received_at", &self.received_at)
+            .field("received_trusted", &self.received_trusted)
+            .field("properties_bytes", &self.properties.len())
+            .field("exchange", &self.exchange)
+            .field("priority", &self.priority)
+            .field("time_to_live_ms", &self.time_to_live_ms)
+            .finish_non_exhaustive()
+    }
 }
 
 /// First byte of [`Message::properties`]: MQTT 5, the properties of PUBLISH that receivers see, but for its

@@ -1,6 +1,6 @@
 //! The doctor's findings about the limits of collections, and about routes whose payloads cannot be read.
 
-use super::{AskGateway, EXAMPLE, Findings, Level};
+use super::{AskGateway, Examples, Findings, Level};
 use crate::cli::cell::about_time;
 use gatewayd_base::percent::encoded;
 use gatewayd_config::{Config, show_duration};
@@ -25,14 +25,20 @@ pub(super) fn check(config: &Config, collections: &[Collection], found: &mut Fin
 }
 
 /// Finds the routes whose last payloads were mostly malformed.
-pub(super) fn check_payloads(collections: &[Collection], ask: &AskGateway<'_>, found: &mut Findings) {
+pub(super) fn check_payloads(
+    collections: &[Collection],
+    examples: Examples,
+    ask: &AskGateway<'_>,
+    found: &mut Findings,
+) {
     for collection in collections.iter().filter(|collection| collection.malformed > 0) {
         let shown = ask(&format!("/api/v1/collections/{}", encoded(&collection.name))).ok();
         let shown = shown.and_then(|shown| serde_json::from_value::<Collection>(shown).ok());
         let failing = shown.and_then(|shown| shown.errors?.failing_routes);
         for FailingRoute { route, payloads, malformed, first } in failing.into_iter().flatten() {
-            let first = first
-                .map(|first| format!("{EXAMPLE}{:.80} on {}: {}", first.payload, first.topic, first.why));
+            let first = first.filter(|_| examples == Examples::Shown).map(|first| {
+                format!("; the first was {:.80} on {}: {}", first.payload, first.topic, first.why)
+            });
             let what = format!("route {route}: {malformed} of its last {payloads} payloads are malformed");
             let advice = "try a payload with gatewayd ingest test";
             found.push((Level::Problem, format!("{what}{}; {advice}", first.unwrap_or_default())));

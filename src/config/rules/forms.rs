@@ -74,6 +74,10 @@ impl Form<BTreeMap<String, Formula>> for Formulas {
     fn describe(&self) -> Description {
         Description::of("a table of formulas")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// A table of fields and their deadbands.
@@ -101,6 +105,10 @@ impl Form<BTreeMap<String, Band>> for Bands {
 
     fn describe(&self) -> Description {
         Description::of("a table of numbers")
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 

@@ -27,6 +27,7 @@ pub(super) struct UrlForm(pub fn(&str) -> Result<Url, &'static str>);
 
 impl Form<Url> for UrlForm {
     fn read(&self, written: &mut Written<'_>) -> Option<Url> {
+        let written = &mut written.private();
         let parsed = (self.0)(written.text("a URL in quotes")?);
         parsed.map_or_else(|why| written.report(Problem::BadValue(why.to_owned())), Some)
     }
@@ -37,6 +38,10 @@ impl Form<Url> for UrlForm {
 
     fn describe(&self) -> Description {
         Description::of("a URL")
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(without_users(shown))
     }
 }
 
@@ -58,6 +63,10 @@ impl Form<Url> for FarEndForm {
     fn describe(&self) -> Description {
         Description::of("a URL")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(without_users(shown))
+    }
 }
 
 /// A reference to a secret, or the password itself, which is never shown.
@@ -77,6 +86,10 @@ impl Form<Credential> for PasswordForm {
 
     fn describe(&self) -> Description {
         Description::of(format!("text, {}", SecretForm.describe().takes))
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        SecretForm.harmless_part(shown)
     }
 }
 
@@ -102,6 +115,23 @@ impl Form<u8> for Share {
     fn describe(&self) -> Description {
         Description::of("0 to 1")
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
+}
+
+/// Shown URLs without their user names, which some services take as the key. In a shown URL, only the @ that ends
+/// the user name stands before the first slash.
+fn without_users(shown: &str) -> String {
+    let mut parts = shown.split("://");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let after_user = part.split_once('@').filter(|(user, _)| !user.contains(['/', '"']));
+        text.push_str("://");
+        text.push_str(after_user.map_or(part, |(_, rest)| rest));
+    }
+    text
 }
 
 pub(super) fn parse_topic(text: &str) -> Result<BridgeTopic, String> {

@@ -12,6 +12,7 @@ mod url;
 mod webhook;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
@@ -27,7 +28,7 @@ pub(super) use webhook::check as check_webhooks;
 pub use webhook::{Markup, Webhook};
 
 use super::form::{
-    Count, Flag, Form, Labels, List, NAME, Nested, OrEmpty, Required, Size, TEXT, Text, Time, Words,
+    Count, Flag, Form, Labels, List, NAME, Nested, OrEmpty, Private, Required, Size, TEXT, Text, Time, Words,
 };
 use super::ingest::DURABILITY;
 use super::table::{Key, Table, table};
@@ -50,7 +51,7 @@ macro_rules! uplink_tables {
     };
     (@fields $($(#[doc = $doc:literal])+ $field:ident $(as $key:literal)?: $type:ty = $default:expr, $form:expr;)+) => {
         /// An uplink or a bridge.
-        #[derive(Clone, Debug, PartialEq, Eq)]
+        #[derive(Clone, PartialEq, Eq)]
         pub struct Uplink {
             pub name: String,
             /// Its `[tls.*]` table has a client certificate.
@@ -72,6 +73,7 @@ macro_rules! uplink_tables {
                 apply: |table, written| Form::<$type>::apply(&$form, &mut table.$field, written),
                 show: |table| Form::<$type>::show(&$form, &table.$field),
                 describe: || Form::<$type>::describe(&$form),
+                harmless_part: |shown| Form::<$type>::harmless_part(&$form, shown),
             },)+];
         }
     };
@@ -86,7 +88,7 @@ uplink_tables! {
         /// AMQP or HTTP for uplinks, MQTT for bridges. Azure hosts default to AMQP 1.0, and HTTP URLs to HTTP.
         protocol: Protocol = Protocol::Amqp091, Words(&PROTOCOLS);
         /// User name; expands `{id}` and labels.
-        user: Option<String> = None, OrEmpty(TEXT, "the URL's");
+        user: Option<String> = None, OrEmpty(Private(TEXT), "the URL's");
         /// Password, or a connection string of Azure.
         password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
         /// Its `[tls.NAME]` table.
@@ -94,7 +96,7 @@ uplink_tables! {
         /// HTTP proxy that tunnels the connection.
         proxy: Option<Url> = None, OrEmpty(UrlForm(Url::parse_proxy), "none");
         /// User name at the proxy.
-        proxy_user: Option<String> = None, OrEmpty(TEXT, "the URL's");
+        proxy_user: Option<String> = None, OrEmpty(Private(TEXT), "the URL's");
         /// Password at the proxy.
         proxy_password: Option<Credential> = None, OrEmpty(PasswordForm, "the URL's");
         /// Allows a password without TLS beyond loopback.
@@ -140,7 +142,7 @@ uplink_tables! {
         /// Confirm timeout; triggers a reconnect.
         stall: Duration = MINUTE, Time(10 * TICK, HOUR);
         /// Added to each message, with the labels; values expand `{id}` and labels.
-        headers: BTreeMap<String, String> = BTreeMap::new(), Labels;
+        headers: BTreeMap<String, String> = BTreeMap::new(), Private(Labels);
         /// When false, messages go without labels, `x-gateway`, `x-topic` and `x-received-at`.
         gateway_headers: bool = true, Flag;
         /// Whose message ID wins.
@@ -337,6 +339,12 @@ impl Config {
     }
 }
 
+impl fmt::Debug for Uplink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Uplink").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
 impl Uplink {
     /// `uplink.NAME` or `bridge.NAME`: the path of its table, and the user as whom it publishes.
     #[must_use]
@@ -364,6 +372,14 @@ impl Uplink {
         let password =
             self.password.as_ref().map(|credential| &credential.password).or(url.password.as_ref());
         Some((self.user.as_ref().or(url.user.as_ref())?, password.map_or(&[], |password| &password.0)))
+    }
+
+    /// One of its URLs for the status. A user name without a password is left out, since it may be a key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shown_url(&self, url: &Url) -> String {
+        let user = url.user.clone().filter(|_| self.has_password(url));
+        Url { user, ..url.clone() }.to_string()
     }
 
     fn has_password(&self, url: &Url) -> bool {

@@ -1,6 +1,8 @@
 //! The value of `json`: a document whose texts have placeholders. A placeholder stands inside a parsed text, so
 //! no value can change the document's structure.
 
+use std::fmt;
+
 use toml::de::DeValue;
 
 use super::{Credential, Password};
@@ -14,7 +16,7 @@ const SECRET_KINDS: [&str; 3] = ["file", "credential", "env"];
 const LABEL_PREFIX: &str = "_label.";
 
 /// A part of a webhook's body.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub enum Shape {
     /// A number or a boolean, as both TOML and JSON write it.
     Literal(String),
@@ -56,6 +58,13 @@ pub enum Style {
     LocalTime,
     UniversalTime,
     Json,
+}
+
+/// A text of the body may be a key.
+impl fmt::Debug for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
 }
 
 impl Shape {

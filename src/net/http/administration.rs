@@ -12,7 +12,7 @@ use super::error::ApiError;
 use super::messages::read_body;
 use super::response::ok;
 use super::state::HttpState;
-use crate::cli::{self, Exit, Io};
+use crate::cli::{self, Examples, Exit, Io};
 use crate::net::client::Client;
 use gatewayd_documents::{Configuration, Report};
 use gatewayd_http::Response;
@@ -27,14 +27,18 @@ pub(super) fn configuration(state: &HttpState) -> Result<Response, ApiError> {
     Ok(ok(&Configuration { toml: config.show_effective() }))
 }
 
-pub(super) async fn doctor(state: &HttpState) -> Result<Response, ApiError> {
+pub(super) async fn doctor(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    // The checks ask through the control socket, which may read every topic.
+    let shows_payloads = caller.allowed.is_none() && call.parameter("no_payloads") != Some("true");
+    let examples = if shows_payloads { Examples::Shown } else { Examples::Withheld };
     let reloader = state.reloader()?;
     let (source, mut config) = reloader.loaded();
     reloader.host.state_path().clone_into(&mut config.storage.path);
     let now = state.core().now();
     run_exclusively(move || {
         let client = Client::local(config.control_socket());
-        ok(&cli::findings(&config, source.path.as_deref(), now, &|path| client.document(path), &source.files))
+        let ask = |path: &str| client.document(path);
+        ok(&cli::findings_with(examples, &config, source.path.as_deref(), now, &ask, &source.files))
     })
     .await
 }

@@ -17,7 +17,7 @@ use gatewayd_base::time::Mono;
 use gatewayd_config::uplink::{Body, Protocol, Uplink, Url};
 use gatewayd_documents::{UplinkTest, UplinkTestStep};
 use gatewayd_uplink::link::{Link, LinkEvent, Offer, Outcome, Step, Wire};
-use gatewayd_uplink::{Uplinks, advice, printable};
+use gatewayd_uplink::{Reason, Uplinks, advice};
 
 /// The time for all steps together. The command line waits a little longer for its answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -91,9 +91,9 @@ impl Probe {
             self.record(step, Err(&why));
             format!(
                 "{}: step {} failed: {}; {}",
-                self.url,
+                self.config.shown_url(&self.url),
                 step.name(),
-                printable(&why),
+                Reason::new(&why, &self.config, []),
                 if step == Step::Transfer { SEND_ADVICE } else { advice(step, &self.config) }
             )
         });
@@ -220,11 +220,11 @@ impl Probe {
         let (step, began) = self.step.replace((next, now));
         let (Ok(detail) | Err(detail)) = outcome;
         self.done.borrow_mut().push(UplinkTestStep {
-            url: self.url.to_string(),
+            url: self.config.shown_url(&self.url),
             step: step.name().to_owned(),
             ok: outcome.is_ok(),
             took_ms: (now.0 - began.0) / 1000,
-            detail: printable(detail),
+            detail: Reason::new(detail, &self.config, []).to_string(),
         });
     }
 }

@@ -6,13 +6,13 @@ use gatewayd_broker::Settlement;
 
 use super::meaning::{Meaning, meaning};
 use super::{CUTS_MAX, Failures, Sender, Throttle, Unsynced};
-use crate::UplinkContext;
 use crate::alarms;
-use crate::connector::{Connection, backoff_pause, printable};
+use crate::connector::{Connection, backoff_pause};
 use crate::line_protocol;
 use crate::link::{Failure, FailureKind, Outcome, Token};
 use crate::objections::Objection;
 use crate::parcel::Parcel;
+use crate::{Reason, UplinkContext};
 
 /// After this many connections in a row have ended at the same message, or without a confirm, the parcels
 /// that were in flight are sent singly.
@@ -48,7 +48,7 @@ impl Sender {
             self.cuts.at_message = 0;
         }
         if let Outcome::Unroutable(reason) | Outcome::Refused(reason) = &outcome {
-            self.note_refusal(reason, &parcel);
+            self.note_refusal(context, reason, &parcel);
         }
         if !is_last || outcome == Outcome::Confirmed {
             self.objections.answered(&parcel);
@@ -103,9 +103,13 @@ impl Sender {
         self.wants_other_url |= has_tried_all && self.failures.in_a_row > FAILURES_IN_ORDER;
     }
 
-    fn note_refusal(&mut self, reason: &str, parcel: &Parcel) {
+    pub fn payloads_in_flight(&self) -> impl Iterator<Item = &[u8]> {
+        self.sent.values().flat_map(Parcel::payloads)
+    }
+
+    fn note_refusal(&mut self, context: &UplinkContext<'_>, reason: &str, parcel: &Parcel) {
         let key = if parcel.key.is_empty() { "a batch" } else { &parcel.key };
-        self.tally.last_refusal = Some(printable(&format!("{reason}: {key}")));
+        self.tally.last_refusal = Some(Reason::new(reason, context.config, parcel.payloads()).about(key));
     }
 
     /// Takes a parcel as the reason why the connection ends. Of a batch, one half is the reason.
@@ -195,7 +199,8 @@ impl Sender {
             None => backoff_pause(context.config.backoff, repeats, &mut context.shared.random),
         };
         let until = context.now.mono + delay;
-        self.throttle = Some(Throttle { reason: printable(reason), repeats, until });
+        let reason = Reason::new(reason, context.config, parcel.payloads());
+        self.throttle = Some(Throttle { reason, repeats, until });
     }
 
     /// Stages the halves of a batch that the far end did not take, so that only the bad messages are parked.
@@ -269,7 +274,7 @@ impl Sender {
             if in_flight == 1 {
                 self.cuts.at_message = 0;
             }
-            self.note_refusal(&failure.reason, &parcel);
+            self.note_refusal(context, &failure.reason, &parcel);
             self.blame(context, parcel);
         } else if is_certain || self.cuts.at_message.max(self.cuts.fruitless) >= CUTS_BEFORE_SINGLES {
             self.singles_left = self.singles_left.max(in_flight);

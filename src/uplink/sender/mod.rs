@@ -29,7 +29,7 @@ use super::link::{Offer, Token};
 use super::objections::{Objection, Objections};
 use super::pace::Pace;
 use super::parcel::{Item, Load, Parcel, find_key};
-use super::{Shared, UplinkContext};
+use super::{Reason, Shared, UplinkContext};
 
 /// No further message is encoded while this much output waits for the socket.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
@@ -58,7 +58,7 @@ pub(super) struct Tally {
     /// Parked messages, by the name of the reason.
     pub parked: BTreeMap<&'static str, u64>,
     /// The reason and the key of the last message that the far end did not take.
-    pub last_refusal: Option<String>,
+    pub last_refusal: Option<Reason>,
     /// The moving mean of the time from sending a parcel to its confirmation.
     pub round_trip: Option<Duration>,
 }
@@ -67,7 +67,7 @@ pub(super) struct Tally {
 /// that repeated requests make the pauses longer.
 #[derive(Debug)]
 pub(super) struct Throttle {
-    pub reason: String,
+    pub reason: Reason,
     /// The number of pauses in a row before this one.
     repeats: u32,
     until: Mono,

@@ -16,5 +16,6 @@ mod plant;
 mod publication;
 mod reference;
 mod rights;
+mod secrets;
 mod verbs;
 mod workers;

@@ -1,0 +1,202 @@
+//! What a far end has said, in the form that the status and the log may show.
+//!
+//! A far end's text can hold a secret or a payload only by repeating what it was sent. A [`Reason`] cannot be made
+//! without naming what that was, and an uplink keeps no other text of its far end.
+
+use std::fmt;
+use std::ops::Range;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use gatewayd_base::percent;
+use gatewayd_base::text::shortened;
+use gatewayd_config::uplink::Uplink;
+
+use super::connector::{REASON_CHARS_MAX, printable};
+
+const HIDDEN: &str = "(hidden)";
+/// A stretch of this length that was also sent is no chance.
+const STRETCH_BYTES: usize = 16;
+/// A word of letters and digits from this length on may be a key.
+const KEY_BYTES_MIN: usize = 6;
+/// A shorter payload, such as `1` or `404`, could as well be the far end's own word.
+const PAYLOAD_BYTES_MIN: usize = 4;
+/// The start of each payload that is compared.
+const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
+/// InfluxDB quotes a line after these words, and lines are not the payloads that they were made of.
+const BEFORE_LINE: &str = "unable to parse '";
+
+/// One short line of a far end, without what it repeats of the uplink's secrets and payloads.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Reason(String);
+
+impl Reason {
+    /// `payloads` are those of the messages that the far end may be speaking of.
+    pub fn new<'a>(said: &str, config: &Uplink, payloads: impl IntoIterator<Item = &'a [u8]>) -> Self {
+        let mut text = Text::new(said);
+        for secret in secrets_of(config) {
+            text.hide_whole(&secret);
+            text.hide_parts(&secret);
+        }
+        for url in config.urls.iter().filter(|url| url.is_http() || url.is_websocket()) {
+            text.hide_parts(url.path.as_bytes());
+            text.hide_parts(&percent::decoded_leniently(&url.path));
+        }
+        for payload in payloads.into_iter().filter(|payload| payload.len() >= PAYLOAD_BYTES_MIN) {
+            text.hide_whole(payload);
+            text.hide_parts(&payload[..payload.len().min(PAYLOAD_BYTES_MAX)]);
+        }
+        text.hide_quoted_line();
+        Self(text.rest())
+    }
+
+    /// Adds the key of the message that was meant.
+    pub(crate) fn about(self, key: &str) -> Self {
+        Self(printable(&format!("{self}: {key}")))
+    }
+
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The secrets of an uplink, in the forms in which they are sent.
+fn secrets_of(config: &Uplink) -> Vec<Vec<u8>> {
+    let logins = config.urls.iter().filter_map(|url| config.login(url)).chain(config.proxy_login());
+    let mut secrets = Vec::new();
+    for (user, password) in logins {
+        // Some services take their key as a user name without a password.
+        secrets.push(if password.is_empty() { user.into() } else { password.to_vec() });
+        secrets.push(STANDARD.encode([user.as_bytes(), b":", password].concat()).into_bytes());
+    }
+    let token = config.token.iter().map(|token| token.password.0.as_slice());
+    for value in token.chain(config.headers.values().map(String::as_bytes)) {
+        secrets.push(value.to_vec());
+        // The key in `Bearer KEY`.
+        secrets.extend(value.rsplit(u8::is_ascii_whitespace).next().map(<[u8]>::to_vec));
+    }
+    secrets
+}
+
+/// A far end's text while its repeats are being found.
+struct Text<'a> {
+    text: &'a str,
+    /// For each byte.
+    is_hidden: Vec<bool>,
+    /// Every stretch of the text with its start, sorted.
+    stretches: Vec<(&'a [u8], usize)>,
+    /// The words that may be keys.
+    keys: Vec<Range<usize>>,
+}
+
+impl<'a> Text<'a> {
+    fn new(said: &'a str) -> Self {
+        // A secret may begin in the part that is shown and end behind it.
+        let text = shortened(said, 3 * REASON_CHARS_MAX);
+        let mut stretches: Vec<_> = text.as_bytes().windows(STRETCH_BYTES).zip(0..).collect();
+        stretches.sort_unstable();
+        let mut keys = Vec::new();
+        let mut start = 0;
+        for word in text.as_bytes().split(|byte| !byte.is_ascii_alphanumeric()) {
+            let is_mixed = word.iter().any(u8::is_ascii_digit) && word.iter().any(u8::is_ascii_alphabetic);
+            if is_mixed && word.len() >= KEY_BYTES_MIN {
+                keys.push(start..start + word.len());
+            }
+            start += word.len() + 1;
+        }
+        Self { text, is_hidden: vec![false; text.len()], stretches, keys }
+    }
+
+    /// Hides `sent` wherever it stands as words of their own.
+    fn hide_whole(&mut self, sent: &[u8]) {
+        if sent.is_empty() {
+            return;
+        }
+        let bytes = self.text.as_bytes();
+        let is_border = |byte: Option<&u8>| !byte.is_some_and(u8::is_ascii_alphanumeric);
+        for (start, _) in bytes.windows(sent.len()).enumerate().filter(|(_, window)| *window == sent) {
+            let end = start + sent.len();
+            if is_border(bytes[..start].last()) && is_border(bytes.get(end)) {
+                self.is_hidden[start..end].fill(true);
+            }
+        }
+    }
+
+    /// Hides the stretches and the keys that are in `sent` too.
+    fn hide_parts(&mut self, sent: &[u8]) {
+        for window in sent.windows(STRETCH_BYTES) {
+            let first = self.stretches.partition_point(|(stretch, _)| *stretch < window);
+            for (_, start) in self.stretches[first..].iter().take_while(|(stretch, _)| *stretch == window) {
+                self.is_hidden[*start..start + STRETCH_BYTES].fill(true);
+            }
+        }
+        for key in &self.keys {
+            let word = &self.text.as_bytes()[key.clone()];
+            if sent.windows(word.len()).any(|window| window == word) {
+                self.is_hidden[key.clone()].fill(true);
+            }
+        }
+    }
+
+    fn hide_quoted_line(&mut self) {
+        if let Some((before, after)) = self.text.split_once(BEFORE_LINE) {
+            let start = before.len() + BEFORE_LINE.len();
+            let length = after.rfind("': ").unwrap_or(after.len());
+            self.is_hidden[start..start + length].fill(true);
+        }
+    }
+
+    /// The start of the text, with one word in the place of each hidden run.
+    fn rest(&self) -> String {
+        let mut rest = String::new();
+        let mut was_hidden = false;
+        for (at, character) in self.text.char_indices().take(REASON_CHARS_MAX) {
+            let is_hidden = self.is_hidden[at];
+            if !is_hidden {
+                rest.push(character);
+            } else if !was_hidden {
+                rest.push_str(HIDDEN);
+            }
+            was_hidden = is_hidden;
+        }
+        printable(&rest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_config::uplink::Url;
+
+    use super::*;
+
+    #[test]
+    fn what_the_far_end_repeats_is_hidden_and_its_own_words_stay() {
+        let config = Uplink {
+            urls: vec![Url::parse("https://gw:pw@db/hook/T0k3n9?db=telegraf").unwrap()],
+            headers: [("X-Key".to_owned(), "Bearer opensesame".to_owned())].into(),
+            ..Uplink::default()
+        };
+        let payloads = [&br#"{"temperature":21.5,"note":"the door code is four two"}"#[..], b"88.25", b"1"];
+        let long = format!("{} the door code is four two", "ü".repeat(REASON_CHARS_MAX - 9));
+        for (said, shown) in [
+            ("wrong password pw for gw; see pwd", "wrong password (hidden) for gw; see pwd"),
+            ("Basic Z3c6cHc= is unknown", "Basic (hidden) is unknown"),
+            ("no hook T0k3n9", "no hook (hidden)"),
+            ("opensesame has ended\n", "(hidden) has ended "),
+            ("bad JSON at 'door code is four'", "bad JSON at '(hidden)'"),
+            ("88.25 is above 1", "(hidden) is above 1"),
+            ("unable to parse 'm v=1x': invalid number", "unable to parse '(hidden)': invalid number"),
+            ("field \"temperature\" of \"telegraf\"", "field \"temperature\" of \"telegraf\""),
+        ] {
+            assert_eq!(Reason::new(said, &config, payloads).as_str(), shown);
+        }
+        assert!(!Reason::new(&long, &config, payloads).as_str().contains("door"));
+    }
+}
