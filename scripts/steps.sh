@@ -34,6 +34,25 @@ in_background() {
     trap end_background_builds EXIT
 }
 
+# Starts a step that takes only the CPU time that others leave. `end_idle_step` waits for it, prints its output, and
+# fails if it has failed.
+begin_idle_step() {
+    idle_step_log=$(mktemp)
+    set -m
+    { renice -n 19 -p "$BASHPID" >/dev/null && step "$@"; } </dev/null &>"$idle_step_log" &
+    set +m
+    idle_step=$!
+    trap end_background_builds EXIT
+}
+
+end_idle_step() {
+    local status=0
+    wait "$idle_step" || status=$?
+    cat "$idle_step_log"
+    rm "$idle_step_log"
+    return "$status"
+}
+
 end_background_builds() {
     local group
     for group in $(jobs -pr); do
