@@ -64,6 +64,10 @@ impl<T, F: Form<T>> Form<Option<T>> for Optional<F> {
     fn describe(&self) -> Description {
         self.0.describe()
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        self.0.harmless_part(shown)
+    }
 }
 
 /// A number with the decimal digits that the file has.
@@ -94,6 +98,10 @@ impl Form<Number> for Factor {
 
     fn describe(&self) -> Description {
         Description::of("a number")
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 
@@ -136,6 +144,10 @@ impl<P: Place> Form<Fields<P>> for FieldTable {
             let reason = format!("has {} fields, and may have {FIELDS_MAX}", fields.len());
             written.report::<()>(Problem::BadValue(reason));
         }
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 

@@ -117,10 +117,17 @@ impl Machine {
             connection.input = connection.input.split_off(taken);
         }
         let is_failing = taken.as_ref().is_err_and(|failure| failure.kind != FailureKind::Idle);
+        // The events may settle the messages of which the failure speaks.
+        let failure = taken.err().map(|failure| self.without_repeats(context, failure));
         self.take_events(context, is_failing);
-        if let Err(failure) = taken {
+        if let Some(failure) = failure {
             self.fail(context, failure);
         }
+    }
+
+    fn without_repeats(&self, context: &UplinkContext<'_>, failure: Failure) -> Failure {
+        let reason = Reason::new(&failure.reason, context.config, self.sender.payloads_in_flight());
+        Failure { reason: reason.to_string(), ..failure }
     }
 
     /// Handles the end of the transport.

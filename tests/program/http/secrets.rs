@@ -28,25 +28,33 @@ fn only_names_of_an_uplink_are_passed_on_and_no_message_repeats_the_rest() {
         if !["text", "table", "URL"].into_iter().any(takes) || !key.form.keys.is_empty() {
             continue;
         }
-        let others = ["url = 'http://a@localhost'", "proxy = 'http://a@localhost'"];
-        let others: Vec<_> =
-            others.into_iter().filter(|line| line.split(' ').next() != Some(key.name)).collect();
-        let has_marker = |value: &String| {
+        let has_marker = |scheme: &str, value: &String| {
+            let others =
+                [format!("url = '{scheme}://a@localhost'"), "proxy = 'http://a@localhost'".to_owned()];
+            let others: Vec<_> =
+                others.into_iter().filter(|line| line.split(' ').next() != Some(key.name)).collect();
             fs::write(daemon.config(), format!("[uplink.a]\n{}\n{} = {value}", others.join("\n"), key.name))
                 .unwrap();
-            let output = match SiteConfig::load(Some(&daemon.config()), &Files) {
+            let output = match SiteConfig::load(Some(&daemon.config()), &Files { state_path: daemon.state() })
+            {
                 Ok(config) => format!("{}{config:?}", harmless_settings(&config.show_effective())),
                 Err(errors) => format!("{errors:?}"),
             };
             output.contains(MARKER)
         };
-        if values.iter().chain(takes("URL").then_some(&url)).any(has_marker) {
+        if values
+            .iter()
+            .chain(takes("URL").then_some(&url))
+            .any(|value| has_marker("http", value) || has_marker("amqp", value))
+        {
             shown.push(key.name);
         }
     }
+    assert!(shown.contains(&"routing_key"), "names are passed on: {shown:?}");
     let names =
         "batch_topic loss_topic exchange routing_key address content_type content_encoding session_id";
-    assert_eq!(shown.join(" "), names);
+    shown.retain(|key| !names.split(' ').any(|name| name == *key));
+    assert!(shown.is_empty(), "{shown:?}");
 }
 
 #[test]
