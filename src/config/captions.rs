@@ -71,6 +71,10 @@ impl<T, F: Form<T>> Form<BTreeMap<String, T>> for ByField<F> {
     fn describe(&self) -> Description {
         Description::of(format!("a table by field, each {}", self.0.describe().takes))
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        self.0.harmless_part(shown)
+    }
 }
 
 pub(super) fn check(config: &mut SiteConfig, findings: &mut Findings) {
