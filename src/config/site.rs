@@ -18,8 +18,8 @@ use super::lines::{self, UplinkLines};
 use super::modbus::{self, Bus, Poll};
 use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
-use super::uplink::{self, Batching, Webhook};
 use super::table::{Entry, SectionOf, Table, entries, harmless_part};
+use super::uplink::{self, Batching, Webhook};
 
 /// Declares [`SiteConfig`]: a row for each later table, with the name of its section and its [`LaterShape`]. A row's
 /// comment introduces the section in the manuals, unless [`Config`] has that section too.

@@ -158,7 +158,7 @@ impl Recent {
         }
         // The tile of a node that has sent no data yet is that of its birth.
         let is_birth = wanted.entry.origin.topic.contains("BIRTH/");
-        birth.or(own.filter(|_| is_birth)).map_or(Ok(()), |birth| self.read_birth(scan, birth))
+        birth.or_else(|| own.filter(|_| is_birth)).map_or(Ok(()), |birth| self.read_birth(scan, birth))
     }
 
     /// A birth has the units, and the values that have not changed since.
