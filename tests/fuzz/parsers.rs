@@ -5,7 +5,7 @@ use std::path::{Path as FilePath, PathBuf};
 
 use gatewayd_auth::{Acl, Users};
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_config::{Config, ConfigSource};
+use gatewayd_config::{ConfigSource, SiteConfig};
 use gatewayd_gateway::mosquitto_db;
 use gatewayd_ingest::{Collector, Taken};
 use gatewayd_protocols::stream::Selector;
@@ -18,7 +18,7 @@ const NOW: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wal
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// The keys of a route for each first byte of a payload's input.
-const ROUTES: [&str; 7] = [
+const ROUTES: [&str; 10] = [
     "time = 'ts'",
     "time = 'ts'\neach = 'list'\ntime_zone = 'UTC'",
     "format = 'csv'\ntime = 'ts'",
@@ -26,6 +26,10 @@ const ROUTES: [&str; 7] = [
     "format = 'cbor'\ntime = 'ts'",
     "format = 'sparkplug-b'",
     "format = 'senml'",
+    "time = 'ts'\nfields.ts = { byte = 0, type = 'u32' }\nfields.b = { byte = 4, type = 'i24', bit = 2, bits = 20 }\n\
+     fields.f = { byte = 7, type = 'f64', order = 'cdab', scale = -0.001, offset = 1e18 }",
+    "each = 'list'\nbytes_from = 'raw'\nencoding = 'hex'\ndecode_if = 'v != 7'\nfields.v = { byte = 0, type = 'f32' }",
+    "bytes_from = 'up.data'\nencoding = 'base64'\ntag_fields = 'v'\nfields.v = { byte = 1, type = 'i64', scale = 0.1 }",
 ];
 
 /// A file system with one file.
@@ -41,33 +45,38 @@ impl ConfigSource for OneFile<'_> {
     }
 }
 
-fn config(text: &[u8]) -> Option<Config> {
-    Config::load(Some("/gateway.toml".as_ref()), &OneFile(text)).ok()
+fn config(text: &[u8]) -> Option<SiteConfig> {
+    SiteConfig::load(Some("/gateway.toml".as_ref()), &OneFile(text)).ok()
 }
 
-fn config_with_route(keys: &str) -> Config {
+fn config_with_route(keys: &str) -> SiteConfig {
     config(format!("[ingest.r]\ntopics = ['#']\n{keys}").as_bytes()).expect("the route is valid")
 }
 
 pub fn payload(input: &[u8]) -> bool {
-    thread_local!(static CONFIGS: [Config; ROUTES.len()] = ROUTES.map(config_with_route));
+    thread_local!(static CONFIGS: [SiteConfig; ROUTES.len()] = ROUTES.map(config_with_route));
     let Some((choice, payload)) = input.split_first() else { return false };
-    let Some(routes) = CONFIGS.with(|all| all.get(usize::from(*choice)).map(|config| config.routes.clone()))
-    else {
+    let Some(mut collector) = CONFIGS.with(|all| all.get(usize::from(*choice)).map(collector_of)) else {
         // `/write` splits its body with a parser of its own.
         drop(gatewayd_influx::write::Batch::of(payload, 1, 1 << 20));
         return false;
     };
-    let taken =
-        Taken { topic: "spBv1.0/g/NBIRTH/n".into(), payload: payload.to_vec().into(), ..Taken::default() };
-    !Collector::new(routes).decode(&taken, None).readings.is_empty()
+    let (collection, topic) = ("r".into(), "spBv1.0/g/NBIRTH/n".into());
+    let taken = Taken { collection, topic, payload: payload.to_vec().into(), ..Taken::default() };
+    !collector.decode(&taken, None).readings.is_empty()
+}
+
+fn collector_of(config: &SiteConfig) -> Collector {
+    let mut collector = Collector::new(config.routes.clone());
+    collector.set_layouts(config.layouts());
+    collector
 }
 
 /// A gateway whose collection `r` has a few readings of every type.
 fn world_with_readings() -> World {
     let mut world = World::new(Setup::with(|setup| {
         setup.series = true;
-        setup.config.routes = config_with_route("").routes;
+        setup.config.routes = config_with_route("").base.routes;
     }));
     world.send("a", "CONNECT client=a keep_alive=0");
     let payloads = [r#"{"v":1,"s":"on"}"#, r#"{"v":-2.5e300,"b":true}"#, "7", r#"{"v":null,"o":{"p":[1]}}"#];
