@@ -9,6 +9,7 @@ mod access;
 mod certificates;
 mod collections;
 mod deadlines;
+mod serial;
 mod uplinks;
 
 use std::io;
@@ -167,6 +168,9 @@ pub(crate) fn findings_with(
     });
     let acl = if status.is_ok() { ask("/api/v1/acl").ok() } else { None };
     access::check(config, acl.as_ref(), &service, &mut found);
+    if let Ok(saved) = SiteConfig::load(file, files) {
+        serial::check(&saved, &service, &mut found);
+    }
     settings(&service, file, &mut found);
     match &status {
         Ok(status) => {

@@ -3,6 +3,7 @@
 //! Root may read everything and the service may not, so a check under `sudo` would pass a configuration with which
 //! the service cannot start. On the other hand the service gets credentials that exist only while it runs.
 
+mod serial;
 mod unit;
 
 use std::cell::RefCell;

@@ -49,6 +49,11 @@ impl Unit {
         self.values(key).pop()
     }
 
+    /// Whether a setting that hides something is in force.
+    pub fn is_on(&self, key: &str) -> bool {
+        matches!(self.value(key), Some("yes" | "true" | "on" | "1" | "tmpfs" | "disconnected"))
+    }
+
     /// Whether `file` is the configuration that the service starts with, or the usual one.
     pub fn is_configured_by(&self, file: &Path) -> bool {
         let words = self
@@ -65,8 +70,6 @@ impl Unit {
     pub fn hider(&self, path: &Path) -> Option<&'static str> {
         let hidden: [(&str, &[&str]); 2] =
             [("ProtectHome", &["/home", "/root", "/run/user"]), ("PrivateTmp", &["/tmp", "/var/tmp"])];
-        let is_on =
-            |key| matches!(self.value(key), Some("yes" | "true" | "on" | "1" | "tmpfs" | "disconnected"));
         let mounts = ["BindPaths", "BindReadOnlyPaths"].into_iter().flat_map(|key| self.values(key));
         let mut mounted =
             mounts.flat_map(str::split_whitespace).flat_map(|mount| mount.trim_start_matches('-').split(':'));
@@ -74,7 +77,7 @@ impl Unit {
             return None;
         }
         let hides = |(key, folders): &(&'static str, &[&str])| {
-            is_on(key) && folders.iter().any(|one| path.starts_with(one))
+            self.is_on(key) && folders.iter().any(|one| path.starts_with(one))
         };
         hidden.into_iter().find(hides).map(|(key, _)| key)
     }

@@ -37,6 +37,7 @@ define GATEWAYD_INSTALL_INIT_SYSTEMD
 		$(TARGET_DIR)/usr/lib/systemd/system/gatewayd.service
 	$(INSTALL) -m 0644 $(@D)/systemd/gatewayd-renew.service $(@D)/systemd/gatewayd-renew.timer \
 		$(TARGET_DIR)/usr/lib/systemd/system
+	$(INSTALL) -D -m 0644 $(@D)/systemd/serial.conf $(TARGET_DIR)/usr/share/gatewayd/serial.conf
 endef
 
 $(eval $(cargo-package))

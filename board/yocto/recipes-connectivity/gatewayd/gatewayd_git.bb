@@ -42,4 +42,5 @@ do_install:append() {
     install -d -m 0750 -g gatewayd ${D}${sysconfdir}/gateway ${D}${sysconfdir}/gateway.d
     install -D -m 0644 ${S}/systemd/gatewayd.service ${D}${systemd_system_unitdir}/gatewayd.service
     install -m 0644 ${S}/systemd/gatewayd-renew.service ${S}/systemd/gatewayd-renew.timer ${D}${systemd_system_unitdir}
+    install -D -m 0644 ${S}/systemd/serial.conf ${D}${datadir}/gatewayd/serial.conf
 }
