@@ -376,3 +376,11 @@ def test_the_certificate_follows_name_address_and_identity(board):
     assert "yard.local" in names_in(board) and not {"barn.local", "plant.example.org"} & names_in(board)
     assert first["gateway/certs/server.key"] not in board.files().values()
     assert first["gateway/certs/ca.pem"] == board.files()["gateway/certs/ca.pem"]
+
+
+def test_a_meter_is_set_up_while_its_adapter_is_not_plugged_in(board):
+    result = board.apply(uncommented("bus.cellar"))
+    assert "[bus.cellar], with url, line" in result and "[poll.meter], with bus" in result
+    effective = board.effective()
+    assert effective["bus"]["cellar"]["url"].startswith("rtu:/dev/serial/by-id/")
+    assert effective["poll"]["meter"]["fields"]["kwh"] == {"holding": 342, "type": "u32", "scale": 0.01}

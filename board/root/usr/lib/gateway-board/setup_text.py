@@ -28,7 +28,7 @@ KEYS_OF: dict[str, dict[str, type]] = {
     "modem": {"apn": str, "user": str, "password": str, "pin": str, "attach_apn": str, "ip_type": str},
 }
 # Each [SECTION.NAME] of these goes to the gateway's configuration as it is.
-GATEWAY_SECTIONS = ("listener", "tls", "uplink", "bridge")
+GATEWAY_SECTIONS = ("listener", "tls", "uplink", "bridge", "bus", "poll")
 TABLES = (*KEYS_OF, "users", "files", *GATEWAY_SECTIONS)
 # Under [users] these names are more likely the keys of a table whose first line is missing.
 NO_USERS = {key for keys in KEYS_OF.values() for key in keys} - {"admin", "user"} | {"url", "bind", "acl"}
