@@ -53,6 +53,7 @@ PAGES = [
     "docs/tour.md",
     "docs/guides/alarms.md",
     "docs/guides/keep-ten-years.md",
+    "docs/guides/read-a-modbus-meter.md",
     "examples/quick-start/README.md",
     "examples/tls/README.md",
 ]

@@ -164,7 +164,7 @@ fn the_printed_commands_work_also_after_a_kill_and_ctrl_c_cleans_up() {
     let mut demo = Process::demo(&directory, &[]);
     let introduction = demo.read_until("Ctrl-C");
     let commands: Vec<_> = introduction.lines().filter(|line| line.contains(" --url ")).collect();
-    let [status, query, tail, ack] = commands[..] else { panic!("not four commands:\n{introduction}") };
+    let [status, query, tail, ack, poll] = commands[..] else { panic!("not five commands:\n{introduction}") };
 
     let (code, output) = Process::shell(status).finish();
     assert!(code == Some(0) && output.starts_with("site ") && output.contains(" healthy "), "{output}");
@@ -176,6 +176,8 @@ fn the_printed_commands_work_also_after_a_kill_and_ctrl_c_cleans_up() {
         ["sensors/freezer2  raised", "sensors/freezer3  silent"].iter().all(|alarm| output.contains(alarm))
     });
     assert_eq!(Process::shell(ack).finish().1.trim(), "1 acknowledged");
+    let (code, output) = Process::shell(poll).finish();
+    assert!(code == Some(0) && output.contains("\"kwh\":123"), "{output}");
 
     let [site] = directory.gateways("site.toml")[..] else { panic!("not one site gateway") };
     kill_process(site, Signal::KILL).unwrap();

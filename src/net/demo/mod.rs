@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! sensors ── MQTT ──> site gateway ── uplink ── line ──> cloud gateway ── AMQP ──> worker
-//!                          └── AMQP ──> worker
+//! meter <── Modbus ────────┴── AMQP ──> worker
 //! ```
 //!
-//! The gateways are child processes. Sensors, workers and the line are threads with blocking sockets. The
-//! main thread follows the `scenario`, counts what the others tell it in the `tally`, and prints the
+//! The gateways are child processes. Sensors, workers, the meter and the line are threads with blocking sockets.
+//! The main thread follows the `scenario`, counts what the others tell it in the `tally`, and prints the
 //! `report`.
 
 #![expect(clippy::disallowed_methods, reason = "the demo drives processes and clients in real time")]
@@ -16,6 +16,7 @@ mod folder;
 mod gateways;
 mod interruption;
 mod line;
+mod meter;
 mod plant;
 mod report;
 mod scenario;

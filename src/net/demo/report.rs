@@ -1,5 +1,6 @@
 //! The texts that the demo prints: its introduction with the commands to try, and the result of the count.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use super::gateways::Addresses;
@@ -11,7 +12,13 @@ use crate::cli::Exit;
 const NAMED_MAX: usize = 3;
 
 /// Says what runs where, and what to try. `program` is the path by which the demo was started.
-pub(super) fn introduction(program: &Path, folder: &Path, site: &Addresses, cloud: &Addresses) -> String {
+pub(super) fn introduction(
+    program: &Path,
+    folder: &Path,
+    site: &Addresses,
+    cloud: &Addresses,
+    meter: SocketAddr,
+) -> String {
     let Addresses { mqtt, amqp, http } = site;
     let command = format!("{} --url http://{http}", shell_word(program));
     format!(
@@ -20,12 +27,13 @@ A cold store with {sensors} sensors is running: freezers, a pump, an energy mete
 In a few seconds freezer2 warms up and freezer3 falls silent: watch the alarms in `status`.
 
   sensors --MQTT--> site gateway --uplink--> cloud gateway
-                         '--AMQP--> worker
+  meter <--Modbus----'   '--AMQP--> worker
 
   Console          http://{http}/
   The last day     http://{http}/#topic=sensors/freezer1&field=celsius&span=1d
   Cloud's console  http://{cloud_http}/
   Your clients     mqtt://{mqtt}  amqp://{amqp}
+  Modbus meter     tcp://{meter}, unit 1
   Configuration    {folder}/site.toml
 
 Try these in another terminal:
@@ -34,6 +42,7 @@ Try these in another terminal:
   {command} query readings --topic sensors/freezer1 --since 1d --every 20m --agg 'avg(celsius)' --plot
   {command} tail readings
   {command} alarm ack freezers --topic sensors/freezer2
+  {command} poll test chiller
 ",
         sensors = DEVICES.len(),
         cloud_http = cloud.http,

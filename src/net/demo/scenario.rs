@@ -1,5 +1,6 @@
 //! What the demo does and in which order: the start, the failures, the wait for the last readings, the count.
 
+use std::fs::File;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
@@ -12,6 +13,7 @@ use rustix::process::Signal;
 use super::gateways::{FREE_PORTS, Gateway, USUAL_PORTS};
 use super::interruption::Interruption;
 use super::line::Line;
+use super::meter::Meter;
 use super::sensors::{self, Readings};
 use super::tally::{Event, Stage, Tally};
 use super::threads::{POLL_INTERVAL, Threads};
@@ -32,6 +34,7 @@ pub(super) struct Scenario<'a> {
     sensors: Threads,
     workers: Vec<Threads>,
     site: Gateway,
+    meter: Meter,
     line: Line,
     cloud: Gateway,
     folder: &'a Path,
@@ -66,21 +69,25 @@ impl Schedule {
 }
 
 impl<'a> Scenario<'a> {
-    /// Starts gateways, line and workers, and has the sensors publish their history.
+    /// Starts gateways, line, meter and workers, and has the sensors publish their history.
     pub fn start(
         folder: &'a Path,
         mut interruption: Interruption,
         out: &'a mut dyn Write,
     ) -> Result<Self, Stop> {
         print(out, "Starting two gateways and loading a day of readings...\n")?;
-        let cloud = start_gateway("cloud", folder, FREE_PORTS, None, &mut interruption)?;
+        let cloud = start_gateway("cloud", folder, FREE_PORTS, None, "", &mut interruption)?;
         let line = Line::open(cloud.addresses.amqp)?;
-        let site = start_gateway("site", folder, USUAL_PORTS, Some(line.address()), &mut interruption)?;
+        let meter = Meter::start()?;
+        let polls = meter.settings();
+        let site =
+            start_gateway("site", folder, USUAL_PORTS, Some(line.address()), &polls, &mut interruption)?;
         let (sender, events) = channel();
         let mut scenario = Self {
             sensors: sensors::start(site.addresses.mqtt, Readings::History, &sender)?,
             workers: Vec::new(),
             site,
+            meter,
             line,
             cloud,
             folder,
@@ -110,7 +117,8 @@ impl<'a> Scenario<'a> {
     }
 
     pub fn introduce(&mut self, program: &Path) -> Result<(), Stop> {
-        let text = report::introduction(program, self.folder, &self.site.addresses, &self.cloud.addresses);
+        let (site, cloud) = (&self.site.addresses, &self.cloud.addresses);
+        let text = report::introduction(program, self.folder, site, cloud, self.meter.address());
         print(self.out, &text)
     }
 
@@ -256,12 +264,15 @@ fn start_gateway(
     folder: &Path,
     ports: [u16; 3],
     uplink: Option<SocketAddr>,
+    more_settings: &str,
     interruption: &mut Interruption,
 ) -> Result<Gateway, Stop> {
     let mut attempt = 1;
     loop {
         let ports = if attempt == 1 { ports } else { FREE_PORTS };
         let mut gateway = Gateway::configure(name, folder, ports, uplink)?;
+        let mut file = File::options().append(true).open(folder.join(name).with_extension("toml"))?;
+        file.write_all(more_settings.as_bytes())?;
         match start_and_wait(&mut gateway, interruption) {
             Ok(()) => return Ok(gateway),
             Err(Stop::Failed(_)) if attempt < START_ATTEMPTS && gateway.exit_status().is_some() => {
