@@ -242,6 +242,7 @@ impl Site {
             (End::Far, "readings", Place::Readings(End::Far)),
         ] {
             for payload in self.stored(end, collection) {
+                let payload = if place == Place::Copies { crate::binary::as_sent(payload) } else { payload };
                 self.books.arrive(place, &payload, now, &mut self.findings);
             }
         }

@@ -24,6 +24,7 @@
 #![expect(clippy::print_stderr, reason = "findings and stories are the test's report")]
 
 mod audit;
+mod binary;
 mod books;
 mod clients;
 mod finding;

@@ -164,7 +164,7 @@ impl Settings {
         }
         if self.has_copy_rule {
             file.table("rule.copy", "publish = 'copies/{topic}'");
-            file.table("ingest.copies", "topics = ['copies/#']");
+            file.table("ingest.copies", crate::binary::COPIES_ROUTE);
             file.table("collection.copies", "retention = ''");
         }
         if let Some(field) = self.alarm_field {
