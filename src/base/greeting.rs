@@ -14,6 +14,7 @@ pub enum Greeting {
     Amqp,
     Http,
     WebSocket,
+    Redis,
     Tls,
     /// The header that a load balancer puts before a client's bytes, in version 1 or 2.
     Proxy,
@@ -31,6 +32,7 @@ impl Greeting {
             [0x16, 3, 0..=4, ..] => Self::Tls,
             [0x10..=0x1f, ..] if holds(b"\0\x04MQTT", 6) || holds(b"\0\x06MQIsdp", 6) => Self::Mqtt,
             [b'A', b'M', b'Q', b'P', ..] => Self::Amqp,
+            [b'*', b'1'..=b'9', ..] => Self::Redis,
             [b'S', b'S', b'H', b'-', ..] => Self::Ssh,
             _ if first_bytes.starts_with(b"PROXY ") || first_bytes.starts_with(PROXY_VERSION_2) => {
                 Self::Proxy
@@ -53,6 +55,7 @@ impl Greeting {
             Self::WebSocket => {
                 "the client speaks HTTP and asks for a WebSocket, which needs a listener of kind \"ws\""
             }
+            Self::Redis => "the client speaks RESP, which needs a listener of kind \"redis\"",
             Self::Tls => "the client speaks TLS, which needs a listener with the key tls",
             Self::Proxy => {
                 "a load balancer sent a header of the PROXY protocol, which is not supported: turn it off there"

@@ -11,6 +11,10 @@ pub const SHARED_BYTES_MIN: usize = 16 * 1024;
 /// Room that a buffer begins with: a few small packets.
 const OWNED_BYTES: usize = 512;
 
+/// A chunk grows no more once so much of it has left. Only a whole chunk is freed, so otherwise a peer that reads
+/// steadily and never catches up would keep all that it was ever sent in memory.
+const SENT_BYTES_MAX: usize = 64 * 1024;
+
 #[derive(Debug)]
 enum Chunk {
     Owned(Vec<u8>),
@@ -51,9 +55,9 @@ impl OutputBuffer {
     /// Appends what `write` writes.
     pub fn append<T>(&mut self, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         let mut tail = match self.chunks.pop_back() {
-            Some(Chunk::Owned(tail)) => tail,
-            Some(shared) => {
-                self.chunks.push_back(shared);
+            Some(Chunk::Owned(tail)) if self.sent < SENT_BYTES_MAX || !self.chunks.is_empty() => tail,
+            Some(closed) => {
+                self.chunks.push_back(closed);
                 Vec::with_capacity(OWNED_BYTES)
             }
             None => Vec::with_capacity(OWNED_BYTES),
@@ -101,6 +105,18 @@ impl OutputBuffer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_peer_that_never_catches_up_holds_bounded_memory() {
+        let mut output = OutputBuffer::default();
+        output.append(|out| out.push(0));
+        for _ in 0..1000 {
+            output.append(|out| out.extend_from_slice(&[0; 1000]));
+            output.advance(1000);
+            let kept: usize = output.chunks.iter().map(|chunk| chunk.bytes().len()).sum();
+            assert!(output.len() == 1 && kept < 2 * SENT_BYTES_MAX, "{kept} bytes");
+        }
+    }
 
     #[test]
     fn bytes_leave_in_order_whatever_the_writes_take() {

@@ -42,7 +42,7 @@ pub(crate) fn status_screen(status: &Status) -> String {
         ("recovery", recovery(&status.recovery)),
         ("listeners", listeners(&status.listeners)),
         ("certificates", certificates(&status.certificates)),
-        ("connections", connections(&status.connections)),
+        ("connections", connections(status)),
         ("denied", counted(&status.denied)),
         ("sessions", sessions(&status.sessions)),
         ("messages", messages(status)),
@@ -90,10 +90,20 @@ fn certificates(certificates: &[Certificate]) -> String {
     shown.collect::<Vec<_>>().join(", ")
 }
 
-fn connections(connections: &Connections) -> String {
+/// The counts that are not zero, of the protocols that a line does not always show.
+fn further<'a>(
+    counts: &'a BTreeMap<String, u64>,
+    shown: &'a [&str],
+) -> impl Iterator<Item = (&'a String, &'a u64)> {
+    counts.iter().filter(|(name, count)| **count > 0 && !shown.contains(&name.as_str()))
+}
+
+fn connections(Status { connections, connected_by_protocol, .. }: &Status) -> String {
+    let further = further(connected_by_protocol, &["mqtt", "amqp"]);
+    let further: String = further.map(|(name, count)| format!(", {count} {name}")).collect();
     let Connections { mqtt, amqp, max, accepted, refused, held_back, protocol_errors, .. } = connections;
     format!(
-        "{mqtt} mqtt, {amqp} amqp of at most {max}; {accepted} accepted, {refused} refused, \
+        "{mqtt} mqtt, {amqp} amqp{further} of at most {max}; {accepted} accepted, {refused} refused, \
          {held_back} held back, {protocol_errors} protocol errors"
     )
 }
@@ -105,8 +115,10 @@ fn sessions(Sessions { total, connected, subscriptions, queued }: &Sessions) -> 
 fn messages(status: &Status) -> String {
     let Traffic { published, published_mqtt, published_amqp, published_http, .. } = status.traffic;
     let Traffic { delivered, settled, unrouted, .. } = status.traffic;
+    let further = further(&status.published_by_protocol, &["mqtt", "amqp", "http"]);
+    let further: String = further.map(|(name, count)| format!(", {name} {count}")).collect();
     format!(
-        "{published} in (mqtt {published_mqtt}, amqp {published_amqp}, http {published_http}), \
+        "{published} in (mqtt {published_mqtt}, amqp {published_amqp}, http {published_http}{further}), \
          {delivered} out, {settled} acknowledged, {unrouted} unrouted; {} retained ({})",
         status.retained.count,
         about_bytes(status.retained.bytes),

@@ -11,6 +11,7 @@ use super::Config;
 use super::address::Bind;
 use super::findings::{Findings, join};
 use super::form::{FilePath, Flag, List, NAME, OrEmpty, Required, Size, TEXT, Text, Time, Words, check_name};
+use super::listener_protocols::{ListenerProtocol, ReleasedKind, optional_port};
 use super::reader::Reader;
 use super::table::{Shape, table};
 
@@ -29,7 +30,7 @@ table! {
         /// Opens the listener.
         enabled: bool = true, Flag;
         /// Protocol; `ws` is MQTT over WebSocket, at any path.
-        kind: ListenerKind = ListenerKind::Mqtt, Required(Words(&KINDS), "\"mqtt\" or another kind");
+        kind: ListenerKind = ListenerKind::Mqtt, Required(ReleasedKind, "\"mqtt\" or another kind");
         /// Address and port: `"[::]:1883"` for all interfaces, `"unix:/path"` for a Unix socket.
         bind: Bind = Bind::loopback(0), Required(Text(AN_ADDRESS, Bind::parse, Bind::to_string), AN_ADDRESS);
         /// Admits clients without a login. If unset, true only on loopback without a `password_file`.
@@ -40,7 +41,7 @@ table! {
         tls: Option<String> = None, OrEmpty(NAME, "no TLS");
         /// Most data in one TLS record, for devices with small buffers that do not announce them.
         tls_record_bytes_max: u64 = TLS_RECORD_BYTES_MAX, Size(256, TLS_RECORD_BYTES_MAX);
-        /// Time for a TLS handshake, and then again for the login of MQTT or AMQP.
+        /// Time for a TLS handshake, and then again for the login of MQTT, AMQP or Redis.
         connect_timeout: Duration = Duration::from_secs(30), Time(Duration::from_secs(1), 10 * MINUTE);
         /// Asks for a client certificate.
         client_cert: ClientCert = ClientCert::None, Words(&CLIENT_CERTS);
@@ -79,7 +80,7 @@ pub enum TlsVersion {
     V1_3,
 }
 
-/// The protocol that a listener speaks.
+/// The protocol that a listener speaks, among those of 0.4.0. The daemon asks `SiteConfig::protocol_of` instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListenerKind {
     /// MQTT over TCP.
@@ -92,18 +93,11 @@ pub enum ListenerKind {
     Http,
 }
 
-const KINDS: [(&str, ListenerKind); 4] = [
-    ("mqtt", ListenerKind::Mqtt),
-    ("ws", ListenerKind::Ws),
-    ("amqp", ListenerKind::Amqp),
-    ("http", ListenerKind::Http),
-];
-
 impl ListenerKind {
     /// The word in the configuration file.
     #[must_use]
     pub fn name(self) -> &'static str {
-        KINDS.iter().find(|row| row.1 == self).map_or("", |row| row.0)
+        ListenerProtocol::from(self).name()
     }
 }
 
@@ -174,7 +168,10 @@ impl Shape for Vec<Listener> {
                 Some((kind, port)) => {
                     reader.built_in(name, Listener { kind, bind: Bind::loopback(port), ..listener })
                 }
-                None => reader.named(name, listener),
+                None => match optional_port(name) {
+                    Some(port) => reader.built_in(name, Listener { bind: Bind::loopback(port), ..listener }),
+                    None => reader.named(name, listener),
+                },
             }
         };
         names.iter().map(read).collect()

@@ -25,6 +25,17 @@ pub fn schemas() -> Vec<Schema> {
     schemas
 }
 
+/// Adds later keys. One that is there already has gained values, and shows them in the place of the old key.
+fn lay_over(entries: &mut Vec<Entry>, later: Vec<Entry>) {
+    for entry in later {
+        match entries.iter_mut().find(|old| old.name == entry.name) {
+            Some(old) if entry.value.is_some() => old.value = entry.value,
+            Some(_) => {}
+            None => entries.push(entry),
+        }
+    }
+}
+
 impl Schema {
     pub(super) const fn of<C>(section: &SectionOf<C>) -> Self {
         Self { name: section.name, is_named: section.is_named, about: section.about }
@@ -50,8 +61,9 @@ impl Schema {
     /// Its keys with their defaults.
     #[must_use]
     pub fn keys(&self) -> Vec<Entry> {
-        let base = self.base().into_iter().flat_map(|section| (section.keys)());
-        base.chain(self.later_keys()).collect()
+        let mut keys = self.base().map(|section| (section.keys)()).unwrap_or_default();
+        lay_over(&mut keys, self.later_keys());
+        keys
     }
 
     pub(super) fn has_key(&self, name: &str) -> bool {
@@ -66,7 +78,7 @@ impl Schema {
             let mut own = (later.tables)(config);
             for (name, entries) in &mut tables {
                 let at = own.iter().position(|(own_name, _)| own_name == name);
-                entries.extend(at.map_or_else(later.keys, |at| own.remove(at).1));
+                lay_over(entries, at.map_or_else(later.keys, |at| own.remove(at).1));
             }
             tables.extend(own);
         }

@@ -25,10 +25,14 @@ documents! {
         pub listeners: Vec<Listener>,
         /// Server certificates in use.
         pub certificates: Vec<Certificate>,
-        /// MQTT and AMQP connections.
+        /// Connections of all protocols but HTTP.
         pub connections: Connections,
         /// Messages and bytes since the start.
         pub traffic: Traffic,
+        /// Connected clients by protocol, such as `mqtt` or `redis`.
+        pub connected_by_protocol: BTreeMap<String, u64>,
+        /// Messages since the start by the protocol, or the part of the gateway, that published them.
+        pub published_by_protocol: BTreeMap<String, u64>,
         /// Logins and operations that the password file or the ACL denied since the start.
         pub denied: BTreeMap<String, u64>,
         /// MQTT sessions.
@@ -111,7 +115,7 @@ documents! {
         pub days_left: i64,
     }
 
-    /// MQTT and AMQP connections.
+    /// Connections of all protocols but HTTP.
     pub struct Connections {
         /// Open connections, including those that have not logged in yet.
         pub open: usize,
@@ -133,11 +137,11 @@ documents! {
 
     /// Messages and bytes since the start.
     pub struct Traffic {
-        /// MQTT packets and AMQP frames received.
+        /// Packets, frames and commands received.
         pub packets_received: u64,
-        /// Bytes from MQTT and AMQP clients.
+        /// Bytes from clients, without HTTP.
         pub bytes_received: u64,
-        /// Bytes to MQTT and AMQP clients.
+        /// Bytes to clients, without HTTP.
         pub bytes_sent: u64,
         /// Messages received from publishers since the start.
         pub published: u64,

@@ -52,7 +52,7 @@ impl ProtocolFamily {
 impl End {
     #[must_use]
     pub const fn family(&self) -> ProtocolFamily {
-        if matches!(self.interface(), Interface::Amqp) { ProtocolFamily::Amqp } else { ProtocolFamily::Mqtt }
+        if self.is_of_mqtt() { ProtocolFamily::Mqtt } else { ProtocolFamily::Amqp }
     }
 }
 

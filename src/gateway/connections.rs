@@ -6,7 +6,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::Mono;
 use gatewayd_protocols::endpoint::Peer;
 
-use super::protocols::endpoint::{Protocol, ProtocolEndpoint};
+use super::protocols::endpoint::{ListenerTerms, ProtocolEndpoint};
 
 /// A connection as its listener hands it over.
 #[derive(Clone, Debug, Default)]
@@ -92,7 +92,7 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub fn insert(&mut self, now: Mono, protocol: Protocol, accept: Accept) -> ConnectionId {
+    pub fn insert(&mut self, now: Mono, terms: ListenerTerms, accept: Accept) -> ConnectionId {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push((0, None));
             u32::try_from(self.slots.len() - 1).expect("connections_max bounds the slots")
@@ -101,10 +101,7 @@ impl Connections {
         *generation = generation.wrapping_add(1);
         let id = ConnectionId(u64::from(*generation) << 32 | u64::from(slot));
         *entry = Some(Box::new(Endpoint {
-            protocol: ProtocolEndpoint::new(
-                protocol,
-                Peer::new(id, now, accept.allow_anonymous, accept.user),
-            ),
+            protocol: ProtocolEndpoint::new(terms, Peer::new(id, now, accept.allow_anonymous, accept.user)),
             peer: accept.peer,
             listener: accept.listener,
             input: Vec::new(),
@@ -179,13 +176,15 @@ const fn parts(id: ConnectionId) -> (u32, u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Protocol;
 
     /// CVE-2017-7651: a length that a peer only announces reserves no memory.
     #[test]
     fn kept_input_takes_memory_by_what_came() {
         let mut connections = Connections::default();
         let accept = Accept { allow_anonymous: true, peer: "peer".into(), ..Accept::default() };
-        let id = connections.insert(Mono::ZERO, Protocol::Mqtt, accept);
+        let terms = ListenerTerms::of(Protocol::Mqtt, std::time::Duration::ZERO);
+        let id = connections.insert(Mono::ZERO, terms, accept);
         let endpoint = connections.get_mut(id).expect("it was inserted");
         endpoint.needed = 256 * 1024 * 1024;
         for piece in [1, 10, 100, 5000, 60_000, 1, 60_000] {

@@ -43,7 +43,7 @@ pub fn apply_settings(
     gateway.services.readings.retain(&gateway.broker);
     gateway.broker.reconcile_collections(now, &collection_plans(config, quota));
     revoked.iter().for_each(|id| gateway.revoke(now, *id));
-    gateway.configure_access(now, config);
+    gateway.configure_site_access(now, config);
     gateway.declare_topology(now, config);
     gateway.with_services(now, |services, context| services.configure(context, settings));
     gateway.services.put_captions_in_force();

@@ -8,6 +8,7 @@ use gatewayd_codec::amqp091::{self as amqp, FieldTableBuilder, LongString, Reply
 use gatewayd_codec::mqtt::{
     self as mqtt, ConnAck5, ConnectReturnCode, PropertyId, PropertyList, ProtocolVersion, ReasonCode,
 };
+use gatewayd_codec::redis;
 
 /// Bytes that a refused client may send before it is closed without an answer.
 const INPUT_BYTES_MAX: usize = 16 * 1024;
@@ -42,6 +43,7 @@ impl Refusal {
             Some((&SASL_HEADER, frames)) => self.answer_sasl(frames, out),
             Some((&PLAIN_HEADER, _)) => self.answer_amqp10(out),
             Some(([0x10, ..], _)) => self.answer_mqtt(input, out),
+            Some(([b'*', ..], _)) => self.answer_redis(out),
             Some(_) => true,
         };
         is_over || input.len() > INPUT_BYTES_MAX
@@ -66,6 +68,13 @@ impl Refusal {
             }
             version => mqtt::encode_connack(out, false, code, version),
         }
+        true
+    }
+
+    /// Libraries know a full server by Redis' words.
+    fn answer_redis(self, out: &mut Vec<u8>) -> bool {
+        let code = if self == Self::Banned { "NOPERM" } else { "ERR max number of clients reached:" };
+        redis::put_error(out, format!("{code} {}", self.text()).as_bytes());
         true
     }
 

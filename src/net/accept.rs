@@ -21,8 +21,8 @@ use super::socket::stream::Stream;
 use super::socket::tls::{Tls, TlsStream};
 use super::socket::{reader, refusal};
 use gatewayd_codec::websocket::Rules;
-use gatewayd_config::{Bind, ListenerKind};
-use gatewayd_gateway::{Accept, Protocol, Refusal};
+use gatewayd_config::{Bind, ListenerProtocol};
+use gatewayd_gateway::{Accept, ListenerTerms, Refusal};
 
 /// Makes the handler to which the listeners pass their connections.
 pub(super) fn handler(rounds: Rc<Rounds>, sockets: Rc<ClientSockets>, http: Rc<HttpState>) -> AcceptHandler {
@@ -38,14 +38,7 @@ pub(super) fn handler(rounds: Rc<Rounds>, sockets: Rc<ClientSockets>, http: Rc<H
     })
 }
 
-/// What serves a connection.
-enum Destination {
-    Gateway(Protocol),
-    /// The HTTP server, in this slot.
-    Http(SlotPermit),
-}
-
-/// A connection between its accept and its hand-over to MQTT, AMQP or HTTP.
+/// A connection between its accept and its hand-over to the gateway or to the HTTP server.
 struct NewConnection {
     rounds: Rc<Rounds>,
     sockets: Rc<ClientSockets>,
@@ -85,12 +78,10 @@ impl NewConnection {
 
     async fn hand_to_protocol(self, stream: Stream, tls: Option<Tls>) {
         let guard = self.core().guard();
-        let destination = match self.listener.config.kind {
-            ListenerKind::Mqtt | ListenerKind::Ws => Destination::Gateway(Protocol::Mqtt),
-            ListenerKind::Amqp => Destination::Gateway(Protocol::Amqp),
-            ListenerKind::Http => {
-                Destination::Http(guard.http_sockets.acquire(&self.peer, Phase::Unauthenticated).await)
-            }
+        let http_slot = if self.listener.protocol == ListenerProtocol::Http {
+            Some(guard.http_sockets.acquire(&self.peer, Phase::Unauthenticated).await)
+        } else {
+            None
         };
         // A reload may have come during the handshake or the wait.
         let chain = tls.as_ref().and_then(Tls::client_chain).unwrap_or_default();
@@ -107,12 +98,7 @@ impl NewConnection {
                 return;
             }
         };
-        let slot = match destination {
-            Destination::Gateway(protocol) => {
-                return self.connect(&current, protocol, stream, tls, user).await;
-            }
-            Destination::Http(slot) => slot,
-        };
+        let Some(slot) = http_slot else { return self.connect(&current, stream, tls, user).await };
         let connection = HttpConnection::new(current, self.peer, chain.to_vec(), user, slot);
         self.http.connections.add(&connection);
         match tls {
@@ -123,17 +109,11 @@ impl NewConnection {
         }
     }
 
-    /// Hands an MQTT or AMQP client to the gateway, or sends it the reason why it is refused.
-    async fn connect(
-        &self,
-        active: &ActiveListener,
-        protocol: Protocol,
-        stream: Stream,
-        tls: Option<Tls>,
-        user: Option<String>,
-    ) {
+    /// Hands a client to the gateway, or sends it the reason why it is refused.
+    async fn connect(&self, active: &ActiveListener, stream: Stream, tls: Option<Tls>, user: Option<String>) {
         let listener = &active.config;
-        let rules = (listener.kind == ListenerKind::Ws).then(|| Rules {
+        let protocol = self.listener.protocol;
+        let rules = (protocol == ListenerProtocol::Ws).then(|| Rules {
             origins: listener.origins.clone(),
             needs_no_password: listener.allow_anonymous || tls.as_ref().and_then(Tls::client_chain).is_some(),
             trusts_loopback: listener.allow_anonymous
@@ -146,15 +126,18 @@ impl NewConnection {
             spawn_local(refusal::tell(stream, layers, refusal, slot));
             return;
         }
-        let poses_as_rabbitmq = protocol == Protocol::Amqp && listener.announces_rabbitmq;
-        let protocol = if poses_as_rabbitmq { Protocol::AmqpAsRabbitMq } else { protocol };
+        let terms = ListenerTerms {
+            protocol,
+            announces_rabbitmq: listener.announces_rabbitmq,
+            connect_timeout: listener.connect_timeout,
+        };
         let accept = Accept {
             allow_anonymous: listener.allow_anonymous,
             peer: self.peer.as_str().into(),
             listener: active.index,
             user: user.map(Into::into),
         };
-        reader::serve(&self.sockets, stream, layers, protocol, accept, listener.connect_timeout);
+        reader::serve(&self.sockets, stream, layers, terms, accept);
     }
 
     /// Returns why the client is refused, if it is. In a full gateway it first tries to end a connection that

@@ -1,6 +1,6 @@
 //! The server's side of each protocol, as machines without I/O that turn packets into calls of the broker.
 //!
-//! `mqtt`, `amqp091` and `amqp10` never use each other. `endpoint` holds what all of them share, `amqp` what
+//! `mqtt`, `amqp091`, `amqp10` and `redis` never use each other. `endpoint` holds what all of them share, `amqp` what
 //! both versions of AMQP share, and `stream` reads a collection or a declared stream from an offset.
 //! `batches` unpacks what the uplink of another gateway has packed.
 
@@ -12,4 +12,5 @@ pub mod batches;
 pub mod compat;
 pub mod endpoint;
 pub mod mqtt;
+pub mod redis;
 pub mod stream;

@@ -7,8 +7,9 @@ use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, RecoverySummary};
 use gatewayd_codec::mqtt::{self, ProtocolVersion};
 use gatewayd_codec::websocket::{self, Frames, Rules, Upgrade};
-use gatewayd_config::Config;
-use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, Output, Protocol, broker_policy};
+use gatewayd_config::{Config, ListenerProtocol};
+use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, ListenerTerms, Output, broker_policy};
+use gatewayd_protocols::endpoint::CONNECT_TIMEOUT;
 use gatewayd_store::Persisted;
 
 /// The input arrives in pieces of this size, so that packets lie across them.
@@ -24,7 +25,7 @@ pub fn mqtt(input: &[u8]) -> bool {
         mqtt::client::decode_server_packet(input, version, 1 << 16).ok();
     }
     if !input.starts_with(b"GET ") {
-        return converse(Protocol::Mqtt, input);
+        return converse(ListenerProtocol::Mqtt, input);
     }
     let Upgrade::Accepted { head_bytes, .. } = websocket::answer(input, &Rules::default()) else {
         return false;
@@ -34,23 +35,29 @@ pub fn mqtt(input: &[u8]) -> bool {
     Frames::default()
         .receive(&mut framed, &mut Vec::new(), &mut |data| unframed.extend_from_slice(data))
         .ok();
-    converse(Protocol::Mqtt, &unframed)
+    converse(ListenerProtocol::Mqtt, &unframed)
 }
 
 /// AMQP in the version that the first bytes name.
 pub fn amqp(input: &[u8]) -> bool {
-    converse(Protocol::Amqp, input)
+    converse(ListenerProtocol::Amqp, input)
+}
+
+/// Redis, as arrays or inline.
+pub fn redis(input: &[u8]) -> bool {
+    converse(ListenerProtocol::Redis, input)
 }
 
 /// Tells whether the conversation got as far as a delivery.
-fn converse(protocol: Protocol, input: &[u8]) -> bool {
+fn converse(protocol: ListenerProtocol, input: &[u8]) -> bool {
     let config = Config::default();
     let mut now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
     let broker = Broker::new(broker_policy(&config, 1 << 24, 0), 1, now, BatchNumber(0), 1);
     let policy = GatewayPolicy::new(&config, "fuzz".into());
     let mut gateway = Gateway::new(policy, None, None, broker, RecoverySummary::default(), 1, now);
     let accept = Accept { allow_anonymous: true, peer: "fuzzer".into(), ..Accept::default() };
-    let client = gateway.accept(now, protocol, accept).expect("the first client has room");
+    let terms = ListenerTerms { protocol, announces_rabbitmq: false, connect_timeout: CONNECT_TIMEOUT };
+    let client = gateway.accept_on(now, terms, accept).expect("the first client has room");
     for piece in input.chunks(PIECE_BYTES) {
         if !gateway.wants_read(client) {
             break;

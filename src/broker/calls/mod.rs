@@ -12,5 +12,6 @@ mod room;
 mod sessions;
 mod spools;
 mod streams;
+mod subscribers;
 pub(crate) mod timekeeping;
 mod topology;

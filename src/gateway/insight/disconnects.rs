@@ -31,6 +31,8 @@ struct Ending {
     user: Option<Box<str>>,
     peer: Box<str>,
     protocol: &'static str,
+    interface: Interface,
+    reason: &'static str,
     end: End,
 }
 
@@ -61,11 +63,13 @@ impl Disconnects {
             user: identity.username.map(Into::into),
             peer: endpoint.peer.clone(),
             protocol: endpoint.protocol.version_name(),
+            interface: endpoint.protocol.interface(),
+            reason: endpoint.protocol.name_of_end(end),
             end: end.clone(),
         };
         let client = identity.client_identifier;
         self.transient.remove(client);
-        if end.interface() == Interface::Mqtt {
+        if ending.interface == Interface::Mqtt {
             self.persistent.remove(client);
         }
         if is_persistent {
@@ -79,7 +83,7 @@ impl Disconnects {
     pub(super) fn of_session(&self, client: &str) -> Option<Disconnect> {
         let mut endings =
             [&self.persistent, &self.transient].into_iter().filter_map(|one| one.by_client.get(client));
-        endings.find(|ending| ending.end.interface() == Interface::Mqtt).map(|ending| ending.document(client))
+        endings.find(|ending| ending.interface == Interface::Mqtt).map(|ending| ending.document(client))
     }
 }
 
@@ -124,7 +128,7 @@ impl Ending {
             peer: self.peer.to_string(),
             ended_at_ms: self.at.0,
             lasted_ms: u64::try_from(self.lasted.as_millis()).unwrap_or(u64::MAX),
-            reason: self.end.name().to_owned(),
+            reason: self.reason.to_owned(),
             why: self.end.to_string(),
         }
     }
@@ -135,13 +139,14 @@ impl Insight {
     /// detached.
     pub fn note_end(&mut self, now: Now, broker: &Broker, endpoint: &Endpoint, end: &End) {
         let client = endpoint.protocol.identity();
-        *self.closed.entry((end.interface().name(), end.name())).or_default() += 1;
+        let interface = endpoint.protocol.interface();
+        *self.closed.entry((interface.name(), endpoint.protocol.name_of_end(end))).or_default() += 1;
         if end.is_login_refusal() {
             self.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
         }
         if endpoint.protocol.is_joined() {
             let is_persistent =
-                end.interface() == Interface::Mqtt && broker.has_persistent_session(client.client_identifier);
+                interface == Interface::Mqtt && broker.has_persistent_session(client.client_identifier);
             self.disconnects.note(now, endpoint, end, is_persistent);
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gatewayd_auth::Denied;
-use gatewayd_base::interface::Interface;
+use gatewayd_base::interface::{ByInterface, Interface};
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
 use gatewayd_documents::{self as documents, Page, Selection};
@@ -47,6 +47,8 @@ impl View<'_> {
             certificates: self.certificates_document(now),
             connections: connections_document(&figures),
             traffic: traffic_document(&figures),
+            connected_by_protocol: by_protocol(&figures.joined, Interface::has_connections),
+            published_by_protocol: by_protocol(&figures.traffic.received, |_| true),
             denied: denied_document(&figures),
             sessions: documents::Sessions {
                 total: figures.broker.sessions,
@@ -268,6 +270,11 @@ fn traffic_document(figures: &Figures<'_>) -> documents::Traffic {
         refused_by_full_queues: counters.refused,
         credit_stalls: counters.credit_stalls,
     }
+}
+
+fn by_protocol(counts: &ByInterface, is_listed: fn(Interface) -> bool) -> BTreeMap<String, u64> {
+    let listed = Interface::ALL.into_iter().filter(|interface| is_listed(*interface));
+    listed.map(|interface| (interface.name().to_owned(), counts[interface])).collect()
 }
 
 fn denied_document(figures: &Figures<'_>) -> BTreeMap<String, u64> {

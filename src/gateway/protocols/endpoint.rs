@@ -1,6 +1,7 @@
 //! One interface to the endpoint of a connection, whatever protocol it speaks.
 
 use std::fmt;
+use std::time::Duration;
 
 use gatewayd_auth::Identity;
 use gatewayd_base::interface::Interface;
@@ -10,14 +11,36 @@ use gatewayd_base::units::show_duration;
 use gatewayd_broker::QueueIndex;
 use gatewayd_codec::amqp091::ProtocolHeader;
 use gatewayd_codec::mqtt::{ConnectReturnCode, ProtocolVersion, ReasonCode};
+use gatewayd_config::ListenerProtocol;
 use gatewayd_protocols::amqp;
 use gatewayd_protocols::amqp10::Product;
 use gatewayd_protocols::endpoint::{Cause, Peer};
-use gatewayd_protocols::mqtt;
+use gatewayd_protocols::{mqtt, redis};
 
 use super::versions::Amqp;
 
-/// The protocol of a listener.
+/// What a listener decides about each of its connections.
+#[derive(Clone, Copy, Debug)]
+pub struct ListenerTerms {
+    pub protocol: ListenerProtocol,
+    /// Over AMQP 1.0 the gateway gives RabbitMQ's name and version.
+    pub announces_rabbitmq: bool,
+    /// The time that the client has for each step of its login.
+    pub connect_timeout: Duration,
+}
+
+impl ListenerTerms {
+    pub(crate) const fn of(protocol: Protocol, connect_timeout: Duration) -> Self {
+        let announces_rabbitmq = matches!(protocol, Protocol::AmqpAsRabbitMq);
+        let protocol = match protocol {
+            Protocol::Mqtt => ListenerProtocol::Mqtt,
+            Protocol::Amqp | Protocol::AmqpAsRabbitMq => ListenerProtocol::Amqp,
+        };
+        Self { protocol, announces_rabbitmq, connect_timeout }
+    }
+}
+
+/// The protocol of a listener, among those of 0.4.0.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
     Mqtt,
@@ -27,7 +50,8 @@ pub enum Protocol {
     AmqpAsRabbitMq,
 }
 
-/// Why a connection ended.
+/// Why a connection ended. The type is frozen, so it does not tell the protocol: a newer one uses those of AMQP's
+/// reasons that name nothing of AMQP.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
     Mqtt(mqtt::connection::End),
@@ -35,6 +59,18 @@ pub enum End {
 }
 
 impl End {
+    pub(super) const CLOSED: Self = Self::Amqp(amqp::End::Closed);
+    pub(super) const LOGIN_REFUSED: Self = Self::Amqp(amqp::End::LoginRefused);
+    const LOGIN_TIMEOUT: Self = Self::Amqp(amqp::End::HandshakeTimeout);
+
+    pub(super) const fn fault(text: String) -> Self {
+        Self::Amqp(amqp::End::Fault(text))
+    }
+
+    pub(super) const fn common(cause: Cause) -> Self {
+        Self::Amqp(amqp::End::Common(cause))
+    }
+
     /// The reason's name in counters.
     #[must_use]
     pub const fn name(&self) -> &'static str {
@@ -44,11 +80,9 @@ impl End {
         }
     }
 
-    pub(crate) const fn interface(&self) -> Interface {
-        match self {
-            Self::Mqtt(_) => Interface::Mqtt,
-            Self::Amqp(_) => Interface::Amqp,
-        }
+    /// True when it is a reason of MQTT.
+    pub(crate) const fn is_of_mqtt(&self) -> bool {
+        matches!(self, Self::Mqtt(_))
     }
 
     /// True when the client was refused because of its name or password.
@@ -108,14 +142,20 @@ pub(crate) enum ProtocolEndpoint {
     /// On a listener for AMQP, before the first bytes have told the version.
     Undecided(Box<Peer>, Product),
     Amqp(Amqp),
+    Redis(Box<redis::Connection>),
 }
 
 impl ProtocolEndpoint {
-    pub fn new(protocol: Protocol, peer: Peer) -> Self {
-        match protocol {
-            Protocol::Mqtt => Self::Mqtt(mqtt::connection::Connection::new(peer)),
-            Protocol::Amqp => Self::Undecided(Box::new(peer), Product::Gatewayd),
-            Protocol::AmqpAsRabbitMq => Self::Undecided(Box::new(peer), Product::RabbitMq),
+    pub fn new(terms: ListenerTerms, mut peer: Peer) -> Self {
+        peer.set_connect_timeout(terms.connect_timeout);
+        let product = if terms.announces_rabbitmq { Product::RabbitMq } else { Product::Gatewayd };
+        debug_assert!(terms.protocol != ListenerProtocol::Http, "the driver serves HTTP");
+        match terms.protocol {
+            ListenerProtocol::Mqtt | ListenerProtocol::Ws | ListenerProtocol::Http => {
+                Self::Mqtt(mqtt::connection::Connection::new(peer))
+            }
+            ListenerProtocol::Amqp => Self::Undecided(Box::new(peer), product),
+            ListenerProtocol::Redis => Self::Redis(Box::new(redis::Connection::new(peer))),
         }
     }
 
@@ -139,6 +179,7 @@ impl ProtocolEndpoint {
             Self::Mqtt(connection) => &connection.peer,
             Self::Undecided(peer, _) => peer,
             Self::Amqp(connection) => connection.peer(),
+            Self::Redis(connection) => &connection.peer,
         }
     }
 
@@ -147,6 +188,7 @@ impl ProtocolEndpoint {
             Self::Mqtt(connection) => &mut connection.peer,
             Self::Undecided(peer, _) => peer,
             Self::Amqp(connection) => connection.peer_mut(),
+            Self::Redis(connection) => &mut connection.peer,
         }
     }
 
@@ -163,7 +205,7 @@ impl ProtocolEndpoint {
         let has_waited_for_login = deadline == self.peer().last_received + self.peer().connect_timeout();
         let (end, is_slow_login) = match self {
             Self::Mqtt(connection) => (End::Mqtt(connection.timeout()), connection.version().is_none()),
-            Self::Undecided(..) => (End::Amqp(amqp::End::HandshakeTimeout), true),
+            Self::Undecided(..) | Self::Redis(_) => (End::LOGIN_TIMEOUT, has_waited_for_login),
             Self::Amqp(connection) => {
                 let end = connection.handle_timeout(now, held_back)?;
                 let is_slow_login = end == amqp::End::HandshakeTimeout && has_waited_for_login;
@@ -178,24 +220,23 @@ impl ProtocolEndpoint {
     }
 
     const fn as_mqtt(&self) -> Option<&mqtt::connection::Connection> {
-        match self {
-            Self::Mqtt(connection) => Some(connection),
-            Self::Undecided(..) | Self::Amqp(_) => None,
-        }
+        if let Self::Mqtt(connection) = self { Some(connection) } else { None }
     }
 
     pub(super) const fn as_mqtt_mut(&mut self) -> Option<&mut mqtt::connection::Connection> {
-        match self {
-            Self::Mqtt(connection) => Some(connection),
-            Self::Undecided(..) | Self::Amqp(_) => None,
-        }
+        if let Self::Mqtt(connection) = self { Some(connection) } else { None }
     }
 
     pub(super) const fn as_amqp_mut(&mut self) -> Option<&mut Amqp> {
-        match self {
-            Self::Mqtt(_) | Self::Undecided(..) => None,
-            Self::Amqp(connection) => Some(connection),
-        }
+        if let Self::Amqp(connection) = self { Some(connection) } else { None }
+    }
+
+    pub(super) fn as_redis(&self) -> Option<&redis::Connection> {
+        if let Self::Redis(connection) = self { Some(connection) } else { None }
+    }
+
+    pub(super) fn as_redis_mut(&mut self) -> Option<&mut redis::Connection> {
+        if let Self::Redis(connection) = self { Some(connection) } else { None }
     }
 
     pub fn output(&mut self) -> &mut OutputBuffer {
@@ -212,6 +253,7 @@ impl ProtocolEndpoint {
             Self::Mqtt(connection) => connection.queue().is_some(),
             Self::Undecided(..) => false,
             Self::Amqp(connection) => connection.is_open(),
+            Self::Redis(connection) => connection.is_joined(),
         }
     }
 
@@ -224,6 +266,7 @@ impl ProtocolEndpoint {
             Self::Mqtt(connection) => connection.deadline(),
             Self::Undecided(peer, _) => Some(peer.last_received + peer.connect_timeout()),
             Self::Amqp(connection) => connection.deadline(),
+            Self::Redis(connection) => connection.deadline(),
         }
     }
 
@@ -231,7 +274,8 @@ impl ProtocolEndpoint {
     pub fn owes_too_much(&self) -> bool {
         match self {
             Self::Mqtt(connection) => connection.owes_too_much(),
-            Self::Undecided(..) => false,
+            // A Redis connection is paused instead.
+            Self::Undecided(..) | Self::Redis(_) => false,
             Self::Amqp(connection) => connection.owes_too_much(),
         }
     }
@@ -255,8 +299,13 @@ impl ProtocolEndpoint {
     pub const fn end_for(&self, cause: Cause) -> End {
         match self {
             Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Common(cause)),
-            Self::Undecided(..) | Self::Amqp(_) => End::Amqp(amqp::End::Common(cause)),
+            Self::Undecided(..) | Self::Amqp(_) | Self::Redis(_) => End::common(cause),
         }
+    }
+
+    /// The name of its end in counters and lists.
+    pub fn name_of_end(&self, end: &End) -> &'static str {
+        self.as_redis().and_then(|connection| connection.own_end).map_or_else(|| end.name(), redis::End::name)
     }
 
     /// The peer is gone. True when the connection has work to finish, and will end by itself.
@@ -270,7 +319,7 @@ impl ProtocolEndpoint {
         self.as_amqp_mut().map(|connection| connection.set_blocked(blocked)).is_some()
     }
 
-    /// The session that it has joined, in a protocol whose connections have one.
+    /// The session that must know when the output is full. A Redis subscriber keeps what waits itself.
     pub fn session(&self) -> Option<QueueIndex> {
         self.as_mqtt()?.queue()
     }
@@ -284,11 +333,12 @@ impl ProtocolEndpoint {
         match self {
             Self::Mqtt(_) => Interface::Mqtt,
             Self::Undecided(..) | Self::Amqp(_) => Interface::Amqp,
+            Self::Redis(_) => Interface::Redis,
         }
     }
 
     /// Protocol and version, for people.
-    pub const fn version_name(&self) -> &'static str {
+    pub fn version_name(&self) -> &'static str {
         match self {
             Self::Mqtt(connection) => match connection.wire_version() {
                 ProtocolVersion::V31 => "MQTT 3.1",
@@ -298,6 +348,7 @@ impl ProtocolEndpoint {
             Self::Amqp(Amqp::V091(_)) => "AMQP 0-9-1",
             Self::Amqp(Amqp::V10(_)) => "AMQP 1.0",
             Self::Undecided(..) => "AMQP",
+            Self::Redis(connection) => connection.version_name(),
         }
     }
 }

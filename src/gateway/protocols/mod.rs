@@ -9,6 +9,7 @@ pub(super) mod endpoint;
 pub(super) mod interop;
 mod management;
 mod mqtt;
+pub(super) mod redis;
 pub(super) mod streams;
 mod switch;
 pub(super) mod topology;

@@ -16,6 +16,7 @@ impl Gateway {
         match endpoint.protocol {
             ProtocolEndpoint::Mqtt(_) => self.handle_packets(now, id, bytes),
             ProtocolEndpoint::Undecided(..) | ProtocolEndpoint::Amqp(_) => self.handle_frames(now, id, bytes),
+            ProtocolEndpoint::Redis(_) => self.handle_commands(now, id, bytes),
         }
     }
 
@@ -36,6 +37,7 @@ impl Gateway {
             ProtocolEndpoint::Undecided(..) | ProtocolEndpoint::Amqp(_) => {
                 self.verified_frames(now, id, genuine)
             }
+            ProtocolEndpoint::Redis(_) => self.verified_commands(now, id, genuine),
         }
     }
 
@@ -45,6 +47,7 @@ impl Gateway {
         match self.connections.get(id).map(|endpoint| &endpoint.protocol) {
             Some(ProtocolEndpoint::Mqtt(_)) => self.release_packets(now, id),
             Some(ProtocolEndpoint::Amqp(_)) => self.release_frames(now, id),
+            Some(ProtocolEndpoint::Redis(_)) => self.release_redis_replies(now, id),
             Some(ProtocolEndpoint::Undecided(..)) | None => {}
         }
     }
@@ -55,6 +58,7 @@ impl Gateway {
         match self.connections.get(id).map(|endpoint| &endpoint.protocol) {
             Some(ProtocolEndpoint::Mqtt(_)) => self.deliver_packet(now, id, delivery),
             Some(ProtocolEndpoint::Amqp(_)) => self.deliver_frames(now, id, delivery),
+            Some(ProtocolEndpoint::Redis(_)) => self.deliver_message(now, id, delivery),
             Some(ProtocolEndpoint::Undecided(..)) | None => {
                 self.settle_unsent(now, id, delivery, Settlement::Release)
             }
@@ -71,14 +75,21 @@ impl Gateway {
             }
             ProtocolEndpoint::Mqtt(_) | ProtocolEndpoint::Undecided(..) => {}
             ProtocolEndpoint::Amqp(_) => self.sent_frames(now, id),
+            ProtocolEndpoint::Redis(_) => self.sent_messages(now, id),
         }
     }
 
     /// Has the endpoint send its last packet and release what it holds in the broker.
     pub(crate) fn end_endpoint(&mut self, now: Now, id: ConnectionId, end: &End) {
-        match end {
-            End::Mqtt(end) => self.with_mqtt(now, id, |connection, context| connection.end(context, end)),
-            End::Amqp(end) => self.with_amqp(now, id, |connection, context| connection.end(context, end)),
-        };
+        let Some(endpoint) = self.connections.live(id) else { return };
+        match (&endpoint.protocol, end) {
+            (ProtocolEndpoint::Redis(_), end) => self.end_redis(now, id, end),
+            (_, End::Mqtt(end)) => {
+                self.with_mqtt(now, id, |connection, context| connection.end(context, end));
+            }
+            (_, End::Amqp(end)) => {
+                self.with_amqp(now, id, |connection, context| connection.end(context, end));
+            }
+        }
     }
 }

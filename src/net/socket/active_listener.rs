@@ -5,11 +5,12 @@ use rustls::pki_types::CertificateDer;
 use super::handshake::ActiveTls;
 use super::socket_path::SocketAccess;
 use crate::tls::client_name;
-use gatewayd_config::{ClientCert, Listener, UsernameFromCert};
+use gatewayd_config::{ClientCert, Listener, ListenerProtocol, UsernameFromCert};
 
 /// One listener's configuration, with its number and its TLS settings. A reload makes a new one.
 pub(crate) struct ActiveListener {
     pub config: Listener,
+    pub protocol: ListenerProtocol,
     /// The listener's number in the gateway.
     pub index: u16,
     pub tls: Option<ActiveTls>,

@@ -250,6 +250,7 @@ impl Listeners {
             let active = ActiveListener {
                 access,
                 config: listener.clone(),
+                protocol: settings.config.protocol_of(listener),
                 index: self.index(listener, settings),
                 tls,
             };
@@ -290,8 +291,10 @@ impl Listeners {
             let bind = active.config.bind.clone();
             if let Some(at) = before.iter().position(|old| old.bind == bind) {
                 let old = before.swap_remove(at);
-                if old.active.borrow().config != active.config {
-                    log(&active.config, &old.socket, "listening anew");
+                if old.active.borrow().config != active.config
+                    || old.active.borrow().protocol != active.protocol
+                {
+                    log(&active, &old.socket, "listening anew");
                 }
                 if let ListeningSocket::Unix(path) = &*old.socket
                     && let Err(error) = path.set_access(active.access)
@@ -301,7 +304,7 @@ impl Listeners {
                 old.active.replace(active);
                 served.push(old);
             } else if let Binding::New(socket) = binding {
-                log(&active.config, &socket, "listening");
+                log(&active, &socket, "listening");
                 served.push(self.serve(bind, active, socket));
             } else if let Binding::Failed(error) = binding {
                 tracing::error!(listener = %active.config.name, "{error}; the gateway keeps trying");
@@ -346,7 +349,7 @@ impl Listeners {
         if let ListeningSocket::Unix(path) = &socket {
             path.set_access(active.access)?;
         }
-        log(&active.config, &socket, "listening");
+        log(active, &socket, "listening");
         let served = self.serve(bind.clone(), Rc::clone(active), socket);
         self.served.borrow_mut().push(served);
         Ok(())
@@ -360,7 +363,7 @@ impl Listeners {
             let active = served.active.borrow();
             ListenerFacts {
                 name: active.config.name.clone(),
-                kind: active.config.kind.name(),
+                kind: active.protocol.name(),
                 address: served.socket.address().unwrap_or_else(|| served.bind.to_string()),
                 tls: active.tls.is_some(),
                 certificate: active.tls.as_ref().map(|tls| CertificateFacts {
@@ -524,10 +527,11 @@ impl ListeningSocket {
     }
 }
 
-fn log(listener: &Listener, socket: &ListeningSocket, what: &str) {
+fn log(active: &ActiveListener, socket: &ListeningSocket, what: &str) {
+    let listener = &active.config;
     tracing::info!(
         listener = %listener.name,
-        kind = %listener.kind.name(),
+        kind = %active.protocol.name(),
         tls = listener.tls.as_deref(),
         address = %socket.address().unwrap_or_else(|| listener.bind.to_string()),
         "{what}"

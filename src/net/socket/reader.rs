@@ -5,7 +5,6 @@ use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use tokio::io::ReadBuf;
 use tokio::task::{spawn_local, yield_now};
@@ -18,7 +17,7 @@ use crate::net::guard::audit::Event;
 use crate::net::guard::events;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::READ_BYTES_MAX;
-use gatewayd_gateway::{Accept, Protocol};
+use gatewayd_gateway::{Accept, ListenerTerms};
 
 /// Makes an accepted socket a connection of the gateway and starts its reader. The socket is dropped when the
 /// gateway is full.
@@ -26,12 +25,11 @@ pub(in crate::net) fn serve(
     sockets: &Rc<ClientSockets>,
     stream: Stream,
     layers: Option<Box<Layers>>,
-    protocol: Protocol,
+    terms: ListenerTerms,
     accept: Accept,
-    connect_timeout: Duration,
 ) {
     let core = sockets.core();
-    let accepted = core.gateway_mut().accept_with_timeout(core.now(), protocol, accept, connect_timeout);
+    let accepted = core.gateway_mut().accept_on(core.now(), terms, accept);
     let Some(id) = accepted else { return };
     let socket = ClientSocket::new(stream, layers);
     sockets.insert(id, Rc::clone(&socket));
