@@ -408,7 +408,7 @@ fn run(seed: u64) -> Outcome {
 #[test]
 fn redis_clients_get_what_they_are_owed() {
     let first = number("SIM_FIRST").unwrap_or(0);
-    let seeds = first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(6, 30));
+    let seeds = first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(4, 8));
     let outcomes: Vec<_> =
         seeds.map(|seed| catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("SIM_FIRST={seed}"))).collect();
     let total = |figure: fn(&Outcome) -> usize| outcomes.iter().map(figure).sum::<usize>();

@@ -84,6 +84,7 @@ pub(super) enum State {
     /// The peer's user name is a claim, and its password is being checked.
     Verifying(Login),
     Joined,
+    Ended,
 }
 
 /// The server's end of a Redis connection.
@@ -207,7 +208,7 @@ impl Connection {
             Ok(found) => found,
             Err(_) if !self.is_joined() && self.needs_no_password() => return self.admit(),
             Err(error) => {
-                self.reject(&error);
+                self.reject_command(command, &error);
                 return Next::Continue;
             }
         };
@@ -215,13 +216,14 @@ impl Connection {
             if self.needs_no_password() {
                 return self.admit();
             }
-            self.refuse("NOAUTH Authentication required.");
+            self.reject_command(command, b"NOAUTH Authentication required.");
         } else if self.is_only_subscriber() && !verb.is_for_subscribers() {
-            self.refuse(&format!(
+            let error = format!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
                  allowed in this context",
                 verb.name()
-            ));
+            );
+            self.reject_command(command, error.as_bytes());
         } else if self.transaction.is_some() && !verb.controls_transaction() {
             self.queue(context, verb, command);
         } else if verb.awaits_replies() && !self.owed.is_empty() {
@@ -353,6 +355,7 @@ impl Connection {
 
     /// The connection is over: it gives up all that it holds, and no further reply leaves.
     pub fn end(&mut self, context: &mut Context<'_>) {
+        self.state = State::Ended;
         self.drop_waiting(context);
         self.unsubscribe_all(context);
         self.owed = OwedReplies::default();
@@ -373,7 +376,7 @@ impl Connection {
         match self.state {
             State::AwaitLogin => Some(self.peer.last_received + self.peer.connect_timeout()),
             State::Verifying(_) => Some(self.peer.last_received + VERIFY_TIMEOUT),
-            State::Joined => None,
+            State::Joined | State::Ended => None,
         }
     }
 

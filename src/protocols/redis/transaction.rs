@@ -6,7 +6,7 @@
 use gatewayd_base::invariant::broken;
 
 use super::codec::{self, Bounds, Command, Decoded};
-use super::commands::Verb;
+use super::commands::{Verb, is_word};
 use super::connection::{Connection, Context, Next};
 use super::shared::Charge;
 
@@ -71,6 +71,17 @@ impl Connection {
             transaction.count += 1;
         }
         self.reply(|out| codec::put_simple(out, "QUEUED"));
+    }
+
+    /// Refuses a command that may not come now, or in this form. If that is `EXEC`, the transaction is over.
+    #[cold]
+    pub(super) fn reject_command(&mut self, command: &Command<'_>, error: &[u8]) {
+        if !is_word(command.name, "exec") {
+            return self.reject(error);
+        }
+        self.transaction = None;
+        let reason = error.strip_prefix(b"ERR ").unwrap_or(error);
+        self.reject(&[b"EXECABORT Transaction discarded because of: ", reason].concat());
     }
 
     pub(super) fn exec(&mut self) {

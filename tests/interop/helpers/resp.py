@@ -63,7 +63,7 @@ PATTERN_PARTS = ["a", "b", "/", "/", "*", "*", "*", "?", "[a-c]", "[^a]", "[c-a/
 FIXED = [
     *(encode(*line.split()) for line in [
         "PING", "ping x", "PING a b", "ECHO x", "ECHO", "SELECT 3", "SELECT x", "PUBLISH a", "SUBSCRIBE", "NOSUCH a b",
-        "HELLO 4", "HELLO x", "HELLO 3 AUTH", "RESET", "EXEC", "DISCARD", "CLIENT", "CLIENT GETNAME", "CLIENT SETNAME n",
+        "HELLO 4", "HELLO x", "HELLO 3 AUTH", "RESET", "EXEC", "EXEC x", "DISCARD", "CLIENT", "CLIENT GETNAME", "CLIENT SETNAME n",
         "CLIENT SETNAME ü", "CLIENT SETNAME", "PUBSUB", "PUBSUB NUMPAT", "PUBSUB NUMSUB",
     ]),
     encode("no\r\nsuch", "x" * 100, "y" * 100, "z"),
