@@ -131,7 +131,7 @@ def test_the_rules_hold_for_each_command_and_delivery(gateway, port):
     for refused in [("PUBLISH", "open/a", ""), ("SUBSCRIBE", "open/a", "closed"), ("PSUBSCRIBE", "closed/*")]:
         assert ann.ask(*refused).startswith(b"-NOPERM"), refused
     assert root.ask("PUBLISH", "$SYS/a", "").startswith(b"-NOPERM")
-    for refused in [("PUBLISH", "a/#", ""), ("PUBLISH", b"\xff", ""), ("SUBSCRIBE", "a/+"), ("SUBSCRIBE", "$share/g/a")]:
+    for refused in [("PUBLISH", "a/#", ""), ("PUBLISH", b"\xff", ""), ("SUBSCRIBE", "a/+"), ("PSUBSCRIBE", "a/#"), ("SUBSCRIBE", "$share/g/a")]:
         assert root.ask(*refused).startswith(b"-ERR"), refused
     # The refused command has left no subscription.
     assert ann.ask("PSUBSCRIBE", "*").endswith(b":1\r\n")
@@ -144,6 +144,23 @@ def test_the_rules_hold_for_each_command_and_delivery(gateway, port):
     same((root.ask("RESET"), root.ask("PUBLISH", "open/a", "")[:7]), (b"+RESET\r\n", b"-NOPERM"))
     gateway.users("root").reload()
     same(ann.frame(), b"")
+
+
+def test_a_client_that_has_closed_its_side_gets_the_replies_that_wait_for_flash(gateway, port):
+    gateway.start()
+    client = Resp(port)
+    client.link.sendall(encode("PUBLISH", "sensors/hall", 1) * 1000)
+    client.link.shutdown(socket.SHUT_WR)
+    same(client.file.read(), b":1\r\n" * 1000)
+
+
+def test_presence_goes_by_the_name_that_a_client_has_chosen(gateway, port):
+    gateway.set("presence", publish="presence/{client}").start()
+    watcher, client = Resp(port), Resp(port)
+    watcher.ask("PSUBSCRIBE", "presence/*")
+    client.exchange(encode("HELLO", 3) + encode("CLIENT", "SETNAME", "web") * 2 + encode("RESET"))
+    notices = [json.loads(frame.split(b"\r\n")[-2]) for frame in watcher.exchange(b"")]
+    same([(notice["client"], notice["state"]) for notice in notices], [("web", "online"), ("web", "offline")])
 
 
 def test_bad_input_ends_its_connection_with_the_reason(gateway, port):

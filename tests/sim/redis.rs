@@ -279,6 +279,12 @@ impl Site {
         }
     }
 
+    /// The gateway may keep the connection until its replies are due.
+    fn hang_up(&mut self, at: usize, id: ConnectionId) {
+        self.machine.gateway.peer_closed(self.now, id);
+        self.forget(at);
+    }
+
     fn forget(&mut self, at: usize) {
         let client = std::mem::take(&mut self.clients[at]);
         self.judge_copies(&client, false);
@@ -292,7 +298,7 @@ impl Site {
             let Output::Close { connection, end } = output else { continue };
             let explanation = self.machine.gateway.explanation_of_end(connection).unwrap_or_default();
             let is_too_slow = explanation.contains("slow");
-            assert!(is_too_slow || end.is_peer_closed(), "{end}");
+            assert!(is_too_slow || end.is_by_peer(), "{end}");
             self.outcome.too_slow += usize::from(is_too_slow);
             self.machine.gateway.remove(connection);
             if let Some(at) = self.clients.iter().position(|client| client.connection == Some(connection)) {
@@ -320,7 +326,7 @@ impl Site {
             (850..980, _) => self.pass(1),
             (980..990, _) => self.clients[at].is_stalled ^= at >= PUBLISHERS,
             (990..995, _) => self.machine.gateway.set_turn_work(1 << self.random.below(12)),
-            (995..998, Some(id)) => self.machine.gateway.peer_closed(self.now, id),
+            (995..998, Some(id)) => self.hang_up(at, id),
             (998, _) => self.machine.disk.fail_at(soon, Fault::Io),
             _ => self.machine.disk.power_cut_at(soon),
         }

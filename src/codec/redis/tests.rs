@@ -1,3 +1,5 @@
+//! Commands that are cut, malformed or inline, and the digits of replies.
+
 use super::*;
 
 const BOUNDS: Bounds = Bounds { string_bytes_max: 1000, command_bytes_max: 1500 };

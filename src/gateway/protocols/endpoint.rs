@@ -310,7 +310,11 @@ impl ProtocolEndpoint {
 
     /// The peer is gone. True when the connection has work to finish, and will end by itself.
     pub fn outlives_peer(&mut self) -> bool {
-        self.as_amqp_mut().is_some_and(Amqp::outlives_peer)
+        match self {
+            Self::Mqtt(_) | Self::Undecided(..) => false,
+            Self::Amqp(connection) => connection.outlives_peer(),
+            Self::Redis(connection) => connection.outlives_peer(),
+        }
     }
 
     /// Tells the client that publishes are blocked, or are no longer. Returns false when its protocol has no

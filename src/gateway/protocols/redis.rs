@@ -66,6 +66,11 @@ impl Gateway {
                 self.services.rules.presence.leave(now, &mut self.broker, id, redis::End::Quit.name());
                 self.note_joined(now, id);
             }
+            Next::Renamed => {
+                let (services, context) = &mut self.lend_to_services(now);
+                services.rules.presence.leave(now, context.broker, id, "renamed");
+                services.rules.note_joined(context, id);
+            }
             Next::LoggedOut => {
                 self.services.rules.presence.leave(now, &mut self.broker, id, redis::End::Quit.name());
                 self.renew_deadline(id);
@@ -112,12 +117,15 @@ impl Gateway {
     pub(super) fn release_redis_replies(&mut self, now: Now, id: ConnectionId) {
         let Some(endpoint) = self.connections.live(id) else { return };
         let Some(connection) = endpoint.protocol.as_redis_mut().sure(SPEAKS_REDIS) else { return };
-        connection.release_replies(&self.broker);
+        let end = connection.release_replies(&self.broker);
         if endpoint.pause == Pause::Replying {
             endpoint.pause = Pause::None;
             self.yield_turn(id);
         }
         self.mark_dirty(now, id);
+        if let Some(end) = end {
+            self.close_redis(now, id, end);
+        }
     }
 
     /// Passes a delivery to a subscriber, which may have ended since it was routed.

@@ -77,6 +77,10 @@ impl RuleService {
     pub(crate) fn note_joined(&mut self, context: &mut ServiceContext<'_>, connection: ConnectionId) {
         let Some(endpoint) = context.connections.get(connection) else { return };
         let identity = endpoint.protocol.identity();
+        if identity.client_identifier.is_empty() && identity.username.is_none() {
+            // Nothing tells this client from others.
+            return;
+        }
         let interface = endpoint.protocol.interface();
         let visitor = Visitor {
             connection,

@@ -56,6 +56,8 @@ pub enum Next {
     LoggedIn,
     /// The client has to log in again, and has a deadline for that.
     LoggedOut,
+    /// The client, which has joined, has another name.
+    Renamed,
     /// Have this password checked; nothing is handled until [`Connection::verified`].
     Verify {
         password: Box<[u8]>,
@@ -100,6 +102,8 @@ pub struct Connection {
     pub(super) owed: OwedReplies,
     pub(super) transaction: Option<Box<Transaction>>,
     pub(super) execution: Option<Box<Execution>>,
+    /// The client has closed its side, and may still read the replies that it is owed.
+    is_half_closed: bool,
     /// Set by the gateway when this endpoint is the reason for the connection's end.
     pub own_end: Option<End>,
 }
@@ -117,6 +121,7 @@ impl Connection {
             owed: OwedReplies::default(),
             transaction: None,
             execution: None,
+            is_half_closed: false,
             own_end: None,
         }
     }
@@ -267,7 +272,7 @@ impl Connection {
             Verb::Multi => self.multi(context),
             Verb::Exec => self.exec(),
             Verb::Discard => self.discard(),
-            Verb::SetName => self.set_name(arguments.pop().unwrap_or_default()),
+            Verb::SetName => return self.set_name(arguments.pop().unwrap_or_default()),
             Verb::GetName => self.tell_name(),
             Verb::SetInfo => self.reply_ok(),
             Verb::Id => self.tell_id(),
@@ -341,9 +346,18 @@ impl Connection {
         }
     }
 
-    /// Lets the replies leave whose gates are due.
-    pub fn release_replies(&mut self, broker: &Broker) {
+    /// Lets the replies leave whose gates are due. After the last one for a client that has closed its side, the
+    /// connection is to end.
+    pub fn release_replies(&mut self, broker: &Broker) -> Option<End> {
         self.owed.release(broker.persisted_batch(), &mut self.peer.output);
+        (self.is_half_closed && self.owed.is_empty()).then_some(End::Quit)
+    }
+
+    /// The client sends no more. True when the connection stays for replies that wait, as a script expects that
+    /// pipes its commands into the socket. A second call means that the socket has failed.
+    pub fn outlives_peer(&mut self) -> bool {
+        let was_half_closed = std::mem::replace(&mut self.is_half_closed, true);
+        !was_half_closed && !self.owed.is_empty()
     }
 
     /// Tells the client why its incomplete command is not taken, unless it would take that for an earlier reply.

@@ -75,13 +75,12 @@ impl Connection {
             self.refuse(HELLO_WITHOUT_LOGIN);
             return Next::Continue;
         }
-        if let Some(name) = hello.name {
-            self.rename(name);
-        }
-        match hello.credentials {
+        let renamed = hello.name.map_or(Next::Continue, |name| self.rename(name));
+        let next = match hello.credentials {
             Some((user, password)) => self.log_in(context, Login::Hello(hello.version), user, password),
             None => self.finish_login(Login::Hello(hello.version)),
-        }
+        };
+        if matches!(next, Next::Continue) { renamed } else { next }
     }
 
     /// Whether the client may send every command without a login.
@@ -172,25 +171,36 @@ impl Connection {
         self.unsubscribe_all(context);
         self.transaction = None;
         self.version = Version::Resp2;
-        self.rename("");
+        let renamed = self.rename("");
         self.reply(|out| codec::put_simple(out, "RESET"));
         if self.peer.is_vouched_for || self.peer.user.is_none() {
-            return Next::Continue;
+            return renamed;
         }
         self.peer.user = None;
+        if self.peer.allow_anonymous {
+            return Next::LoggedIn;
+        }
         self.state = State::AwaitLogin;
         Next::LoggedOut
     }
 
-    pub(super) fn set_name(&mut self, name: &[u8]) {
-        let Some(name) = client_name(name) else { return self.refuse(BAD_NAME) };
-        self.rename(name);
+    pub(super) fn set_name(&mut self, name: &[u8]) -> Next {
+        let Some(name) = client_name(name) else {
+            self.refuse(BAD_NAME);
+            return Next::Continue;
+        };
         self.reply_ok();
+        self.rename(name)
     }
 
-    fn rename(&mut self, name: &str) {
+    fn rename(&mut self, name: &str) -> Next {
+        let old = if self.is_named { &*self.peer.client_identifier } else { "" };
+        if old == name {
+            return Next::Continue;
+        }
         self.is_named = !name.is_empty();
         self.peer.client_identifier = name.into();
+        if self.is_joined() { Next::Renamed } else { Next::Continue }
     }
 }
 

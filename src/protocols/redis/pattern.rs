@@ -91,11 +91,22 @@ fn match_class(mut class: &[u8], byte: u8) -> (bool, &[u8]) {
     }
 }
 
+/// Whether a pattern asks for a byte that no topic has, such as a wildcard of MQTT. It would never match.
+pub(super) fn is_futile(mut pattern: &[u8]) -> bool {
+    while !pattern.is_empty() {
+        if let [b'\\', b'#' | b'+' | 0, ..] | [b'#' | b'+' | 0, ..] = pattern {
+            return true;
+        }
+        (_, pattern) = match_byte(pattern, 0);
+    }
+    false
+}
+
 /// A topic filter that takes every topic which `pattern` matches: its whole levels before the first special
 /// character, and `#`. `None` if that is inside a first level with `$`, which no wildcard of a filter takes.
 pub(super) fn filter_of(pattern: &[u8]) -> Option<String> {
     let text = pattern.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let literal = text.split(['*', '?', '[', '\\', '+', '#', '\0']).next().unwrap_or_default();
+    let literal = text.split(['*', '?', '[', '\\']).next().unwrap_or_default();
     if literal.len() == pattern.len() && TopicName::parse(literal).is_ok() {
         return Some(literal.to_owned());
     }
@@ -118,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_pattern_takes_bytes_and_its_filter_takes_no_less() {
-        let rows: [(&str, &[&str], &[&str]); 14] = [
+        let rows: [(&str, &[&str], &[&str]); 12] = [
             ("s/*", &["s/a/b", "s/"], &["s", "t/a"]),
             ("s/*/t", &["s/a/t", "s/a/t/t", "s//t"], &["s/t", "s/a/tt"]),
             ("news.*", &["news.", "news.a/b"], &["news"]),
@@ -128,8 +139,6 @@ mod tests {
             ("[c-a][\\]]", &["b]"], &["b\\"]),
             ("a[bc", &["ab", "ac"], &["a[bc"]),
             ("a/\\*\\", &["a/*\\"], &["a/b\\"]),
-            ("a/#", &[], &["a/b"]),
-            ("a/+/*", &[], &["a/b/c"]),
             ("**a**b", &["ab", "xaxbab"], &["aba"]),
             ("/*", &["/", "/a"], &["a/"]),
             ("a/b", &["a/b"], &["a/b/c"]),
@@ -143,7 +152,7 @@ mod tests {
                 assert!(!matches(pattern, channel), "{pattern} {channel}");
             }
         }
-        assert_eq!(filter_of(b"a/+/b/*").as_deref(), Some("a/#"));
+        assert!(is_futile(b"a/+/*") && is_futile(b"*\\#") && is_futile(b"[a]#") && !is_futile(b"a[^#+]"));
         assert_eq!(filter_of(b"a/\xff/b").as_deref(), Some("a/#"));
         assert_eq!(filter_of(b"$SYS/*").as_deref(), Some("$SYS/#"));
         assert_eq!(filter_of(b"$SYS*"), None);

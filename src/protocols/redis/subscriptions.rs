@@ -21,6 +21,7 @@ pub(super) const NO_TOPIC: &str =
     "ERR a channel is a topic: UTF-8 without '#', '+' or NUL, of 1 to 65535 bytes and at most 128 levels";
 pub(super) const NO_RIGHT: &str =
     "NOPERM this user has no permissions to access one of the channels used as arguments";
+const FUTILE: &str = "ERR no channel has '#', '+' or NUL: the wildcard of a pattern is '*'";
 const NO_FILTER: &str = "ERR a pattern has at most 65535 bytes and 128 levels before its first wildcard";
 const OPEN_DOLLAR_LEVEL: &str =
     "ERR a pattern for topics with '$' must spell their first level, as in $SYS/*";
@@ -40,6 +41,7 @@ impl Kind {
     fn filter_of(self, name: &[u8]) -> Result<String, &'static str> {
         let filter = match self {
             Self::Channel => topic_of(name).ok_or(NO_TOPIC)?.to_owned(),
+            Self::Pattern if pattern::is_futile(name) => return Err(FUTILE),
             Self::Pattern => pattern::filter_of(name).ok_or(OPEN_DOLLAR_LEVEL)?,
         };
         match TopicFilter::parse(&filter).map_err(|_| NO_FILTER)?.shared() {

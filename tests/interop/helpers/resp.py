@@ -59,7 +59,7 @@ def is_open(port):
 
 
 CHANNELS = ["a", "a/b", "a/b/c", "a/", "/", "news.it", "ab", "b]", "a*", "ü", "a b"]
-PATTERN_PARTS = ["a", "b", "/", "/", "*", "*", "*", "?", "[a-c]", "[^a]", "[c-a/]", "[", "]", "\\", "\\*", "#", "+", "news."]
+PATTERN_PARTS = ["a", "b", "/", "/", "*", "*", "*", "?", "[a-c]", "[^a]", "[c-a/]", "[", "]", "\\", "\\*", "news."]
 FIXED = [
     *(encode(*line.split()) for line in [
         "PING", "ping x", "PING a b", "ECHO x", "ECHO", "SELECT 3", "SELECT x", "PUBLISH a", "SUBSCRIBE", "NOSUCH a b",
