@@ -109,6 +109,7 @@ const PROTOCOLS: Layers = Layers {
         ("batches", &[]),
         ("endpoint", &[]),
         ("mqtt", &[]),
+        ("redis", &[]),
         ("stream", &[]),
         ("amqp", &["stream"]),
         ("amqp10", &["amqp", "stream"]),
@@ -124,6 +125,7 @@ const CODECS: Layers = Layers {
         ("mqtt", &[]),
         ("amqp091", &[]),
         ("amqp10", &[]),
+        ("redis", &[]),
         ("gzip", &[]),
         ("batch", &[]),
         ("http", &[]),
@@ -161,7 +163,7 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
 ];
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
-const PARTIAL_USES: [(&str, &str, &[&str]); 9] = [
+const PARTIAL_USES: [(&str, &str, &[&str]); 10] = [
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
     ("src/gateway/", "gatewayd_store::", STORE_PARTS_OF_GATEWAY),
     ("src/config/", "gatewayd_ingest::", &["binary", "route"]),
@@ -169,6 +171,7 @@ const PARTIAL_USES: [(&str, &str, &[&str]); 9] = [
     ("src/protocols/mqtt/", "gatewayd_codec::", &["mqtt"]),
     ("src/protocols/amqp091/", "gatewayd_codec::", &["amqp091"]),
     ("src/protocols/amqp10/", "gatewayd_codec::", &["amqp10"]),
+    ("src/protocols/redis/", "gatewayd_codec::", &["redis"]),
     ("src/protocols/amqp/", "gatewayd_codec::", &[]),
     ("src/protocols/stream/", "gatewayd_codec::", &[]),
 ];
@@ -209,6 +212,7 @@ const RESERVED: [Reserved; 7] = [
             "ProtocolEndpoint::Mqtt",
             "ProtocolEndpoint::Amqp",
             "ProtocolEndpoint::Undecided",
+            "ProtocolEndpoint::Redis",
             "End::Mqtt",
             "End::Amqp",
         ],
@@ -309,7 +313,7 @@ fn some_crates_use_only_parts_of_others() {
 
 #[test]
 fn the_tables_have_no_circle_and_no_edge_between_protocols() {
-    let protocols = ["mqtt", "amqp091", "amqp10"];
+    let protocols = ["mqtt", "amqp091", "amqp10", "redis"];
     for rows in [SHELL.rows, PROTOCOLS.rows, CODECS.rows, SERIES.rows, &BROKER_EDGES] {
         for (at, (module, uses)) in rows.iter().enumerate() {
             for used in *uses {

@@ -8,6 +8,7 @@ pub enum Interface {
     Mqtt,
     Amqp,
     Http,
+    Redis,
     Rule,
     Presence,
     /// The far ends of uplinks and bridges.
@@ -20,10 +21,11 @@ pub enum Interface {
 
 impl Interface {
     /// In the order of their numbers.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Mqtt,
         Self::Amqp,
         Self::Http,
+        Self::Redis,
         Self::Rule,
         Self::Presence,
         Self::Uplink,
@@ -38,6 +40,7 @@ impl Interface {
             Self::Mqtt => "mqtt",
             Self::Amqp => "amqp",
             Self::Http => "http",
+            Self::Redis => "redis",
             Self::Rule => "rule",
             Self::Presence => "presence",
             Self::Uplink => "uplink",
@@ -46,11 +49,17 @@ impl Interface {
         }
     }
 
+    /// Whether its clients are connections of the gateway.
+    #[must_use]
+    pub const fn has_connections(self) -> bool {
+        matches!(self, Self::Mqtt | Self::Amqp | Self::Redis)
+    }
+
     /// Whether messages leave by it too.
     #[must_use]
     pub const fn takes_messages(self) -> bool {
         match self {
-            Self::Mqtt | Self::Amqp | Self::Http | Self::Uplink => true,
+            Self::Mqtt | Self::Amqp | Self::Http | Self::Redis | Self::Uplink => true,
             Self::Rule | Self::Presence | Self::Health | Self::Poll => false,
         }
     }
@@ -59,7 +68,7 @@ impl Interface {
     #[must_use]
     pub const fn confirms_transient_messages(self) -> bool {
         match self {
-            Self::Amqp => true,
+            Self::Amqp | Self::Redis => true,
             Self::Mqtt
             | Self::Http
             | Self::Rule

@@ -19,6 +19,7 @@ pub mod form;
 mod health;
 mod ingest;
 mod lines;
+mod listener_protocols;
 mod listeners;
 pub mod modbus;
 mod model;
@@ -50,6 +51,7 @@ pub use findings::{KeyLocations, key_path};
 pub use health::Health;
 pub use ingest::{Collection, Unnamed};
 pub use lines::{FieldNames, UplinkLines};
+pub use listener_protocols::{LaterListener, ListenerProtocol};
 pub use listeners::{ClientCert, Listener, ListenerKind, TlsFiles, TlsVersion, UsernameFromCert};
 pub use model::{
     Auth, Config, DefaultRole, EXPIRIES, GatewayId, Identity, Limits, Log, LogFormat, LogLevel,

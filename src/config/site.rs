@@ -15,6 +15,7 @@ use super::captions::{self, DeclaredCaption};
 use super::findings::Findings;
 use super::health::{self, Health};
 use super::lines::{self, UplinkLines};
+use super::listener_protocols::{self, LaterListener};
 use super::modbus::{self, Bus, Poll};
 use super::reader::{Document, Naming, Reader};
 use super::rules::{self, OnCall};
@@ -94,6 +95,8 @@ later_sections! {
     ages as "limits": Ages;
     /// How each route decodes binary payloads.
     binary as "ingest": ByName<Layout>;
+    /// The protocols that are newer than `ListenerKind`.
+    later_listeners as "listener": ByName<LaterListener>;
 }
 
 /// Run after the checks of [`Config`].
@@ -107,6 +110,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     lines::check,
     uplink::check_batching,
     super::binary::check,
+    listener_protocols::check,
 ];
 
 impl Deref for SiteConfig {

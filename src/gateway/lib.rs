@@ -58,7 +58,7 @@ pub use operator::followers::followed_json;
 pub use operator::peek::PendingPeek;
 pub use policy::{GatewayPolicy, broker_policy};
 pub use problem::ProblemKind;
-pub use protocols::endpoint::{End, Protocol};
+pub use protocols::endpoint::{End, ListenerTerms, Protocol};
 pub use protocols::topology::{Undeclared, check_topology};
 pub use reconfigure::apply_settings;
 pub use refusal::Refusal;
@@ -158,6 +158,7 @@ pub struct Gateway {
     /// Connections whose reply has left and whose kept input may be handled.
     replied: Vec<ConnectionId>,
     logins: Logins,
+    redis: protocols::redis::Redis,
     system_topics: SystemTopics,
     services: Services,
     tickets: Tickets,
@@ -187,6 +188,7 @@ impl Gateway {
         let mut gateway = Self {
             services: Services::new(&mut Setup { now, seed, policy: &policy, broker: &mut broker }),
             logins: Logins::new(LoginPolicy::default(), seed),
+            redis: protocols::redis::Redis::default(),
             policy,
             users,
             acl: None,
@@ -233,14 +235,19 @@ impl Gateway {
         accept: Accept,
         connect_timeout: std::time::Duration,
     ) -> Option<ConnectionId> {
+        self.accept_on(now, ListenerTerms::of(protocol, connect_timeout), accept)
+    }
+
+    /// As [`Gateway::accept`], for a listener of any protocol but HTTP.
+    #[doc(hidden)]
+    pub fn accept_on(&mut self, now: Now, terms: ListenerTerms, accept: Accept) -> Option<ConnectionId> {
         if self.connections.len() >= self.policy.connections_max {
             self.insight.counters.refused += 1;
             return None;
         }
         self.refresh_rates(now);
         self.insight.counters.connections += 1;
-        let id = self.connections.insert(now.mono, protocol, accept);
-        self.connections.live(id)?.protocol.peer_mut().set_connect_timeout(connect_timeout);
+        let id = self.connections.insert(now.mono, terms, accept);
         self.renew_deadline(id);
         Some(id)
     }
@@ -577,19 +584,24 @@ impl Gateway {
     }
 
     fn end(&mut self, now: Now, id: ConnectionId, end: End) {
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
-        if endpoint.ended {
-            return;
+        if self.connections.get(id).is_some_and(|endpoint| !endpoint.ended) {
+            self.close(now, id, end);
+            self.drain(now);
         }
+    }
+
+    /// Ends a connection that has not ended yet. The caller drains the broker's events.
+    fn close(&mut self, now: Now, id: ConnectionId, end: End) {
+        let Some(endpoint) = self.connections.live(id) else { return };
+        let reason = endpoint.protocol.name_of_end(&end);
         endpoint.ended = true;
         self.input_bytes -= std::mem::take(&mut endpoint.input).len();
         self.input_bytes -= self.unpacking.forget(id);
         endpoint.pause = Pause::Ended;
         self.insight.note_end(now, &self.broker, endpoint, &end);
         self.end_endpoint(now, id, &end);
-        self.services.rules.presence.leave(now, &mut self.broker, id, end.name());
+        self.services.rules.presence.leave(now, &mut self.broker, id, reason);
         self.outputs.push_back(Output::Close { connection: id, end });
-        self.drain(now);
     }
 
     /// Makes sure that the connection is checked no later than at its deadline.

@@ -85,7 +85,7 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_one_queue_oldest_age_seconds", Gauge, &["class", "queue"], "Oldest message's age"),
     Family("gatewayd_one_queue_fill_ratio", Gauge, &["class", "queue"], "Fill level"),
     Family("gatewayd_one_queue_dropped_total", Counter, &["class", "queue"], "Messages dropped"),
-    Family("gatewayd_connections", Gauge, &["state"], "Open connections: mqtt, amqp, or joining"),
+    Family("gatewayd_connections", Gauge, &["state"], "Open connections by protocol, or joining"),
     Family("gatewayd_connections_max", Gauge, &[], "Connection limit"),
     Family("gatewayd_connections_accepted_total", Counter, &[], "Connections accepted"),
     Family("gatewayd_connections_refused_total", Counter, &[], "Connections over the limit"),
@@ -93,9 +93,9 @@ pub const FAMILIES: &[Family] = &[
     Family("gatewayd_connections_held_back", Gauge, &[], "Connections under backpressure"),
     Family("gatewayd_protocol_errors_total", Counter, &[], "Disconnects for protocol errors"),
     Family("gatewayd_credit_stalls_total", Counter, &[], "Times that messages waited for consumer credit"),
-    Family("gatewayd_packets_received_total", Counter, &[], "MQTT packets and AMQP frames"),
-    Family("gatewayd_received_bytes_total", Counter, &[], "MQTT and AMQP input"),
-    Family("gatewayd_sent_bytes_total", Counter, &[], "MQTT and AMQP output"),
+    Family("gatewayd_packets_received_total", Counter, &[], "Packets, frames and commands"),
+    Family("gatewayd_received_bytes_total", Counter, &[], "Input of clients, without HTTP"),
+    Family("gatewayd_sent_bytes_total", Counter, &[], "Output to clients, without HTTP"),
     Family("gatewayd_sessions", Gauge, &[], "MQTT sessions"),
     Family("gatewayd_sessions_connected", Gauge, &[], "Connected MQTT sessions"),
     Family("gatewayd_subscriptions", Gauge, &[], "MQTT subscriptions"),
@@ -349,11 +349,11 @@ fn queue_metrics(scrape: &mut Scrape, gateway: &Gateway, now: Now) {
 }
 
 fn connection_metrics(scrape: &mut Scrape, figures: &Figures<'_>) {
-    scrape
-        .family(named!("gatewayd_connections"))
-        .with(&["mqtt"], figures.joined[Interface::Mqtt])
-        .with(&["amqp"], figures.joined[Interface::Amqp])
-        .with(&["joining"], figures.joining);
+    let mut connections = scrape.family(named!("gatewayd_connections"));
+    for interface in Interface::ALL.into_iter().filter(|interface| interface.has_connections()) {
+        connections.with(&[interface.name()], figures.joined[interface]);
+    }
+    connections.with(&["joining"], figures.joining);
     scrape.family(named!("gatewayd_connections_max")).one(figures.connections_max);
     scrape.family(named!("gatewayd_connections_accepted_total")).one(figures.counters.connections);
     scrape.family(named!("gatewayd_connections_refused_total")).one(figures.counters.refused);

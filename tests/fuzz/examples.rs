@@ -132,6 +132,33 @@ pub fn amqp10() -> Vec<Vec<u8>> {
     vec![frames.concat()]
 }
 
+pub fn redis() -> Vec<Vec<u8>> {
+    let lines = [
+        "HELLO 3 AUTH default secret SETNAME n",
+        "CLIENT GETNAME",
+        "SUBSCRIBE a/b $SYS/broker/uptime",
+        "PSUBSCRIBE a/*[^x-z]? \\a*",
+        "PUBLISH a/b x",
+        "MULTI",
+        "PUBLISH a/bc y",
+        "PING z",
+        "EXEC",
+        "PUBSUB CHANNELS a*",
+        "PUBSUB NUMSUB a/b",
+        "PUNSUBSCRIBE",
+        "UNSUBSCRIBE a/b",
+        "RESET",
+        "QUIT",
+    ];
+    let mut arrays = Vec::new();
+    for line in lines {
+        let strings: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        gatewayd_codec::redis::put_command(&mut arrays, &strings);
+    }
+    let inline = format!("ECHO \"\\x41\\n\" 'b'\r\n{}\r\n", lines.join("\r\n"));
+    vec![arrays, inline.into_bytes()]
+}
+
 pub fn payloads() -> Vec<Vec<u8>> {
     chosen(&[
         (0, br#"{"ts":"2023-11-14T22:13:20.5+01:00","v":-1.5e3,"o":{"a":[true,null,"\u00e9"]}}"#),

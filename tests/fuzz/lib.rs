@@ -22,6 +22,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "amqp091", run: conversation::amqp, examples: examples::amqp091 },
     Target { name: "amqp10", run: conversation::amqp, examples: examples::amqp10 },
     Target { name: "modbus", run: modbus::answers, examples: modbus::examples },
+    Target { name: "redis", run: conversation::redis, examples: examples::redis },
     Target { name: "payloads", run: parsers::payload, examples: examples::payloads },
     Target { name: "questions", run: parsers::question, examples: examples::questions },
     Target { name: "files", run: parsers::file, examples: examples::files },

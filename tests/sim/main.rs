@@ -36,6 +36,7 @@ mod payload;
 mod plan;
 mod queues;
 mod reading_ledger;
+mod redis;
 mod retained;
 mod series;
 mod streams;
