@@ -5,10 +5,10 @@
 const [library, url, resp] = process.argv.slice(2);
 const seen = [];
 const pause = () => new Promise(resolve => setTimeout(resolve, 10));
+const connect = name => require("redis").createClient({ url, name, RESP: Number(resp) }).on("error", () => {}).connect();
 
 async function nodeRedis() {
-  const open = name => require("redis").createClient({ url, name, RESP: Number(resp) }).on("error", () => {}).connect();
-  const [publisher, subscriber] = [await open("publisher"), await open("subscriber")];
+  const [publisher, subscriber] = [await connect("publisher"), await connect("subscriber")];
   await subscriber.subscribe("a/b", (text, channel) => seen.push(`${channel} ${text}`));
   await subscriber.pSubscribe("a/*", (text, channel) => seen.push(`a/* ${channel} ${text}`));
   return [publisher, subscriber];
@@ -31,10 +31,10 @@ async function main() {
   const refusal = await publisher.set("key", "value").catch(error => error.message);
   await publisher.multi().publish("a/c", "two").publish("b", "three").exec();
   while (seen.length < 3) await pause();
-  let isBack = false;
-  subscriber.once("ready", () => (isBack = true));
+  const back = new Promise(resolve => subscriber.once("ready", resolve));
   console.log("ready");
-  while (!isBack || (await publisher.publish("a/d", "four")) === 0) await pause();
+  await back;
+  while ((await publisher.publish("a/d", "four")) === 0) await pause();
   while (seen.length < 4) await pause();
   await Promise.all([publisher.quit(), subscriber.quit()]);
   console.log(JSON.stringify({ count, refusal, seen }));
