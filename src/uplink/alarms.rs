@@ -145,7 +145,7 @@ impl Alarms {
         for (lane, message) in broker.take_watched(spool) {
             let is_outdated =
                 self.newest.get(&key_of(&message)).is_some_and(|one| one.rank > rank_of(&message));
-            if lane != SpoolLane::Replay && !is_outdated {
+            if lane != Some(SpoolLane::Replay) && !is_outdated {
                 self.unconfirmed.entered(now, broker, lane, &message);
             }
         }

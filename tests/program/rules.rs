@@ -325,3 +325,25 @@ fn muting_and_acknowledging_need_the_role_and_the_right_to_read() {
     assert_eq!(post("all", "ack?topic=sensors/meat&exact=true").json()["acknowledged"], 0, "it has a tag");
     assert_eq!(post("all", "ack").json()["acknowledged"], 1);
 }
+
+#[test]
+fn a_deadband_repeats_a_live_retained_value_just_after_a_bridge_has_connected() {
+    let far = Daemon::started("heartbeat-far", "");
+    let settings = format!(
+        "[bridge.far]\nurl = 'mqtt://{}'\ntopics = ['sensors/# in 1']\n[ingest.readings]\n\
+         [rule.changes]\ndeadband = {{ value = 1 }}\nrepeat = '1s'\n[ingest.copies]\ntopics = 'changes/#'\n\
+         [rule.dead]\ncollection = 'copies'\nsilent = '1h'\n",
+        far.mqtt()
+    );
+    let daemon = Daemon::started("heartbeat-near", &settings);
+    let began = std::time::Instant::now();
+    let mut sensor = Client::new(&far);
+    wait_until("the deadband has repeated the value", || {
+        sensor.send("sensors/a", "4", 1, true);
+        sensor.wait_acknowledged();
+        std::thread::sleep(std::time::Duration::from_millis(250));
+        document(&daemon, "rule ls")[1]["readings"].as_u64() >= Some(2)
+    });
+    assert!(began.elapsed().as_secs() < 25, "it has waited until no retained value could come any more");
+    assert_eq!(document(&daemon, "rule ls")[1]["late"], 0);
+}

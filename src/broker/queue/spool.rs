@@ -91,8 +91,8 @@ pub(crate) struct Spool {
     pub dropped_by_ended: u64,
     /// Tells the messages of which the uplink wants to know as soon as they come.
     pub is_watched: Option<fn(&Message) -> bool>,
-    /// Those that have come since it last asked.
-    pub watched: Vec<(SpoolLane, Message)>,
+    /// Those that have come since it last asked. One that was refused has no lane.
+    pub watched: Vec<(Option<SpoolLane>, Message)>,
 }
 
 impl Queue {

@@ -1,15 +1,12 @@
 //! Knows the readings of a series' last message again when a bridge brings that message as a retained value.
 
-use std::time::Duration;
-
 use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::time::Mono;
 use gatewayd_series::Item;
 
+use crate::redeliveries::SUBSCRIBED_PRECISION;
 use crate::step::Step;
 
-/// The time of one subscription is worked out from its age in whole milliseconds, and so varies by up to this.
-const SUBSCRIBED_PRECISION: Duration = Duration::from_millis(2);
 /// The readings of one message are judged within this time.
 const MESSAGE_MS: i64 = 1000;
 /// Of a message with more readings of one series, the first ones and the last are remembered.

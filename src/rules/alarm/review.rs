@@ -99,6 +99,8 @@ impl Alarms {
         };
         if let Some(forgotten) = watch.forgotten(&step.plan.name, origin, step.moment, " on this topic") {
             step.emit(forgotten);
+            // One number has gone to that message, and the one on the new topic needs a higher one.
+            watch.change.sequence += 2;
         }
         if watch.change.sequence > 0 {
             step.emit(watch.empty_message());

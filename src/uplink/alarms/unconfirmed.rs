@@ -37,6 +37,8 @@ enum Place {
     Segment,
     /// A copy is in the lane that goes first.
     FirstLane,
+    /// Nowhere, since the spool was full.
+    Refused,
     /// In the parking queue. There is no time for the next try while a copy is under way.
     Parked { pause: Duration, retry_at: Option<Mono> },
 }
@@ -51,6 +53,7 @@ impl Place {
             Self::Segment => 0,
             Self::FirstLane => 1,
             Self::Parked { .. } => 2,
+            Self::Refused => 3,
         }
     }
 
@@ -58,7 +61,8 @@ impl Place {
         match code {
             0 => Self::Segment,
             1 => Self::FirstLane,
-            _ => Self::parked(now, RETRY_AFTER),
+            2 => Self::parked(now, RETRY_AFTER),
+            _ => Self::Refused,
         }
     }
 }
@@ -81,6 +85,8 @@ pub(super) struct Unconfirmed {
     earliest_retry_at: Option<Mono>,
     /// Some entry may be in the first lane.
     has_copies: bool,
+    /// Some entry may be refused.
+    has_refused: bool,
     /// The next try, unless that waits for the first lane.
     pub wake_at: Option<Mono>,
 }
@@ -97,14 +103,18 @@ impl Unconfirmed {
     }
 
     /// Notes an alarm that has entered a lane, or that a full spool has refused.
-    pub fn entered(&mut self, now: Now, broker: &mut Broker, lane: SpoolLane, message: &Message) {
+    pub fn entered(&mut self, now: Now, broker: &mut Broker, lane: Option<SpoolLane>, message: &Message) {
         let rank = rank_of(message);
         let keys = [false, true].map(|is_deletion| (message.address.clone(), is_deletion));
         let [change, deletion] = keys.each_ref().map(|key| self.entries.get(key).copied());
         let own = if is_deletion(message) { deletion } else { change };
-        let is_copy = lane == SpoolLane::Receipts;
+        let place = match lane {
+            Some(SpoolLane::Receipts) => Place::FirstLane,
+            Some(SpoolLane::Live | SpoolLane::Replay) => Place::Segment,
+            None => Place::Refused,
+        };
         let is_outdated = [change, own].iter().flatten().any(|entry| entry.rank > rank);
-        let is_retry = is_copy && self.is_parked(message);
+        let is_retry = place == Place::FirstLane && self.is_parked(message);
         // Any topic may have a deletion, so one counts only behind a change.
         let ends_no_alarm = is_deletion(message) && change.is_none() && deletion.is_none();
         if is_outdated || is_retry || ends_no_alarm {
@@ -118,15 +128,7 @@ impl Unconfirmed {
         let is_kept = has_room && message.charge() <= MESSAGE_BYTES_MAX && message.time_to_live_ms.is_none();
         let memo = own.map(|entry| entry.memo).or_else(|| free_memo(broker));
         match memo.filter(|_| is_kept) {
-            Some(memo) => {
-                self.write(
-                    now,
-                    broker,
-                    memo,
-                    message,
-                    if is_copy { Place::FirstLane } else { Place::Segment },
-                );
-            }
+            Some(memo) => self.write(now, broker, memo, message, place),
             None => self.remove(now, broker, &key_of(message)),
         }
     }
@@ -144,7 +146,7 @@ impl Unconfirmed {
         let Some(entry) = self.entry_of(message) else { return };
         let pause = match entry.place {
             Place::Parked { pause, .. } => RETRY_AFTER_MAX.min(pause * 2),
-            Place::Segment | Place::FirstLane => RETRY_AFTER,
+            Place::Segment | Place::FirstLane | Place::Refused => RETRY_AFTER,
         };
         self.write(now, broker, entry.memo, message, Place::parked(now.mono, pause));
     }
@@ -176,6 +178,7 @@ impl Unconfirmed {
         let is_passed = |received_at| account.oldest_received_at.is_none_or(|oldest| oldest > received_at);
         let has_dropped = self.earliest_received_at.is_some_and(is_passed) && (is_drained || has_lost());
         let has_work = has_dropped
+            || self.has_refused
             || is_drained && self.has_copies
             || self.earliest_retry_at.is_some_and(|at| at <= now);
         let first_lane = context.broker.spool_queues(context.spool).receipts;
@@ -183,6 +186,7 @@ impl Unconfirmed {
             let is_due = |entry: &Entry| match entry.place {
                 Place::Segment => has_dropped && is_passed(entry.received_at),
                 Place::FirstLane => is_drained,
+                Place::Refused => true,
                 Place::Parked { retry_at, .. } => retry_at.is_some_and(|at| at <= now),
             };
             let due = self.entries.iter().filter(|(_, entry)| is_due(entry));
@@ -211,7 +215,7 @@ impl Unconfirmed {
         };
         let place = match entry.place {
             Place::Parked { pause, .. } => Place::Parked { pause, retry_at: None },
-            Place::Segment | Place::FirstLane => Place::FirstLane,
+            Place::Segment | Place::FirstLane | Place::Refused => Place::FirstLane,
         };
         self.write(now, context.broker, entry.memo, &message, place);
         context.broker.add_to_spool(now, context.spool, SpoolLane::Receipts, message);
@@ -247,6 +251,7 @@ impl Unconfirmed {
         self.earliest_received_at = None;
         self.earliest_retry_at = None;
         self.has_copies = false;
+        self.has_refused = false;
         let entries = std::mem::take(&mut self.entries);
         entries.values().for_each(|entry| self.include(*entry));
         self.entries = entries;
@@ -259,6 +264,7 @@ impl Unconfirmed {
                     self.earliest_received_at.into_iter().chain([entry.received_at]).min();
             }
             Place::FirstLane => self.has_copies = true,
+            Place::Refused => self.has_refused = true,
             Place::Parked { retry_at, .. } => {
                 self.earliest_retry_at = self.earliest_retry_at.into_iter().chain(retry_at).min();
             }

@@ -217,6 +217,9 @@ fn story(seed: u64) -> Vec<String> {
         for place in PLACES.into_iter().filter(is_comparable) {
             let topic = format!("{place}logs/{number}");
             assert_eq!(&about(&published, &topic), expected, "seed {seed}, {topic}");
+            let own = published.iter().filter(|(_, message)| message["topic"] == topic);
+            let sequences = own.map(|(_, message)| message["sequence"].as_u64());
+            assert!(sequences.is_sorted_by(|one, next| one < next), "seed {seed}, {topic}");
         }
         if device.clock_ahead_ms == 0 && device.is_steady && !was_edited {
             assert_eq!(

@@ -247,7 +247,8 @@ fn a_newest_change_that_the_spool_has_dropped_or_refused_is_restated() {
         site.restart(World::cut_power);
         site.go_online();
         site.pass(20);
-        assert_eq!((heard(&site, 7), kept(&site)), (vec![1, 3], 0), "{table}{keys}");
+        let expected = if keys.contains("reject") { vec![1, 2, 3] } else { vec![1, 3] };
+        assert_eq!((heard(&site, 7), kept(&site)), (expected, 0), "{table}{keys}");
         assert_eq!(site.status().waiting_messages, 0);
     }
 }
@@ -350,4 +351,16 @@ fn under_seeded_drops_and_refusals_the_last_change_is_the_present_one() {
         }
         assert_eq!((kept(&site), site.status().waiting_messages), (0, 0), "seed {seed}");
     }
+}
+
+#[test]
+fn a_change_that_a_full_spool_has_refused_goes_before_the_backlog_and_again_behind_an_older_one() {
+    let mut site = Site::offline(AMQP, "messages_max = 20\noverflow = 'reject'\nrate = 1");
+    site.publish(0..19);
+    (1..=2).for_each(|sequence| change(&mut site, 7, sequence));
+    site.go_online();
+    site.pass(4);
+    assert_eq!(heard(&site, 7), [2]);
+    site.pass(30);
+    assert_eq!((heard(&site, 7), kept(&site)), (vec![2, 1, 2], 0));
 }
