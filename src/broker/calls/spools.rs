@@ -126,9 +126,9 @@ impl Broker {
         self.queues.spool_mut(spool).is_watched = Some(is_watched);
     }
 
-    /// The watched messages that have come since the last call, with their lanes and serial numbers.
+    /// The watched messages that have come since the last call, with their serial numbers and, unless refused, lanes.
     #[doc(hidden)]
-    pub fn take_watched(&mut self, spool: SpoolIndex) -> Vec<(SpoolLane, Message)> {
+    pub fn take_watched(&mut self, spool: SpoolIndex) -> Vec<(Option<SpoolLane>, Message)> {
         std::mem::take(&mut self.queues.spool_mut(spool).watched)
     }
 

@@ -253,10 +253,6 @@ impl NamedContext<'_> {
         message.priority = 0;
         let serial = &mut message.annotations.get_or_insert_default().serial;
         serial.get_or_insert_with(|| self.take_serial(spool).to_string().into());
-        let state = self.queues.spool_mut(spool);
-        if state.is_watched.is_some_and(|is_watched| is_watched(&message)) {
-            state.watched.push((lane, message.clone()));
-        }
         let held = Held::new(message, self.context.memory);
         let Spool { plan, queues, .. } = self.queues.spool(spool);
         let rejects = plan.as_ref().is_some_and(|plan| plan.bounds.overflow == Overflow::Reject);
@@ -265,15 +261,19 @@ impl NamedContext<'_> {
             SpoolLane::Live => queues.live(),
             SpoolLane::Replay => queues.replay,
         };
-        if lane == SpoolLane::Live
+        let is_refused = lane == SpoolLane::Live
             && rejects
             && !self.queues.spool_has_room(
                 spool,
                 held.message.charge() as u64,
                 self.context.policy,
                 self.context.memory.get(),
-            )
-        {
+            );
+        let state = self.queues.spool_mut(spool);
+        if state.is_watched.is_some_and(|is_watched| is_watched(&held.message)) {
+            state.watched.push(((!is_refused).then_some(lane), held.message.clone()));
+        }
+        if is_refused {
             self.count_rejected(spool, held, LossReason::QueueBound);
             return false;
         }
