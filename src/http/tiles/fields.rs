@@ -1,7 +1,7 @@
 //! The values of a tile: which field is the main one without any caption, and which unit a field has.
 
 use gatewayd_documents::{ChosenTile, EarlierSeries, Tile, TileAlarm, TileValue, WallTile};
-use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_in_query, unit_sign};
+use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_in_query, field_key, unit_sign};
 use gatewayd_series::{Allowed, Value};
 
 use super::index::{DAY_MS, Entry, is_stale};
@@ -148,8 +148,11 @@ impl Shown {
         let last_at_ms = recent.fields.newest_ms.unwrap_or(wanted.entry.extent.last);
         let time_ms = main.as_ref().map_or(last_at_ms, |main| main.time_ms);
         // A device that reports and leaves a field out says that it has not changed. That is believed for a day.
-        let of_series_ms = wanted.entry.stale_after_ms();
-        let stale_after_ms = last_at_ms.saturating_sub(time_ms).clamp(0, DAY_MS).saturating_add(of_series_ms);
+        let of_series_ms = wanted.entry.stale_after_ms(recent.fields.interval_ms);
+        let has_failed =
+            main.as_ref().is_some_and(|main| recent.fields.failed.contains(&field_key(&main.field)));
+        let unchanged_ms = if has_failed { 0 } else { last_at_ms.saturating_sub(time_ms).clamp(0, DAY_MS) };
+        let stale_after_ms = unchanged_ms.saturating_add(of_series_ms);
         Self { main, last_at_ms, stale: is_stale(time_ms, stale_after_ms, now_ms), stale_after_ms }
     }
 }

@@ -4,13 +4,33 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gatewayd_series::captions::{Captions, SeriesCaption};
-use gatewayd_series::{Allowed, Extent, Member, Origin, Query, QueryError, Source};
+use gatewayd_series::{Allowed, Extent, LastFields, Member, Origin, Query, QueryError, Source};
 use sha2::{Digest, Sha256};
 
 /// A series is stale when it has missed so many readings, and has been silent for a minute.
 const MISSED_MAX: i64 = 4;
 const STALE_MS_MIN: i64 = 60_000;
 pub(super) const DAY_MS: i64 = 86_400_000;
+
+/// When a series has reported last, and how often it does.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    pub(super) newest_ms: i64,
+    pub(super) interval_ms: Option<i64>,
+}
+
+/// What the index needs beside the series themselves.
+#[derive(Debug)]
+pub struct IndexTerms {
+    pub captions: Arc<Captions>,
+    /// The collections whose tiles are hidden unless a caption says otherwise.
+    pub summaries: BTreeSet<String>,
+    /// Of the series whose last readings were read, by id. The others go by their mean interval.
+    pub paces: BTreeMap<String, Pace>,
+    /// By collection, the series that have an open alarm.
+    pub alarmed: BTreeMap<String, BTreeSet<Origin>>,
+    pub now_ms: i64,
+}
 
 /// One series.
 #[derive(Clone, Debug)]
@@ -25,6 +45,8 @@ pub struct Entry {
     pub is_hidden: bool,
     /// It was silent for too long when the list was made.
     pub is_stale: bool,
+    /// Another series continues it, and it keeps its tile only while it has an open alarm.
+    pub is_replaced: bool,
     /// The series that it has replaced, the oldest first.
     pub earlier: Vec<Self>,
     /// The series of a Sparkplug node's births, which have its units.
@@ -32,7 +54,8 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn of(member: &Member, captions: &Captions, summaries: &BTreeSet<String>, now_ms: i64) -> Option<Self> {
+    fn of(member: &Member, terms: &IndexTerms) -> Option<Self> {
+        let IndexTerms { captions, summaries, paces, now_ms, .. } = terms;
         let origin = member.origin()?;
         let extent = Some(member.extent()).filter(|extent| extent.readings > 0)?;
         let caption = captions.of(origin);
@@ -45,10 +68,16 @@ impl Entry {
             caption,
             extent,
             is_stale: false,
+            is_replaced: false,
             earlier: Vec::new(),
             birth: None,
         };
-        entry.is_stale = is_stale(extent.last, entry.stale_after_ms(), now_ms);
+        let pace = paces.get(&entry.id).copied();
+        let last_ms = pace.filter(|_| extent.last > *now_ms).map_or(extent.last, |pace| pace.newest_ms);
+        let stale_after_ms = entry.stale_after_ms(pace.and_then(|pace| pace.interval_ms));
+        // A pace may be of long ago, so either time can show that the series reports.
+        entry.is_stale =
+            [last_ms, extent.last].iter().all(|time_ms| is_stale(*time_ms, stale_after_ms, *now_ms));
         Some(entry)
     }
 
@@ -58,11 +87,11 @@ impl Entry {
         self.caption.group.as_deref().unwrap_or_default()
     }
 
-    /// A lone reading gives no interval to go by, and is stale after a day.
-    #[must_use]
-    pub fn stale_after_ms(&self) -> i64 {
+    /// Without the interval of its last reports it goes by the mean. A lone burst has none, and is stale after a day.
+    pub(super) fn stale_after_ms(&self, recent_interval_ms: Option<i64>) -> i64 {
         let Extent { first, last, readings, .. } = self.extent;
-        let interval_ms = last.saturating_sub(first).checked_div(readings.cast_signed() - 1);
+        let span_ms = Some(last.saturating_sub(first)).filter(|span_ms| *span_ms >= LastFields::BURST_MS);
+        let interval_ms = recent_interval_ms.or_else(|| span_ms?.checked_div(readings.cast_signed() - 1));
         interval_ms.map_or(DAY_MS, |interval_ms| interval_ms.saturating_mul(MISSED_MAX).max(STALE_MS_MIN))
     }
 
@@ -121,25 +150,18 @@ pub struct Index {
 }
 
 impl Index {
-    /// `summaries` are the collections whose tiles are hidden unless a caption says otherwise.
-    ///
     /// # Errors
     /// See [`QueryError`].
-    pub fn read(
-        source: &mut dyn Source,
-        captions: &Captions,
-        summaries: &BTreeSet<String>,
-        now_ms: i64,
-    ) -> Result<Self, QueryError> {
+    pub fn read(source: &mut dyn Source, terms: &IndexTerms) -> Result<Self, QueryError> {
         let snapshot = source.snapshot(&Query { all_collections: true, ..Query::default() })?;
         let members = snapshot.iter().flat_map(|snapshot| snapshot.members());
-        let mut entries: Vec<Entry> =
-            members.filter_map(|member| Entry::of(member, captions, summaries, now_ms)).collect();
+        let mut entries: Vec<Entry> = members.filter_map(|member| Entry::of(member, terms)).collect();
         drop(snapshot);
         entries.sort_by(|one, other| one.place().cmp(&other.place()));
         give_titles(&mut entries);
         join_births(&mut entries);
-        let mut entries: Vec<Arc<Entry>> = join_successions(entries).into_iter().map(Arc::new).collect();
+        let mut entries: Vec<Arc<Entry>> =
+            join_successions(entries, terms).into_iter().map(Arc::new).collect();
         entries.sort_by_cached_key(|entry| {
             let group = entry.group();
             (group.is_empty(), natural_key(group), group.to_owned(), natural_key(&entry.title))
@@ -156,14 +178,19 @@ impl Index {
         found.ok().map(|at| self.by_place[at])
     }
 
-    /// The readable tiles that an id or else a name stands for. The id of a replaced series leads to its successor.
+    /// The readable tiles that an id or else a name stands for. The id of a replaced series that has no tile leads to
+    /// its successor.
     #[must_use]
     pub fn find(&self, id_or_name: &str, allowed: Option<&Allowed>) -> Vec<&Arc<Entry>> {
         let with = |has: &dyn Fn(&Entry) -> bool| -> Vec<&Arc<Entry>> {
             self.entries.iter().filter(|entry| has(entry) && entry.is_readable(allowed)).collect()
         };
-        let by_id = with(&|entry| entry.succession(None).any(|one| one.id == id_or_name));
-        if by_id.is_empty() { with(&|entry| entry.title == id_or_name) } else { by_id }
+        let ways: [&dyn Fn(&Entry) -> bool; 3] = [
+            &|entry| entry.id == id_or_name,
+            &|entry| entry.earlier.iter().any(|one| one.id == id_or_name),
+            &|entry| entry.title == id_or_name && !entry.is_replaced,
+        ];
+        ways.into_iter().map(with).find(|found| !found.is_empty()).unwrap_or_default()
     }
 }
 
@@ -199,8 +226,9 @@ fn birth_of(data: &Origin) -> Option<Origin> {
     Some(Origin { topic: format!("spBv1.0/{group}/{kind}BIRTH/{node}").into(), tags: data.tags.clone() })
 }
 
-/// Moves each series that has stopped into the one that was given its name. Two that report keep a tile each.
-fn join_successions(entries: Vec<Entry>) -> Vec<Entry> {
+/// Moves each series that has stopped into the one that was given its name. Two that report keep a tile each,
+/// and no open alarm loses its tile.
+fn join_successions(entries: Vec<Entry>, terms: &IndexTerms) -> Vec<Entry> {
     let mut namesakes: BTreeMap<(Box<str>, String, String), Vec<Entry>> = BTreeMap::new();
     let mut joined = Vec::with_capacity(entries.len());
     for entry in entries {
@@ -215,6 +243,10 @@ fn join_successions(entries: Vec<Entry>) -> Vec<Entry> {
         others.sort_by_key(|entry| (entry.extent.last, entry.extent.first));
         if let Some(mut newest) = others.pop_if(|newest| newest.caption.has_own_name()) {
             newest.earlier = others.extract_if(.., |other| other.is_followed_by(&newest)).collect();
+            let alarmed = terms.alarmed.get(&*newest.collection);
+            let kept =
+                newest.earlier.iter().filter(|one| alarmed.is_some_and(|all| all.contains(&one.origin)));
+            others.extend(kept.map(|one| Entry { is_replaced: true, ..one.clone() }));
             others.push(newest);
         }
         joined.extend(others);

@@ -124,7 +124,8 @@ pub fn wall_entries(
 ) -> Vec<(ChosenTile, Option<Arc<Entry>>)> {
     let ids: BTreeSet<&str> = display.tiles.iter().map(|chosen| chosen.id.as_str()).collect();
     let mut by_id = BTreeMap::new();
-    for entry in &index.entries {
+    let current = || index.entries.iter().filter(|entry| !entry.is_replaced);
+    for entry in current() {
         let chosen = entry.succession(None).filter(|one| ids.contains(one.id.as_str()));
         by_id.extend(chosen.map(|one| (one.id.as_str(), entry)));
     }
@@ -133,8 +134,12 @@ pub fn wall_entries(
         let has_name = |entry: &&Arc<Entry>| {
             entry.title == chosen.name && entry.group() == chosen.group && entry.caption.has_own_name()
         };
-        let entry = by_id.get(chosen.id.as_str()).copied().or_else(|| index.entries.iter().find(has_name));
+        let entry = by_id.get(chosen.id.as_str()).copied().or_else(|| current().find(has_name));
         tiles.push((chosen.clone(), entry.filter(|entry| entry.is_readable(allowed)).cloned()));
+        // A replaced series that is still in alarm stands beside its successor.
+        let earlier = entry.iter().flat_map(|entry| &entry.earlier).filter(|one| one.is_readable(allowed));
+        let kept = earlier.filter_map(|one| index.position(&one.collection, &one.origin));
+        tiles.extend(kept.map(|at| (chosen.clone(), Some(Arc::clone(&index.entries[at])))));
     }
     let with_main = tiles.iter().filter(|(chosen, _)| chosen.field.is_none());
     let shown: BTreeSet<String> =

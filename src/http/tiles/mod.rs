@@ -15,6 +15,6 @@ mod listing;
 mod recent;
 
 pub use fields::{caption_with_sent_units, empty_wall_tile, tile, wall_tile};
-pub use index::{Entry, Index};
+pub use index::{Entry, Index, IndexTerms, Pace};
 pub use listing::{Alarmed, Listing, TileFilter, TileState, wall_entries};
 pub use recent::{LINE_STEP_MS, Recent, Wanted, line_start_ms, refresh};

@@ -14,7 +14,7 @@ use gatewayd_series::{
 };
 
 use super::fields::{chosen_value, ranked_keys};
-use super::index::Entry;
+use super::index::{Entry, Pace};
 
 pub const LINE_STEP_MS: i64 = 1_800_000;
 const LINE_POINTS: usize = 48;
@@ -96,6 +96,12 @@ impl Recent {
         self.has_current_values(wanted, now) && self.due_line(wanted, now).is_none()
     }
 
+    /// What its last readings say of its pace; `None` if it has none.
+    #[must_use]
+    pub fn pace(&self) -> Option<Pace> {
+        Some(Pace { newest_ms: self.fields.newest_ms?, interval_ms: self.fields.interval_ms })
+    }
+
     fn has_current_values(&self, wanted: &Wanted, now: Now) -> bool {
         self.read_at.is_some_and(|read_at| now.mono.since(read_at) < VALUES_AGE_MAX)
             && self.unsearched(wanted).is_none()
@@ -144,6 +150,7 @@ impl Recent {
         scan: &mut Scan<'_>,
         [own, birth]: [Option<&Member>; 2],
         wanted: &Wanted,
+        now_ms: i64,
     ) -> Result<(), QueryError> {
         if let Some(field) = self.unsearched(wanted) {
             if !self.fields.values.contains_key(field) {
@@ -153,7 +160,7 @@ impl Recent {
             self.searched.push(field.to_owned());
         }
         match own {
-            Some(own) => self.fields.refresh(scan, own, &self.searched)?,
+            Some(own) => self.fields.refresh(scan, own, &self.searched, now_ms)?,
             None => self.fields = LastFields::default(),
         }
         // The tile of a node that has sent no data yet is that of its birth.
@@ -264,7 +271,7 @@ pub fn refresh(
         let recent = known.entry(one.entry.id.clone()).or_default();
         if !recent.has_current_values(one, now) {
             let own_and_birth = [member_of(&one.entry.origin), one.entry.birth.as_ref().and_then(member_of)];
-            recent.read_values(&mut scan, own_and_birth, one)?;
+            recent.read_values(&mut scan, own_and_birth, one, now.wall.0.cast_signed())?;
             recent.order = ranked_keys(&one.entry, recent);
             recent.ordered_for = one.entry.caption.main().map(str::to_owned);
             recent.read_at = Some(now.mono);

@@ -69,7 +69,7 @@ impl Subject {
         let covers =
             |entry: &Entry| matches_text(&filter, &entry.origin.topic) && has_tags(&entry.origin, &tags);
         let mut covered = Vec::new();
-        for entry in &index.entries {
+        for entry in index.entries.iter().filter(|entry| !entry.is_replaced) {
             covered.extend(entry.earlier.iter().filter(|earlier| covers(earlier)).cloned().map(Arc::new));
             covered.extend(covers(entry).then(|| Arc::clone(entry)));
         }
@@ -128,6 +128,7 @@ impl Subject {
             entry.caption.name.as_ref() == Some(name)
                 && caption.group.as_ref().is_none_or(|group| group == entry.group())
                 && !entry.is_hidden
+                && !entry.is_replaced
                 && !self.covered.iter().any(|own| own.id == entry.id)
                 && entry.is_readable(allowed)
         });

@@ -33,6 +33,7 @@ fn as_seen_by(mut display: Display, index: &Index, allowed: Option<&Allowed>) ->
             .into_iter()
             .filter(|(_, entry)| entry.as_ref().is_none_or(|one| one.is_readable(allowed)));
         display.tiles = readable.map(|(chosen, _)| chosen).collect();
+        display.tiles.dedup();
     }
     display
 }

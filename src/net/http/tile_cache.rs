@@ -3,8 +3,8 @@
 //! The core thread owns both, and has them brought up to date on a query's thread, by one request at a time. Nothing
 //! is computed while nobody looks, and the memory is given back.
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use super::error::ApiError;
 use crate::net::core::Core;
 use crate::net::stores::rules::on_query_thread;
 use gatewayd_base::time::Mono;
-use gatewayd_http::tiles::{self, Index, Recent, Wanted};
+use gatewayd_http::tiles::{self, Index, IndexTerms, Pace, Recent, Wanted};
+use gatewayd_series::Origin;
 use gatewayd_series::captions::Captions;
 
 /// The index serves this long for each series in it, so that making it takes the same small share of a core at any size.
@@ -38,6 +39,8 @@ pub(super) struct TileCache {
     listed: Mutex<Option<Listed>>,
     /// By the ids of the tiles, each with the time of its last use.
     recent: Mutex<BTreeMap<String, (Rc<Recent>, Mono)>>,
+    /// The pace of each of those. The index takes them without waiting for a line that is being read.
+    paces: RefCell<BTreeMap<String, Pace>>,
     /// Whether a request has come since the last look; `None` while the cache is empty.
     was_used: Cell<Option<bool>>,
 }
@@ -56,11 +59,14 @@ impl TileCache {
         {
             return Ok(Arc::clone(&listed.index));
         }
-        let (lent, summaries) = (Arc::clone(&captions), core.gateway().captions().summaries().clone());
-        let read = on_query_thread(core, move |source| {
-            Index::read(source, &lent, &summaries, now.wall.0.cast_signed())
-        });
-        let index = Arc::new(read.await?);
+        let terms = IndexTerms {
+            captions: Arc::clone(&captions),
+            summaries: core.gateway().captions().summaries().clone(),
+            paces: self.paces.borrow().clone(),
+            alarmed: alarmed_series(core),
+            now_ms: now.wall.0.cast_signed(),
+        };
+        let index = Arc::new(on_query_thread(core, move |source| Index::read(source, &terms)).await?);
         let age_max = INDEX_AGE_PER_SERIES.saturating_mul(index.entries.len().try_into().unwrap_or(u32::MAX));
         *listed = Some(Listed {
             index: Arc::clone(&index),
@@ -83,7 +89,10 @@ impl TileCache {
             let read = on_query_thread(core, move |source| {
                 tiles::refresh(source, &due, &mut known, now).map(|()| known)
             });
-            all.extend(read.await?.into_iter().map(|(id, recent)| (id, (Rc::new(recent), now.mono))));
+            let known = read.await?;
+            let paces = known.iter().filter_map(|(id, recent)| Some((id.clone(), recent.pace()?)));
+            self.paces.borrow_mut().extend(paces);
+            all.extend(known.into_iter().map(|(id, recent)| (id, (Rc::new(recent), now.mono))));
         }
         let found = wanted.iter().map(|one| {
             let (recent, used_at) = all.get_mut(&one.entry.id).expect("it was known, or has just been read");
@@ -96,6 +105,7 @@ impl TileCache {
             times.sort_unstable();
             let dropped_until = times[times.len() - RECENT_MAX - 1];
             all.retain(|_, (_, used_at)| *used_at > dropped_until);
+            self.paces.borrow_mut().retain(|id, _| all.contains_key(id));
         }
         Ok(found)
     }
@@ -105,7 +115,21 @@ impl TileCache {
             tokio::time::sleep(IDLE).await;
         }
         self.was_used.set(None);
+        self.clear().await;
+    }
+
+    /// Forgets all, as it must when readings were deleted.
+    pub async fn clear(&self) {
         *self.listed.lock().await = None;
         self.recent.lock().await.clear();
+        self.paces.borrow_mut().clear();
     }
+}
+
+fn alarmed_series(core: &Core) -> BTreeMap<String, BTreeSet<Origin>> {
+    let mut alarmed: BTreeMap<String, BTreeSet<Origin>> = BTreeMap::new();
+    for alarm in core.gateway().rules().alarms_by_series() {
+        alarmed.entry(alarm.collection.to_owned()).or_default().insert(alarm.origin.clone());
+    }
+    alarmed
 }

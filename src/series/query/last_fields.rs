@@ -1,7 +1,7 @@
 //! The last value of each field of a series. Many devices send only what has changed, so the newest reading alone
 //! does not tell.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::text::shortened;
 
@@ -22,19 +22,36 @@ const TEXT_CHARS_MAX: usize = 80;
 const READINGS_MAX: usize = 64;
 const SEARCHED_MAX: usize = 2048;
 const BYTES_MAX: usize = 1 << 20;
+/// A reading whose time is further ahead than this is of a wrong clock.
+const AHEAD_MS_MAX: i64 = 60_000;
+/// The interval is taken from so many gaps, among so many readings. Readings within a second are one report.
+const GAPS_MAX: usize = 64;
+const TIMED_MAX: usize = 512;
+const GAP_MS_MIN: i64 = 1000;
+/// The interval is measured again when the readings have gone on for this long.
+const INTERVAL_AGE_MS_MAX: u64 = 60_000;
 
 /// The last value of each field, with the time of its reading.
 #[derive(Clone, Debug, Default)]
 pub struct LastFields {
     /// By [`field_key`]. Names that begin with `_` are the gateway's own, and are left out.
     pub values: BTreeMap<String, (Value, i64)>,
+    /// The fields that a reading has since named without a value: as `null`, or among the `_errors` of a poll.
+    pub failed: BTreeSet<String>,
     /// The time of the newest reading; `None` if there is none.
     pub newest_ms: Option<i64>,
+    /// The gap that nine in ten of its last reports do not exceed; `None` while they are a single burst.
+    pub interval_ms: Option<i64>,
+    /// The time of the newest reading when that was measured.
+    interval_of_ms: i64,
     /// Every reading after this time has been looked at.
     whole_since_ms: i64,
 }
 
 impl LastFields {
+    /// Readings that span less than this are one burst, and tell nothing of an interval.
+    pub const BURST_MS: i64 = 5000;
+
     /// Takes the readings that have come since the last call. `wanted` are the fields that must not be left out.
     ///
     /// # Errors
@@ -44,27 +61,58 @@ impl LastFields {
         scan: &mut Scan<'_>,
         member: &Member,
         wanted: &[String],
+        now_ms: i64,
     ) -> Result<(), QueryError> {
         let before = std::mem::take(self);
         // The newest reading is known without a chunk, and most devices send all fields in each.
-        let newest = Query { newest_first: true, limit: Some(1), ..Query::default() };
-        scan.readings(&[member], &newest, &mut |item| {
-            self.note(item, wanted);
-            false
-        })?;
+        let mut query = Query { newest_first: true, ..Query::default() };
+        self.note_first(scan, member, &query, wanted)?;
+        // A reading from the future must not hide those that have arrived since.
+        let present_ms = now_ms.saturating_add(AHEAD_MS_MAX);
+        if self.newest_ms.is_some_and(|newest_ms| newest_ms > present_ms) && !member.newest_came_last() {
+            let ahead = std::mem::take(self);
+            query.until = Some(present_ms);
+            self.note_first(scan, member, &query, wanted)?;
+            if self.newest_ms.is_none() {
+                *self = ahead;
+                query.until = None;
+            }
+        }
         let Some(newest_ms) = self.newest_ms else { return Ok(()) };
         // A newest reading that is older than before means that readings were deleted, or their times corrected.
         let since = before.newest_ms.filter(|before_ms| *before_ms <= newest_ms);
         let repeats_all = || before.values.keys().all(|key| self.values.contains_key(key));
         let is_whole = since.is_some_and(|since_ms| since_ms == newest_ms || repeats_all())
-            || self.look_back(scan, member, since, wanted)?;
+            || self.look_back(scan, member, &Query { since, ..query.clone() }, wanted)?;
         if since.is_some() {
-            before.values.into_iter().for_each(|(key, value)| self.add(key, value, wanted));
+            before.failed.into_iter().for_each(|key| self.add_failed(key));
+            let first_ms = member.extent().first;
+            let kept = before.values.into_iter().filter(|(_, (_, time_ms))| *time_ms >= first_ms);
+            kept.for_each(|(key, value)| self.add(key, value, wanted));
         }
         if is_whole {
             self.whole_since_ms = if since.is_some() { before.whole_since_ms } else { i64::MIN };
         }
+        let age_ms_max = if before.interval_ms.is_some() { INTERVAL_AGE_MS_MAX } else { 0 };
+        (self.interval_ms, self.interval_of_ms) = if newest_ms.abs_diff(before.interval_of_ms) > age_ms_max {
+            (interval_ms(scan, member, &query)?, newest_ms)
+        } else {
+            (before.interval_ms, before.interval_of_ms)
+        };
         Ok(())
+    }
+
+    fn note_first(
+        &mut self,
+        scan: &mut Scan<'_>,
+        member: &Member,
+        query: &Query,
+        wanted: &[String],
+    ) -> Result<(), QueryError> {
+        scan.readings(&[member], query, &mut |item| {
+            self.note(item, wanted);
+            false
+        })
     }
 
     /// True if it has come to the end of the readings.
@@ -72,11 +120,11 @@ impl LastFields {
         &mut self,
         scan: &mut Scan<'_>,
         member: &Member,
-        since: Option<i64>,
+        query: &Query,
         wanted: &[String],
     ) -> Result<bool, QueryError> {
         let (mut readings, mut bytes, mut goes_on) = (0, 0, true);
-        scan.readings(&[member], &Query { newest_first: true, since, ..Query::default() }, &mut |item| {
+        scan.readings(&[member], query, &mut |item| {
             self.note(item, wanted);
             readings += 1;
             bytes += item.payload.len();
@@ -110,17 +158,27 @@ impl LastFields {
             return;
         }
         each_listed_field(item.payload, LongArrays::Cut, &mut |name, kind, text| {
+            let is_null = kind == Kind::Word && text == "null";
+            if let Some(failed) = name.strip_prefix("_errors.").or_else(|| is_null.then_some(name)) {
+                return self.add_failed(field_key(failed));
+            }
             if name.starts_with('_') || name.len() > NAME_BYTES_MAX || self.values.contains_key(name) {
                 return;
             }
             let value = match (kind, number_in(text)) {
                 (Kind::Number | Kind::String, Some(number)) => Value::Number(number),
                 (Kind::String, None) => Value::Text(shortened(text, TEXT_CHARS_MAX).into()),
-                (Kind::Word, _) if text != "null" => Value::Truth(text == "true"),
+                (Kind::Word, _) => Value::Truth(text == "true"),
                 _ => return,
             };
             self.add(field_key(name), (value, item.time), wanted);
         });
+    }
+
+    fn add_failed(&mut self, key: String) {
+        if self.failed.len() < FIELDS_MAX && key.len() <= NAME_BYTES_MAX && !self.values.contains_key(&key) {
+            self.failed.insert(key);
+        }
     }
 
     fn add(&mut self, key: String, value: (Value, i64), wanted: &[String]) {
@@ -130,7 +188,31 @@ impl LastFields {
     }
 }
 
+/// See [`LastFields::interval_ms`]. `query` selects the readings, the newest first.
+fn interval_ms(scan: &mut Scan<'_>, member: &Member, query: &Query) -> Result<Option<i64>, QueryError> {
+    let mut times_ms: Vec<i64> = Vec::new();
+    let mut gaps_ms: Vec<i64> = Vec::new();
+    scan.fields(&[member], query, &[], &mut |item, _| {
+        let gap_ms = times_ms.last().map(|later_ms| later_ms.saturating_sub(item.time));
+        gaps_ms.extend(gap_ms.filter(|gap_ms| *gap_ms >= GAP_MS_MIN));
+        times_ms.push(item.time);
+        times_ms.len() < TIMED_MAX && gaps_ms.len() < GAPS_MAX
+    })?;
+    let span_ms =
+        times_ms.first().zip(times_ms.last()).map(|(newest, oldest)| newest.saturating_sub(*oldest));
+    gaps_ms.sort_unstable();
+    let usual_ms = gaps_ms.get(gaps_ms.len() * 9 / 10).copied().unwrap_or(GAP_MS_MIN);
+    Ok((span_ms >= Some(LastFields::BURST_MS)).then_some(usual_ms))
+}
+
 impl Member {
+    /// Whether no reading has arrived after the one with the latest time.
+    fn newest_came_last(&self) -> bool {
+        let stored = self.series.extent.offset_end.saturating_sub(1).max(self.series.staged.offsets.1);
+        let last = self.tail().iter().map(|pending| pending.row.offset).fold(stored, u64::max);
+        self.newest().is_some_and(|row| row.offset >= last)
+    }
+
     /// The number of its readings and the times of the first and the last, with those that wait for a flush.
     #[doc(hidden)]
     #[must_use]

@@ -52,6 +52,7 @@ fn sparkplug_metric(name: &str, value: f32, unit: &str) -> Vec<u8> {
 #[test]
 fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
     let routes = "[ingest.readings]\n[ingest.senml]\ntopics = 'senml/#'\nformat = 'senml'\n\
+        [ingest.lora]\ntopics = 'lora/#'\nfields.t = { byte = 0, type = 'u8', unit = 'K' }\n\
         [ingest.plc]\ntopics = 'spBv1.0/#'\nformat = 'sparkplug-b'\n";
     let daemon = Daemon::started("tiles-plain", routes);
     let mut device = Client::new(&daemon);
@@ -60,6 +61,7 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
         ("sensors/10", r#"{"battery": 96}"#),
         ("sensors/9", r#"{"batteryLevel": 5, "closed": true, "device_temperature": 30, "ts": 1772366400}"#),
         ("sensors/bare", "ON"),
+        ("lora/a", "A"),
         ("sensors/odd", r#"{"rssi": -70, "t [K]": "290.5"}"#),
         ("senml/a", r#"[{"n": "air", "u": "Cel", "v": 4.5}, {"n": "used", "u": "kWh", "v": 12}]"#),
     ] {
@@ -71,8 +73,9 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
     );
     device.publish("spBv1.0/g/NDATA/n", sparkplug_metric("x", 8.5, ""));
     wait_until("the data has come", || get(&daemon, "/api/v1/tiles?search=NDATA").json()["total"] == 1);
-    let all = tiles(&daemon, 7);
+    let all = tiles(&daemon, 8);
     let expected = [
+        " | lora/a | t 65.0 K",
         " | senml/a (name=air) | value 4.5 °C",
         " | senml/a (name=used) | value 12.0 kWh",
         " | sensors/9 | closed true null",
@@ -82,10 +85,64 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
         " | spBv1.0/g/NDATA/n | flow 1.5 l/s",
     ];
     assert_eq!(all.iter().map(summary).collect::<Vec<_>>(), expected);
-    assert_eq!([&all[0]["main"]["counter"], &all[1]["main"]["counter"]], [false, true]);
-    assert_eq!(all[5]["main"]["field"], "\"t [K]\"", "a query takes this name");
-    assert_eq!(all[2]["fields"].as_array().unwrap().len(), 3, "the time is no value");
-    assert_eq!(all[6]["fields"][1]["value"], 8.5, "the data is newer than the birth");
+    assert_eq!([&all[1]["main"]["counter"], &all[2]["main"]["counter"]], [false, true]);
+    assert_eq!(all[6]["main"]["field"], "\"t [K]\"", "a query takes this name");
+    assert_eq!(all[3]["fields"].as_array().unwrap().len(), 3, "the time is no value");
+    assert_eq!(all[7]["fields"][1]["value"], 8.5, "the data is newer than the birth");
+}
+
+#[test]
+fn a_tile_is_stale_by_its_recent_pace_and_by_a_value_that_has_failed() {
+    let daemon = Daemon::started("tiles-stale", TIMED);
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+    let mut device = Client::new(&daemon);
+    for (topic, later) in
+        [("a", r#""rssi": 1"#), ("b", r#""temp": null"#), ("c", r#""_errors": {"temp": "timeout"}"#)]
+    {
+        for minutes_ago in (0..10).rev() {
+            let members = if minutes_ago == 9 { r#""temp": 4"# } else { later };
+            let payload = format!(r#"{{"ts": {}, {members}}}"#, now_ms - minutes_ago * 60_000);
+            device.send(&format!("sensors/{topic}"), payload, 1, false);
+        }
+    }
+    let mut send = |topic: &str, ago_s: i64, temp: i32| {
+        let time_ms = i64::try_from(now_ms).unwrap() - ago_s * 1000;
+        device.send(&format!("sensors/{topic}"), json!({"ts": time_ms, "temp": temp}).to_string(), 1, false);
+    };
+    // An old gap is no part of the interval, and a reading from the future hides no later arrival.
+    send("d", 20 * 86_400, 4);
+    (0..20).rev().for_each(|step| send("d", 3600 + step * 10, 4));
+    send("e", -3000, -99);
+    send("e", 0, 2);
+    send("f", 600, 4);
+    send("f", 599, 5);
+    device.wait_acknowledged();
+    let shown = |tile: &Value| format!("{} {}", tile["main"]["value"], tile["stale"]);
+    let expected = ["4.0 false", "4.0 true", "4.0 true", "4.0 true", "2.0 false", "5.0 false"];
+    wait_until("all have come", || tiles(&daemon, 6)[5]["main"]["value"] == 5.0);
+    assert_eq!(tiles(&daemon, 6).iter().map(shown).collect::<Vec<_>>(), expected);
+    verb(&daemon, "delete readings --topic sensors/a --until 510s");
+    assert_eq!(tiles(&daemon, 6)[0]["main"]["field"], "rssi", "the temperature is deleted");
+}
+
+#[test]
+fn a_replaced_sensor_keeps_its_tile_while_it_is_in_alarm() {
+    let declared =
+        "[caption]\na = { topic = 'sensors/a', name = 'Fish' }\nb = { topic = 'sensors/b', name = 'Fish' }";
+    let daemon =
+        Daemon::started("tiles-alarm", &format!("{TIMED}[rule.warm]\nraise = 'value > 0'\n{declared}"));
+    let start_ms = start_ms();
+    Client::new(&daemon).publish("sensors/a", json!({"ts": start_ms, "value": 5}).to_string());
+    Client::new(&daemon).publish("sensors/b", json!({"ts": start_ms + HOUR_MS, "value": -5}).to_string());
+    wait_until("the alarm is raised", || verb(&daemon, "alarm ls").contains("raised"));
+    let both = tiles(&daemon, 2);
+    assert_eq!([&both[0]["alarm"]["state"], &both[1]["earlier"][0]["topic"]], ["raised", "sensors/a"]);
+    let made: Value = serde_json::from_str(&verb(&daemon, "display add Hall --tiles Fish --json")).unwrap();
+    let bearer = format!("Authorization: Bearer {}", made["key"].as_str().unwrap());
+    let wall = Request::get("/api/v1/wall").header(&bearer).send(&daemon).json();
+    assert_eq!([&wall["tiles"][0]["alarm"], &wall["tiles"][1]["alarm"]], [&Value::Null, &json!("raised")]);
+    verb(&daemon, "rule forget warm --topic sensors/a");
+    assert_eq!(tiles(&daemon, 1)[0]["topic"], "sensors/b");
 }
 
 #[test]
