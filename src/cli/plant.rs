@@ -16,6 +16,7 @@ use gatewayd_http::plant::PlantOperation::{
     self, AddDisplay, Captions, ChangeDisplay, Displays, RemoveCaption, RemoveDisplay, SetCaption,
 };
 use gatewayd_http::routes::Operation::Plant;
+use gatewayd_series::captions::with_decimals;
 
 const DISPLAY_NAME: Argument = word("NAME", "Name of the display");
 
@@ -95,7 +96,7 @@ fn pairs(tags: &BTreeMap<String, String>) -> String {
 
 fn value_text(TileValue { value, unit, decimals, .. }: &TileValue) -> String {
     let digits = match (value.as_f64(), decimals, value) {
-        (Some(number), Some(decimals), _) => format!("{number:.0$}", usize::from(*decimals)),
+        (Some(number), Some(decimals), _) => with_decimals(number, *decimals),
         (Some(number), None, _) => number.to_string(),
         (_, _, Value::String(text)) => text.clone(),
         _ => value.to_string(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gatewayd_series::captions::{Captions, DEFAULT_FIELD, SeriesCaption, unit_sign};
+use gatewayd_series::captions::{Captions, DEFAULT_FIELD, SeriesCaption, unit_sign, with_decimals};
 use gatewayd_series::{Origin, Path, Value};
 
 use crate::Rules;
@@ -46,7 +46,7 @@ impl Wording {
         let name = caption.name.as_deref().unwrap_or(field);
         let Some(number) = value.number() else { return format!("{name} is {words}") };
         let digits = match caption.decimals {
-            Some(decimals) if number.abs() < 1e15 => format!("{number:.0$}", usize::from(decimals)),
+            Some(decimals) if number.abs() < 1e15 => with_decimals(number, decimals),
             _ => words.to_owned(),
         };
         caption.unit.iter().fold(format!("{name} is {digits}"), |text, unit| format!("{text} {unit}"))

@@ -63,7 +63,8 @@ pub struct CaptionService {
     /// Each with the number of its memo.
     stored: BTreeMap<Key, (u64, Arc<Caption>)>,
     declared: Vec<Arc<Caption>>,
-    implied: Vec<Arc<Caption>>,
+    /// Each with its topic or filter.
+    implied: Vec<(String, Arc<Caption>)>,
     in_force: Arc<Captions>,
     /// The collections in which rules keep their summaries.
     summaries: BTreeSet<String>,
@@ -151,8 +152,19 @@ impl Services {
         Ok(Some(caption))
     }
 
-    /// Follows each change of the captions, and each configuration of the rules.
-    pub(crate) fn put_captions_in_force(&mut self) {
+    /// Follows each configuration of the services: adds the units of the polls, and gives the new rules the captions.
+    pub(crate) fn finish_captions(&mut self) {
+        // The devices of one poll have the same units, and share one caption.
+        let mut shared = BTreeMap::new();
+        for topic in self.buses.topics() {
+            let units: Vec<_> = self.buses.units_of_measure(topic).collect();
+            let caption = shared.entry(units).or_insert_with_key(|units| with_units(units.iter().copied()));
+            self.captions.implied.extend(caption.clone().map(|caption| (topic.to_owned(), caption)));
+        }
+        self.put_captions_in_force();
+    }
+
+    fn put_captions_in_force(&mut self) {
         self.captions.in_force = Arc::new(Captions::new(self.captions.written(), &self.captions.implied));
         self.rules.rules.set_captions(&self.captions.in_force);
     }
@@ -217,21 +229,22 @@ fn caption_of(declared: &DeclaredCaption) -> Caption {
 }
 
 /// The units that routes give to their binary fields.
-fn implied_by(config: &SiteConfig) -> Vec<Arc<Caption>> {
+fn implied_by(config: &SiteConfig) -> Vec<(String, Arc<Caption>)> {
     let mut implied = Vec::new();
     for route in &config.routes {
         let fields = config.binary.of(&route.name).fields.iter();
         let units = fields.filter_map(|(name, placed)| Some((name.as_str(), placed.field.unit.as_deref()?)));
-        implied.extend(route.filters.iter().filter_map(|filter| with_units(&filter.plain, units.clone())));
+        let Some(caption) = with_units(units) else { continue };
+        implied.extend(route.filters.iter().map(|filter| (filter.plain.clone(), Arc::clone(&caption))));
     }
     implied
 }
 
 /// A caption that has only the units of some fields; `None` without any.
-fn with_units<'u>(topic: &str, units: impl Iterator<Item = (&'u str, &'u str)>) -> Option<Arc<Caption>> {
+fn with_units<'u>(units: impl Iterator<Item = (&'u str, &'u str)>) -> Option<Arc<Caption>> {
     let fields = units.map(|(name, unit)| {
         (field_key(name), FieldCaption { unit: unit_sign(unit), ..FieldCaption::default() })
     });
-    let caption = Caption { topic: topic.to_owned(), fields: fields.collect(), ..Caption::default() };
+    let caption = Caption { fields: fields.collect(), ..Caption::default() };
     (!caption.fields.is_empty()).then(|| Arc::new(caption))
 }

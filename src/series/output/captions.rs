@@ -1,6 +1,6 @@
 //! The names and units in a CSV for people.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::query::aggregate::{Aggregate, Function};
 use crate::query::condition::FieldRef;
@@ -27,9 +27,12 @@ impl CsvCaptions {
     pub(super) fn caption_row(&self, origin: &Origin, row: &mut Vec<(String, String)>) {
         let unknown = (origin.topic.to_string(), SeriesCaption::default());
         let (name, caption) = self.series.get(origin).unwrap_or(&unknown);
+        let mut headings = BTreeSet::new();
         for (column, _) in row.iter_mut().skip(2 + origin.tags.len()) {
             let field = caption.field(column);
-            *column = with_unit(field.name.unwrap_or_else(|| field_key(column)), field.unit);
+            let heading = with_unit(field.name.unwrap_or_else(|| field_key(column)), field.unit);
+            let is_new = headings.insert(heading.clone());
+            *column = if is_new { heading } else { format!("{heading} [{column}]") };
         }
         let group = caption.group.clone().unwrap_or_default();
         row.splice(1..1, [("_name".to_owned(), name.clone()), ("_group".to_owned(), group)]);

@@ -96,6 +96,13 @@ pub fn unit_sign(sent: &str) -> Option<String> {
     parse_unit(sign).ok()
 }
 
+/// A number with so many digits after the decimal sign. What rounds to zero has no minus.
+#[must_use]
+pub fn with_decimals(number: f64, decimals: u8) -> String {
+    let digits = format!("{number:.0$}", usize::from(decimals));
+    if digits.contains(|c| matches!(c, '1'..='9')) { digits } else { digits.replace('-', "") }
+}
+
 /// Whether a caption's topic has wildcards.
 #[must_use]
 pub fn is_pattern(topic: &str) -> bool {
@@ -132,12 +139,16 @@ pub struct Captions {
 }
 
 impl Captions {
-    /// `implied` are the units that other settings know. They give way to all that people have written.
-    pub fn new<'c>(written: impl Iterator<Item = &'c Arc<Caption>>, implied: &'c [Arc<Caption>]) -> Self {
+    /// `implied` are the units that other settings know, each with its topic or filter. They give way to all that
+    /// people have written.
+    pub fn new<'c>(
+        written: impl Iterator<Item = &'c Arc<Caption>>,
+        implied: &'c [(String, Arc<Caption>)],
+    ) -> Self {
         let mut all = Self::default();
-        let written = written.map(|caption| (true, caption));
-        for (is_written, caption) in written.chain(implied.iter().map(|caption| (false, caption))) {
-            let topic = caption.topic.as_str();
+        let written = written.map(|caption| (true, caption.topic.as_str(), caption));
+        let implied = implied.iter().map(|(topic, caption)| (false, topic.as_str(), caption));
+        for (is_written, topic, caption) in written.chain(implied) {
             let literal_levels = topic.split('/').filter(|level| !is_pattern(level)).count();
             let is_exact = !is_pattern(topic);
             let rank = (
@@ -291,8 +302,11 @@ mod tests {
     fn captions(all: &[&str]) -> Captions {
         let all: Vec<Arc<Caption>> =
             all.iter().map(|json| Arc::new(serde_json::from_str(json).unwrap())).collect();
-        let implied = r#"{"topic": "s/a/temp", "fields": {"value": {"unit": "K"}, "v": {"unit": "V"}}}"#;
-        Captions::new(all.iter(), &[Arc::new(serde_json::from_str(implied).unwrap())])
+        let implied = r#"{"fields": {"value": {"unit": "K"}, "v": {"unit": "V"}}}"#;
+        Captions::new(
+            all.iter(),
+            &[("s/a/temp".to_owned(), Arc::new(serde_json::from_str(implied).unwrap()))],
+        )
     }
 
     fn origin(topic: &str, tags: &[(&str, &str)]) -> Origin {
