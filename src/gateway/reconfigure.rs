@@ -46,7 +46,7 @@ pub fn apply_settings(
     gateway.configure_site_access(now, config);
     gateway.declare_topology(now, config);
     gateway.with_services(now, |services, context| services.configure(context, settings));
-    gateway.services.put_captions_in_force();
+    gateway.services.finish_captions();
     revoked.len()
 }
 

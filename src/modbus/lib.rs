@@ -250,9 +250,8 @@ impl Buses {
         slots.filter_map(|slot| Some((slot.name.as_str(), slot.field.unit.as_deref()?)))
     }
 
-    /// The unit of measure of one field on `topic`, such as `kWh`.
-    #[must_use]
-    pub fn unit_of_measure(&self, topic: &str, field: &str) -> Option<&str> {
-        self.units_of_measure(topic).find(|(name, _)| *name == field).map(|(_, unit)| unit)
+    /// The topics on which polls publish.
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
+        self.by_topic.keys().map(|topic| &**topic)
     }
 }

@@ -41,6 +41,7 @@ fn a_poll_publishes_and_its_verbs_find_a_wrong_address() {
         Daemon::started("polls", &format!("{bus}{POLL}fields.wrong = {{ input = 30001, type = 'f32' }}"));
     let payload = Client::new(&daemon).subscribed("sensors/meters/3", 1).receive();
     assert_eq!(payload, r#"{"volts":230.1,"_errors":{"wrong":"illegal_address"}}"#);
+    wait_until("its tile has the unit", || printed(&daemon, &["tile", "ls"]).contains("230.1 V"));
     let list = printed(&daemon, &["poll", "ls"]);
     assert!(list.starts_with("meters: degraded, 0 of 1 units ok on cellar every 100ms, "), "{list}");
     assert!(list.contains("\n    unit 3: degraded: wrong: exception 2, illegal data address\n"), "{list}");

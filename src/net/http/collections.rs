@@ -110,7 +110,9 @@ pub(super) async fn delete_selected(
     flush_received(&state.rounds, &query.collection).await.map_err(|why| {
         ApiError::Unavailable(format!("nothing is deleted, readings are not stored: {why}"))
     })?;
-    Ok(state.core().series().delete(query, margins).await?)
+    let deleted = state.core().series().delete(query, margins).await;
+    state.tiles.clear().await;
+    Ok(deleted?)
 }
 
 /// Reads the query of a request, and checks that its collection exists.
