@@ -41,7 +41,7 @@ documents! {
         pub unit: u8,
         /// The topic of its values.
         pub topic: String,
-        /// `starting`, `ok`, `degraded` (its last turn had a failure) or `silent` (it is only asked once a minute).
+        /// `starting`, `ok`, `degraded` (its last turn had a failure) or `silent` (it is asked less and less often).
         pub state: String,
         /// Time since its last answer.
         pub answer_age_ms: Option<u64>,
@@ -59,7 +59,7 @@ documents! {
         pub unit: u8,
         /// The topic of its values.
         pub topic: String,
-        /// The JSON that would be published; null if the unit did not answer.
+        /// The JSON that would be published; null if no field could be read.
         pub payload: Option<String>,
         /// The requests for the fields, in order.
         pub requests: Vec<PollTestRequest>,

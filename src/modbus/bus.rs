@@ -90,7 +90,7 @@ impl Bus {
 
     pub fn handle(&mut self, context: Context, event: LinkEvent<'_>, outbox: &mut Outbox) {
         if matches!(event, LinkEvent::Opened) && self.master.outage().is_some() {
-            self.polls.iter_mut().for_each(Poll::probe_soon);
+            self.polls.iter_mut().for_each(|poll| poll.probe_soon(None));
         }
         if let Some(outcome) = self.master.handle(context.now, event, outbox) {
             self.take(context.now, &outcome, outbox);
@@ -196,6 +196,10 @@ impl Bus {
 
     fn end_trial(&mut self, outbox: &mut Outbox) {
         self.job.take_if(|job| matches!(job, Job::Trial));
-        outbox.outputs.extend(self.trial.take().map(|trial| trial.finish(&self.master)));
+        let Some(trial) = self.trial.take() else { return };
+        if let Some(unit) = trial.answering_unit() {
+            self.polls.iter_mut().for_each(|poll| poll.probe_soon(Some(unit)));
+        }
+        outbox.outputs.push_back(trial.finish(&self.master));
     }
 }

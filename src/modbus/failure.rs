@@ -7,6 +7,8 @@ use gatewayd_config::modbus::{Bus, BusUrl};
 const ILLEGAL_FUNCTION: u8 = 1;
 const ILLEGAL_ADDRESS: u8 = 2;
 const ILLEGAL_VALUE: u8 = 3;
+const DEVICE_FAILURE: u8 = 4;
+const DEVICE_BUSY: u8 = 6;
 /// The exceptions by which a Modbus gateway says that a unit behind it does not answer.
 const NO_PATH: u8 = 10;
 const NO_RESPONSE: u8 = 11;
@@ -66,7 +68,17 @@ impl Failure {
         }
     }
 
-    /// Whether a request for fewer registers may succeed.
+    /// Whether nothing came. Some devices ignore a request for an address that they lack.
+    pub const fn is_timeout(self) -> bool {
+        self.index() == Self::Timeout.index()
+    }
+
+    /// Whether it is one of the exceptions with which devices refuse an address or a length.
+    pub const fn may_be_about_addresses(self) -> bool {
+        self.is_about_addresses() || matches!(self, Self::Exception(DEVICE_FAILURE))
+    }
+
+    /// Whether the unit says that it lacks an address, or takes no request of that length.
     pub const fn is_about_addresses(self) -> bool {
         matches!(self, Self::Exception(ILLEGAL_ADDRESS | ILLEGAL_VALUE))
     }
@@ -81,6 +93,14 @@ impl Failure {
             Self::Exception(code) => format!("exception {code}, {}", exception_name(code)),
             Self::NoValue => "the registers say that there is no value".to_owned(),
         }
+    }
+
+    /// The cure for a field of a unit that answers other requests.
+    pub const fn cure_of_field(self, bus: &Bus) -> &'static str {
+        if self.is_timeout() {
+            return "the unit ignores this request: compare the address with its manual, or lower registers_max";
+        }
+        self.cure(bus)
     }
 
     pub const fn cure(self, bus: &Bus) -> &'static str {
@@ -112,9 +132,8 @@ impl Failure {
             Self::Exception(ILLEGAL_ADDRESS | ILLEGAL_VALUE) => {
                 "compare the field's table, address and type with the device's manual"
             }
-            Self::Exception(_) => {
-                "look the exception up in the device's manual; a busy device needs a longer pause"
-            }
+            Self::Exception(DEVICE_BUSY) => "give the bus a longer pause",
+            Self::Exception(_) => "look the exception and the field's address up in the device's manual",
             Self::NoValue => "check the sensor, and the field's type and order",
         }
     }
@@ -125,9 +144,9 @@ const fn exception_name(code: u8) -> &'static str {
         ILLEGAL_FUNCTION => "illegal function",
         ILLEGAL_ADDRESS => "illegal data address",
         ILLEGAL_VALUE => "illegal data value",
-        4 => "device failure",
+        DEVICE_FAILURE => "device failure",
         5 => "acknowledge",
-        6 => "device busy",
+        DEVICE_BUSY => "device busy",
         NO_PATH => "gateway path unavailable",
         NO_RESPONSE => "the unit behind the gateway does not respond",
         _ => "which has no standard meaning",

@@ -15,10 +15,12 @@ use crate::visit::Visit;
 
 /// After so many turns in a row, a failure is no accident.
 const TURNS_UNTIL_PROBLEM: u8 = 3;
-/// A silent unit is asked this often.
-const PROBE_INTERVAL: Duration = Duration::from_secs(60);
-/// Requests that were split are tried whole again after this time.
+/// The time between two requests to a silent unit doubles up to this.
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// Split requests that all succeed are tried whole again, at most this often.
 const MERGE_INTERVAL: Duration = Duration::from_secs(3600);
+/// After this time they are tried whole although one of them fails.
+const SPLIT_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Skipped turns are forgotten after this time without one, or after three turns if that is longer.
 const SKIP_MEMORY: Duration = Duration::from_secs(120);
 
@@ -30,13 +32,15 @@ pub(crate) struct Unit {
     /// Its requests, as the last visit has left them.
     spans: Vec<Span>,
     merge_at: Mono,
+    /// The last visit whose requests were not split.
+    whole_at: Mono,
     /// Visits in a row without any answer.
     unanswered_visits: u8,
     /// Visits in a row in which it answered and a field failed.
     incomplete_visits: u8,
     probe_at: Mono,
     pub answered_at: Option<Mono>,
-    /// The first failure of the last visit, with its slot if the unit has answered.
+    /// The first failure of the last visit while the bus was up, with its slot if the unit has answered.
     pub failure: Option<(Option<usize>, Failure)>,
 }
 
@@ -89,8 +93,9 @@ impl Poll {
         let unit = |address: &u8| Unit {
             address: *address,
             topic: poll.topic(name, *address, config, gateway_id).into(),
-            spans: Vec::new(),
+            spans: plan.spans.clone(),
             merge_at: Mono::ZERO,
+            whole_at: Mono::ZERO,
             unanswered_visits: 0,
             incomplete_visits: 0,
             probe_at: Mono::ZERO,
@@ -166,48 +171,59 @@ impl Poll {
             .filter(|skips| now < skips.forget_at && skips.turns >= TURNS_UNTIL_PROBLEM.into())
     }
 
-    /// Has the silent units asked in the next turn.
-    pub fn probe_soon(&mut self) {
-        self.units.iter_mut().for_each(|unit| unit.probe_at = Mono::ZERO);
+    /// Has the silent unit with this address, or all of them, asked in the next turn.
+    pub fn probe_soon(&mut self, address: Option<u8>) {
+        let units =
+            self.units.iter_mut().filter(|unit| address.is_none_or(|address| address == unit.address));
+        units.for_each(|unit| unit.probe_at = Mono::ZERO);
     }
 
     /// The index of the next unit, a silent one only after all others, and the visit to it.
     pub fn begin_visit(&mut self, now: Mono) -> Option<(usize, Visit)> {
         let index = self.waiting.front().copied().or_else(|| self.probes.pop_front())?;
         let unit = &mut self.units[index];
-        unit.probe_at = self.turn_began + PROBE_INTERVAL;
-        if unit.merge_at <= now && unit.spans.len() != self.plan.spans.len() {
+        let may_merge =
+            unit.failure.is_none() && unit.merge_at <= now || unit.whole_at + SPLIT_AGE_MAX <= now;
+        if may_merge && unit.spans.len() != self.plan.spans.len() {
             unit.spans.clone_from(&self.plan.spans);
             unit.merge_at = now + MERGE_INTERVAL;
+        }
+        if unit.spans.len() == self.plan.spans.len() {
+            unit.whole_at = now;
         }
         Some((index, Visit::new(&self.plan, unit.address, &unit.spans)))
     }
 
-    /// Notes how the visit to the unit `index` has ended. Returns its message, if it has answered.
+    /// Notes how the visit to the unit `index` has ended. Returns its message, if it has one.
     pub fn end_visit(&mut self, now: Mono, index: usize, visit: Visit) -> Option<Reading> {
         if self.waiting.pop_front_if(|first| *first == index).is_some() && self.waiting.is_empty() {
             self.last_turn_took = Some(now.since(self.turn_began));
         }
         self.probes.retain(|probe| *probe != index);
+        let reading = visit.has_registers().then(|| self.reading(index, &visit));
         let unit = &mut self.units[index];
         let failure = visit.raws.iter().enumerate().find_map(|(slot, raw)| Some((slot, raw.err()?)));
-        let mut reading = None;
+        let failed_before = unit.failure.is_some();
         if visit.has_answer {
             unit.failure = failure.map(|(slot, failure)| (Some(slot), failure));
             unit.answered_at = Some(now);
             unit.unanswered_visits = 0;
             unit.incomplete_visits = failure.map_or(0, |_| unit.incomplete_visits.saturating_add(1));
-            let (body, without_value) = visit.payload();
-            self.failures[Failure::NoValue.index()] += without_value;
-            self.published += 1;
-            reading =
-                Some(Reading { publisher: Rc::clone(&self.publisher), topic: Rc::clone(&unit.topic), body });
-        } else {
-            unit.failure = failure.map(|(_, failure)| (None, failure));
-            let is_its_fault = failure.is_some_and(|(_, failure)| failure != Failure::BusDown);
-            unit.unanswered_visits = unit.unanswered_visits.saturating_add(is_its_fault.into());
+        } else if let Some((_, failure)) = failure.filter(|(_, failure)| *failure != Failure::BusDown) {
+            unit.failure = Some((None, failure));
+            unit.unanswered_visits = unit.unanswered_visits.saturating_add(1);
+            let doublings = unit.unanswered_visits.saturating_sub(TURNS_UNTIL_PROBLEM);
+            let interval = self.config.every.saturating_mul(2_u32.saturating_pow(doublings.into()));
+            unit.probe_at = self.turn_began + interval.min(PROBE_INTERVAL_MAX);
         }
-        unit.spans = visit.next_spans();
+        unit.spans = visit.next_spans(failed_before);
         reading
+    }
+
+    fn reading(&mut self, index: usize, visit: &Visit) -> Reading {
+        let (body, without_value) = visit.payload();
+        self.failures[Failure::NoValue.index()] += without_value;
+        self.published += 1;
+        Reading { publisher: Rc::clone(&self.publisher), topic: Rc::clone(&self.units[index].topic), body }
     }
 }

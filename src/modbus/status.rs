@@ -32,12 +32,8 @@ pub struct Trouble {
     pub advice: String,
 }
 
-/// While a bus is down, its polls have no troubles of their own.
-pub(crate) fn troubles(now: Mono, bus: &Bus) -> Vec<Trouble> {
-    match outage(bus) {
-        Some(outage) => vec![outage],
-        None => bus.polls.iter().flat_map(|poll| troubles_of_poll(now, bus, poll)).collect(),
-    }
+pub(crate) fn troubles(now: Mono, bus: &Bus) -> impl Iterator<Item = Trouble> {
+    outage(bus).into_iter().chain(bus.polls.iter().flat_map(move |poll| troubles_of_poll(now, bus, poll)))
 }
 
 fn outage(bus: &Bus) -> Option<Trouble> {
@@ -53,14 +49,14 @@ fn troubles_of_poll(now: Mono, bus: &Bus, poll: &Poll) -> Vec<Trouble> {
     let (name, config) = (&poll.name, &bus.master.config);
     let mut troubles = Vec::new();
     let mut add = |kind, what, advice| troubles.push(Trouble { kind, about: name.clone(), what, advice });
-    let cure = |unit: &Unit, failure: Failure| {
-        format!("{}; then run gatewayd poll test {name} --unit {}", failure.cure(config), unit.address)
+    let with_test = |cure: &str, unit: &Unit| {
+        format!("{cure}; then run gatewayd poll test {name} --unit {}", unit.address)
     };
     let silent: Vec<_> = poll.units.iter().filter(|unit| unit.is_silent()).collect();
     if let Some(first) = silent.first() {
         let failure = first.failure.map_or(Failure::Timeout, |(_, failure)| failure);
         let what = format!("poll {name} gets nothing from {}: {}", named(&silent), failure.describe(config));
-        add(TroubleKind::UnitSilent, what, cure(first, failure));
+        add(TroubleKind::UnitSilent, what, with_test(failure.cure(config), first));
     }
     let failing: Vec<_> = poll.units.iter().filter(|unit| unit.failing_field().is_some()).collect();
     if let Some(first) = failing.first()
@@ -72,7 +68,7 @@ fn troubles_of_poll(now: Mono, bus: &Bus, poll: &Poll) -> Vec<Trouble> {
             named(&failing),
             failure.describe(config)
         );
-        add(TroubleKind::FieldsFailing, what, cure(first, failure));
+        add(TroubleKind::FieldsFailing, what, with_test(failure.cure_of_field(config), first));
     }
     if let Some(skips) = poll.skips(now) {
         let (why, advice) = if skips.was_held_back {
@@ -136,13 +132,14 @@ fn of_poll(now: Mono, bus: &Bus, poll: &Poll) -> PollStatus {
 }
 
 fn of_unit(now: Mono, bus: &Bus, poll: &Poll, unit: &Unit) -> PolledUnit {
-    let state = match (unit.failure, unit.answered_at) {
+    let failure = unit.failure.or_else(|| bus.master.outage().map(|_| (None, Failure::BusDown)));
+    let state = match (failure, unit.answered_at) {
         _ if unit.is_silent() => "silent",
         (Some(_), _) => "degraded",
         (None, Some(_)) => "ok",
         (None, None) => "starting",
     };
-    let error = unit.failure.map(|(slot, failure)| {
+    let error = failure.map(|(slot, failure)| {
         let field = slot.map(|slot| format!("{}: ", poll.plan.slots[slot].name));
         field.unwrap_or_default() + &failure.describe(&bus.master.config)
     });

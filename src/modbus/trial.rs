@@ -52,7 +52,7 @@ impl Trial {
             deadline: now + TIME_MAX,
             poll: poll.name.clone(),
             topic: own.map(|own| own.topic.to_string()).unwrap_or_default(),
-            visit: Visit::new(&plan, unit, &plan.spans),
+            visit: Visit::thorough(&plan, unit),
             requests: Vec::new(),
             neighbours: VecDeque::new(),
             unanswered: 0,
@@ -95,12 +95,17 @@ impl Trial {
         }
     }
 
+    /// Its unit, if that has answered any request.
+    pub fn answering_unit(&self) -> Option<u8> {
+        (self.visit.has_answer || !self.found.is_empty()).then_some(self.visit.unit)
+    }
+
     /// The result, with what has been read so far.
     pub fn finish(self, master: &Master) -> BusOutput {
         let fields: Vec<_> =
             (0..self.visit.raws.len()).map(|index| self.field_row(index, &master.config)).collect();
         let payload =
-            self.visit.has_answer.then(|| String::from_utf8_lossy(&self.visit.payload().0).into_owned());
+            self.visit.has_registers().then(|| String::from_utf8_lossy(&self.visit.payload().0).into_owned());
         let error = self.error(master, &fields);
         let Self { poll, topic, requests, .. } = self;
         let result = PollTest { error, poll, unit: self.visit.unit, topic, payload, requests, fields };
@@ -116,12 +121,16 @@ impl Trial {
         }
         let (field, failure) =
             fields.iter().zip(&self.visit.raws).find_map(|(field, raw)| Some((field, raw.err()?)))?;
-        let what = match master.outage() {
-            Some(why) if failure == Failure::BusDown => format!("the bus is down: {why}"),
-            _ if self.visit.has_answer => format!("{}: {}", field.name, failure.describe(bus)),
-            _ => format!("unit {}: {}", self.visit.unit, failure.describe(bus)),
+        let (what, cure) = match (master.outage(), self.answering_unit()) {
+            (Some(why), _) if failure == Failure::BusDown => {
+                (format!("the bus is down: {why}"), failure.cure(bus))
+            }
+            (_, Some(_)) => {
+                (format!("{}: {}", field.name, failure.describe(bus)), failure.cure_of_field(bus))
+            }
+            (_, None) => (format!("unit {}: {}", self.visit.unit, failure.describe(bus)), failure.cure(bus)),
         };
-        Some(format!("{what}; {}", field.advice.as_deref().unwrap_or_else(|| failure.cure(bus))))
+        Some(format!("{what}; {}", field.advice.as_deref().unwrap_or(cure)))
     }
 
     fn field_row(&self, index: usize, bus: &Bus) -> PollTestField {
@@ -165,14 +174,28 @@ impl Trial {
     fn advice(&self, index: usize, registers: Option<Raw>) -> Option<String> {
         let slot = &self.visit.plan.slots[index];
         let mut changes = Vec::new();
-        let mut plausible = self.found_for(index).filter(|(_, value)| is_plausible(slot, *value));
+        // Without an answer, only a reference number is reason enough to doubt the address.
+        let is_doubted = self.visit.raws[index].err().is_none_or(Failure::may_be_about_addresses);
+        let is_candidate = |address| is_doubted || Some(address) == address_of_reference(slot);
+        let mut plausible = self
+            .found_for(index)
+            .filter(|(address, value)| is_candidate(*address) && is_plausible(slot, *value));
         if let Some((address, value)) = plausible.next() {
-            let why = if Some(address) == address_of_reference(slot) {
-                format!("manuals write {} for the address {address}", slot.address)
-            } else if address < slot.address {
-                "many manuals count from 1, and addresses from 0".to_owned()
-            } else {
-                "the address may be off by one".to_owned()
+            let owner = self
+                .visit
+                .plan
+                .slots
+                .iter()
+                .find(|other| (other.table, other.address) == (slot.table, address));
+            let why = match owner {
+                _ if Some(address) == address_of_reference(slot) => {
+                    format!("manuals write {} for the address {address}", slot.address)
+                }
+                Some(owner) => format!("that is {} now, so only if all addresses are off by one", owner.name),
+                None if address < slot.address => {
+                    "many manuals count from 1, and addresses from 0".to_owned()
+                }
+                None => "the address may be off by one".to_owned(),
             };
             changes.push(format!("{} = {address} gives {} ({why})", slot.table.name(), shown(value.ok())));
         }

@@ -28,6 +28,8 @@ pub(crate) struct Visit {
     pub has_answer: bool,
     /// It was left before its last request.
     is_abandoned: bool,
+    /// It takes the time to find out which requests the unit ignores.
+    is_thorough: bool,
 }
 
 impl Visit {
@@ -42,7 +44,13 @@ impl Visit {
             raws: vec![Err(Failure::Timeout); plan.slots.len()],
             has_answer: false,
             is_abandoned: false,
+            is_thorough: false,
         }
+    }
+
+    /// A visit for a test.
+    pub fn thorough(plan: &Rc<Plan>, unit: u8) -> Self {
+        Self { is_thorough: true, ..Self::new(plan, unit, &plan.spans) }
     }
 
     /// The next request; `None` at the end.
@@ -58,11 +66,20 @@ impl Visit {
         let is_answer = failure.is_none_or(Failure::is_answer);
         self.has_answer |= is_answer;
         self.unanswered_in_a_row = if is_answer { 0 } else { self.unanswered_in_a_row + 1 };
-        if failure.is_some_and(Failure::is_about_addresses)
+        if failure.is_some_and(Failure::may_be_about_addresses)
             && let Some([lower, upper]) = self.plan.halves(&span)
         {
             self.waiting.push_front(upper);
             self.waiting.push_front(lower);
+            return None;
+        }
+        let is_searching = self.is_thorough && failure.is_some_and(Failure::is_timeout);
+        let goes_on = (self.has_answer || is_searching) && self.unanswered_in_a_row < UNANSWERED_MAX;
+        if is_searching
+            && goes_on
+            && let Some(halves) = self.plan.halves(&span)
+        {
+            self.waiting.extend(halves);
             return None;
         }
         let first_address = self.plan.slots[span.start].address;
@@ -76,7 +93,7 @@ impl Visit {
             return failure;
         }
         self.unanswered.push(span);
-        if !self.has_answer || self.unanswered_in_a_row == UNANSWERED_MAX {
+        if !goes_on {
             self.is_abandoned = true;
             for index in self.waiting.iter().cloned().flatten() {
                 self.raws[index] = Err(failure?);
@@ -85,10 +102,24 @@ impl Visit {
         failure
     }
 
-    /// The requests for the next visit. Those without an answer come last, because some devices ignore a request
-    /// for an address that they lack, and that must not hide their other fields.
-    pub fn next_spans(self) -> Vec<Span> {
-        self.answered.into_iter().chain(self.waiting).chain(self.unanswered).collect()
+    /// The requests for the next visit. Some devices ignore a request for an address that they lack, and that must
+    /// not hide their other fields. So those without an answer come last, and in halves if `splits_ignored`.
+    pub fn next_spans(self, splits_ignored: bool) -> Vec<Span> {
+        let mut spans = self.answered;
+        spans.extend(self.waiting);
+        for span in self.unanswered {
+            let is_ignored = self.raws[span.start].is_err_and(Failure::is_timeout);
+            match self.plan.halves(&span).filter(|_| splits_ignored && is_ignored) {
+                Some(halves) => spans.extend(halves),
+                None => spans.push(span),
+            }
+        }
+        spans
+    }
+
+    /// Whether any field's registers could be read. Without that there is no message.
+    pub fn has_registers(&self) -> bool {
+        self.raws.iter().any(Result::is_ok)
     }
 
     /// Each field with its value.

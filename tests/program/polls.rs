@@ -75,6 +75,22 @@ fn a_missing_port_prevents_no_start() {
 }
 
 #[test]
+fn two_buses_do_not_share_a_port_under_two_names() {
+    let bus = |name, path| format!("[bus.{name}]\nurl = 'rtu:{path}'\nline = '9600 8N1'\ntimeout = '10ms'\n");
+    let mut daemon = Daemon::new("one-port", "");
+    // Each opening of /dev/ptmx makes a new pseudo-terminal, but all are one file to a lock.
+    let alias = daemon.folder().join("by-id");
+    std::os::unix::fs::symlink("/dev/ptmx", &alias).unwrap();
+    let other = POLL.replace("meters", "others").replace("cellar", "attic");
+    let buses = bus("cellar", "/dev/ptmx") + &bus("attic", alias.to_str().unwrap());
+    daemon.configure(&format!("{buses}{POLL}{other}"));
+    daemon.start_listening();
+    wait_until("a bus is refused", || {
+        get(&daemon, "/api/v1/polls").body.contains("another bus or program uses it")
+    });
+}
+
+#[test]
 fn a_gateway_without_a_bus_has_no_further_thread_or_wake_up() {
     let daemon = Daemon::started("no-bus", "");
     // The pool for files starts and ends its threads as it likes.

@@ -3,8 +3,9 @@
 use std::io;
 use std::path::Path;
 
+use rustix::fs::{FlockOperation, flock};
 use serial2::rs4xx::Rs485Config;
-use serial2::{SerialPort, Settings, StopBits};
+use serial2::{KeepSettings, SerialPort, Settings, StopBits};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -49,10 +50,13 @@ impl Drop for Port {
 
 fn open_blocking(path: &Path, line: Option<Line>, rs485: bool) -> Result<SerialPort, String> {
     let line = line.ok_or("the bus has no line")?;
-    let port = SerialPort::open(path, |settings| with_line(settings, line)).map_err(|error| {
-        let is_refusal = matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidInput);
-        if is_refusal { format!("it does not take line = \"{line}\"") } else { describe(&error) }
-    })?;
+    let port = SerialPort::open(path, KeepSettings).map_err(|error| describe(&error))?;
+    // A port has several names, and a second master would get this one's answers.
+    flock(&port, FlockOperation::NonBlockingLockExclusive).map_err(|_| "another bus or program uses it")?;
+    let settings = port.get_configuration().and_then(|settings| with_line(settings, line));
+    settings
+        .and_then(|settings| port.set_configuration(&settings))
+        .map_err(|_| format!("it does not take line = \"{line}\""))?;
     if rs485 {
         let switched = port.set_rs4xx_mode(Rs485Config::new());
         switched.map_err(

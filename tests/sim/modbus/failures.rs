@@ -17,6 +17,7 @@ fn nine_units_keep_their_interval_while_the_tenth_is_dead() {
         site.plant.dead_units.insert(4);
         site.pass(20);
         assert_eq!(site.problems(), ["unit_silent: poll p gets nothing from unit 4: no answer within 1s"]);
+        site.pass(70);
         site.heard.clear();
         site.plant.asked.clear();
         site.pass(120);
@@ -67,21 +68,62 @@ fn a_hole_in_the_table_costs_one_field_until_it_is_filled() {
         site.pass(600);
         assert_eq!((site.plant.asked.len(), site.status().failures["illegal_address"]), (4, 2));
         site.plant.holes.clear();
-        site.pass(3600);
+        site.pass(1200);
         assert_eq!((site.problems(), site.plant.asked.last().unwrap().1.count), (vec![], 8));
     }
 }
 
 #[test]
-fn a_request_that_the_unit_ignores_does_not_hide_its_other_fields() {
-    let mut site = Site::new(RTU, &poll("units = 1", [0, 2]));
-    site.plant.ignored.insert(0);
-    site.pass(40);
-    assert_eq!(*site.last(), json!({"h2": 1002, "_errors": {"h0": "timeout"}}));
-    assert_eq!(
-        site.problems(),
-        ["fields_failing: poll p lacks fields of unit 1, such as h0: no answer within 1s"]
-    );
+fn an_address_that_the_unit_ignores_costs_one_field() {
+    for hole in [0, 2, 3] {
+        let mut site = Site::new(RTU, &poll("units = 1", 0..4));
+        site.plant.ignored.insert(hole);
+        site.pass(150);
+        let values = site.last().as_object().unwrap();
+        assert_eq!((values.len(), &values["_errors"]), (4, &json!({format!("h{hole}"): "timeout"})));
+        let problem =
+            format!("fields_failing: poll p lacks fields of unit 1, such as h{hole}: no answer within 1s");
+        assert_eq!(site.problems(), [problem]);
+    }
+}
+
+#[test]
+fn a_device_failure_costs_its_fields_and_a_unit_without_any_publishes_nothing() {
+    let mut site = Site::new(TCP, &poll("units = 1", 0..3));
+    site.plant.exception = 4;
+    site.plant.holes.insert(1);
+    site.pass(5);
+    assert_eq!(*site.last(), json!({"h0": 1000, "h2": 1002, "_errors": {"h1": "exception"}}));
+    site.plant.holes = (0..3).collect();
+    site.pass(30);
+    assert_eq!((site.heard.len(), site.problems().len()), (1, 1));
+}
+
+#[test]
+fn a_short_silence_costs_few_readings_and_leaves_the_requests_whole() {
+    let mut site = Site::new(&format!("{TCP}timeout = '100ms'\n"), &poll("units = 1\nevery = '500ms'", 0..8));
+    site.plant.dead_units.insert(1);
+    site.pass(3);
+    site.plant.dead_units.clear();
+    site.pass(3);
+    assert_eq!((site.status().state.as_str(), site.plant.asked.last().unwrap().1.count), ("ok", 8));
+    site.plant.dead_units.insert(1);
+    site.pass(70);
+    site.plant.dead_units.clear();
+    assert_eq!((site.test(None, None).error, site.status().units[0].state.as_str()), (None, "ok"));
+}
+
+#[test]
+fn the_problems_of_units_do_not_end_because_their_bus_is_down() {
+    let mut site = Site::new(TCP, &poll("units = [1, 2]", [0, 1]));
+    site.plant.dead_units.insert(2);
+    site.plant.holes.insert(1);
+    site.pass(25);
+    let before = site.problems();
+    site.plant.is_unplugged = true;
+    site.plant.hang_up(&mut site.world);
+    site.pass(30);
+    assert_eq!((before.len(), &site.problems()[1..]), (2, &before[..]));
 }
 
 #[test]

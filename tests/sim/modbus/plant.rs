@@ -52,8 +52,9 @@ pub fn bit(unit: u8, function: u8, address: u16) -> bool {
 
 pub struct Plant {
     pub dead_units: BTreeSet<u8>,
-    /// Addresses that are refused with exception 2.
+    /// Addresses that are refused, and the exception with which.
     pub holes: BTreeSet<u16>,
+    pub exception: u8,
     /// Addresses whose requests get no answer.
     pub ignored: BTreeSet<u16>,
     /// Registers of all units that hold something else than their number.
@@ -78,6 +79,7 @@ impl Plant {
         Self {
             dead_units: BTreeSet::new(),
             holes: BTreeSet::new(),
+            exception: 2,
             ignored: BTreeSet::new(),
             registers: BTreeMap::new(),
             is_unplugged: false,
@@ -194,7 +196,7 @@ impl Plant {
     fn answer_body(&self, asked: Asked) -> Vec<u8> {
         let Asked { unit, function, address, count } = asked;
         if touches(asked, &self.holes) {
-            return vec![unit, function | 0x80, 2];
+            return vec![unit, function | 0x80, self.exception];
         }
         let addresses: Vec<u16> = (address..=address + (count - 1)).collect();
         let value =

@@ -48,12 +48,25 @@ fn the_usual_mistakes_get_their_advice() {
 }
 
 #[test]
+fn a_test_finds_the_address_that_a_unit_ignores_or_refuses() {
+    let mut site = Site::new(TCP, &poll("units = 1\nevery = '1h'", 0..4));
+    site.plant.ignored.insert(0);
+    let test = site.test(None, None);
+    assert_eq!(test.payload.unwrap(), r#"{"h1":1001,"h2":1002,"h3":1003,"_errors":{"h0":"timeout"}}"#);
+    assert!(test.error.unwrap().starts_with("h0: no answer within 1s; the unit ignores this request"));
+    site.plant.ignored.clear();
+    site.plant.holes.insert(3);
+    let advice = "holding = 2 gives 1002 (that is h2 now, so only if all addresses are off by one)";
+    assert_eq!(site.test(None, None).fields[3].advice.as_deref(), Some(advice));
+}
+
+#[test]
 fn a_test_ends_whatever_the_bus_does() {
     let mut site = Site::new(TCP, &poll("units = 1\nevery = '1h'", (0..100).map(|at| 2 * at)));
     site.plant.dead_units.insert(7);
     let test = site.test(Some(7), None);
     assert!(test.error.unwrap().starts_with("unit 7: no answer within 1s; check"));
-    assert_eq!((test.requests.len(), test.payload), (1, None));
+    assert_eq!((test.requests.len(), test.payload), (3, None));
     site.plant.answer_time = std::time::Duration::from_millis(500);
     assert!(site.test(None, None).error.unwrap().starts_with("the test took too long"));
     site.plant.is_unplugged = true;
