@@ -26,6 +26,7 @@ def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
 def test_a_browser_shows_the_plant_by_name_with_its_alarms_charts_and_a_wall_display(gateway):
     gateway.users(ada="secret").set("auth", admins=["ada"]).set("ingest.readings", time="at")
     gateway.set("rule.warm", topics=["sensors/0x00158d0001a2b301"], clear="temperature < -17", **{"raise": "temperature > -15"})
+    gateway.set("rule.ajar", topics=["sensors/hall"], **{"raise": "door = true"})
     # Nobody listens there, so the bus is down.
     gateway.set("bus.cellar", url=f"tcp://{gateway.address('amqps')}").set("poll.meters", bus="cellar", units=[3])
     gateway.set("poll.meters.fields.volts", input=0, type="u16").start()

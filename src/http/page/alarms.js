@@ -1,7 +1,7 @@
 // The views of open alarms, their history, the mutes, and the rules.
 
 import { get, roleButton, send } from "./api.js";
-import { chartAddress } from "./charted.js";
+import { chartAddress, watchedFields } from "./charted.js";
 import { button, confirmed, dim, element, notify, picked, pill, prose, topicText } from "./dom.js";
 import { age, HOUR, localTime, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
 import { SERIES_MAX } from "./plot.js";
@@ -89,9 +89,8 @@ async function openChart(alarm, isOpen) {
   const { tiles } = await get(["tiles"], { ...series, hidden: true, lines: false });
   const tile = tiles.find(one => tagsText(one.tags) === tagsText(alarm.tags)) ?? tiles[0];
   if (!tile?.main) throw new Error(`There is no reading of ${alarm.topic} to chart.`);
-  const limited = tile.fields.filter(({ field }) => rule?.limits.some(limit => limit.field === field));
-  const named = tile.fields.filter(({ field }) => rule?.raise?.split(/[^\p{L}\d_.]+/u).includes(field));
-  const values = [limited, named].find(fields => fields.length > 0) ?? [tile.main];
+  const watched = watchedFields(rule, tile);
+  const values = watched.length > 0 ? watched : [tile.main];
   const hours = Math.ceil((2 * (now() - alarm.since_ms)) / HOUR);
   const around = { from: String(alarm.since_ms - 3 * HOUR), to: String(Math.min(now(), alarm.time_ms + 3 * HOUR)) };
   location.hash = chartAddress(tile, values.slice(0, SERIES_MAX), isOpen ? { span: `${Math.max(1, hours)}h` } : around);

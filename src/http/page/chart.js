@@ -152,7 +152,7 @@ export class Chart {
     this.#plot.paintCursor(x, this.#dragStart, points);
     const rows = this.lines.map((line, index) => {
       const episode = line.episodes?.find(({ from, to }) => from <= time && time <= to);
-      const note = episode ? (episode.state === "silent" ? ", silent" : ", in alarm") : null;
+      const note = episode ? (episode.state === "silent" ? ", silent" : `, alarm ${episode.rule}`) : null;
       return element("div", {}, swatch(index), dim(`${line.label} `), element("strong", {}, pointText(line, points[index])), note);
     });
     update(this.#hover, [element("div", {}, localTime(time)), ...rows]);

@@ -21,16 +21,24 @@ export function forgetTiles() {
   edition++;
 }
 
+/** The fields of a tile that a rule's condition names. @param {Api.RuleConditions | undefined} rule @param {Api.Tile} tile */
+export function watchedFields(rule, tile) {
+  const names = rule?.raise?.match(/"[^"]*"|'[^']*'|[\p{L}_][\p{L}\d_.[\]/-]*/gu) ?? [];
+  return tile.fields.filter(({ field }) => rule?.limits.some(limit => limit.field === field) || names.some(name => name === field));
+}
+
 export class Charted {
   /** Null while the series is unknown, and for a topic filter that matches several. @type {Api.Tile | null} */
   tile = null;
   /** Null until it has been given one. @type {number | null} */
   panel = null;
+  /** Another charted series has the same name. */
+  hasNamesake = false;
   #tileAt = 0;
   #edition = -1;
   /** @type {Loaded | null} */
   #loaded = null;
-  /** @type {{answer: Api.TileAlarms, span: Span} | null} */
+  /** @type {{answer: Api.TileAlarms, rules: Api.RuleConditions[], span: Span} | null} */
   #alarms = null;
 
   /** @param {{collection: string, topic: string, where: string, id: string, field: string, form: string}} named `id` is that of the tile, or empty */
@@ -85,7 +93,8 @@ export class Charted {
 
   get label() {
     const fieldName = this.value?.name ?? this.field;
-    return [this.tile?.name ?? this.topic, this.where, isPlainField(fieldName) ? "" : fieldName].filter(Boolean).join(" ");
+    const group = this.hasNamesake && this.tile?.group ? `in ${this.tile.group}` : "";
+    return [this.tile?.name ?? this.topic, group, this.where, isPlainField(fieldName) ? "" : fieldName].filter(Boolean).join(" ");
   }
 
   /** The times of its first and last reading. @returns {Span | null} */
@@ -123,16 +132,18 @@ export class Charted {
 
   /** The limits of its field, and its times in alarm. Those of a rule about other fields are left out. @param {Span} span */
   async #alarmsIn(span) {
-    if (!this.tile) return null;
+    const { tile } = this;
+    if (!tile) return null;
     if (!this.#alarms || span.from < this.#alarms.span.from) {
-      const answer = await get(["tiles", this.tile.id, "alarms"], { since: isoTime(span.from), until: isoTime(Math.max(span.to, now() + HOUR)) });
-      this.#alarms = { answer, span };
+      const answer = await get(["tiles", tile.id, "alarms"], { since: isoTime(span.from), until: isoTime(Math.max(span.to, now() + HOUR)) });
+      this.#alarms = { answer, span, rules: answer.spans.length > 0 ? await get(["conditions"]) : [] };
     }
-    const { limits, spans } = this.#alarms.answer;
+    const { answer: { limits, spans }, rules } = this.#alarms;
     const own = limits.filter(limit => limit.field === this.field);
-    /** @param {Api.AlarmSpan} one */
-    const concerns = ({ rule, state }) => state === "silent" || own.some(limit => limit.rule === rule) || limits.every(limit => limit.rule !== rule);
-    const episodes = spans.filter(concerns).map(({ state, since_ms: from, until_ms: until }) => ({ state, from, to: until ?? now() }));
+    /** @param {Api.AlarmSpan} span */
+    const concerns = ({ rule, state }) =>
+      state === "silent" || watchedFields(rules.find(one => one.rule === rule), tile).some(({ field }) => field === this.field);
+    const episodes = spans.filter(concerns).map(({ rule, state, since_ms: from, until_ms: until }) => ({ rule, state, from, to: until ?? now() }));
     return {
       limits: own.map(({ rule, operator, value }) => ({ value, text: `${rule}: ${LIMIT_WORDS.get(operator)} ${quantity(value, { unit: this.value?.unit })}` })),
       episodes: episodes.filter(({ from, to }) => from <= span.to && to >= span.from),

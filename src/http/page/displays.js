@@ -21,7 +21,7 @@ const displayTable = new Table("display-list", "Display", [
     roleButton("operator", "Edit", name, () => openForm(display)), roleButton("operator", "Revoke", name, () => revoke(name))) },
 ]);
 const choiceTable = new PagedTable("display-choices", "Tile", [], [
-  { label: "series", member: "name", kind: "text", format: name => topicText(name) },
+  { label: "series", member: "name", kind: "text", format: (name, { group }) => element("div", {}, topicText(name), " ", dim(group)) },
   { label: "values", member: "fields", kind: "text", format: (fields, tile) => element("span", {}, ...fields.map(value => valueChip(tile, value))) },
 ]);
 

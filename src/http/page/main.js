@@ -30,6 +30,8 @@ import { startWall } from "./wall.js";
  */
 
 const REFRESH_MS = 2 * SECOND;
+/** The tiles count as out of date when a refresh takes longer. Other views may wait for a long query. */
+const TILES_PATIENCE_MS = 8 * SECOND;
 
 /** The views under each heading of the navigation. @type {Record<string, View[]>} */
 const HEADINGS = {
@@ -128,18 +130,26 @@ function showFailure(error) {
   // The gateway may come back as another version, or with another role for this user.
   forgetSchemas();
   const state = needsLogin(error) ? "not logged in" : error instanceof Refusal && error.status === 403 ? "not allowed" : "no answer";
+  if (!needsLogin(error)) return showOutdated(state, reason(error));
   byId("connection").textContent = state;
-  if (needsLogin(error)) return askForLogin();
+  askForLogin();
+}
+
+/** @param {string} state @param {string} why */
+function showOutdated(state, why) {
+  byId("connection").textContent = state;
   showState("bad", state);
   byId("main").classList.add("outdated");
-  showOutage(reason(error), "The figures below are out of date. The page keeps trying.");
+  showOutage(why, "The figures below are out of date. The page keeps trying.");
 }
 
 /** Refreshes never overlap, so an old answer cannot replace a newer one. A hidden page asks nothing, nor does the login form. */
 async function keepRefreshing() {
   for (;;) {
     const wanted = refreshWanted();
+    const overdue = setTimeout(() => view.id === "plant" && showOutdated("no answer", "The gateway does not answer."), TILES_PATIENCE_MS);
     if (!document.hidden && !awaitsLogin()) await refreshOnce().catch(showFailure);
+    clearTimeout(overdue);
     const timer = setTimeout(refresh, REFRESH_MS);
     await wanted;
     clearTimeout(timer);

@@ -1,7 +1,7 @@
 // The first page: the open alarms as sentences, and a tile for each series, by group.
 
 import { alarmLine } from "./alarms.js";
-import { get } from "./api.js";
+import { get, needsLogin, Refusal } from "./api.js";
 import { editButton } from "./captions.js";
 import { chartAddress } from "./charted.js";
 import { attempt, button, byId, dim, element, keepingFocus, typedById, update } from "./dom.js";
@@ -12,7 +12,8 @@ import { tileElement } from "./tile.js";
 /** @import { Query } from "./api.js" */
 
 const PAGE_TILES = 60;
-const ALARMS_MAX = 3;
+/** Alarms above the tiles. A phone has room for one. */
+const alarmsMax = () => (matchMedia("(max-width: 44rem)").matches ? 1 : 3);
 
 const search = typedById("tile-search", HTMLInputElement);
 const groupChoice = typedById("tile-group", HTMLSelectElement);
@@ -53,7 +54,8 @@ async function loadTiles() {
 function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const { id, name, main, stale, alarm } = tile;
   // Among many, the list beside the chart is narrowed to this series, so that its other values are at hand.
-  const href = chartAddress(tile, main ? [main] : [], { span: "1d", ...(total > PAGE_ROWS ? { search: name } : null) });
+  const values = tile.fields.filter(({ field }) => field === main?.field || alarm?.limits.some(limit => limit.field === field));
+  const href = chartAddress(tile, values, { span: "1d", ...(total > PAGE_ROWS ? { search: name } : null) });
   const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
   const note = alarm?.state === "raised" ? `${handling}: ${alarm.rule}` : handling;
   const [line, gapMax] = [lines.get(id) ?? null, tile.stale_after_ms / stepMs];
@@ -100,7 +102,7 @@ function showFilters({ groups, alarms, stale, total, tiles }) {
 /** @param {Api.Alarms} alarms */
 function showOpenAlarms({ newest, raised, silent }) {
   /** @type {HTMLElement[]} */
-  const shown = newest.toSorted((a, b) => Number(b.state === "raised") - Number(a.state === "raised")).slice(0, ALARMS_MAX).map(alarmLine);
+  const shown = newest.toSorted((a, b) => Number(b.state === "raised") - Number(a.state === "raised")).slice(0, alarmsMax()).map(alarmLine);
   const more = raised + silent - shown.length;
   if (more > 0 && shown.length > 0) shown.push(element("a", { href: "#view=alarms" }, dim(`and ${counted(more, "more alarm")}`)));
   keepingFocus(byId("plant-alarms"), () => update(byId("plant-alarms"), shown));
@@ -108,8 +110,15 @@ function showOpenAlarms({ newest, raised, silent }) {
 
 /** @param {Api.Status} state */
 export async function showPlant(state) {
-  const answer = await loadTiles();
   showOpenAlarms(state.alarms);
+  // A gateway whose collections cannot be read still has its alarms and problems to show.
+  const answer = await loadTiles().catch(error => (error instanceof Refusal && !needsLogin(error) ? error : Promise.reject(error)));
+  if (answer instanceof Refusal) {
+    byId("tiles").replaceChildren();
+    byId("no-tiles").hidden = false;
+    byId("no-tiles").textContent = `The gateway gives no values: ${answer.message}`;
+    return;
+  }
   showFilters(answer);
   showGroups(answer);
   const isFiltered = Boolean(search.value || groupChoice.value || wantedState);

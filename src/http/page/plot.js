@@ -7,7 +7,7 @@ import { gapMs, rangeOf, runsOf, timeTicks, valueTicks } from "./scales.js";
 /** @import { Period, Point, Span } from "./scales.js" */
 
 /** @typedef {{value: number, text: string}} Limit */
-/** @typedef {Span & {state: string}} Episode */
+/** @typedef {Span & {rule: string, state: string}} Episode */
 
 /**
  * Lines with the same `panel` share a value axis. One with a `period` is drawn as bars.
@@ -198,10 +198,10 @@ export class Plot {
   }
 
   /** A time in alarm is hatched, and named where there is room. @param {Episode} episode @param {number} top @param {number} bottom */
-  #paintEpisode({ from, to, state }, top, bottom) {
+  #paintEpisode({ from, to, rule, state }, top, bottom) {
     const [pen, x, height] = [this.#pen, this.x(from), bottom - top];
     const width = Math.max(3, this.x(to) - x);
-    const [tone, word] = state === "silent" ? ["warn", "silent"] : ["bad", "alarm"];
+    const [tone, word] = state === "silent" ? ["warn", "silent"] : ["bad", `alarm ${rule}`];
     pen.save();
     pen.beginPath();
     pen.rect(x, top, width, height);
@@ -259,7 +259,7 @@ export class Plot {
       const [x, y] = [this.x(time) + 0.1 * whole + width * panel.lines.indexOf(line), this.#y(panel, value)];
       this.#useColourOf(line, until > now() ? 0.45 : 0.9);
       pen.fillRect(x, y, Math.max(1, width - 1), zeroY - y);
-      const text = Number(value).toFixed(Number(value) >= 100 ? 0 : 1);
+      const text = brief(Number(value) >= 100 ? Math.round(Number(value)) : Number(Number(value).toPrecision(3)));
       this.#use("ink");
       if (pen.measureText(text).width < width && y - panel.top > 12) this.#write(text, x + width / 2, y - 8, "center");
     }

@@ -199,6 +199,7 @@ function explanation(all, lines, span, everyMs) {
 
 /** @param {Charted[]} all */
 async function showChart(all) {
+  for (const series of all) series.hasNamesake = all.some(({ tile }) => tile?.name === series.tile?.name && tile?.id !== series.tile?.id);
   const span = chartSpan(all);
   const [everyMs, lines] = [timeStep(span, POINTS_MAX), /** @type {Line[]} */ ([])];
   showLegend(all);

@@ -23,7 +23,8 @@ const LINE_HEIGHT = 30;
 
 /** Without decimals of its own, a number gets as many as a glance takes in. @param {Api.TileValue} main */
 function valueText({ value, decimals }) {
-  const number = numberOf(value);
+  // Digits in a text may be a code, such as 007.
+  const number = typeof value === "string" && decimals === null ? null : numberOf(value);
   if (number === null) return typeof value === "boolean" ? (value ? "yes" : "no") : shortened(String(value), TEXT_LENGTH_MAX);
   const rounded = Math.abs(number) >= 1000 ? Math.round(number) : Number(number.toPrecision(4));
   // A hyphen is too short to be seen across a room.

@@ -1,6 +1,6 @@
 // A wall display: tiles that fill the screen. It asks for one document with its own key, and never logs in.
 
-import { needsLogin, request } from "./api.js";
+import { needsLogin, Refusal, request } from "./api.js";
 import { byId, update } from "./dom.js";
 import { counted, localTime, MINUTE, now, SECOND, setGatewayTime, withoutOverrides } from "./format.js";
 import { tileElement } from "./tile.js";
@@ -20,6 +20,8 @@ let wall = null;
 let answeredAt = 0;
 /** @type {"" | "gone" | "revoked"} */
 let failure = "";
+/** Why the gateway, which is there, has given no values. */
+let refusal = "";
 let page = 0;
 let turnedAt = 0;
 
@@ -36,12 +38,21 @@ function columnsFor(tiles, { clientWidth, clientHeight }) {
 /** @param {boolean} isOutdated */
 function trouble(isOutdated) {
   if (failure === "revoked") return "This display's key is unknown or has been revoked.";
+  if (refusal) return `The gateway gives no values: ${refusal}`;
   if (!wall) return failure ? "No connection to the gateway." : "";
   return isOutdated ? `No connection to the gateway since ${localTime(wall.now_ms).slice(0, 16)}` : "";
 }
 
+/** A name that occurs in several groups gets its group. @param {Api.WallTile[]} tiles */
+function withDistinctNames(tiles) {
+  return tiles.map(tile => {
+    const hasNamesake = tiles.some(other => other.name === tile.name && other.group !== tile.group);
+    return hasNamesake && tile.group ? { ...tile, name: `${tile.name} in ${tile.group}` } : tile;
+  });
+}
+
 function draw() {
-  const tiles = wall?.tiles ?? [];
+  const tiles = withDistinctNames(wall?.tiles ?? []);
   const isOutdated = failure !== "" || Math.abs(Date.now() - answeredAt) > PATIENCE_MS;
   const pages = Math.max(1, Math.ceil(tiles.length / PAGE_TILES));
   if (performance.now() - turnedAt > TURN_MS) turn(1);
@@ -76,9 +87,11 @@ async function keepAsking(key) {
     /** @type {Api.Wall} */
     const fresh = await answer.json();
     setGatewayTime(fresh.now_ms);
-    [wall, answeredAt, failure] = [fresh, Date.now(), ""];
+    [wall, answeredAt, failure, refusal] = [fresh, Date.now(), "", ""];
   } catch (error) {
     failure = needsLogin(error) ? "revoked" : "gone";
+    // The error page of a proxy has no such member.
+    refusal = error instanceof Refusal ? (error.body.error ?? "") : "";
     if (failure === "revoked") wall = null;
   }
   setTimeout(keepAsking, failure === "revoked" ? MINUTE : REFRESH_MS, key);

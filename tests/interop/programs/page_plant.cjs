@@ -46,7 +46,7 @@ function populate(sensor) {
   for (const n of range(24).toReversed()) {
     const at = Date.now() - n * 15 * MINUTE;
     report(n > 11 ? "sensors/old" : FREEZER, at, { battery: 97, linkquality: 120, temperature: -20.04 + (n % 3) });
-    report("sensors/hall", at, { temperature: 18 + (n % 4), humidity: 50 + n });
+    report("sensors/hall", at, { temperature: 18 + (n % 4), humidity: 50 + n, door: n === 1 });
   }
   for (const n of range(13)) report("sensors/meter", today - 3 * DAY - HOUR + 6 * n * HOUR, { kwh: 730_000 + 6 * n });
   report(`sensors/${MARKUP}`, Date.now(), { [MARKUP]: MARKUP });
@@ -129,6 +129,7 @@ async function charts(page) {
   await keys(page, "Enter");
   for (const label of ["sensors/hall temperature", "sensors/hall humidity", "=Meter kwh"]) await press(page, `Chart ${label}`);
   await charted(page, /°C \(panel 1\).*hall temperature in °C \(panel 1\).*humidity[^;]* \(panel 2\).*kWh \(panel 3\)/);
+  assert.doesNotMatch(await page.getAttribute("#chart canvas", "aria-label"), /hall[^;]*in alarm/, "the door's alarm is not the temperature's");
   await inspectBoth(page, "panels");
   await press(page, "Move sensors/hall temperature to another panel");
   await page.reload();
@@ -146,6 +147,20 @@ async function charts(page) {
   await charted(page, /kWh \(panel 4\): [12] bars?$/);
 }
 
+/** Answers that the real gateway gives only when its flash fails or it hangs. */
+async function trouble(page) {
+  await page.route("**/tiles?*", route => route.fulfill({ status: 503, json: { error: "the collections cannot be read" } }));
+  await go(page, "Plant");
+  await see(page, "#no-tiles", "the collections cannot be read");
+  await see(page, ".alarm p", "is raised");
+  await page.unrouteAll();
+  await seeTile(page, NAME, "Alarm");
+  await page.route("**/status", () => {});
+  await see(page, "#main.outdated .problem", "does not answer");
+  await page.unrouteAll();
+  await page.reload();
+}
+
 async function polls(page) {
   await go(page, "Clients", "Modbus polls");
   await see(page, "#poll-list tbody", /^meters.*down.*0 of 1.*connection [1-9]/);
@@ -158,9 +173,11 @@ async function polls(page) {
 
 async function wall(page, browser) {
   await go(page, "Plant", "Wall displays");
+  assert.equal(await statusOf(page, "POST", `api/v1/captions?${new URLSearchParams({ topic: "sensors/hall", name: "=Meter", group: "Hall" })}`), 200);
   await press(page, "New wall display");
   await page.getByLabel("Title of the display").fill(`Door ${MARKUP}`);
-  for (const label of [NAME, "sensors/hall humidity"]) await press(page, `Show ${label}`);
+  for (const label of [NAME, "=Meter humidity"]) await press(page, `Show ${label}`);
+  await page.locator("#display-choices button", { hasText: "kwh" }).click();
   await see(page, "#display-tiles", "humidity");
   await inspectBoth(page, "display");
   await press(page, "Save");
@@ -174,8 +191,9 @@ async function wall(page, browser) {
   screen.on("request", request => asked.add(new URL(request.url()).pathname));
   await screen.goto(address);
   await seeTile(screen, NAME, /−9.3 °C.*Alarm, seen/);
-  assert.equal(await screen.locator(".tile").count(), 2);
-  assert.ok((await tile(screen, NAME).locator("b").boundingBox()).height > 100, "a value can be read across a room");
+  assert.equal(await screen.locator(".tile").count(), 3);
+  await seeTile(screen, "=Meter in Cold store", "kWh");
+  assert.ok((await tile(screen, NAME).locator("b").boundingBox()).height > 80, "a value can be read across a room");
   assert.deepEqual([...asked], ["/", "/api/v1/wall"]);
   await inspectBoth(screen, "wall");
   for (const path of ["tiles", "collections/readings/query"]) assert.equal(await statusOf(page, "GET", `api/v1/${path}`, undefined, address.split("=").at(-1)), 401);
@@ -183,7 +201,7 @@ async function wall(page, browser) {
   await page.close();
   await gateway("kill");
   await see(screen, "#wall-trouble", "No connection to the gateway");
-  await seeTile(screen, "sensors/hall", "Last known");
+  await seeTile(screen, "=Meter in Hall", "Last known");
   await inspectBoth(screen, "gone");
   await gateway("start");
   await seeTile(screen, NAME, "Alarm, seen");
@@ -202,7 +220,7 @@ async function main(browser) {
   sensor.socket.on("error", () => {});
   const report = populate(sensor);
   const page = await open(browser, "desktop", "ada");
-  for (const task of [tiles, names, alarms, charts, polls]) await task(page, report);
+  for (const task of [tiles, names, alarms, charts, trouble, polls]) await task(page, report);
   await wall(page, browser);
   assert.deepEqual(faults, []);
 }
