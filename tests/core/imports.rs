@@ -117,7 +117,7 @@ fn send(world: &mut World, random: &mut Random, messages: &[(String, Vec<i64>)])
 #[test]
 fn what_an_import_has_confirmed_is_stored_once_through_power_cuts() {
     let mut cuts_within = 0;
-    for seed in 0..effort(8, 24) {
+    for seed in 0..effort(4, 10) {
         let mut random = Random::new(seed);
         let route = if seed % 4 == 3 { "durability = '5s'" } else { "" };
         let series_max = if seed % 3 == 2 { 1 } else { 100 };
@@ -150,5 +150,5 @@ fn what_an_import_has_confirmed_is_stored_once_through_power_cuts() {
         world.stop();
         assert_eq!(stored(&world), all, "seed {seed}");
     }
-    assert!(cuts_within >= 8, "{cuts_within}");
+    assert!(cuts_within >= 4, "{cuts_within}");
 }

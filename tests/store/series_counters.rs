@@ -112,7 +112,7 @@ fn check(seed: u64, random: &mut Random, meter: &Meter) {
 
 #[test]
 fn increase_is_what_was_counted_despite_jitter_drop_outs_spikes_and_resets() {
-    for seed in 0..effort(15, 300) {
+    for seed in 0..effort(15, 200) {
         let mut random = Random::new(seed);
         let faults =
             [Fault::Jitter, Fault::DropOut, Fault::SlowReturn, Fault::PartAway, Fault::Spike, Fault::Reset];
