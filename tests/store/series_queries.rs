@@ -2,8 +2,8 @@
 //! clock.
 
 use gatewayd_series::{
-    Cause, FieldRef, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore, Snapshot, Source,
-    StreamStart, run,
+    Cause, FieldRef, Format, Item, Query, QueryError, Reading, Rules, Scan, SeriesStore, Snapshot, Source,
+    StreamStart, Writer, run,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 
@@ -278,4 +278,26 @@ fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
         assert_eq!((answer(&mut &store), whole.1), (expected.clone(), series), "{rest}");
         assert!(expected.contains(shown), "{rest}: {expected}");
     }
+}
+
+#[test]
+fn an_export_keeps_the_topic_beside_a_tag_of_that_name() {
+    let mut store = open(&SimDisk::new(1), None);
+    for (topic, measurement) in [("s/a", None), ("s/b", None), ("influx/readings/m", Some("m"))] {
+        let mut point = reading(NOW, topic, 1);
+        point.origin.tags.extend(measurement.map(|name| ("_measurement".into(), name.into())));
+        point.origin.tags.push(("topic".into(), "x".into()));
+        store.push(point);
+    }
+    let mut text = Vec::new();
+    let mut out = |piece: Vec<u8>| {
+        text.extend(piece);
+        true
+    };
+    let mut writer = Writer::new(Format::LineProtocol, &everything(), &mut out);
+    run(&everything(), &mut &store, &mut writer).unwrap();
+    writer.finish();
+    let series = ["readings,topic=s/a,topic_=x", "readings,topic=s/b,topic_=x", "m,topic=x"];
+    let expected = series.map(|series| format!("{series} payload=1 {NOW}000000\n"));
+    assert_eq!(String::from_utf8(text).unwrap(), expected.concat());
 }
