@@ -16,7 +16,7 @@ const IDLE_READINGS_AS_ONE: usize = 32;
 const DIP_VALUES_MAX: usize = 8;
 const RETURN_VALUES_MAX: usize = NEIGHBOURS_MAX - 1 - PACE_VALUES_AFTER;
 /// The steps of a return that may be too large for counting.
-const RETURN_LEAPS_MAX: usize = 16;
+pub(super) const RETURN_LEAPS_MAX: usize = 16;
 /// The rises before a fall, and the values after a return, that show how fast a counter counts.
 const PACE_RISES: usize = 8;
 pub(super) const PACE_VALUES_AFTER: usize = 3;
@@ -29,7 +29,7 @@ const EVEN_STEPS_MIN: usize = 3;
 const EVEN_RATIO: f64 = 1.25;
 
 /// A fall of up to this part of the counter is jitter.
-const JITTER: f64 = 0.01;
+pub(super) const JITTER: f64 = 0.01;
 /// A fall of up to this part is no new start.
 pub(super) const DIP: f64 = 0.1;
 /// A value of more than so many times the counter may be a spike.
@@ -101,6 +101,8 @@ pub(super) struct Counter {
     fall: Option<Fall>,
     largest_rise: LargestRise,
     cadence: Cadence,
+    /// No later step is larger, as a search has found that went to the last reading.
+    later_step_max: Option<f64>,
     /// A return that takes many values, and the value with which it ends.
     recovery: Option<Box<(Recovery, f64)>>,
 }
@@ -121,6 +123,7 @@ impl Counter {
             fall: None,
             largest_rise: LargestRise::at(value),
             cadence: Cadence::default(),
+            later_step_max: None,
             recovery: None,
         }
     }
@@ -222,7 +225,10 @@ impl Counter {
         }
         let recovery = Recovery::new(fall.high, value, self.rise_max(), self.cadence);
         let mut ahead = recovery.clone();
-        search(&mut ahead)?;
+        if self.later_step_max.is_none_or(|step| step > RETURN_PACE * self.rise_max()) {
+            search(&mut ahead)?;
+            self.later_step_max = ahead.later_step_max().or(self.later_step_max);
+        }
         if let Some(end) = ahead.end() {
             self.recovery = Some(Box::new((recovery, end)));
             return Ok(0.0);
@@ -504,6 +510,38 @@ mod tests {
         let values =
             [run(20_000, 1, 9), run(52_000, 1, 600), run(30_000, 1, 100), run(52_700, 1, 2)].concat();
         assert_eq!(increase(&values), 32_701.0);
+    }
+
+    #[test]
+    fn a_load_after_a_new_start_is_counted_although_it_ends_near_the_old_level() {
+        for (idle, step, count, after) in [(50, 130, 40, 100), (50, 100, 42, 2000), (1, 100, 42, 2000)] {
+            let load_end = idle - 1 + step * count;
+            let values = [
+                run(5000, 1, 300),
+                run(0, 1, idle),
+                run(idle - 1 + step, step, count),
+                run(load_end + 1, 1, after),
+            ];
+            assert_eq!(increase(&values.concat()), f64::from(299 + load_end + after), "{idle}, {step}");
+        }
+    }
+
+    #[test]
+    fn many_lasting_falls_cost_one_search() {
+        let values: Vec<f64> = (0..2000).map(|at| f64::from(1_000_000 - at / 40 * 15_000 + at)).collect();
+        let mut counter = Counter::at(values[0]);
+        let mut searches = 0;
+        for (at, value) in values.iter().enumerate() {
+            let mut search = |recovery: &mut Recovery| {
+                searches += 1;
+                values[at + 1..]
+                    .iter()
+                    .for_each(|value| _ = recovery.add(Sample { time_ms: None, value: *value }));
+                Ok(())
+            };
+            counter.advance(Sample { time_ms: None, value: *value }, &[], &mut search).unwrap();
+        }
+        assert_eq!(searches, 1);
     }
 
     #[test]

@@ -4,16 +4,20 @@
 //! whole total in a *leap*, which is a step far larger than any that the counter has made. So the counter has
 //! returned when its leaps make up for the fall. Decision 46 has the reasons.
 
-use super::counter::{DIP, PACE_VALUES_AFTER, RETURN_PACE, Sample, is_near_or_above};
+use super::counter::{
+    DIP, JITTER, PACE_VALUES_AFTER, RETURN_LEAPS_MAX, RETURN_PACE, Sample, is_near_or_above,
+};
 
 /// While no reading comes, a counter may count so many times as fast as it has ever done.
 const GAP_PACE: f64 = 3.0;
 /// One step raises the pace by this factor at most.
 const PACE_GROWTH: f64 = 2.0;
-/// Leaps that make up for this part of a fall are a return, wherever they end.
+/// The part of a fall that the leaps of a return make up for, unless the last one lands at the old level.
 const LEAPS_SHARE: f64 = 0.75;
 /// A counter that has risen through its range so many times is one that starts again.
 const CYCLES_MAX: f64 = 3.0;
+/// A value that sets so many new lows is sinking, and no counter that is about to return.
+const LOWS_MAX: usize = 256;
 /// The rises of one generation of [`LargestRise`].
 const GENERATION_RISES: usize = 256;
 /// The weight of the newest interval in the usual one.
@@ -111,6 +115,11 @@ pub(super) struct Recovery {
     /// The sum of the steps that are counting, and how many of them have followed the last leap.
     counted: f64,
     steps_since_leap: usize,
+    leaps: usize,
+    /// The lowest value, and how many have been that.
+    lowest: (f64, usize),
+    /// The largest step from one value to the next; `None` before the first reading.
+    step_max: Option<f64>,
     cadence: Cadence,
     /// The usual intervals since the fall.
     intervals: f64,
@@ -137,6 +146,9 @@ impl Recovery {
             pace,
             counted: 0.0,
             steps_since_leap: 0,
+            leaps: 0,
+            lowest: (low, 1),
+            step_max: None,
             cadence,
             intervals: 1.0,
             cycles,
@@ -158,16 +170,25 @@ impl Recovery {
         self.complete_at.or(self.back_at).filter(|_| self.pace > 0.0 && !leaps_go_on)
     }
 
+    /// The largest step of all later readings, if it was given all of them.
+    pub fn later_step_max(&self) -> Option<f64> {
+        self.step_max.filter(|_| !self.is_over)
+    }
+
     /// Takes the next reading, and returns what the counter has counted with it.
     pub fn add(&mut self, Sample { time_ms, value }: Sample) -> f64 {
         let intervals = self.cadence.intervals_until(time_ms);
         self.intervals += intervals;
         let last = std::mem::replace(&mut self.last, value);
+        self.step_max = Some(self.step_max.unwrap_or(0.0).max(value - last));
         if value == last {
             return 0.0;
         }
         self.cycles.add(last, value);
-        self.is_over |= self.cycles.are_enough();
+        if value < self.lowest.0 {
+            self.lowest = (value, self.lowest.1 + 1);
+        }
+        self.is_over |= self.cycles.are_enough() || self.lowest.1 > LOWS_MAX;
         if self.passes_over(value) {
             return 0.0;
         }
@@ -211,6 +232,7 @@ impl Recovery {
             RETURN_PACE * rise >= before - self.peak_before_leap
         };
         if is_leap {
+            self.leaps += 1;
             self.peak_before_leap = before;
             self.steps_since_leap = 0;
         } else {
@@ -218,7 +240,10 @@ impl Recovery {
             self.pace = self.pace.max(pace_max.min(rise / intervals));
             self.counted += rise;
             self.steps_since_leap += 1;
-            self.is_over |= self.complete_at.is_some() && self.steps_since_leap >= PACE_VALUES_AFTER;
+            let is_from_nothing = self.low.abs() <= (RETURN_PACE * self.pace).max(JITTER * self.high);
+            let has_started_again = is_from_nothing && self.leaps == 0;
+            let is_decided = has_started_again || self.complete_at.is_some();
+            self.is_over |= is_decided && self.steps_since_leap >= PACE_VALUES_AFTER;
         }
         let depth = self.high - self.low;
         let share = (value - self.low - self.counted) / depth;
@@ -226,7 +251,9 @@ impl Recovery {
             self.complete_at = Some(value);
         }
         let lands = is_leap && share >= DIP && value - self.high <= DIP * depth;
-        if is_near_or_above(value, self.high) && (lands || share >= LEAPS_SHARE) {
+        // Many leaps that end anywhere are a load that has run for a while.
+        let passes = share >= LEAPS_SHARE && self.leaps <= RETURN_LEAPS_MAX;
+        if is_near_or_above(value, self.high) && (lands || passes) {
             self.back_at.get_or_insert(value);
         }
         if is_leap { 0.0 } else { rise }
