@@ -202,7 +202,12 @@ fn mixed(random: &mut Random, number: usize) -> String {
 }
 
 /// An aggregate, computed from each payload by itself. `points` are those that meet the condition, at any time.
-fn slowly(aggregate: &Aggregate, points: &[(ExactTime, Item<'_>)], window: &Range<ExactTime>) -> Value {
+fn slowly(
+    query: &Query,
+    aggregate: &Aggregate,
+    points: &[(ExactTime, Item<'_>)],
+    window: &Range<ExactTime>,
+) -> Value {
     let field = aggregate.field.as_ref().expect("it is named");
     let within = || points.iter().filter(|(time, _)| window.contains(time));
     let values = || within().map(|(_, item)| field.value(item));
@@ -218,7 +223,11 @@ fn slowly(aggregate: &Aggregate, points: &[(ExactTime, Item<'_>)], window: &Rang
         Function::Max => numbers().reduce(f64::max),
         _ => {
             let (mut area, mut held_ms) = (0.0, 0.0);
-            let origins: BTreeSet<&Origin> = points.iter().map(|(_, item)| item.origin).collect();
+            let origins: BTreeSet<&Origin> = points
+                .iter()
+                .filter(|(time, item)| window.contains(time) || query.takes_all_of(item.origin))
+                .map(|(_, item)| item.origin)
+                .collect();
             for origin in origins {
                 let own = points.iter().filter(|(_, item)| item.origin == origin);
                 let mut changes: Vec<_> = own.map(|(time, item)| (*time, field.value(item))).collect();
@@ -272,7 +281,7 @@ fn compare(site: &mut Site, seed: u64) {
         for start in all.take_while(|start| ExactTime::of_ms(*start) < span.end) {
             let window = ExactTime::span(start..start + every_ms);
             let window = window.start.max(span.start)..window.end.min(span.end);
-            let holds = slowly(&query.aggregates[0], &points, &window) != Value::Missing;
+            let holds = slowly(&query, &query.aggregates[0], &points, &window) != Value::Missing;
             starts.extend(holds.then_some(Some(start)));
         }
     }
@@ -289,7 +298,7 @@ fn compare(site: &mut Site, seed: u64) {
         let window = bucket.start.zip(every_ms).map(|(start, every_ms)| ExactTime::span(start..start + every_ms));
         let window = window.map_or_else(|| span.clone(), |window| window.start.max(span.start)..window.end.min(span.end));
         for (aggregate, found) in query.aggregates.iter().zip(bucket.values) {
-            let expected = slowly(aggregate, &points, &window);
+            let expected = slowly(&query, aggregate, &points, &window);
             let is_near = matches!((found, &expected), (Value::Number(one), Value::Number(other)) if (one - other).abs() < 1e-6);
             assert!(is_near || *found == expected, "{asked}: {aggregate} is {found:?}, not {expected:?}");
         }
@@ -373,4 +382,9 @@ fn a_value_holds_in_windows_and_spans_without_a_reading() {
     let windows = ask(&store, &Query { every_ms: Some(10_000), ..span(20, 1_000_000_000) }).0;
     assert_eq!(windows[..3], ["6,0", "7.333333333333333,1", "10,0"]);
     assert_eq!(windows.len(), 4);
+    // Later readings that the query does not see may have ended the values.
+    let by_value = Query { by: vec![gatewayd_series::FieldRef::default_field()], ..span(60, 70) };
+    assert_eq!(ask(&store, &by_value).0, [""; 0]);
+    let high = Query { condition: Condition::parse("value > 5").ok(), every_ms: Some(1000), ..span(60, 70) };
+    assert_eq!(ask(&store, &high).0, [""; 0]);
 }

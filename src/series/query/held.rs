@@ -1,7 +1,7 @@
 //! Feeds `time_avg`: each number counts for as long as it holds, which is until the series says something else.
 //!
 //! A series begins a window with the last value before it, and its last value holds until the window ends. So it
-//! also counts in a window in which it has no reading.
+//! also counts in a window in which it has no reading, unless a condition or a group may hide its later readings.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,6 +23,15 @@ const EARLIER_READINGS_MAX: usize = 4096;
 /// What a field has said last, and when. A value that is no number, such as `"unavailable"`, holds nothing.
 type Held = Option<(ExactTime, Option<f64>)>;
 
+/// The values of one origin and group.
+struct Values {
+    fields: Vec<Held>,
+    /// All readings of the origin meet the condition and are of this group, so none has ended a value unseen.
+    sees_all: bool,
+    /// It has had a reading in the current window.
+    is_current: bool,
+}
+
 /// The held values of one query, for each origin and group.
 pub(super) struct HeldValues<'q> {
     projection: Projection<'q>,
@@ -31,7 +40,7 @@ pub(super) struct HeldValues<'q> {
     since: ExactTime,
     /// The part of the current window that is within the query's span.
     window: Range<ExactTime>,
-    values: BTreeMap<(Origin, Group), Vec<Held>>,
+    values: BTreeMap<(Origin, Group), Values>,
     pub bytes: usize,
 }
 
@@ -58,7 +67,7 @@ impl<'q> HeldValues<'q> {
         let mut merge = Merge::new(&[member], self.projection, Order::Newest, ExactTime::MIN..self.since);
         merge.each_reading(context, |batch, row| {
             let time = batch.time(row);
-            for (field, held) in self.of(batch, row) {
+            for (field, held) in self.of(batch, row, false) {
                 let value = batch.fields[field].at(row);
                 if value != Value::Missing {
                     missing.retain(|other| *other != field);
@@ -72,9 +81,10 @@ impl<'q> HeldValues<'q> {
         })
     }
 
-    /// The groups in which a number holds. A group comes once for each such origin.
+    /// The groups in which a number holds without a reading. A group comes once for each such origin.
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
-        let has_number = |all: &[Held]| all.iter().flatten().any(|(_, number)| number.is_some());
+        let has_number =
+            |all: &Values| all.sees_all && all.fields.iter().flatten().any(|(_, number)| number.is_some());
         self.values.iter().filter(move |(_, all)| has_number(all)).map(|((_, group), _)| group)
     }
 
@@ -89,7 +99,7 @@ impl<'q> HeldValues<'q> {
     /// Adds readings of one origin and group to the cells of that group.
     pub fn add(&mut self, batch: &Batch<'_>, rows: Range<usize>, cells: &mut [Cell]) {
         let start = self.window.start;
-        for (field, held) in self.of(batch, rows.start) {
+        for (field, held) in self.of(batch, rows.start, true) {
             for row in rows.clone() {
                 let value = batch.fields[field].at(row);
                 if value != Value::Missing {
@@ -102,26 +112,39 @@ impl<'q> HeldValues<'q> {
 
     /// Counts the last values until the window's end, if it has one. `cell_of` calls back with a group's cell of
     /// a field.
-    pub fn end_window(&self, mut cell_of: impl FnMut(&Group, usize, &dyn Fn(&mut Cell))) {
+    pub fn end_window(&mut self, mut cell_of: impl FnMut(&Group, usize, &dyn Fn(&mut Cell))) {
         if self.window.end == ExactTime::MAX {
             return;
         }
-        for ((_, group), all) in &self.values {
-            for (&field, held) in self.fields.iter().zip(all) {
+        for ((_, group), all) in &mut self.values {
+            let was_current = std::mem::take(&mut all.is_current);
+            if !was_current && !all.sees_all {
+                continue;
+            }
+            for (&field, held) in self.fields.iter().zip(&all.fields) {
                 cell_of(group, field, &|cell| count(cell, *held, self.window.clone()));
             }
         }
     }
 
     /// Each field with its value, for the origin and group of a reading.
-    fn of(&mut self, batch: &Batch<'_>, row: usize) -> impl Iterator<Item = (usize, &mut Held)> + use<'_> {
+    fn of(
+        &mut self,
+        batch: &Batch<'_>,
+        row: usize,
+        is_in_window: bool,
+    ) -> impl Iterator<Item = (usize, &mut Held)> + use<'_> {
         let key = (batch.origin(row).clone(), batch.group(row).clone());
         let all = self.values.entry(key).or_insert_with_key(|key| {
             self.bytes += size_of_val(key) + key.0.bytes() + group_bytes(&key.1);
-            self.bytes += size_of::<Vec<Held>>() + self.fields.len() * size_of::<Held>();
-            vec![None; self.fields.len()]
+            self.bytes += size_of::<Values>() + self.fields.len() * size_of::<Held>();
+            let query = self.projection.query;
+            let sees_all =
+                query.takes_all_of(&key.0) && query.by.iter().all(|by| by.of_origin(&key.0).is_some());
+            Values { fields: vec![None; self.fields.len()], sees_all, is_current: false }
         });
-        self.fields.iter().copied().zip(all)
+        all.is_current |= is_in_window;
+        self.fields.iter().copied().zip(&mut all.fields)
     }
 }
 
