@@ -24,6 +24,7 @@ pub(crate) fn review(context: &mut UplinkContext<'_>, parcel: &Parcel, outcome: 
     let far_end = FarEnd::of(&mut context.shared.lines.far_ends, config, context.broker);
     if outcome == Outcome::Confirmed {
         far_end.types.note_confirmed(parcel.items.iter().map(serial_of));
+        far_end.times.note_confirmed(parcel.items.iter().map(serial_of));
         far_end.keep(now, context.broker, name);
     }
     let Outcome::Refused(reason) = &outcome else { return outcome };

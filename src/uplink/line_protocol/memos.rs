@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::FarEnd;
 use super::births::Births;
 use super::routes::RouteHistory;
-use super::times::Carry;
+use super::times::Carries;
 use super::types::Trial;
 
 /// Group 6.
@@ -38,7 +38,7 @@ enum Content {
         tables: BTreeMap<u64, String>,
     },
     Routes(RouteHistory),
-    Carries(Vec<Carry>),
+    Carries(Carries),
 }
 
 /// The memos that can be read. What another one said is learned again.
@@ -116,7 +116,7 @@ pub(super) fn keep_routes(now: Now, broker: &mut Broker, uplink: &str, far_end: 
 pub(super) fn keep_carries(now: Now, broker: &mut Broker, uplink: &str, far_end: &mut FarEnd) {
     let times = &mut far_end.times;
     if std::mem::take(&mut times.is_changed) {
-        let content = (!times.carries.is_empty()).then(|| Content::Carries(times.carries.clone()));
+        let content = (times.carries != Carries::default()).then(|| Content::Carries(times.carries.clone()));
         far_end.carries_memo = replace(now, broker, far_end.carries_memo, uplink, content);
     }
 }

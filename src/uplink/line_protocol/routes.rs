@@ -23,6 +23,8 @@ pub(super) struct Routes {
     pub history: RouteHistory,
     /// The former routes that were last needed, by their serial number. `None` within if they cannot be read.
     in_use: Option<(u64, Option<Collector>)>,
+    /// Former routes could not be read, and the log has not said so yet.
+    pub has_unreadable: bool,
 }
 
 impl Routes {
@@ -46,7 +48,11 @@ impl Routes {
     pub fn former_collector(&mut self, serial: u64) -> Option<&mut Collector> {
         let (end, routes) = self.history.former.iter().find(|(end, _)| serial < *end)?;
         self.in_use.take_if(|(known, _)| known != end);
-        let read = || (*end, SiteConfig::of_routes(routes).as_ref().map(collector_of));
+        let read = || {
+            let config = SiteConfig::of_routes(routes);
+            self.has_unreadable |= config.is_none();
+            (*end, config.as_ref().map(collector_of))
+        };
         self.in_use.get_or_insert_with(read).1.as_mut()
     }
 }

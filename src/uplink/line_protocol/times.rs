@@ -3,7 +3,7 @@
 //! nanoseconds. A reading thus has the same time when it is sent, sent again, replayed or exported.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
 use gatewayd_ingest::{Point, Points};
 use gatewayd_series::MEASUREMENT_TAG;
@@ -15,6 +15,10 @@ const GENERATION_MAX: usize = 1 << 14;
 /// The carries that are kept, and the counts in all of them.
 const CARRIES_MAX: usize = 32;
 const CARRIED_COUNTS_MAX: usize = 2048;
+/// Where it is not known how many readings came before, a message takes its numbers from the upper half of the
+/// millisecond, at least so many apart from those of other messages. A replay then doubles them, but none is replaced.
+const SPARE_NUMBERS_MIN: u32 = NS_PER_MS / 2;
+const SPARE_NUMBERS_EACH: u32 = 100;
 
 /// By the hash of a series and a time, how many readings they have.
 type Counts = BTreeMap<u64, u32>;
@@ -25,19 +29,36 @@ pub(super) struct Times {
     /// The recent readings with a measured time: by the hash of a reading its number, and the [`Counts`].
     young: BTreeMap<u64, u32>,
     old: BTreeMap<u64, u32>,
-    /// The oldest first.
-    pub carries: Vec<Carry>,
+    pub carries: Carries,
     /// The memo of the carries is out of date.
     pub is_changed: bool,
 }
 
+/// What batches have left for later ones.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Carries {
+    /// The oldest first.
+    kept: Vec<Carry>,
+    lost: Option<Lost>,
+}
+
+/// The bounds of the carries that had no room although they may be needed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct Lost {
+    serial_max: u64,
+    first_ms: i64,
+    last_ms: i64,
+}
+
 /// The counts of the millisecond in which a batch has ended. The next batch may go on in it, also after a restart.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Carry {
+struct Carry {
     /// The batch's last message.
     serial: u64,
     time_ms: i64,
     counts: Counts,
+    /// The next message is not confirmed. It may come back much later, as from the parking queue.
+    is_needed: bool,
 }
 
 /// A message's place among those of its lane.
@@ -55,11 +76,24 @@ pub(super) struct BatchCounts {
     /// The millisecond of the last reading, and the keys of the counts in it.
     last_ms: i64,
     of_last_ms: BTreeSet<u64>,
+    /// The last message, and the first of those that lead up to it without a gap.
+    last: Option<Place>,
+    run_serial: u64,
+    /// The millisecond of the first reading since that gap.
+    run_ms: Option<i64>,
 }
 
 impl BatchCounts {
     pub const fn last_ms(&self) -> i64 {
         self.last_ms
+    }
+
+    /// Is called for each message, before its readings are numbered.
+    pub fn begin_message(&mut self, place: Place) {
+        if self.last.replace(place).is_none_or(|last| last.serial + 1 != place.serial) {
+            self.run_serial = place.serial;
+            self.run_ms = None;
+        }
     }
 
     fn note(&mut self, moment: u64, time_ms: i64, number: u32) {
@@ -95,7 +129,7 @@ impl Times {
                 *count += 1;
                 self.number(moment, hash((twins, *count)), 0)
             } else {
-                let next = batch.counts.get(&moment).copied().unwrap_or_else(|| self.carried(moment, place));
+                let next = self.carries.next_number(batch, (moment, time_ms), place);
                 let number = if place.is_replayed {
                     self.number(moment, hash((moment, place.serial)), next)
                 } else if message.merges && reading.origin.tag(MEASUREMENT_TAG).is_some() {
@@ -113,40 +147,41 @@ impl Times {
         message.points.iter().map(time).collect()
     }
 
-    /// Ends the batch from message `first` to `last`. `may_go_on` is false if no message can follow in its last
+    /// Ends a batch that begins with the message `first`. `may_go_on` is false if no message can follow in its last
     /// millisecond, which spares the flash a memo.
-    pub fn end_batch(&mut self, batch: &BatchCounts, (first, last): (u64, u64), may_go_on: bool) {
-        if batch.counts.is_empty() {
-            return;
-        }
+    pub fn end_batch(&mut self, batch: &BatchCounts, first: u64, may_go_on: bool) {
+        let Some(last) = batch.last.filter(|_| !batch.counts.is_empty()) else { return };
         let before = self.carries.clone();
+        let kept = &mut self.carries.kept;
         let mut counts = Counts::new();
-        for carry in self.carries.iter_mut().filter(|carry| carry.serial < first) {
+        for carry in kept.iter_mut().filter(|carry| carry.serial < first) {
             if carry.time_ms == batch.last_ms {
-                counts.extend(&carry.counts);
+                for (moment, count) in &carry.counts {
+                    counts.entry(*moment).and_modify(|known| *known = *count.max(known)).or_insert(*count);
+                }
             } else if carry.serial + 1 == first {
                 // Only this batch can still need them, when it is sent again.
                 carry.counts.retain(|moment, _| batch.counts.contains_key(moment));
             }
         }
-        self.carries.retain(|carry| !carry.counts.is_empty() && carry.serial != last);
+        let replaced = kept.extract_if(.., |carry| may_go_on && carry.serial == last.serial).last();
+        kept.retain(|carry| !carry.counts.is_empty());
         if may_go_on {
             counts.extend(batch.of_last_ms.iter().map(|moment| (*moment, batch.counts[moment])));
-            let counts = counts.into_iter().take(CARRIED_COUNTS_MAX).collect();
-            self.carries.push(Carry { serial: last, time_ms: batch.last_ms, counts });
+            let is_needed = replaced.map_or(!last.is_replayed, |carry| carry.is_needed);
+            kept.push(Carry { serial: last.serial, time_ms: batch.last_ms, counts, is_needed });
         }
-        while self.carries.len() > CARRIES_MAX
-            || self.carries.iter().map(|carry| carry.counts.len()).sum::<usize>() > CARRIED_COUNTS_MAX
-        {
-            self.carries.remove(0);
-        }
+        self.carries.keep_bounds();
         self.is_changed |= self.carries != before;
     }
 
-    /// The readings of a series and time in the batches before a message.
-    fn carried(&self, moment: u64, place: Place) -> u32 {
-        let earlier = self.carries.iter().filter(|carry| carry.serial < place.serial);
-        earlier.filter_map(|carry| carry.counts.get(&moment).copied()).max().unwrap_or(0)
+    /// Notes the messages that the far end has confirmed.
+    pub fn note_confirmed(&mut self, serials: impl Iterator<Item = u64>) {
+        for serial in serials {
+            for carry in self.carries.kept.iter_mut().filter(|carry| carry.serial + 1 == serial) {
+                self.is_changed |= std::mem::take(&mut carry.is_needed);
+            }
+        }
     }
 
     /// The number of a reading among those of its series and time, which are at least `count_min`. A repeat has the
@@ -164,8 +199,66 @@ impl Times {
     }
 }
 
+impl Carries {
+    /// The number of a message's next reading of a series and time.
+    fn next_number(&self, batch: &mut BatchCounts, (moment, time_ms): (u64, i64), place: Place) -> u32 {
+        let earlier =
+            || self.kept.iter().filter(|carry| carry.time_ms == time_ms && carry.serial < place.serial);
+        let carried = earlier().filter_map(|carry| carry.counts.get(&moment));
+        let next = carried.chain(batch.counts.get(&moment)).copied().max().unwrap_or(0);
+        let begins_run = *batch.run_ms.get_or_insert(time_ms) == time_ms && !place.is_replayed;
+        let may_be_lost = self.lost.is_some_and(|lost| {
+            batch.run_serial <= lost.serial_max + 1 && (lost.first_ms..=lost.last_ms).contains(&time_ms)
+        });
+        let is_before =
+            |carry: &Carry| carry.serial + 1 == batch.run_serial && carry.counts.contains_key(&moment);
+        if !begins_run || !may_be_lost || earlier().any(is_before) {
+            return next;
+        }
+        let spares = u64::from((NS_PER_MS - SPARE_NUMBERS_MIN) / SPARE_NUMBERS_EACH);
+        let spare = u32::try_from(place.serial % spares).expect("it is below a million");
+        next.max(SPARE_NUMBERS_MIN + spare * SPARE_NUMBERS_EACH)
+    }
+
+    /// Drops the oldest carries, and first those that are not needed.
+    fn keep_bounds(&mut self) {
+        while self.kept.len() > CARRIES_MAX
+            || self.kept.iter().map(|carry| carry.counts.len()).sum::<usize>() > CARRIED_COUNTS_MAX
+        {
+            let older = &self.kept[..self.kept.len() - 1];
+            let at = older.iter().position(|carry| !carry.is_needed).unwrap_or(0);
+            let Carry { serial, time_ms, is_needed, .. } = self.kept.remove(at);
+            if is_needed {
+                let lost =
+                    self.lost.get_or_insert(Lost { serial_max: serial, first_ms: time_ms, last_ms: time_ms });
+                lost.serial_max = lost.serial_max.max(serial);
+                lost.first_ms = lost.first_ms.min(time_ms);
+                lost.last_ms = lost.last_ms.max(time_ms);
+            }
+        }
+    }
+}
+
+/// FNV-1a. The hashes are on flash, so they must not change with the compiler.
+struct Fnv(u64);
+
+impl Hasher for Fnv {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 =
+            bytes.iter().fold(self.0, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3));
+    }
+
+    fn write_usize(&mut self, number: usize) {
+        self.write_u64(number as u64);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
+    let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
     value.hash(&mut hasher);
     hasher.finish()
 }
