@@ -24,7 +24,7 @@ use gatewayd_ingest::{Collector, Points, Route, Taken, import};
 use gatewayd_series::{LinePoint, LineStyle, LineWriter};
 
 use super::parcel::Item;
-use super::{Context, UplinkContext, Uplinks};
+use super::{Context, UplinkContext, UplinkOutput, Uplinks};
 pub(super) use answers::review;
 use births::Births;
 use routes::Routes;
@@ -159,9 +159,11 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
     let mut counts = BatchCounts::default();
     let mut are_all_written = true;
     for item in items {
-        let Some(taken) = take(&item.held.message) else { continue };
         let serial = serial_of(item);
         let is_replayed = item.is_replayed();
+        let place = Place { serial, is_replayed };
+        counts.begin_message(place);
+        let Some(taken) = take(&item.held.message) else { continue };
         let (collector, takers) = if is_replayed && import::is_message(&taken.payload) {
             let collection = item.serial().split('/').next().unwrap_or(uplink).into();
             (&mut *replay_collector, vec![Taken { collection, tag: Some(import::mark()), ..taken }])
@@ -181,7 +183,7 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
         }
         let bytes_before = text.len();
         for (taken, points) in takers.iter().zip(&all_points) {
-            let times_ns = far_end.times.assign(&mut counts, points, Place { serial, is_replayed });
+            let times_ns = far_end.times.assign(&mut counts, points, place);
             far_end.put_lines(&mut text, taken, points, times_ns);
         }
         far_end.types.note_written(&mut far_end.writer, serial);
@@ -191,9 +193,15 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
         let has_more = context.broker.spool_account(context.spool).waiting > items.len() as u64;
         let may_go_on =
             has_more || last.is_replayed() || context.now.wall.0.cast_signed() <= counts.last_ms();
-        far_end.times.end_batch(&counts, (serial_of(first), serial_of(last)), may_go_on);
+        far_end.times.end_batch(&counts, serial_of(first), may_go_on);
     }
     far_end.keep(context.now, context.broker, uplink);
+    if std::mem::take(&mut far_end.routes.has_unreadable) {
+        let line = format!(
+            "{uplink}  its former routes are no longer valid, so waiting messages go by the present ones"
+        );
+        context.shared.outputs.push_back(UplinkOutput::Notice { troubled: true, line });
+    }
     are_all_written.then_some(text)
 }
 

@@ -9,6 +9,7 @@ use gatewayd_test_support::driver::World;
 use gatewayd_test_support::packet::quote;
 use gatewayd_uplink::{Order, Replay};
 
+use super::cloud::Answer;
 use super::site::{HTTP, Site, parse};
 
 const INFLUXQL: &str = "field_names = 'influxql'\n";
@@ -287,4 +288,27 @@ fn readings_with_their_time_of_arrival_are_the_same_points_when_sent_again_and_r
     assert_eq!(arrived_through_cuts(&mut site), expected);
     replay(&mut site, "a");
     assert_eq!(arrived_through_cuts(&mut site), expected);
+}
+
+#[test]
+fn parked_messages_of_a_burst_replace_no_other_point() {
+    for (every, is_exact) in [(150, true), (4, false)] {
+        let mut site = site(&format!("{INFLUXQL}batch.messages = 3\n"));
+        publish(
+            &mut site,
+            "a",
+            (0..200).map(|value| format!("{{\"v\":{value},\"bad\":{}}}", value % every == 3)),
+        );
+        site.cloud.answer =
+            Box::new(|one| if one.body.contains("bad=true") { Answer::Refuse } else { Answer::Confirm });
+        let mut lines = arrived(&mut site);
+        site.pass(600);
+        assert!(site.status().parked >= 150 / every, "{:?}", site.status());
+        site.cloud.answer = Box::new(|_| Answer::Confirm);
+        site.order(Order::Flush { parked: true });
+        lines.extend(arrived(&mut site));
+        let at_ns = |line: &String| line.rsplit(' ').next().unwrap().parse::<u128>().unwrap() % 1_000_000;
+        let times: BTreeSet<u128> = lines.iter().map(at_ns).collect();
+        assert_eq!((lines.len(), times.len(), times.last() == Some(&199)), (200, 200, is_exact));
+    }
 }
