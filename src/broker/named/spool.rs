@@ -44,8 +44,8 @@ const SEGMENTS_MAX: usize = 8;
 const SERIALS_RESERVED: u64 = 1_000_000_000;
 
 /// A start skips up to this many serial numbers when the clock cannot tell it from other starts on the same
-/// record, as after a restore. Thirty years of daily starts stay below 2^53, which JSON's numbers hold.
-const SERIALS_SKIPPED_MAX: u64 = 1 << 40;
+/// record, as after a restore. They are the microseconds of 19 hours, so the clock catches up with daily starts.
+const SERIALS_SKIPPED_MAX: u64 = 1 << 36;
 
 /// A message that no acknowledgement waits for reaches flash within this.
 const UNACKNOWLEDGED_FLUSH: Duration = Duration::from_secs(1);

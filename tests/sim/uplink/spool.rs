@@ -234,6 +234,7 @@ fn gateways_that_are_restored_from_one_backup_give_out_serial_numbers_that_lie_f
         let mut serials: Vec<u64> = site.cloud.stored.iter().map(|one| serial(&one.id)).collect();
         serials.sort_unstable();
         assert_eq!(site.cloud.bodies(), ["0", "1", "2", "3", "4"]);
-        assert!(serials.windows(2).all(|pair| pair[1] - pair[0] > 1_000_000_000), "{serials:?}");
+        assert!(serials.windows(2).all(|pair| pair[1] - pair[0] > 10_000_000), "{serials:?}");
+        assert!((5_000_000_000..86_400_000_000).contains(&(serials[4] - serials[1])), "{serials:?}");
     }
 }
