@@ -32,8 +32,8 @@ pub(super) struct Packed {
 
 impl Parcel {
     /// Offers the parcel to the link. With batching on, a lone message is a batch of one, so that consumers
-    /// see one format, unless `batch_form` allows both. `None` when the batch is to be halved: it has turned out
-    /// larger than `batch.bytes`, or than its messages.
+    /// see one format, unless `batch_form` allows both. `None` when the batch is to be cut: it has turned out
+    /// larger than `batch.bytes`, or [`Parcel::goes_singly`].
     pub fn offer(
         &mut self,
         context: &mut UplinkContext<'_>,
@@ -42,7 +42,7 @@ impl Parcel {
     ) -> Option<Offer> {
         let Connection { link, wire, .. } = to;
         let UplinkContext { now, config, .. } = *context;
-        let is_plain = config.batch.messages == 1 || self.first().is_receipt();
+        let is_plain = config.batch.messages == 1 || self.first().is_receipt() || self.goes_singly;
         if is_plain && config.body == Body::Payload {
             let shaped = context.shared.shaped(config, &self.first().held.message);
             let mut outgoing = self.first().outgoing(context);
@@ -88,7 +88,8 @@ impl Parcel {
             redelivered: first.redelivered,
         };
         if self.is_cheaper_singly(context, &batch) {
-            return (self.items.len() == 1).then(|| link.offer(now, token, &first.outgoing(context), wire));
+            self.goes_singly = true;
+            return None;
         }
         Some(link.offer(now, token, &batch, wire))
     }
@@ -97,7 +98,7 @@ impl Parcel {
     fn is_cheaper_singly(&self, context: &UplinkContext<'_>, batch: &Outgoing<'_>) -> bool {
         let (config, shared) = (context.config, &*context.shared);
         if shared.batch_forms.get(&config.name) != Some(&BatchForm::Cheapest)
-            || self.items.len() == 1 && self.first().needs_line(config, shared)
+            || self.items.iter().any(|item| item.needs_line(config, shared))
         {
             return false;
         }
@@ -150,7 +151,8 @@ impl Item {
         let has_other_id = || {
             shared.protocols.forwarded_id(message).is_some() || self.id(config, shared).len() > ID_BYTES_MAX
         };
-        config.protocol == Protocol::Http && is_deletion(message) || is_for_gateway(config) && has_other_id()
+        config.protocol == Protocol::Http && is_deletion(message)
+            || config.batches_for_gateway() && has_other_id()
     }
 
     fn outgoing<'a>(&'a self, context: &'a UplinkContext<'_>) -> Outgoing<'a> {
@@ -199,7 +201,7 @@ impl Item {
     fn put_line(&self, out: &mut Vec<u8>, config: &Uplink, shared: &Shared) {
         let message = &self.held.message;
         let arrival = shared.protocols.arrival(message);
-        let is_for_gateway = is_for_gateway(config);
+        let is_for_gateway = config.batches_for_gateway();
         let is_mqtt = config.protocol.is_mqtt();
         let shows_key =
             config.batch_topic.is_some() && (is_mqtt || config.routing_key.contains(TOPIC_PLACEHOLDER));
@@ -227,11 +229,6 @@ fn least_bytes(outgoing: &Outgoing<'_>, config: &Uplink) -> usize {
     let headers =
         outgoing.headers.iter().map(|(name, value)| HEADER_FRAMING_BYTES + name.len() + value.least_bytes());
     bytes + outgoing.id.len() + outgoing.content_type.map_or(0, str::len) + headers.sum::<usize>()
-}
-
-/// True when the far end is a gateway that unpacks the batches.
-pub(super) fn is_for_gateway(config: &Uplink) -> bool {
-    config.batch_topic.as_ref().is_some_and(|topic| topic.starts_with(batch::TOPIC_PREFIX))
 }
 
 /// Turns a topic into a key of the uplink's protocol, and such a key back into a topic.

@@ -49,6 +49,8 @@ pub(super) struct Parcel {
     /// The parcel is a part of a batch to which the far end objected. It outlasts a connection, since its
     /// messages would be gathered into the same batch again.
     pub is_half: bool,
+    /// The messages take fewer bytes without a batch around them.
+    pub goes_singly: bool,
     /// The batch's body, kept while the link has no credit for it.
     pub packed: Option<Box<Packed>>,
 }
@@ -134,6 +136,7 @@ impl Parcel {
             first_objected: None,
             is_alone: false,
             is_half: false,
+            goes_singly: false,
             packed: None,
         }
     }
@@ -145,6 +148,19 @@ impl Parcel {
     /// The deliveries to settle.
     pub fn tags(&self) -> impl Iterator<Item = (QueueIndex, u64)> {
         self.items.iter().map(|item| (item.queue, item.tag))
+    }
+
+    /// A parcel for each message. They inherit the objections to the batch.
+    pub fn into_singles(mut self) -> Vec<Self> {
+        let items = std::mem::take(&mut self.items);
+        let single = |item: Item| Self {
+            key: item.key.clone(),
+            bytes: item.bytes(),
+            items: vec![item],
+            packed: None,
+            ..self
+        };
+        items.into_iter().map(single).collect()
     }
 
     /// Cuts a batch in two. The halves inherit the objections to it.

@@ -187,7 +187,7 @@ fn batches_that_save_no_bytes_are_warned_of() {
     for (keys, warns) in [
         ("protocol = 'mqtt311'", true),
         ("gateway_headers = false", true),
-        ("protocol = 'mqtt311'\nbatch_topic = '$batch/{id}/{name}'", false),
+        ("protocol = 'mqtt311'\ncompress = 'gzip'", false),
         ("", false),
     ] {
         let edge = Daemon::new("uplink-edge", &format!("{bridge}{keys}"));

@@ -40,6 +40,12 @@ pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
             findings.refuse(&key, "has no effect on line protocol; remove it");
         } else if uplink.batch.messages == 1 {
             findings.refuse(&key, "needs batches; set batch.messages, for example to 500");
+        } else if uplink.batches_for_gateway()
+            && (uplink.protocol == Protocol::Mqtt311 || !uplink.gateway_headers)
+        {
+            let text = "a single message would reach the other gateway without its time; remove this key, or use \
+                        MQTT 5 or AMQP with gateway_headers";
+            findings.refuse(&key, text);
         }
     }
 }

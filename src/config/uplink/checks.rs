@@ -179,9 +179,6 @@ fn check_batches(uplink: &mut Uplink, report: &mut Report<'_>) {
     if uplink.batch.messages == 1 {
         let of_batches = [("batch_topic", uplink.batch_topic.is_some()), ("compress", uplink.gzips)];
         report.refuse_set(&of_batches, "needs batches; set batch.messages, for example to 500");
-    } else if !report.is_written("compress") {
-        // Every gateway that unpacks batches reads gzip.
-        uplink.gzips |= uplink.batch_topic.as_ref().is_some_and(|topic| topic.starts_with("$batch/"));
     }
     if uplink.batch_topic.is_some() && uplink.address.contains(super::TOPIC_PLACEHOLDER) {
         report.refuse("batch_topic", "cannot be used with {topic} in address; write a fixed address");

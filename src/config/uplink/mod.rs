@@ -125,7 +125,7 @@ uplink_tables! {
         batch: Batch = Batch::default(), Nested;
         /// Remote topic for batches that span topics. Another gatewayd unpacks `"$batch/{id}/{name}"`.
         batch_topic: Option<String> = None, OrEmpty(SHORT_TEXT, "that of the messages");
-        /// Compression of batches. On a `$batch/` topic the default is `"gzip"`.
+        /// Compression of batches.
         gzips as "compress": bool = false, Words(&[("none", false), ("gzip", true)]);
         /// Average sending rate.
         bits_per_s as "bandwidth": Option<u64> = None, OrEmpty(BANDWIDTH, "unlimited");
@@ -429,6 +429,13 @@ impl Uplink {
         self.user = given.user;
         self.password = given.password.map(|password| Credential { place: None, password });
         Ok(())
+    }
+
+    /// True when the far end is a gateway that unpacks the batches.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn batches_for_gateway(&self) -> bool {
+        self.batch_topic.as_ref().is_some_and(|topic| topic.starts_with("$batch/"))
     }
 
     /// True when a batch may hold messages with different keys or topics.

@@ -6,7 +6,6 @@ use gatewayd_config::uplink::{Protocol, Uplink};
 
 use crate::link::Outcome;
 use crate::objections::Objection;
-use crate::packing::is_for_gateway;
 
 /// What the sender does with a parcel that has its answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,7 +30,7 @@ pub(super) enum Meaning {
 pub(super) fn meaning(outcome: &Outcome, messages: usize, is_last: bool, config: &Uplink) -> Meaning {
     let is_batch = messages > 1;
     // A gateway judges each message of a batch, and any other broker only the batch's key.
-    let is_unpacked = is_batch && is_for_gateway(config);
+    let is_unpacked = is_batch && config.batches_for_gateway();
     match *outcome {
         Outcome::Confirmed => Meaning::Taken,
         // A broker's return costs it nothing, while a web server gives the same status when it is broken.

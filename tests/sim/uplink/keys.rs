@@ -48,6 +48,11 @@ fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
         (AMQP, "compress = 'gzip'", "needs batches"),
         (AMQP, "session_id = '{id}'", "amqp10"),
         (MQTT5, "batch_form = 'cheapest'", "bridge.cloud.batch_form: needs batches"),
+        (
+            MQTT5,
+            "protocol = 'mqtt311'\nbatch.messages = 9\nbatch_topic = '$batch/a/b'\nbatch_form = 'cheapest'",
+            "without its time",
+        ),
         (MQTT5, "state_topic = 'a/#'", "is no topic"),
         (MQTT5, "exchange = 'x'", "unknown key"),
     ] {

@@ -81,10 +81,22 @@ fn the_cheapest_form_never_costs_more_than_single_messages() {
 }
 
 #[test]
-fn batches_for_a_gateway_have_gzip_unless_that_is_turned_off() {
+fn messages_that_go_singly_keep_their_order_through_a_passing_failure() {
+    let keys = "batch.messages = 9\nbatch_form = 'cheapest'\ngateway_headers = false";
+    let mut site = Site::offline(HTTP, keys);
+    let mut answers = [Answer::Fail].into_iter();
+    site.cloud.answer = Box::new(move |_| answers.next().unwrap_or(Answer::Confirm));
+    site.publish(0..3);
+    site.go_online();
+    site.pass(20);
+    assert_eq!(site.cloud.bodies(), ["0", "1", "2"]);
+}
+
+#[test]
+fn batches_over_300_topics_save_bytes_in_mqtt_311_only_with_gzip() {
     let keys = "batch.messages = 100\nbatch_topic = '$batch/{id}/{name}'\n";
     let [(singly, _), (packed, _), (plain, _)] =
-        ["", keys, &format!("{keys}compress = 'none'")].map(|keys| cost(MQTT311, keys, 300, 300));
+        ["", &format!("{keys}compress = 'gzip'"), keys].map(|keys| cost(MQTT311, keys, 300, 300));
     show(format_args!("300 topics: {singly} bytes singly, {packed} in batches, {plain} without gzip"));
     assert!(packed < singly / 2 && plain > singly, "{singly} {packed} {plain}");
 }
