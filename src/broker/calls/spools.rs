@@ -29,8 +29,8 @@ impl Broker {
 
     /// Opens the spool of this name and creates what it lacks.
     ///
-    /// Serial numbers continue above the stored reservation and above the clock in microseconds, so they keep
-    /// rising when either is lost. `random` keeps apart two starts that had neither.
+    /// Serial numbers continue above the stored reservation and above the clock in microseconds. `random` keeps
+    /// apart two starts on one reservation, so after its loss they may begin below those that were used.
     pub fn open_spool(&mut self, now: Now, name: &str, random: u64) -> SpoolIndex {
         self.in_named(now, |named| named.open_spool(name, random))
     }

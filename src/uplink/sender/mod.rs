@@ -479,8 +479,12 @@ impl Sender {
                 break offer;
             }
             let oversized = self.staged.pop_front()?;
-            self.window.remove(&oversized);
-            self.halve(oversized);
+            if oversized.goes_singly {
+                oversized.into_singles().into_iter().rev().for_each(|single| self.staged.push_front(single));
+            } else {
+                self.window.remove(&oversized);
+                self.halve(oversized);
+            }
         };
         if offer == Offer::Full {
             return None;
