@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import plant from "../../tests/interop/programs/plant.cjs";
 
 const [program, seconds = "60", series = "2000"] = process.argv.slice(2);
-const [SERIES, VIEWERS, TILES, DAY_READINGS] = [Number(series), 10, 60, 288];
+const [SERIES, VIEWERS, TILES, DAY_READINGS, AT_ONCE] = [Number(series), 10, 60, 288, 8];
 /** A loopback address of this process alone. */
 const host = `127.${64 + ((process.pid >> 16) % 64)}.${(process.pid >> 8) % 256}.${process.pid % 256}`;
 const api = `http://${host}:20002/api/v1`;
@@ -45,10 +45,15 @@ async function get(path) {
 /** @param {number} at */
 const topicOf = at => `sensors/${at % 20}/${at % SERIES}`;
 
-await sleep(2000);
-for (let at = 0; at < SERIES; at++) {
+/** @param {number} at */
+async function publishDay(at) {
   const day = Array.from({ length: DAY_READINGS }, (_, step) => ({ ts: Date.now() - (DAY_READINGS - step) * 300_000, value: (at + step) % 97 }));
   await (await fetch(`${api}/publish?topic=${topicOf(at)}`, { method: "POST", body: JSON.stringify({ day }) })).arrayBuffer();
+}
+
+await sleep(2000);
+for (let from = 0; from < SERIES; from += AT_ONCE) {
+  await Promise.all(Array.from({ length: Math.min(AT_ONCE, SERIES - from) }, (_, at) => publishDay(from + at)));
 }
 while ((await get("collections"))[0].readings < SERIES * DAY_READINGS) await sleep(500);
 
