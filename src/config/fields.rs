@@ -1,7 +1,7 @@
 //! A table of binary fields: `fields.NAME = { ... }`. A field has the keys of its place, which differ between a poll
 //! and a route, and the keys that say how its bytes become a value.
 
-use gatewayd_ingest::binary::{FIELDS_MAX, Field, Fields, Number, Order, Placed, Type};
+use gatewayd_ingest::binary::{FIELDS_MAX, Field, Fields, Number, Order, Placed, Sentinel, Type};
 use toml::de::DeValue;
 
 use super::error::Problem;
@@ -42,8 +42,8 @@ keys! {
         scale: Number, Factor;
         /// Is added after scaling.
         offset: Number, Factor;
-        /// Raw values that mean "no value".
-        missing: Vec<u64>, List(PATTERN);
+        /// Raw values that mean "no value": `-9999`, or in quotes hexadecimal digits such as `"ffff"`.
+        missing: Vec<Sentinel>, List(PatternOrNumber);
         /// Unit of the scaled value.
         unit: Option<String>, OrEmpty(UNIT, "none");
     }
@@ -70,16 +70,52 @@ impl<T, F: Form<T>> Form<Option<T>> for Optional<F> {
     }
 }
 
-/// A number with the decimal digits that the file has.
+/// A number with the decimal digits that the file has. `None` for any other value.
+fn number_in(value: &DeValue<'_>) -> Option<Number> {
+    match value {
+        DeValue::Float(float) => Number::parse(float.as_str()),
+        DeValue::Integer(integer) => {
+            Number::parse(&i128::from_str_radix(integer.as_str(), integer.radix()).ok()?.to_string())
+        }
+        _ => None,
+    }
+}
+
+/// The form of an item of `missing`.
+struct PatternOrNumber;
+
+impl Form<Sentinel> for PatternOrNumber {
+    fn read(&self, written: &mut Written<'_>) -> Option<Sentinel> {
+        match written.value() {
+            DeValue::Integer(integer) if integer.radix() == 16 => {
+                let pattern = u64::from_str_radix(integer.as_str(), 16).ok();
+                pattern.map(Sentinel::Pattern).or_else(|| written.bad_value("has more than 8 bytes"))
+            }
+            value => number_in(value)
+                .map(Sentinel::Number)
+                .or_else(|| PATTERN.read(written).map(Sentinel::Pattern)),
+        }
+    }
+
+    fn show(&self, sentinel: &Sentinel) -> Option<String> {
+        match sentinel {
+            Sentinel::Pattern(pattern) => PATTERN.show(pattern),
+            Sentinel::Number(number) => Some(number.to_string()),
+        }
+    }
+
+    fn describe(&self) -> Description {
+        Description::of(format!("a number, or {}", PATTERN.0))
+    }
+}
+
+/// The form of a scale and of an offset.
 struct Factor;
 
 impl Form<Number> for Factor {
     fn read(&self, written: &mut Written<'_>) -> Option<Number> {
         let number = match written.value() {
-            DeValue::Float(float) => Number::parse(float.as_str()),
-            DeValue::Integer(integer) => i64::from_str_radix(integer.as_str(), integer.radix())
-                .ok()
-                .and_then(|integer| Number::parse(&integer.to_string())),
+            value @ (DeValue::Float(_) | DeValue::Integer(_)) => number_in(value),
             DeValue::String(text) if Number::parse(text).is_some() => {
                 return written.wrong_type(&format!("{text} without quotes"));
             }
@@ -197,12 +233,33 @@ fn check_field(field: &Field) -> Result<(), String> {
     if field.missing.len() > MISSING_MAX {
         return Err(format!("has more than {MISSING_MAX} values in `missing`"));
     }
-    match field.missing.iter().find(|pattern| pattern.unbounded_shr(size.into()) != 0) {
-        Some(pattern) => {
+    field.missing.iter().try_for_each(|sentinel| check_sentinel(field, *sentinel))
+}
+
+/// Refuses a value of `missing` that the field can never have.
+fn check_sentinel(field: &Field, sentinel: Sentinel) -> Result<(), String> {
+    let (kind, size) = (field.kind.name(), field.kind.bits());
+    match sentinel {
+        Sentinel::Pattern(pattern) if pattern.unbounded_shr(size.into()) != 0 => {
             Err(format!("has \"{pattern:x}\" in `missing`, but the type {kind} has only {} digits", size / 4))
         }
-        None => Ok(()),
+        Sentinel::Number(number) if !field.kind.is_float() && !can_be(field, number.to_f64()) => {
+            Err(format!(
+                "has {number} in `missing`, which it cannot be: write the value before `scale`, or hexadecimal digits in quotes"
+            ))
+        }
+        _ => Ok(()),
     }
+}
+
+/// Whether the integer of a field can have this value. A flag has none.
+fn can_be(field: &Field, value: f64) -> bool {
+    let Some(bits) = field.bits.or_else(|| field.bit.is_none().then_some(field.kind.bits())) else {
+        return false;
+    };
+    let count = 2_f64.powi(bits.into());
+    let least = if field.kind.is_signed() { -count / 2.0 } else { 0.0 };
+    value.fract() == 0.0 && (least..=least + count - 1.0).contains(&value)
 }
 
 fn check_name(name: &str) -> Result<(), String> {
@@ -215,8 +272,11 @@ fn check_name(name: &str) -> Result<(), String> {
     ))
 }
 
-/// A pattern has whole bytes. That refuses most decimal numbers, such as 65535 and 32767.
+/// Decimal numbers in quotes are refused where they can be told: a pattern has whole bytes, and is not all nines.
 fn parse_pattern(text: &str) -> Result<u64, String> {
+    if !text.is_empty() && text.bytes().all(|digit| digit == b'9') {
+        return Err(format!("would be hexadecimal: write {text} without quotes, or \"0x{text}\""));
+    }
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let is_whole = digits.len().is_multiple_of(2) && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     let pattern = u64::from_str_radix(digits, 16).ok().filter(|_| is_whole);
@@ -225,7 +285,7 @@ fn parse_pattern(text: &str) -> Result<u64, String> {
 
 fn show_pattern(pattern: u64) -> String {
     let digits = format!("{pattern:x}");
-    if digits.len().is_multiple_of(2) { digits } else { format!("0{digits}") }
+    if digits.len().is_multiple_of(2) { format!("0x{digits}") } else { format!("0x0{digits}") }
 }
 
 fn parse_unit(text: &str) -> Result<String, String> {

@@ -225,11 +225,11 @@ impl<'d> Decoder<'d> {
         Ok(())
     }
 
-    /// A payload that is nothing but bytes becomes an object of its fields. Without any, it is kept as it came.
+    /// A payload that is nothing but bytes becomes an object of its fields.
     fn binary(&mut self, layout: &Layout) -> Result<(), Fault> {
         match layout.of_payload(&self.taken.payload, &self.origin, &mut self.faults) {
             Some(json) => self.fields(json.into(), None),
-            None => self.add(self.origin.clone(), self.taken.payload.clone(), None),
+            None => self.add(self.origin.clone(), layout.unread(&self.taken.payload).into(), None),
         }
     }
 

@@ -16,11 +16,13 @@ pub(super) const COLUMN_NAMES: &str = "column_names";
 pub(super) const NOT_A_NUMBER: &str = "not_a_number";
 /// A birth of Sparkplug is filed at its arrival.
 pub(super) const BIRTH_OUT_OF_ORDER: &str = "birth_out_of_order";
+/// A payload lacks what `decode_if` asks for.
+pub(super) const UNDECIDED: &str = "undecided";
 
 /// Whether this name stands for a remark. A remark tells how a payload was read, and does not make it
 /// malformed.
 pub(super) fn is_remark(name: &str) -> bool {
-    [SKIPPED_LINE, COLUMN_NAMES, NOT_A_NUMBER, BIRTH_OUT_OF_ORDER].contains(&name)
+    [SKIPPED_LINE, COLUMN_NAMES, NOT_A_NUMBER, BIRTH_OUT_OF_ORDER, UNDECIDED].contains(&name)
 }
 
 /// A fault with the part of the payload that has it.

@@ -9,8 +9,12 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::{Condition, Item, Origin, Path, members};
 
 use super::{Fields, Value};
-use crate::faults::{Fault, Faults};
+use crate::csv::UNREAD;
+use crate::faults::{Fault, Faults, UNDECIDED};
 use crate::tags::text_of;
+
+const NOT_HEX: &str = "not_hex";
+const NOT_BASE64: &str = "not_base64";
 
 /// The layouts of the routes that have fields, by the route's name.
 pub type Layouts = BTreeMap<String, Layout>;
@@ -63,10 +67,21 @@ struct Attempt {
 }
 
 impl Layout {
-    /// The fields of a payload that is nothing but the bytes, as a JSON object. `None` leaves the payload as it is.
+    /// The fields of a payload that is nothing but the bytes, as a JSON object. `None` if it is not decoded.
     pub(crate) fn of_payload(&self, payload: &[u8], origin: &Origin, faults: &mut Faults) -> Option<String> {
         let attempt = self.attempt(payload, "{}");
         self.accept(attempt, "{}", origin, |(name, why)| faults.note(name, payload, || why))
+    }
+
+    /// The reading of a payload that is not decoded. Stored bare, bytes such as `1202` would pass for a value.
+    pub(crate) fn unread(&self, payload: &[u8]) -> String {
+        let text = match self.encoding {
+            Encoding::Raw => payload.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(hex_digit).collect(),
+            Encoding::Hex | Encoding::Base64 => String::from_utf8_lossy(payload),
+        };
+        let mut object = Object::default();
+        object.string(UNREAD, &text);
+        object.into_string()
     }
 
     /// A document with the fields of its member `bytes_from`. `None` leaves the document as it is.
@@ -80,7 +95,8 @@ impl Layout {
         self.accept(attempt, json, origin, |(name, why)| faults.note(name, member.unwrap_or(json), || why))
     }
 
-    /// A payload that fails `decode_if` has another layout, so nothing is wrong with it.
+    /// A payload that fails `decode_if` has another layout, so nothing is wrong with it. Where the condition cannot be
+    /// judged, its own text may be wrong, or the encoding.
     fn accept(
         &self,
         attempt: Attempt,
@@ -90,20 +106,22 @@ impl Layout {
     ) -> Option<String> {
         let payload = attempt.json.as_deref().unwrap_or(json).as_bytes();
         let item = Item { time: 0, estimated: false, measured: false, origin, payload };
-        if self.decode_if.as_ref().is_some_and(|criterion| criterion.condition.judge(&item) != Some(true)) {
-            return None;
+        let holds = self.decode_if.as_ref().map_or(Some(true), |criterion| criterion.condition.judge(&item));
+        match (holds, attempt.fault) {
+            (Some(false), _) | (Some(true), None) => {}
+            (Some(true), Some(fault)) | (None, Some(fault @ (NOT_HEX | NOT_BASE64, _))) => note(fault),
+            (None, _) => {
+                note((UNDECIDED, "not decoded: it lacks a value that decode_if asks for".to_owned()))
+            }
         }
-        if let Some(fault) = attempt.fault {
-            note(fault);
-        }
-        attempt.json
+        attempt.json.filter(|_| holds == Some(true))
     }
 
     fn attempt(&self, written: &[u8], json: &str) -> Attempt {
         let decoded = match self.encoding {
             Encoding::Raw => return self.decode(written, json),
-            Encoding::Hex => from_hex(written).ok_or(("not_hex", "not pairs of hexadecimal digits")),
-            Encoding::Base64 => from_base64(written).ok_or(("not_base64", "not Base64")),
+            Encoding::Hex => from_hex(written).ok_or((NOT_HEX, "not pairs of hexadecimal digits")),
+            Encoding::Base64 => from_base64(written).ok_or((NOT_BASE64, "not Base64")),
         };
         match decoded {
             Ok(bytes) => self.decode(&bytes, json),
@@ -142,10 +160,21 @@ impl Layout {
     }
 }
 
+fn hex_digit(nibble: u8) -> char {
+    char::from(b"0123456789abcdef"[usize::from(nibble)])
+}
+
+/// A text without white space and quotes around it.
+fn unquoted(text: &[u8]) -> &[u8] {
+    match text.trim_ascii() {
+        [b'"', inside @ .., b'"'] => inside,
+        bare => bare,
+    }
+}
+
 /// Reads pairs of digits. `0x` may stand in front, and white space, `:` or `-` between two pairs.
 fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
-    let text = text.trim_ascii();
-    let text = text.strip_prefix(b"0x").unwrap_or(text);
+    let ([b'0', b'x' | b'X', text @ ..] | text) = unquoted(text);
     let digit = |byte: u8| u8::try_from(char::from(byte).to_digit(16)?).ok();
     let mut bytes = Vec::with_capacity(text.len() / 2);
     for group in text.split(|byte| byte.is_ascii_whitespace() || matches!(byte, b':' | b'-')) {
@@ -165,7 +194,7 @@ fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
         _ => *byte,
     };
     let text: Vec<u8> =
-        text.trim_ascii().iter().filter(|byte| !matches!(byte, b'\r' | b'\n')).map(standard).collect();
+        unquoted(text).iter().filter(|byte| !matches!(byte, b'\r' | b'\n')).map(standard).collect();
     let unpadded = text.strip_suffix(b"==").or_else(|| text.strip_suffix(b"=")).unwrap_or(&text);
     BASE64_STANDARD_NO_PAD.decode(unpadded).ok()
 }

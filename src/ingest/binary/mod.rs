@@ -88,7 +88,8 @@ impl Type {
         matches!(self, Self::F32 | Self::F64)
     }
 
-    const fn is_signed(self) -> bool {
+    #[must_use]
+    pub const fn is_signed(self) -> bool {
         matches!(self, Self::I8 | Self::I16 | Self::I24 | Self::I32 | Self::I64)
     }
 }
@@ -142,8 +143,7 @@ pub struct Field {
     pub bits: Option<u8>,
     pub scale: Number,
     pub offset: Number,
-    /// Patterns of the whole type that stand for no value, with the most significant byte first.
-    pub missing: Vec<u64>,
+    pub missing: Vec<Sentinel>,
     /// The unit of the scaled value, for display.
     pub unit: Option<String>,
 }
@@ -163,10 +163,19 @@ impl Default for Field {
     }
 }
 
+/// What a device sends when it has no value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Sentinel {
+    /// The bits of the whole type, with the most significant byte first.
+    Pattern(u64),
+    /// The field's number before it is scaled.
+    Number(Number),
+}
+
 /// What a field holds. It is displayed as JSON.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Value {
-    /// The device has no value: it sent a pattern of [`Field::missing`], NaN or infinity.
+    /// The device has no value: it sent one of [`Field::missing`], NaN or infinity.
     Missing,
     Flag(bool),
     Number(Number),
@@ -212,7 +221,7 @@ impl Field {
             return Value::Missing;
         }
         let pattern = lowest(order.pattern(bytes), self.kind.bits());
-        if self.missing.contains(&pattern) {
+        if self.missing.contains(&Sentinel::Pattern(pattern)) {
             return Value::Missing;
         }
         let shifted = pattern.unbounded_shr(self.bit.unwrap_or(0).into());
@@ -224,6 +233,7 @@ impl Field {
             Type::F64 => Number::of_float(f64::from_bits(pattern)),
             _ => Some(self.integer(shifted)),
         };
+        let number = number.filter(|number| !self.missing.contains(&Sentinel::Number(*number)));
         number.and_then(|number| number.scaled(self.scale, self.offset)).map_or(Value::Missing, Value::Number)
     }
 

@@ -26,7 +26,7 @@ const AMBIGUOUS_NUMBER: &str = "ambiguous_number";
 const NEW_COLUMNS: &str = "new_columns";
 
 /// The field that has the text of a bad row. As a bare payload, a row such as `3` would count as a number.
-const UNREAD: &str = "_unread";
+pub(super) const UNREAD: &str = "_unread";
 /// What spreadsheets write before the sums below a table, in lower case.
 const TOTALS: [&str; 10] =
     ["total", "totals", "grand total", "sum", "summe", "gesamt", "totale", "totaal", "average", "mittelwert"];

@@ -71,6 +71,12 @@ fn a_field_has_the_value_that_its_keys_describe() {
         ("bit = 5, bits = 11, offset = 1600", "ac36", "2977"),
         ("type = 'i16', bit = 4, bits = 12", "ffe0", "-2"),
         ("type = 'i32', order = 'cdab', missing = ['0x80000000']", "00008000", "null"),
+        ("scale = 0.1, missing = [9999]", "270f", "null"),
+        ("missing = [9999, 0x7fff]", "9999", "39321"),
+        ("type = 'i16', missing = [0x8000]", "8000", "null"),
+        ("type = 'i16', missing = -32768", "8000", "null"),
+        ("type = 'f32', missing = -999.9", "c479f99a", "null"),
+        ("bit = 5, bits = 11, missing = 2047", "ffe3", "null"),
         ("type = 'u32'", "0001", "null"),
     ] {
         assert_eq!(field(keys).decode(&bytes(hex)).to_string(), expected, "{keys} of {hex}");
@@ -116,6 +122,9 @@ fn a_mistake_in_the_fields_is_told_once() {
         ("fields.v = { byte = 0, missing = '65535' }", "\"ffff\" for 65535"),
         ("fields.v = { byte = 0, missing = 'ffffffff' }", "only 4 digits"),
         ("fields.v = { byte = 0, type = 'u24', order = 'cdab' }", "three bytes"),
+        ("fields.v = { byte = 0, missing = '9999' }", "9999 without quotes"),
+        ("fields.v = { byte = 0, type = 'i16', missing = 65535 }", "which it cannot be"),
+        ("fields.v = { byte = 0, scale = 0.1, missing = 999.9 }", "before `scale`"),
         ("fields._v = { byte = 0 }", "is not a name"),
         ("fields.v = 3", "is no table"),
         ("encoding = 'hex'", "ingest.r.fields: is missing"),
@@ -127,7 +136,7 @@ fn a_mistake_in_the_fields_is_told_once() {
         assert!(told.contains(expected) && told.lines().count() == 1, "{keys}: {told}");
     }
     let keys = "encoding = 'hex'\ndecode_if = 'b'\nfields.b = { byte = 0, bit = 0 }\n\
-        fields.v = { byte = 1, type = 'u32', order = 'cdab', scale = 1e-3, missing = ['0fff'], unit = '°C' }";
+        fields.v = { byte = 1, type = 'u32', order = 'cdab', scale = 1e-3, missing = ['0fff', '0x99', 99], unit = '°C' }";
     let config = parse_config(&route(keys)).unwrap();
     assert_eq!(parse_config(&config.show_effective()), Ok(config));
 }
@@ -142,16 +151,18 @@ fn bytes_are_read_raw_or_as_text_and_a_fault_keeps_what_it_can() {
     let nested = with("encoding = 'base64'\nbytes_from = 'up.data'");
     let each = with("encoding = 'hex'\nbytes_from = 'raw'\neach = 'payload'");
     let port = with("encoding = 'hex'\nbytes_from = 'd'\ndecode_if = 'port = 2'");
-    let cases: [(&str, &[u8], &str); 19] = [
+    let cases: [(&str, &[u8], &str); 24] = [
         (FIELDS, b"\x00\xe7\x00", r#"- {"h":0,"t":23.1}"#),
         (FIELDS, b"{}\n and more", r#"- {"h":10,"t":3161.3}"#),
         (FIELDS, b"\x80\x00\x01", r#"- {"h":1}"#),
         (FIELDS, b"\x00\xe7", r#"- {"t":23.1} | too_short"#),
-        (FIELDS, b"a", "- a | too_short"),
+        (FIELDS, b"a", r#"- {"_unread":"61"} | too_short"#),
         (&hex, b"0x00E7 2a\r\n", r#"- {"h":42,"t":23.1}"#),
-        (&hex, b"0:e7:2:a", "- 0:e7:2:a | not_hex"),
+        (&hex, b"0:e7:2:a", r#"- {"_unread":"0:e7:2:a"} | not_hex"#),
+        (&hex, b"123", r#"- {"_unread":"123"} | not_hex"#),
+        (&hex, br#""0X00e72a""#, r#"- {"h":42,"t":23.1}"#),
         (&base64, b"_-8qAA", r#"- {"h":42,"t":-1.7}"#),
-        (&base64, b"AO=cq", "- AO=cq | not_base64"),
+        (&base64, b"AO=cq", r#"- {"_unread":"AO=cq"} | not_base64"#),
         (&nested, br#"{"t":"x","up":{"data":"\/+8q"}}"#, r#"- {"up":{"data":"\/+8q"},"h":42,"t":-1.7}"#),
         (&nested, br#"{"up":{"data":""}}"#, r#"- {"up":{"data":""}} | too_short"#),
         (&nested, br#"{"up":{"data":null}}"#, r#"- {"up":{"data":null}} | no_bytes"#),
@@ -164,7 +175,10 @@ fn bytes_are_read_raw_or_as_text_and_a_fault_keeps_what_it_can() {
         (&port, br#"{"port":2,"d":"00e72a"}"#, r#"- {"port":2,"d":"00e72a","h":42,"t":23.1}"#),
         (&port, br#"{"port":5,"d":"00"}"#, r#"- {"port":5,"d":"00"}"#),
         (&port, br#"{"port":2,"d":"00"}"#, r#"- {"port":2,"d":"00"} | too_short"#),
-        (&with("decode_if = 'h = 1'"), b"abc", "- abc"),
+        (&with("decode_if = 'h = 1'"), b"123", r#"- {"_unread":"313233"}"#),
+        (&with("decode_if = 'h = 1'"), b"12", r#"- {"_unread":"3132"} | undecided"#),
+        (&with("encoding = 'hex'\ndecode_if = 'h = 1'"), b"zz", r#"- {"_unread":"zz"} | not_hex"#),
+        (&port, br#"{"Port":2,"d":"00e72a"}"#, r#"- {"Port":2,"d":"00e72a"} | undecided"#),
         (
             "time = 'ts'\nfields.ts = { byte = 0, type = 'u32' }",
             b"\x69\x24\x81\x01",
