@@ -59,7 +59,8 @@ async function firstPageMs() {
 async function measureViewers(what, fragment) {
   const pages = [];
   for (let viewer = 0; viewer < VIEWERS; viewer++) {
-    const page = await browser.newPage();
+    // A small window asks for the same, and leaves the processors to the gateway.
+    const page = await browser.newPage({ viewport: { width: 320, height: 200 } });
     page.on("response", response => (response.ok() ? answers++ : refusals++));
     await page.goto(origin + fragment(viewer));
     pages.push(page);
