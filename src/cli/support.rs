@@ -127,8 +127,14 @@ fn versions(subject: &Subject<'_>, now: Now, ask: &AskGateway<'_>, files: &dyn C
 }
 
 fn findings_of_gateway(ask: &AskGateway<'_>) -> Result<Vec<Finding>, String> {
-    serde_json::from_value(ask("/api/v1/doctor?no_payloads=true")?)
-        .map_err(|error| super::unreadable_answer(&error))
+    let answer = ask("/api/v1/doctor?no_payloads=true").or_else(|_| ask("/api/v1/doctor"))?;
+    let mut findings: Vec<Finding> =
+        serde_json::from_value(answer).map_err(|error| super::unreadable_answer(&error))?;
+    // A gateway of 0.4.0 does not know the parameter, and shows a payload after these words.
+    for Finding { text, .. } in &mut findings {
+        text.truncate(text.find("; the first was ").unwrap_or(text.len()));
+    }
+    Ok(findings)
 }
 
 fn finding_lines(findings: &[Finding]) -> String {

@@ -80,6 +80,10 @@ impl Form<ListenerKind> for ReleasedKind {
     fn describe(&self) -> Description {
         WORDS.describe()
     }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
+    }
 }
 
 /// The form of `kind` for [`LaterListener`]. It leaves the complaints to [`ReleasedKind`].
@@ -98,6 +102,10 @@ impl Form<Option<ListenerProtocol>> for NewerKind {
 
     fn describe(&self) -> Description {
         WORDS.describe()
+    }
+
+    fn harmless_part(&self, shown: &str) -> Option<String> {
+        Some(shown.to_owned())
     }
 }
 

@@ -101,6 +101,14 @@ impl Uplinks {
         };
         link.offer(now, Token(0), &outgoing, wire)
     }
+
+    /// What a probe has heard, without the uplink's secrets and those of its shaped body.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn test_reason(&self, now: Now, config: &Uplink, said: &str) -> crate::Reason {
+        let shaped = self.shared.shaped(config, &Message::received(now, &test_topic(config), b"{}"));
+        crate::Reason::new(said, config, shaped.iter().map(|message| &message.body[..]))
+    }
 }
 
 /// A topic that the uplink forwards and that no device has: a filter with `test` for its wildcards.

@@ -11,6 +11,7 @@ use super::alarms::is_deletion;
 use super::connector::Connection;
 use super::link::{CONTENT_ENCODING, HeaderValue, LinkEvent, Offer, Outcome, Outgoing, Token};
 use super::parcel::{Item, Parcel};
+use super::reason::PAYLOAD_BYTES_MAX;
 use super::{Shared, UplinkContext, line_protocol};
 
 /// The longest message-id that Azure Service Bus accepts.
@@ -45,6 +46,9 @@ impl Parcel {
         let is_plain = config.batch.messages == 1 || self.first().is_receipt() || self.goes_singly;
         if is_plain && config.body == Body::Payload {
             let shaped = context.shared.shaped(config, &self.first().held.message);
+            if let Some(message) = &shaped {
+                self.note_body(&message.body);
+            }
             let mut outgoing = self.first().outgoing(context);
             if let Some(message) = &shaped {
                 outgoing.message = message;
@@ -94,6 +98,10 @@ impl Parcel {
         Some(link.offer(now, token, &batch, wire))
     }
 
+    fn note_body(&mut self, body: &[u8]) {
+        self.made_body = body[..body.len().min(PAYLOAD_BYTES_MAX)].to_vec();
+    }
+
     /// True when the messages may go singly, and `batch` is not certain to take fewer bytes.
     fn is_cheaper_singly(&self, context: &UplinkContext<'_>, batch: &Outgoing<'_>) -> bool {
         let (config, shared) = (context.config, &*context.shared);
@@ -107,7 +115,7 @@ impl Parcel {
     }
 
     /// `None` when a message cannot be written as line protocol.
-    fn pack(&self, context: &mut UplinkContext<'_>) -> Option<Packed> {
+    fn pack(&mut self, context: &mut UplinkContext<'_>) -> Option<Packed> {
         let config = context.config;
         let mut lines = Vec::new();
         let content_type = match config.body {
@@ -117,6 +125,7 @@ impl Parcel {
             }
             Body::LineProtocol => {
                 lines = line_protocol::text(context, &self.items)?.into_bytes();
+                self.note_body(&lines);
                 "text/plain; charset=utf-8"
             }
         };

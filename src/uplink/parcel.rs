@@ -53,6 +53,8 @@ pub(super) struct Parcel {
     pub goes_singly: bool,
     /// The batch's body, kept while the link has no credit for it.
     pub packed: Option<Box<Packed>>,
+    /// The start of the body that was made of its messages by a shape or as line protocol, for [`Parcel::payloads`].
+    pub made_body: Vec<u8>,
 }
 
 /// A number of messages, and their size in total.
@@ -121,8 +123,9 @@ pub(super) fn find_key(topic: &str, config: &Uplink, former: &[BridgeTopic]) -> 
 }
 
 impl Parcel {
+    /// What an answer of the far end may repeat.
     pub fn payloads(&self) -> impl Iterator<Item = &[u8]> {
-        self.items.iter().map(|item| &item.held.message.body[..])
+        self.items.iter().map(|item| &item.held.message.body[..]).chain([&self.made_body[..]])
     }
 
     pub fn of(item: Item, now: Mono) -> Self {
@@ -138,6 +141,7 @@ impl Parcel {
             is_half: false,
             goes_singly: false,
             packed: None,
+            made_body: Vec::new(),
         }
     }
 
@@ -158,6 +162,7 @@ impl Parcel {
             bytes: item.bytes(),
             items: vec![item],
             packed: None,
+            made_body: Vec::new(),
             ..self
         };
         items.into_iter().map(single).collect()
@@ -172,6 +177,7 @@ impl Parcel {
             items,
             is_half: true,
             packed: None,
+            made_body: Vec::new(),
             ..self
         })
     }

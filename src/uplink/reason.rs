@@ -22,7 +22,9 @@ const KEY_BYTES_MIN: usize = 6;
 /// A shorter payload, such as `1` or `404`, could as well be the far end's own word.
 const PAYLOAD_BYTES_MIN: usize = 4;
 /// The start of each payload that is compared.
-const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
+pub(super) const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
+/// The parameters of a URL that are no secret.
+const OPEN_PARAMETERS: [&str; 6] = ["db", "rp", "bucket", "org", "precision", "u"];
 /// InfluxDB quotes a line after these words, and lines are not the payloads that they were made of.
 const BEFORE_LINE: &str = "unable to parse '";
 
@@ -31,22 +33,30 @@ const BEFORE_LINE: &str = "unable to parse '";
 pub struct Reason(String);
 
 impl Reason {
-    /// `payloads` are those of the messages that the far end may be speaking of.
+    /// `payloads` are those that the far end may be speaking of, as they were published and as they were sent.
     pub fn new<'a>(said: &str, config: &Uplink, payloads: impl IntoIterator<Item = &'a [u8]>) -> Self {
-        let mut text = Text::new(said);
-        for secret in secrets_of(config) {
-            text.hide_whole(&secret);
-            text.hide_parts(&secret);
+        // A secret may begin in the part that is shown and end behind it.
+        let said = shortened(said, 3 * REASON_CHARS_MAX).replace("\\\"", "\"");
+        let mut text = Text::new(&said);
+        let payloads: Vec<_> =
+            payloads.into_iter().filter(|payload| payload.len() >= PAYLOAD_BYTES_MIN).collect();
+        let starts = payloads.iter().map(|payload| &payload[..payload.len().min(PAYLOAD_BYTES_MAX)]);
+        for start in starts.clone() {
+            text.mark_whole(start, Mark::Hidden);
+            text.hide_parts(start);
+            texts_in(start).for_each(|value| text.mark_whole(value, Mark::Hidden));
         }
         for url in config.urls.iter().filter(|url| url.is_http() || url.is_websocket()) {
             text.hide_parts(url.path.as_bytes());
             text.hide_parts(&percent::decoded_leniently(&url.path));
         }
-        for payload in payloads.into_iter().filter(|payload| payload.len() >= PAYLOAD_BYTES_MIN) {
-            text.hide_whole(payload);
-            text.hide_parts(&payload[..payload.len().min(PAYLOAD_BYTES_MAX)]);
+        starts.for_each(|start| text.show_members(start));
+        names_of(config).for_each(|name| text.mark_whole(name.as_bytes(), Mark::Shown));
+        for secret in secrets_of(config) {
+            text.mark_whole(&secret, Mark::Hidden);
+            text.hide_parts(&secret);
         }
-        text.hide_quoted_line();
+        text.hide_quoted_lines();
         Self(text.rest())
     }
 
@@ -77,12 +87,47 @@ fn secrets_of(config: &Uplink) -> Vec<Vec<u8>> {
         secrets.push(STANDARD.encode([user.as_bytes(), b":", password].concat()).into_bytes());
     }
     let token = config.token.iter().map(|token| token.password.0.as_slice());
-    for value in token.chain(config.headers.values().map(String::as_bytes)) {
+    let may_be_key = |(name, value): &(&String, &String)| {
+        value.len() >= KEY_BYTES_MIN && !name.to_ascii_lowercase().starts_with("accept")
+    };
+    let headers = config.headers.iter().filter(may_be_key).map(|(_, value)| value.as_bytes());
+    for value in token.chain(headers) {
         secrets.push(value.to_vec());
         // The key in `Bearer KEY`.
         secrets.extend(value.rsplit(u8::is_ascii_whitespace).next().map(<[u8]>::to_vec));
     }
+    for (_, value) in parameters_of(config).filter(|(name, _)| !OPEN_PARAMETERS.contains(name)) {
+        secrets.extend([value.into(), percent::decoded_leniently(value)]);
+    }
+    secrets.retain(|secret| !secret.is_empty());
     secrets
+}
+
+/// The names and values in the queries of its URLs.
+fn parameters_of(config: &Uplink) -> impl Iterator<Item = (&str, &str)> {
+    let queries = config.urls.iter().filter_map(|url| url.path.split_once('?'));
+    queries.flat_map(|(_, query)| query.split('&')).filter_map(|pair| pair.split_once('='))
+}
+
+/// What the uplink calls things at the far end. An operator needs these names, even if a payload has them too.
+fn names_of(config: &Uplink) -> impl Iterator<Item = &str> {
+    let hosts = config.urls.iter().filter(|url| !url.is_http() && !url.is_websocket()).map(|url| &*url.path);
+    let open = parameters_of(config).filter(|(name, _)| OPEN_PARAMETERS.contains(name));
+    hosts.chain(open.map(|(_, value)| value)).chain([&*config.exchange, &*config.address])
+}
+
+/// The quoted values of a payload that are long enough to be recognised.
+fn texts_in(payload: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let pieces = payload.split(|byte| *byte == b'"');
+    let quoted = pieces.clone().zip(pieces.skip(1)).skip(1).step_by(2);
+    let values = quoted.filter(|(_, after)| !after.trim_ascii_start().starts_with(b":"));
+    values.map(|(value, _)| value).filter(|value| value.len() >= KEY_BYTES_MIN)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mark {
+    Hidden,
+    Shown,
 }
 
 /// A far end's text while its repeats are being found.
@@ -97,9 +142,7 @@ struct Text<'a> {
 }
 
 impl<'a> Text<'a> {
-    fn new(said: &'a str) -> Self {
-        // A secret may begin in the part that is shown and end behind it.
-        let text = shortened(said, 3 * REASON_CHARS_MAX);
+    fn new(text: &'a str) -> Self {
         let mut stretches: Vec<_> = text.as_bytes().windows(STRETCH_BYTES).zip(0..).collect();
         stretches.sort_unstable();
         let mut keys = Vec::new();
@@ -114,8 +157,8 @@ impl<'a> Text<'a> {
         Self { text, is_hidden: vec![false; text.len()], stretches, keys }
     }
 
-    /// Hides `sent` wherever it stands as words of their own.
-    fn hide_whole(&mut self, sent: &[u8]) {
+    /// Marks `sent` wherever it stands as words of their own.
+    fn mark_whole(&mut self, sent: &[u8], mark: Mark) {
         if sent.is_empty() {
             return;
         }
@@ -124,7 +167,7 @@ impl<'a> Text<'a> {
         for (start, _) in bytes.windows(sent.len()).enumerate().filter(|(_, window)| *window == sent) {
             let end = start + sent.len();
             if is_border(bytes[..start].last()) && is_border(bytes.get(end)) {
-                self.is_hidden[start..end].fill(true);
+                self.is_hidden[start..end].fill(mark == Mark::Hidden);
             }
         }
     }
@@ -145,10 +188,26 @@ impl<'a> Text<'a> {
         }
     }
 
-    fn hide_quoted_line(&mut self) {
+    /// Shows each quoted name that stands without its value, if it is that of a member of `payload`.
+    fn show_members(&mut self, payload: &[u8]) {
+        let quotes: Vec<_> = self.text.match_indices('"').map(|(at, _)| at).collect();
+        let bytes = self.text.as_bytes();
+        for &[open, close] in quotes.as_chunks().0 {
+            let member = [&bytes[open..=close], b":"].concat();
+            if !bytes[open..].starts_with(&member)
+                && payload.windows(member.len()).any(|window| window == member)
+            {
+                self.is_hidden[open..=close].fill(false);
+            }
+        }
+    }
+
+    fn hide_quoted_lines(&mut self) {
         if let Some((before, after)) = self.text.split_once(BEFORE_LINE) {
             let start = before.len() + BEFORE_LINE.len();
-            let length = after.rfind("': ").unwrap_or(after.len());
+            let end =
+                after.rfind("': ").filter(|end| after.rfind(BEFORE_LINE).is_none_or(|last| last < *end));
+            let length = end.unwrap_or(after.len());
             self.is_hidden[start..start + length].fill(true);
         }
     }
@@ -179,11 +238,16 @@ mod tests {
     #[test]
     fn what_the_far_end_repeats_is_hidden_and_its_own_words_stay() {
         let config = Uplink {
-            urls: vec![Url::parse("https://gw:pw@db/hook/T0k3n9?db=telegraf").unwrap()],
-            headers: [("X-Key".to_owned(), "Bearer opensesame".to_owned())].into(),
+            urls: vec![Url::parse("https://gw:pw@db/hook/T0k3n9?db=telemetry01&p=sesame").unwrap()],
+            headers: [("X-Key".to_owned(), "Bearer opensesame".to_owned()), ("V".to_owned(), "1".to_owned())]
+                .into(),
             ..Uplink::default()
         };
-        let payloads = [&br#"{"temperature":21.5,"note":"the door code is four two"}"#[..], b"88.25", b"1"];
+        let payloads = [
+            &br#"{"battery_voltage_mv":21.5,"who":"Matilda","note":"the door code is four two"}"#[..],
+            b"88.25",
+            b"1",
+        ];
         let long = format!("{} the door code is four two", "ü".repeat(REASON_CHARS_MAX - 9));
         for (said, shown) in [
             ("wrong password pw for gw; see pwd", "wrong password (hidden) for gw; see pwd"),
@@ -193,7 +257,10 @@ mod tests {
             ("bad JSON at 'door code is four'", "bad JSON at '(hidden)'"),
             ("88.25 is above 1", "(hidden) is above 1"),
             ("unable to parse 'm v=1x': invalid number", "unable to parse '(hidden)': invalid number"),
-            ("field \"temperature\" of \"telegraf\"", "field \"temperature\" of \"telegraf\""),
+            (r#"field "battery_voltage_mv" of telemetry01"#, r#"field "battery_voltage_mv" of telemetry01"#),
+            (r#"not {\"battery_voltage_mv\":21.5,\"who\":"#, "not (hidden)"),
+            ("who is Matilda? sesame is wrong", "who is (hidden)? (hidden) is wrong"),
+            ("unable to parse 'a': no field unable to parse 'b c=2", "unable to parse '(hidden)"),
         ] {
             assert_eq!(Reason::new(said, &config, payloads).as_str(), shown);
         }

@@ -93,7 +93,7 @@ impl Probe {
                 "{}: step {} failed: {}; {}",
                 self.config.shown_url(&self.url),
                 step.name(),
-                Reason::new(&why, &self.config, []),
+                self.reason(&why),
                 if step == Step::Transfer { SEND_ADVICE } else { advice(step, &self.config) }
             )
         });
@@ -178,6 +178,10 @@ impl Probe {
         }
     }
 
+    fn reason(&self, said: &str) -> Reason {
+        self.core.gateway().uplinks().test_reason(self.core.now(), &self.config, said)
+    }
+
     /// IoT Hub allows a device one connection.
     fn would_displace_uplink(&self) -> bool {
         self.config.is_for_iot_hub(&self.url) && self.core.gateway().uplinks().is_connected(&self.config.name)
@@ -224,7 +228,7 @@ impl Probe {
             step: step.name().to_owned(),
             ok: outcome.is_ok(),
             took_ms: (now.0 - began.0) / 1000,
-            detail: Reason::new(detail, &self.config, []).to_string(),
+            detail: self.reason(detail).to_string(),
         });
     }
 }

@@ -58,6 +58,12 @@ fn only_names_of_an_uplink_are_passed_on_and_no_message_repeats_the_rest() {
 }
 
 #[test]
+fn no_default_setting_is_hidden() {
+    let effective = SiteConfig::default().show_effective();
+    assert_eq!(harmless_settings(&effective), effective);
+}
+
+#[test]
 fn settings_of_another_version_are_hidden() {
     let shown = harmless_settings("[log]\nlevel = \"info\"\nsink = \"k3y\"\n[later.a]\nlevel = 1\n");
     assert_eq!(shown, "[log]\nlevel = \"info\"\nsink = (hidden)\n[later.a]\nlevel = (hidden)\n");
@@ -94,6 +100,11 @@ fn no_secret_and_no_payload_reaches_the_log_the_file_for_support_or_a_role_witho
         settings += &format!("[uplink.http{status}]\nurl = '{url}'\ntoken = 'Bearer {MARKER}e'\n");
         settings += &format!("headers = {{ X-Api-Key = '{MARKER}f' }}\n");
     }
+    for (name, body) in
+        [("lines", "body = 'line-protocol'".to_owned()), ("shaped", format!("json.key = '{MARKER}i'"))]
+    {
+        settings += &format!("[uplink.{name}]\nurl = 'http://{}/'\n{body}\n", repeating_server(422));
+    }
     daemon.configure(&settings);
     daemon.start_listening();
 
@@ -105,7 +116,7 @@ fn no_secret_and_no_payload_reaches_the_log_the_file_for_support_or_a_role_witho
     wait_until("the alarm and all answers", || {
         let status = printed(&daemon, &["status", "--json"]);
         let has_answer = |code| status.contains(&format!("{code} No ("));
-        status.contains("\"raised\":1") && statuses.into_iter().all(has_answer)
+        status.contains("\"raised\":1") && statuses.into_iter().all(has_answer) && status.contains("422 No (")
     });
     wait_until("the example", || printed(&daemon, &["doctor"]).contains(MARKER));
 
