@@ -11,7 +11,7 @@ use gatewayd_config::{Files, SiteConfig, schemas};
 use crate::daemon::{Daemon, free_address, wait_until};
 use crate::support::http::Request;
 use crate::support::mqtt::Client;
-use crate::support::verbs::printed;
+use crate::support::verbs::{printed, run};
 
 const MARKER: &str = "hunter2";
 
@@ -118,7 +118,7 @@ fn no_secret_and_no_payload_reaches_the_log_the_file_for_support_or_a_role_witho
         let has_answer = |code| status.contains(&format!("{code} No ("));
         status.contains("\"raised\":1") && statuses.into_iter().all(has_answer) && status.contains("422 No (")
     });
-    wait_until("the example", || printed(&daemon, &["doctor"]).contains(MARKER));
+    wait_until("the example", || run(&daemon, &["doctor"]).1.contains(MARKER));
 
     let ask = |path: &str| Request::get(path).login("ann:secret").send(&daemon);
     let mut output = printed(&daemon, &["support", "-"]);
