@@ -48,7 +48,9 @@ fn every_family_of_metrics_is_served_and_no_other() {
     let made = Command::new("openssl").args(request).args(["-keyout", &key, "-out", &certificate]).output();
     assert!(made.expect("openssl is installed").status.success());
     daemon.configure(&format!(
-        "[rule.warm]\nraise = 'value > 1'\npublish = 'alarms/{{topic}}'\n[uplink.off]\nenabled = false\nurl = 'amqp://localhost'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n",
+        "[rule.warm]\nraise = 'value > 1'\npublish = 'alarms/{{topic}}'\n[uplink.off]\nenabled = false\nurl = 'amqp://localhost'\n[listener.mqtts]\nkind = \"mqtt\"\nbind = \"{}\"\ntls = \"own\"\n[tls.own]\ncert = \"{certificate}\"\nkey = \"{key}\"\n\
+         [bus.plant]\nurl = 'tcp://{}'\n[poll.meter]\nbus = 'plant'\nunits = [1]\nfields.volts = {{ input = 0 }}\n",
+        free_address(),
         free_address()
     ));
     daemon.start_listening();
