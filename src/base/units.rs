@@ -2,8 +2,8 @@
 //!
 //! A size is a number and a unit: `64MiB`, `1.5 GB`, `64M`. `KB` to `TB` are powers of 1000; `KiB` to `TiB`
 //! and the bare letters are powers of 1024. A duration is a sum of numbers with units: `30s`, `1h30m`,
-//! `5 min`, `2 weeks`. What has two readings (`1M` of time, `2Mb`, `1,5h`, `1.000d`) is refused with a form
-//! that has one.
+//! `5 min`, `2 weeks`. A year has 365 days. What has two readings (`1M` of time, `2Mb`, `1,5h`, `1.000d`) is
+//! refused with a form that has one.
 //!
 //! Every error is the end of a sentence that begins with the text: `"30" lacks a unit: ...`.
 
@@ -34,7 +34,8 @@ const SIZES: [Unit; 9] = [
     Unit("B", 1, &["byte", "bytes"]),
 ];
 
-const TIMES: [Unit; 6] = [
+const TIMES: [Unit; 7] = [
+    Unit("y", 365 * 86_400_000, &["yr", "yrs", "year", "years"]),
     Unit("w", 604_800_000, &["week", "weeks"]),
     Unit("d", 86_400_000, &["day", "days"]),
     Unit("h", 3_600_000, &["hr", "hrs", "hour", "hours"]),
@@ -43,8 +44,8 @@ const TIMES: [Unit; 6] = [
     Unit("ms", 1, &["msec", "millisecond", "milliseconds"]),
 ];
 
-/// Units of the calendar, with the days that are advised in their place.
-const UNEVEN: [Unit; 2] = [Unit("month", 31, &["mo", "months"]), Unit("year", 366, &["y", "yr", "years"])];
+/// Months are refused. These days are advised in the place of one.
+const MONTH: &[Unit] = &[Unit("month", 31, &["mo", "months"])];
 
 /// Bytes of a size such as `64MiB`.
 ///
@@ -94,12 +95,12 @@ pub fn show_bytes(bytes: u64) -> String {
     unit.map_or_else(|| "0B".to_owned(), |Unit(name, factor, _)| format!("{}{name}", bytes / factor))
 }
 
-/// A text that reads as `duration`, cut to whole milliseconds: `1h30m`. Weeks are shown as days.
+/// A text that reads as `duration`, cut to whole milliseconds: `1h30m`. Weeks and years are shown as days.
 #[must_use]
 pub fn show_duration(duration: Duration) -> String {
     let mut left_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let mut text = String::new();
-    for Unit(name, factor, _) in &TIMES[1..] {
+    for Unit(name, factor, _) in &TIMES[2..] {
         if left_ms >= *factor {
             text.push_str(&format!("{}{name}", left_ms / factor));
             left_ms %= factor;
@@ -113,10 +114,10 @@ fn unit_of_time(number: &str, name: &str) -> Result<&'static Unit, String> {
         return Err(format!("lacks a unit: write \"{number}s\" (units: ms, s, m, h, d)"));
     }
     if name == "M" {
-        let days = scaled(number, &UNEVEN[0])?;
+        let days = scaled(number, &MONTH[0])?;
         return Err(format!("may be minutes or months: write \"{number}m\" or \"{days}d\""));
     }
-    if let Some(unit) = find(&UNEVEN, name) {
+    if let Some(unit) = find(MONTH, name) {
         return Err(format!(
             "counts {}s, which differ in length: write \"{}d\"",
             unit.0,
@@ -194,6 +195,7 @@ mod tests {
             (&["30m", "30min", "30 Minutes", "0.5h", "1800 sec"][..], 30 * MINUTE),
             (&["1h30m", "1h 30m", "30m1h", "1 hour 30 minutes", "1.5H"], 90 * MINUTE),
             (&["7d", "1w", "1 week"], 7 * DAY),
+            (&["2y", "2 years", "1yr 365d"], 730 * DAY),
             (&["0.250s", "250ms"], SECOND / 4),
             (&["0.1ms"], SECOND / 1000),
         ] {
@@ -211,7 +213,7 @@ mod tests {
             assert!(parse_bytes(text).unwrap_err().contains(advice), "{text}");
         }
         for (text, advice) in
-            [("6M", "\"6m\" or \"186d\""), ("1y", "\"366d\""), ("1.000d", "thousands"), ("30", "\"30s\"")]
+            [("6M", "\"6m\" or \"186d\""), ("2mo", "\"62d\""), ("1.000d", "thousands"), ("30", "\"30s\"")]
         {
             assert!(parse_duration(text).unwrap_err().contains(advice), "{text}");
         }

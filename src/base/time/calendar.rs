@@ -80,7 +80,8 @@ mod tests {
             ("2026-02-29T10:00:00Z", None),
             ("2024-02-29", Some(1_709_164_800_000)),
             ("2001-09-09T25:00", None),
-            ("1y", None),
+            ("1y", Some(now - 365 * DAY_MS)),
+            ("1mo", None),
             ("-", None),
         ] {
             assert_eq!(parse(text, now), expected, "{text}");

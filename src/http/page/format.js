@@ -93,10 +93,11 @@ const TIME_UNITS = new Map(Object.entries({
   "h hr hrs hour hours": HOUR,
   "d day days": DAY,
   "w week weeks": 7 * DAY,
+  "y yr yrs year years": 365 * DAY,
 }).flatMap(([names, ms]) => names.split(" ").map(name => [name, ms])));
 
 /**
- * Reads a duration as docs/reference/values.md lists them, such as `1h30m` or `2 days`. Answers milliseconds, or null for zero and
+ * Reads a duration as docs/reference/configuration.md lists them, such as `1h30m` or `2 days`. Answers milliseconds, or null for zero and
  * for any other text.
  * @param {string} text
  */
