@@ -1,5 +1,7 @@
 //! Search and paging of long lists.
 
+use std::ops::Range;
+
 /// The part of a list that a request asks for.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Selection {
@@ -8,6 +10,7 @@ pub struct Selection {
     offset: usize,
     limit: Option<usize>,
     order: Option<String>,
+    span_ms: Option<Range<i64>>,
 }
 
 /// Rows of a list, and how many rows match the search in all.
@@ -36,6 +39,7 @@ impl Selection {
             offset,
             limit,
             order: None,
+            span_ms: None,
         }
     }
 
@@ -43,6 +47,20 @@ impl Selection {
     #[must_use]
     pub fn in_order(self, order: Option<&str>) -> Self {
         Self { order: order.map(str::to_owned), ..self }
+    }
+
+    /// The same for the rows of a span of time. Each list of events asks [`Self::covers`] itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn within(self, span_ms: Range<i64>) -> Self {
+        Self { span_ms: Some(span_ms), ..self }
+    }
+
+    /// Whether a row of this time is asked for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn covers(&self, time_ms: i64) -> bool {
+        self.span_ms.as_ref().is_none_or(|span_ms| span_ms.contains(&time_ms))
     }
 
     /// The name of the order that was asked for. Each list has its own names, and sorts itself.

@@ -4,6 +4,7 @@
 use gatewayd_documents::{self as documents, Document};
 
 use super::console::{OFFSET, SEARCH};
+use super::readings::{SINCE, UNTIL};
 use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
 
 /// The operation of a route of this table.
@@ -91,7 +92,7 @@ pub(super) static ROUTES: &[Route] = &[
         )
     },
     Route {
-        parameters: &[CLIENT, SEARCH, OFFSET, LIMIT],
+        parameters: &[CLIENT, SINCE, UNTIL, SEARCH, OFFSET, LIMIT],
         ..route::<Vec<documents::Disconnect>>(
             InventoryOperation::Disconnects,
             "/api/v1/disconnects",

@@ -3,6 +3,7 @@
 use gatewayd_documents::{self as documents, Document};
 
 use super::console::{LIMIT, OFFSET, SEARCH};
+use super::readings::{SINCE, UNTIL};
 use super::routes::{
     Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, QUEUE_KIND, Route, json, text,
 };
@@ -87,7 +88,7 @@ pub(super) static ROUTES: &[Route] = &[
     json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts"),
     Route {
         access: Access::Operator,
-        ..json::<Vec<documents::Denial>>(
+        parameters: &[SINCE, UNTIL],..json::<Vec<documents::Denial>>(
             Operation::Denials,
             "/api/v1/denials",
             "denials",

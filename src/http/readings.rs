@@ -6,9 +6,9 @@ use super::routes::{
     Access, Answer, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, PLAIN, Parameter, Route, json, text,
 };
 
-const SINCE: Parameter =
+pub(super) const SINCE: Parameter =
     text("since", "From this moment on: 1h (ago), 2026-11-29T10:00:00Z, yesterday (UTC), or Unix time");
-const UNTIL: Parameter = text("until", "Before this moment");
+pub(super) const UNTIL: Parameter = text("until", "Before this moment");
 const TOPIC: Parameter = text("topic", "Topics, as an MQTT filter such as sensors/+/temp");
 const TAGS: Parameter = text("tags", "Only series with these tags: site=north,room=2");
 const WHERE: Parameter = text(

@@ -1,8 +1,13 @@
 //! The request parser: matches method and path against the table of routes, and checks the parameters against
 //! the row.
 
+use std::ops::Range;
+
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::{Wall, moment};
 use gatewayd_base::units::parse_duration;
 use gatewayd_documents::Selection;
+use jiff::tz::TimeZone;
 
 use super::Response;
 use super::query_string::{pairs, unescaped};
@@ -44,6 +49,30 @@ impl Call {
         let search = self.parameter("search").unwrap_or_default();
         Selection::new(search, rows("offset").unwrap_or(0), rows("limit").or(limit_default))
             .in_order(self.parameter("order"))
+    }
+
+    /// A parameter that is a moment, in milliseconds since 1970. A time without an offset is in UTC.
+    ///
+    /// # Errors
+    /// It is no moment.
+    pub fn moment_ms(&self, name: &str, now: Wall) -> Result<Option<i64>, String> {
+        let Some(text) = self.parameter(name) else { return Ok(None) };
+        let parsed = moment::parse(text, now.0.cast_signed(), &TimeZone::UTC);
+        parsed.map(|moment| Some(moment.ms)).map_err(|why| format!("{name}: `{}` {why}", excerpt(text)))
+    }
+
+    /// The span from `since` to `until`. An end that is left out is open.
+    ///
+    /// # Errors
+    /// An end is no moment, or the span is empty.
+    pub fn span_ms(&self, now: Wall) -> Result<Range<i64>, String> {
+        let since_ms = self.moment_ms("since", now)?.unwrap_or(i64::MIN);
+        let until_ms = self.moment_ms("until", now)?.unwrap_or(i64::MAX);
+        if since_ms < until_ms {
+            Ok(since_ms..until_ms)
+        } else {
+            Err("since must be before until".to_owned())
+        }
     }
 
     /// A name in the path.

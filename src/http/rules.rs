@@ -6,6 +6,7 @@ use gatewayd_documents::{
 
 use super::console::{OFFSET, SEARCH};
 use super::inventory::LIMIT;
+use super::readings::{SINCE, UNTIL};
 use super::routes::{Access, BAD_PARAMETER, FLASH, Kind, NOT_FOUND, Operation, Parameter, Route, json, text};
 
 /// The operation of a route under `/rules` or `/alarms`.
@@ -153,6 +154,8 @@ pub(super) static ROUTES: &[Route] = &[
         parameters: &[
             RULE,
             text("state", STATE).of(Kind::OneOf(&["raised", "silent", "ok", "acknowledged", "forgotten"])),
+            SINCE,
+            UNTIL,
             SEARCH,
             OFFSET,
             LIMIT,

@@ -127,8 +127,10 @@ impl Rules {
     #[must_use]
     #[doc(hidden)]
     pub fn history(broker: &Broker, filter: AlarmFilter<'_>, selection: &Selection) -> Page<Alarm> {
-        let is_wanted =
-            |change: &Alarm| filter.takes(selection, [&change.rule, &change.topic, &change.state]);
+        let is_wanted = |change: &Alarm| {
+            selection.covers(change.time_ms)
+                && filter.takes(selection, [&change.rule, &change.topic, &change.state])
+        };
         let changes: Vec<Alarm> = history::changes(broker).filter(is_wanted).collect();
         selection.page(&changes, Alarm::clone)
     }

@@ -159,6 +159,7 @@ impl View<'_> {
         let Disconnects { persistent, transient, .. } = &self.insight.disconnects;
         let endings = persistent.by_client.iter().chain(&transient.by_client).filter(|(name, ending)| {
             client.is_none_or(|client| *client == ***name)
+                && selection.covers(ending.at.0.cast_signed())
                 && selection.matches(&[name, ending.user.as_deref().unwrap_or_default(), &ending.peer])
         });
         let mut endings: Vec<_> = endings.collect();

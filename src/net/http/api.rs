@@ -69,7 +69,12 @@ pub(super) async fn answer(
         Operation::Clients => lists::clients(core, call),
         Operation::KickClient => admission::disconnect_client(core, call)?,
         Operation::Losses => ok(&core.gateway().view().losses()),
-        Operation::Denials => ok(&core.gateway().view().denials()),
+        Operation::Denials => {
+            let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
+            let mut denials = core.gateway().view().denials();
+            denials.retain(|denial| span_ms.contains(&denial.last_at_ms.cast_signed()));
+            ok(&denials)
+        }
         Operation::Bans => admission::bans(core),
         Operation::AddBan => admission::add_ban(state, call).await?,
         Operation::LiftBan => admission::lift_ban(state, call).await?,

@@ -48,7 +48,8 @@ pub(super) async fn answer(
             once_kept(core, ticket, SessionRemoved { discarded }).await?
         }
         InventoryOperation::Disconnects => {
-            Response::page(&core.gateway().view().disconnects(client, &selection))
+            let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
+            Response::page(&core.gateway().view().disconnects(client, &selection.within(span_ms)))
         }
         InventoryOperation::Subscriptions => {
             let listing = Listing::subscriptions(&core.gateway(), core.now(), client, topic, selection);

@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use jiff::tz::TimeZone;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
@@ -14,8 +13,8 @@ use super::state::HttpState;
 use super::workers::once_kept;
 use crate::net::core::Core;
 use crate::net::stores::rules::on_query_thread;
-use gatewayd_base::text::{excerpt, is_invisible, shortened};
-use gatewayd_base::time::{Now, moment};
+use gatewayd_base::text::{is_invisible, shortened};
+use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicFilter;
 use gatewayd_broker::Broker;
 use gatewayd_documents::{
@@ -28,6 +27,7 @@ use gatewayd_http::rules::RuleOperation;
 use gatewayd_rules::{ActionRefused, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter};
 
 const ALARMS_DEFAULT: usize = 1000;
+const SPAN_DEFAULT_MS: i64 = 86_400_000;
 const LISTED_DEFAULT: u64 = 50;
 /// A test shows so much of each payload.
 const PAYLOAD_CHARS_MAX: usize = 1024;
@@ -54,9 +54,10 @@ pub(super) async fn answer(
             return Ok(alarms(call, caller, |filter, selection| gateway.rules().alarms(filter, selection)));
         }
         RuleOperation::History => {
+            let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
             let gateway = core.gateway();
             return Ok(alarms(call, caller, |filter, selection| {
-                Rules::history(gateway.broker(), filter, selection)
+                Rules::history(gateway.broker(), filter, &selection.clone().within(span_ms.clone()))
             }));
         }
         RuleOperation::Mutes => ok(&core.gateway().rules().mutes(caller.allowed.as_ref())),
@@ -264,13 +265,11 @@ async fn publish(core: &Core, rule: &str, mut batches: mpsc::Receiver<Vec<Output
 
 /// The span between two parameters: by default the last day. It ends no later than now.
 pub(super) fn span_of(core: &Core, call: &Call, [from, to]: [&str; 2]) -> Result<Range<i64>, ApiError> {
-    let now_ms = core.now().wall.0.cast_signed();
-    let moment = |name: &str, text: &str| {
-        let parsed = moment::parse(text, now_ms, &TimeZone::UTC).map(|moment| moment.ms);
-        parsed.map_err(|why| ApiError::BadRequest(format!("{name}: `{}` {why}", excerpt(text))))
-    };
-    let from_ms = moment(from, call.parameter(from).unwrap_or("1d"))?;
-    let to_ms = call.parameter(to).map(|text| moment(to, text)).transpose()?.unwrap_or(i64::MAX);
+    let now = core.now().wall;
+    let now_ms = now.0.cast_signed();
+    let moment_ms = |name| call.moment_ms(name, now).map_err(ApiError::BadRequest);
+    let from_ms = moment_ms(from)?.unwrap_or(now_ms - SPAN_DEFAULT_MS);
+    let to_ms = moment_ms(to)?.unwrap_or(i64::MAX);
     let span = from_ms..to_ms.min(now_ms + 1);
     if span.is_empty() {
         return Err(ApiError::BadRequest(format!("{from} must be before {to}, and in the past")));
