@@ -384,3 +384,29 @@ def test_a_meter_is_set_up_while_its_adapter_is_not_plugged_in(board):
     effective = board.effective()
     assert effective["bus"]["cellar"]["url"].startswith("rtu:/dev/serial/by-id/")
     assert effective["poll"]["meter"]["fields"]["kwh"] == {"holding": 342, "type": "u32", "scale": 0.01}
+
+
+def test_a_new_name_leaves_a_bought_certificate_alone(board):
+    console = 'console = { admin = "ann", password = "hunter2" }'
+    board.apply(console)
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=plant -days 90"
+    command = [*request.split(), "-keyout", "server.key", "-out", "server.pem"]
+    subprocess.run(command, cwd=board.etc / "gateway/certs", check=True, capture_output=True)
+    bought = board.read("gateway/certs/server.pem")
+    for text in ('hostname = "barn"', console):
+        result = board.apply(text)
+        assert board.read("gateway/certs/server.pem") == bought and "is from another CA" in result
+
+
+def test_what_was_added_to_imager_s_files_is_named_before_they_are_deleted(board):
+    radio = "{ regulatory-domain: DE, dhcp4: true, addresses: [192.0.2.9/24], access-points: { plant: {}, yard: {} } }"
+    radios = f"{{ renderer: networkd, wlan0: {radio} }}"
+    ports = "{ eth0: { addresses: [192.0.2.10/24] }, eth1: { dhcp4: true, dhcp6: true, optional: true } }"
+    board.put("boot/network-config", f"version: 2\nwifis: {radios}\nethernets: {ports}\nvlans: {{}}\n")
+    result = board.apply("hostname: hall\nntp: { servers: [a] }\nruncmd: [hunter2]\n", name="user-data")
+    assert "Wi-Fi 'plant'" in result and "not used of user-data: ntp, runcmd\n" in result
+    assert "not used of network-config: vlans, addresses of eth0, addresses of wlan0, the Wi-Fi 'yard'\n" in result
+
+
+def test_a_user_s_name_with_a_zero_is_answered(board):
+    assert "control character" in board.apply('users."a\\u0000" = "hunter2"', status=1)

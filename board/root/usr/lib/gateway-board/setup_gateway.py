@@ -125,6 +125,7 @@ def add_users(users: Table, stage: Stage) -> None:
     known = re.findall("^(.*?):", passwd.read_text(), re.M) if passwd.exists() else []
     for name, password in users.items():
         require(password and "\n" not in password, f"the user {name!r} needs a password of one line")
+        require("\0" not in name, f"the name of the user {name!r} cannot hold a control character")
         verb = "passwd" if name in known else "add"
         stage.gatewayd("user", verb, "--password-file", str(passwd), "--password-stdin", "--", name, text=password)
     stage.write(str(passwd.relative_to(stage.folder)), passwd.read_bytes())
@@ -142,11 +143,20 @@ def certificate_names(setup: Table, stage: Stage, etc: Path) -> list[str]:
     return [f"--name={name}" for name in dict.fromkeys(names)]
 
 
+def foreign_certificate(stage: Stage) -> dict[str, bytes]:
+    """The files of a certificate from another CA, if somebody has put one in the place of the board's own."""
+    command = ["openssl", "verify", "-no_check_time", "-trusted", str(stage.folder / CA), str(stage.folder / SERVER)]
+    files = stage.files()
+    is_foreign = {CA, SERVER, SERVER_KEY} <= files.keys() and "verification failed" in run(command).stdout
+    return {name: files[name] for name in (SERVER, SERVER_KEY) if is_foreign}
+
+
 def add_console(setup: Table, stage: Stage, etc: Path, changes: Changes) -> None:
     names = certificate_names(setup, stage, etc)
     if setup.get("new_identity"):
         (stage.folder / SERVER).unlink(missing_ok=True)
         (stage.folder / SERVER_KEY).unlink(missing_ok=True)
+    foreign = foreign_certificate(stage)
     if console := setup.get("console"):
         admin = console["admin"]
         admins = stage.value("auth", "admins") or []
@@ -157,6 +167,12 @@ def add_console(setup: Table, stage: Stage, etc: Path, changes: Changes) -> None
         require(admin in stage.value("auth", "admins"), f"a file in /etc/gateway.d sets auth.admins without {admin!r}")
         changes.write(RENEWAL)
         changes.told.append(f"the administrator {admin!r}; the console, MQTT and AMQP are open with TLS")
+    if foreign:
+        # gatewayd setup has issued one in its place.
+        for name, data in foreign.items():
+            stage.write(name, data)
+        changes.told.append(f"no new certificate, since /etc/{SERVER} is from another CA")
+        return
     stage.gatewayd("cert", "gateway", *names)
     changes.told.append(f"a certificate for {', '.join(name.removeprefix('--name=') for name in names)}")
 

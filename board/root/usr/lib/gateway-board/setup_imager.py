@@ -15,6 +15,10 @@ import yaml
 from setup_text import Mistake, Table, require, text_of
 
 FILES = ("user-data", "network-config", "meta-data")
+# The keys that are taken, or that ask for what the board does anyway.
+USER_KEYS = ("hostname", "manage_etc_hosts", "timezone", "user", "users", "ssh_authorized_keys", "enable_ssh")
+NETWORK_KEYS = ("version", "renderer", "ethernets", "wifis")
+LINK_KEYS = ("dhcp4", "dhcp6", "optional", "access-points", "regulatory-domain")
 
 
 def load(file: Path) -> Any:
@@ -30,9 +34,13 @@ def name_of(ssid: str, text: str) -> str:
     return ssid.encode("latin-1").decode(errors="surrogateescape") if re.search(r"\\x[89a-fA-F]", text) else ssid
 
 
-def wifi(folder: Path) -> Table:
-    config = load(folder / "network-config")
-    for radio in config.get("network", config).get("wifis", {}).values():
+def radios_of(network: Table) -> Table:
+    """Some versions of Imager name the renderer among the radios."""
+    return {name: radio for name, radio in network.get("wifis", {}).items() if name != "renderer"}
+
+
+def wifi(folder: Path, config: Table) -> Table:
+    for radio in radios_of(config.get("network", config)).values():
         for ssid, point in radio["access-points"].items():
             # Earlier versions of Imager name the country to the kernel only.
             kernel = folder / "cmdline.txt"
@@ -43,6 +51,17 @@ def wifi(folder: Path) -> Table:
             password = point and (point.get("password") or point.get("auth", {}).get("password"))
             return {"wifi": table | ({"password": password} if password else {})}
     return {}
+
+
+def unused_of_network(config: Table) -> list[str]:
+    """People add fixed addresses and further networks to Imager's file."""
+    network = config.get("network", config)
+    radios = radios_of(network)
+    unused = [key for key in network if key not in NETWORK_KEYS]
+    for name, link in (*(network.get("ethernets") or {}).items(), *radios.items()):
+        unused += [f"{key} of {name}" for key in link if isinstance(link, dict) and key not in LINK_KEYS]
+    ssids = [ssid for radio in radios.values() for ssid in radio.get("access-points", {})]
+    return unused + [f"the Wi-Fi {ssid!r}" for ssid in ssids[1:]]
 
 
 @contextmanager
@@ -60,14 +79,19 @@ def read(folder: Path, try_out: Callable[[Table], None]) -> tuple[Table, list[st
     """The settings that `try_out` finds no mistake in, and notes on what was left out."""
     setup: Table = {}
     mistakes: list[str] = []
-    notes = []
+    notes: list[str] = []
 
     def take(part: Table) -> None:
         try_out(dict(part))
         setup.update(part)
 
+    def note_unused(file: str, keys: list[str]) -> None:
+        if keys:
+            notes.append(f"not used of {file}: {', '.join(keys)}")
+
     with detail("user-data", mistakes):
         data = load(folder / "user-data")
+        note_unused("user-data", [key for key, _ in data.items() if key not in USER_KEYS])
         for key, ours in (("hostname", "hostname"), ("timezone", "time_zone")):
             if data.get(key) is not None:
                 with detail(f"the {ours.replace('_', ' ')}", mistakes):
@@ -78,7 +102,10 @@ def read(folder: Path, try_out: Callable[[Table], None]) -> tuple[Table, list[st
             with detail(f"SSH key {number}", mistakes):
                 try_out({"ssh_keys": [key]})
                 setup.setdefault("ssh_keys", []).append(key)
-    with detail("Wi-Fi", mistakes):
-        take(wifi(folder))
+    with detail("network-config", mistakes):
+        config = load(folder / "network-config")
+        with detail("Wi-Fi", mistakes):
+            take(wifi(folder, config))
+        note_unused("network-config", unused_of_network(config))
     require(setup or not mistakes, "; ".join(mistakes))
     return setup, notes + [f"NOT taken was {mistake}" for mistake in mistakes]
