@@ -1,25 +1,20 @@
 //! The open requests that follow topics. Each gets the messages that its user may read, as fast as it takes
 //! them.
 
-use std::cell::RefCell;
+use std::cell::{LazyCell, RefCell};
 use std::collections::BTreeMap;
 
 use tokio::sync::mpsc;
 
 use crate::net::core::Core;
+use crate::net::stores::follower::Follower;
 use crate::net::stores::series_thread::Piece;
 use gatewayd_gateway::followed_json;
 use gatewayd_series::Allowed;
 
-/// The most messages that wait for a slow follower. Further ones are left out.
-const WAITING_MAX: usize = 256;
-
-/// The channel for a follower's lines, and the topics that it may read.
-type Follower = (mpsc::Sender<Piece>, Option<Allowed>);
-
-/// The open requests that follow topics, by the number that the gateway gave each.
+/// The open requests that follow topics, by the number that the gateway gave each, with the topics that they may read.
 #[derive(Debug, Default)]
-pub(in crate::net) struct Followers(RefCell<BTreeMap<u32, Follower>>);
+pub(in crate::net) struct Followers(RefCell<BTreeMap<u32, (Follower, Option<Allowed>)>>);
 
 impl Followers {
     /// Follows the topics of `filter` that `allowed` permits. Each message becomes a line of JSON.
@@ -33,7 +28,7 @@ impl Followers {
         allowed: Option<Allowed>,
     ) -> Result<mpsc::Receiver<Piece>, String> {
         let follower = core.gateway_mut().follow(filter)?;
-        let (pieces, outgoing) = mpsc::channel(WAITING_MAX);
+        let (pieces, outgoing) = Follower::channel();
         self.0.borrow_mut().insert(follower, (pieces, allowed));
         Ok(outgoing)
     }
@@ -46,18 +41,17 @@ impl Followers {
         }
         let mut gateway = core.gateway_mut();
         followers.retain(|follower, (pieces, _)| {
-            if pieces.is_closed() {
+            if pieces.is_gone() {
                 gateway.unfollow(*follower);
             }
-            !pieces.is_closed()
+            !pieces.is_gone()
         });
         while let Some(seen) = gateway.poll_followed() {
-            let line = format!("{}\n", followed_json(&seen.message));
+            let line = LazyCell::new(|| followed_json(&seen.message) + "\n");
             for follower in &seen.by {
-                let Some((pieces, allowed)) = followers.get(follower) else { continue };
+                let Some((pieces, allowed)) = followers.get_mut(follower) else { continue };
                 if allowed.as_ref().is_none_or(|allowed| allowed.takes(&seen.message.address)) {
-                    // A follower that is too slow misses messages, so that it holds up no publisher.
-                    drop(pieces.try_send(Ok(line.clone().into_bytes())));
+                    pieces.offer(|| line.as_bytes().to_vec());
                 }
             }
         }

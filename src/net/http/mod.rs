@@ -32,13 +32,13 @@ mod tiles;
 mod uplinks;
 mod workers;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::header::HeaderValue;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -84,18 +84,21 @@ impl ConnectionSource {
 }
 
 /// Serves one connection.
-pub(super) fn serve<S>(state: &Rc<HttpState>, stream: S, source: ConnectionSource)
+pub(super) fn serve<S>(state: &Rc<HttpState>, mut stream: S, source: ConnectionSource)
 where
     S: AsyncRead + AsyncWrite + Unpin + 'static,
 {
     let state = Rc::clone(state);
     spawn_local(async move {
         let hang_up = Arc::new(Notify::new());
-        let service = service_fn(|request| async {
+        let has_refused_body = Cell::new(false);
+        let service = service_fn(|request: Request<Incoming>| async {
+            let has_body = !request.body().is_end_stream();
             let has_login_form = has_login_form(&request);
             let answered = Box::pin(answer(&state, &source, &hang_up, request)).await;
             let (mut response, active_request) =
                 answered.unwrap_or_else(|error| (whole(error.into_response()), None));
+            has_refused_body.set(has_body && !response.status().is_success());
             if has_login_form && response.status() == StatusCode::UNAUTHORIZED {
                 let challenge = HeaderValue::from_static("Bearer realm=\"gatewayd\"");
                 response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
@@ -104,11 +107,18 @@ where
                 response.map(|body| ActiveRequestBody { body, _active_request: active_request }),
             )
         });
-        let serving = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_TIMEOUT)
-            .max_buf_size(HEAD_BYTES_MAX)
-            .serve_connection(TokioIo::new(stream), service);
+        let serving = async {
+            let served = http1::Builder::new()
+                .timer(TokioTimer::new())
+                .header_read_timeout(HEAD_TIMEOUT)
+                .max_buf_size(HEAD_BYTES_MAX)
+                .serve_connection(TokioIo::new(&mut stream), service)
+                .await;
+            if has_refused_body.get() {
+                request_body::linger(&mut stream).await;
+            }
+            served
+        };
         let serving = async {
             tokio::select! {
                 served = serving => served,

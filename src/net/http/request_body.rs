@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
+use tokio::io::{AsyncRead, copy, sink};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -94,9 +95,14 @@ impl RequestBodies {
     }
 }
 
-/// Reads the body of a refused request without keeping it. A client that is still sending when its connection
-/// closes would see a reset instead of the refusal.
+/// Reads the body of a refused request without keeping it, so that its connection can serve the next one.
 pub(super) async fn discard(mut body: Incoming) {
     let reading = async { while let Some(Ok(_)) = body.frame().await {} };
     timeout(DISCARD_TIMEOUT, reading).await.unwrap_or_default();
+}
+
+/// Reads on from a connection that has ended with a refusal. A client that is still sending when its connection closes
+/// would see a reset instead, and try the same request for ever (RFC 9112 section 9.6).
+pub(super) async fn linger(stream: &mut (impl AsyncRead + Unpin)) {
+    drop(timeout(DISCARD_TIMEOUT, copy(stream, &mut sink())).await);
 }

@@ -3,6 +3,7 @@
 pub(super) mod backup;
 pub(super) mod collections;
 pub(super) mod errors;
+pub(super) mod follower;
 mod query_memory;
 mod query_thread;
 pub(super) mod removals;

@@ -9,6 +9,7 @@ use tokio::sync::mpsc as to_core;
 use tokio::sync::oneshot;
 
 use super::errors::{PieceError, RequestError};
+use super::follower::Follower;
 use super::removals::ProposedLimits;
 use super::series_inbox::{BusyWatch, Inbox};
 use crate::net::clock::Clock;
@@ -31,8 +32,6 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 const HOLD_MAX: Duration = Duration::from_secs(60);
 /// The most pieces of an answer that wait for a slow reader.
 pub(crate) const PIECES_MAX: usize = 4;
-/// The most readings that wait for a slow follower. Further ones are left out.
-const FOLLOWED_MAX: usize = 1024;
 
 /// A piece of an answer, or why it ends.
 pub(in crate::net) type Piece = Result<Vec<u8>, PieceError>;
@@ -54,7 +53,7 @@ enum Request {
     ExactStream(Box<Query>, StreamStart, oneshot::Sender<Result<ExactPage, QueryError>>),
     Series(Vec<SeriesRequest>),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
-    Follow(Box<Query>, to_core::Sender<Piece>),
+    Follow(Box<Query>, Follower),
     Reconfigure(SeriesSettings, oneshot::Sender<Vec<String>>),
     Preview(ProposedLimits, oneshot::Sender<Vec<String>>),
     Overview(String, oneshot::Sender<Option<Collection>>),
@@ -167,8 +166,8 @@ impl SeriesThread {
 
     /// Streams the readings that match `query` as they arrive, each as a line of JSON.
     pub fn follow(&self, query: Query) -> to_core::Receiver<Piece> {
-        let (pieces, outgoing) = to_core::channel(FOLLOWED_MAX);
-        self.send(Request::Follow(Box::new(query), pieces));
+        let (follower, outgoing) = Follower::channel();
+        self.send(Request::Follow(Box::new(query), follower));
         outgoing
     }
 
@@ -251,7 +250,7 @@ struct StreamRead {
 /// The state of the series thread: the worker, and those who wait for it.
 struct SeriesServer {
     worker: SeriesWorker,
-    followers: Vec<(Box<Query>, to_core::Sender<Piece>)>,
+    followers: Vec<(Box<Query>, Follower)>,
     /// Stream readers that have caught up and wait for new readings.
     readers: Vec<StreamRead>,
     answers: to_core::Sender<SeriesAnswer>,
@@ -331,10 +330,10 @@ impl SeriesServer {
                 let Some(store) = worker.store_mut() else { return };
                 drop(reply.send(limits.preview(store)));
             }
-            Request::Follow(query, pieces) => {
+            Request::Follow(query, follower) => {
                 if worker.store().is_some() {
-                    self.followers.retain(|(_, pieces)| !pieces.is_closed());
-                    self.followers.push((query, pieces));
+                    self.followers.retain(|(_, follower)| !follower.is_gone());
+                    self.followers.push((query, follower));
                 }
             }
             Request::Overview(name, reply) => {
@@ -426,16 +425,18 @@ fn copy(store: &mut SeriesStore, step: SeriesStep, reply: oneshot::Sender<Result
 }
 
 /// Sends a reading to the followers that want it, and removes those that are gone.
-fn send_to(followers: &mut Vec<(Box<Query>, to_core::Sender<Piece>)>, reading: &Reading) {
+fn send_to(followers: &mut Vec<(Box<Query>, Follower)>, reading: &Reading) {
     let item = reading.item();
-    followers.retain(|(query, pieces)| {
-        if *query.collection != *reading.collection || !wants(query, &item) {
-            return !pieces.is_closed();
-        }
+    let line = || {
         let mut line = Vec::new();
         put_json(&mut line, &item);
         line.push(b'\n');
-        // A follower that is too slow misses readings; the collection has them.
-        !matches!(pieces.try_send(Ok(line)), Err(to_core::error::TrySendError::Closed(_)))
-    });
+        line
+    };
+    followers.retain(|(_, follower)| !follower.is_gone());
+    for (query, follower) in followers {
+        if *query.collection == *reading.collection && wants(query, &item) {
+            follower.offer(line);
+        }
+    }
 }

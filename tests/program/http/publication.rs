@@ -86,3 +86,29 @@ fn the_rules_of_users_hold() {
     let metrics = Request::get("/metrics").login("ada:secret").send(&daemon);
     assert!(metrics.body.contains("gatewayd_denied_total{action=\"publish\"} 1\n"), "{}", metrics.body);
 }
+
+#[test]
+fn a_client_that_is_still_sending_gets_its_refusal() {
+    let daemon = Daemon::started("http-linger", "");
+    let body = "x".repeat(12 << 20);
+    for (target, status) in [("/api/v1/publish?topic=a", 413), ("/write?db=", 400), ("/nowhere", 404)] {
+        assert_eq!(Request::new("POST", target).body(&body).send(&daemon).status, status, "{target}");
+    }
+}
+
+#[test]
+fn few_large_messages_wait_for_a_follower_that_does_not_read() {
+    const MESSAGES: usize = 32;
+    let daemon = Daemon::started("http-stalled-tail", "");
+    let mut tail = Request::get("/api/v1/tail?topic=camera").open(daemon.http());
+    let picture = "x".repeat(1 << 20);
+    for _ in 0..MESSAGES {
+        assert_eq!(publish(&daemon, "topic=camera", &picture).status, 200);
+    }
+    let mut pictures = 0;
+    while tail.next_chunk().unwrap().len() > picture.len() {
+        pictures += 1;
+        publish(&daemon, "topic=camera", "it goes on");
+    }
+    assert!((2..MESSAGES / 2).contains(&pictures), "{pictures} have waited, with those in the sockets");
+}
