@@ -1,10 +1,11 @@
-//! Two brokers side by side in one run on one machine: every row of the table starts each broker anew,
+//! Brokers side by side in one run on one machine: every row of the table starts each broker anew,
 //! measures it, and ends it. Durable rows stand beside the sync rate of the same file system, measured right
 //! before and after them.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,21 +21,24 @@ use crate::verbs::Failure;
 
 /// Options of the verb.
 pub const OPTIONS: &[Known] = &[
-    ("host", Some("127.0.0.1"), "address of both brokers"),
+    ("host", Some("127.0.0.1"), "address of the brokers"),
     ("a", Some(""), "NAME=COMMAND of the first broker"),
     ("a-port", Some("1883"), "its port"),
     ("a-status", Some(""), "URL of its status document, when it has one"),
     ("b", Some(""), "NAME=COMMAND of the second broker"),
     ("b-port", Some("1884"), "its port"),
     ("b-status", Some(""), "URL of its status document, when it has one"),
+    ("c", Some(""), "NAME=COMMAND of the third broker"),
+    ("c-port", Some("1885"), "its port"),
+    ("c-status", Some(""), "URL of its status document, when it has one"),
     (
         "rows",
         Some("all"),
-        "rows to measure, by comma: qos0,qos1,qos2,v5,fanout,steady,latency,idle,start,durable",
+        "rows to measure, by comma: qos0,qos1,qos2,fanin,retained,v5,fanout,steady,latency,idle,start,durable",
     ),
     ("pairs", Some("1"), "publisher and subscriber pairs of the one-to-one rows"),
-    ("window", Some("1000"), "messages on their way of each QoS 0 pair"),
-    ("in-flight", Some("20"), "messages in flight of each QoS 1 and 2 pair"),
+    ("window", Some("1000"), "messages on their way of each QoS 0 pair, and of retained ones"),
+    ("in-flight", Some("20"), "messages in flight of each publisher at QoS 1 and 2"),
     ("connections", Some("10000"), "idle connections"),
     ("scale", Some("1"), "factor on the message counts"),
     ("repeat", Some("3"), "times each load is run; the median by server CPU stands in the table"),
@@ -65,7 +69,7 @@ struct Comparison<'a> {
 /// Measures all wanted rows and prints the table.
 pub fn verb(options: &Options) -> Result<(), Failure> {
     let mut contestants = Vec::new();
-    for side in ["a", "b"] {
+    for side in ["a", "b", "c"] {
         let Some(given) = options.text_if_given(side) else { continue };
         let (name, command) = given.split_once('=').ok_or_else(|| format!("--{side} wants NAME=COMMAND"))?;
         contestants.push(Contestant {
@@ -86,7 +90,7 @@ pub fn verb(options: &Options) -> Result<(), Failure> {
 
 impl Comparison<'_> {
     fn measure(&mut self) -> Result<(), Failure> {
-        let (pairs, window, in_flight) = (
+        let (pairs, window, in_flight): (usize, u16, u16) = (
             self.options.number("pairs")?,
             self.options.number("window")?,
             self.options.number("in-flight")?,
@@ -103,6 +107,20 @@ impl Comparison<'_> {
                 let name = format!("QoS {qos}, {pairs} to {pairs} in pairs");
                 self.load(&name, messages, |plan| one_to_one(plan, qos))?;
             }
+        }
+        if self.wants("fanin") {
+            for (qos, messages) in [(0, 1_000_000), (1, 300_000), (2, 200_000)] {
+                self.load(&format!("QoS {qos}, 10 to 1"), messages, |plan| {
+                    one_to_one(plan, qos);
+                    plan.publishers = 10;
+                    plan.subscribers = 1;
+                    plan.topology = Topology::All;
+                    plan.window = if qos == 0 { window.div_ceil(10) } else { in_flight };
+                })?;
+            }
+        }
+        if self.wants("retained") {
+            self.retained(window)?;
         }
         if self.wants("v5") {
             self.version_5(pairs, &one_to_one)?;
@@ -135,6 +153,20 @@ impl Comparison<'_> {
         if self.wants("durable") {
             self.durable("QoS 1 to an offline session, 64 in flight", 200_000, 64)?;
             self.durable("QoS 1 to an offline session, one at a time", 5000, 1)?;
+        }
+        Ok(())
+    }
+
+    /// Retained values that replace others, and values of new topics. One subscriber takes them at QoS 0.
+    fn retained(&mut self, window: u16) -> Result<(), Failure> {
+        for (which, topics, messages) in [("1000 topics", 1000, 200_000), ("new topics", u64::MAX, 40_000)] {
+            for qos in [0, 1] {
+                self.load(&format!("retained at QoS {qos}, {which}"), messages, |plan| {
+                    plan.retained_topics = NonZeroU64::new(topics);
+                    plan.publish_qos = qos;
+                    plan.window = window;
+                })?;
+            }
         }
         Ok(())
     }
@@ -180,19 +212,22 @@ impl Comparison<'_> {
         }
     }
 
-    /// Two rows: deliveries a second, and CPU seconds per million; the median run by CPU.
+    /// Two rows: deliveries a second, and CPU seconds per million; the median run by CPU. The brokers take
+    /// turns, so that other work on the machine meets all of them alike.
     fn load(&mut self, name: &str, messages: u32, shape: impl Fn(&mut LoadPlan)) -> Result<(), Failure> {
         let repeat: u32 = self.options.number("repeat")?;
         let (mut paces, mut costs) = (Vec::new(), Vec::new());
-        for contestant in &self.contestants {
-            let mut runs = Vec::new();
-            for _ in 0..repeat.max(1) {
+        let mut runs_by_contestant: Vec<_> = self.contestants.iter().map(|_| Vec::new()).collect();
+        for _ in 0..repeat.max(1) {
+            for (contestant, runs) in self.contestants.iter().zip(&mut runs_by_contestant) {
                 let mut server = self.spawn(contestant)?;
                 let mut plan = self.plan(contestant, &server, messages);
                 shape(&mut plan);
                 runs.push(load::run(&plan)?);
                 server.terminate(Duration::from_secs(30))?;
             }
+        }
+        for mut runs in runs_by_contestant {
             let cost = |run: &LoadReport| run.server_cpu_s_per_million().unwrap_or(0.0);
             runs.sort_by(|a, b| cost(a).total_cmp(&cost(b)));
             let Some(median) = runs.get(runs.len() / 2) else { continue };

@@ -97,6 +97,7 @@ const LOAD: &[Known] = &[
     ("rate", Some(""), "steady messages a second of all publishers"),
     WARM_UP,
     PREFIX,
+    ("retain", Some(""), "retain the messages, on this many topics of each publisher"),
     ("persistent", None, "subscribers with persistent sessions"),
     PID,
     SERVER,
@@ -226,7 +227,7 @@ const VERBS: &[Verb] = &[
     ("amqp", "AMQP: one publisher, one queue, one consumer", AMQP, amqp_verb),
     ("stream", "AMQP: a declared stream is written, then read from its first offset", STREAM, stream_verb),
     ("sync-rate", "FILE: 64-byte appends and syncs a second on its file system", SYNC_RATE, sync_rate_verb),
-    ("compare", "two brokers side by side, as a markdown table", compare::OPTIONS, compare::verb),
+    ("compare", "brokers side by side, as a markdown table", compare::OPTIONS, compare::verb),
 ];
 
 /// Runs the verb that `arguments` name.
@@ -306,6 +307,7 @@ fn throughput(options: &Options) -> Result<(), Failure> {
         amount: amount(options)?,
         warm_up: options.number("warm-up")?,
         rate: options.number_if_given("rate")?,
+        retained_topics: options.number_if_given("retain")?,
         persistent_subscribers: options.flag("persistent"),
         pid,
         status_url: options.text_if_given("status-url").map(str::to_owned),

@@ -75,8 +75,6 @@ impl<'a> Engine<'a> {
             link.set_nonblocking()?;
             poll.add(link, token, false)?;
         }
-        let publisher =
-            |index| Publisher::new(plan.topic(index), plan.payload_bytes, plan.publish_qos, plan.window);
         let now = Instant::now();
         Ok(Self {
             plan,
@@ -85,7 +83,7 @@ impl<'a> Engine<'a> {
             ready: Vec::new(),
             scratch: vec![0; SCRATCH_BYTES],
             links,
-            publishers: (0..plan.publishers).map(publisher).collect(),
+            publishers: (0..plan.publishers).map(|index| Publisher::new(plan, index)).collect(),
             sent: 0,
             settled: 0,
             delivered: 0,
@@ -248,6 +246,15 @@ impl<'a> Engine<'a> {
         }
     }
 
+    fn delete_retained(&mut self) -> io::Result<()> {
+        // The subscribers are not to get the deletions.
+        self.links.clear();
+        let options = ConnectOptions::clean(client_identifier(self.plan, 'd', 0));
+        let (mut link, _) = Link::open(self.plan.address, &options.with_user(self.plan.user.clone()))?;
+        self.publishers.iter().for_each(|publisher| publisher.encode_deletions(link.outbox()));
+        link.close()
+    }
+
     fn flush_all(&mut self) -> io::Result<()> {
         for (token, link) in self.links.iter_mut().enumerate() {
             if link.unsent() == 0 && !link.waits_for_write {
@@ -264,8 +271,12 @@ impl<'a> Engine<'a> {
 }
 
 impl Drop for Engine<'_> {
-    /// Ends persistent sessions, so that the next load finds the broker as this one did.
+    /// Ends persistent sessions and deletes retained values, so that the next load finds the broker as this one
+    /// did.
     fn drop(&mut self) {
+        if self.plan.retained_topics.is_some() {
+            self.delete_retained().ok();
+        }
         if self.plan.persistent_subscribers {
             for index in 0..self.plan.subscribers {
                 let options = ConnectOptions::clean(client_identifier(self.plan, 's', index));

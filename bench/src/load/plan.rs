@@ -1,6 +1,7 @@
 //! What a load consists of.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 /// Who gets which message.
@@ -41,6 +42,8 @@ pub struct LoadPlan {
     pub rate: Option<f64>,
     /// First levels of all topics.
     pub topic_prefix: String,
+    /// Each publisher retains its messages, and sends them in turn to this many topics below its own.
+    pub retained_topics: Option<NonZeroU64>,
     /// Whether the subscribers' sessions are persistent. They are ended when the load is over.
     pub persistent_subscribers: bool,
     /// The server's process, for CPU and memory.
@@ -67,6 +70,7 @@ impl LoadPlan {
             warm_up: 1000,
             rate: None,
             topic_prefix: format!("bench/{}", std::process::id()),
+            retained_topics: None,
             persistent_subscribers: false,
             pid: None,
             status_url: None,
@@ -103,10 +107,11 @@ impl LoadPlan {
     }
 
     pub(super) fn filter(&self, subscriber: usize) -> String {
-        match self.topology {
+        let filter = match self.topology {
             Topology::Pairs => self.topic(subscriber),
             Topology::All if self.publishers == 1 => self.topic(0),
             Topology::All => format!("{}/+", self.topic_prefix),
-        }
+        };
+        if self.retained_topics.is_some() { filter + "/+" } else { filter }
     }
 }

@@ -1,7 +1,9 @@
 //! One publisher's window: packet identifiers that are free or in flight, and the messages it encodes.
 
+use std::num::NonZeroU64;
 use std::time::Instant;
 
+use super::plan::LoadPlan;
 use crate::packet::{self, Packet, Publish};
 
 /// Payloads of at least this many bytes carry the moment of their PUBLISH in front, nanoseconds,
@@ -13,7 +15,8 @@ pub const STAMP_BYTES: usize = 8;
 pub const SEQUENCE_END: usize = 16;
 
 pub struct Publisher {
-    topic: Vec<u8>,
+    topic: String,
+    retained_topics: Option<NonZeroU64>,
     payload: Vec<u8>,
     qos: u8,
     free: Vec<u16>,
@@ -33,9 +36,11 @@ pub enum Settled {
 }
 
 impl Publisher {
-    pub fn new(topic: String, payload_bytes: usize, qos: u8, window: u16) -> Self {
+    pub fn new(plan: &LoadPlan, index: usize) -> Self {
+        let LoadPlan { retained_topics, payload_bytes, publish_qos: qos, window, .. } = *plan;
         Self {
-            topic: topic.into_bytes(),
+            topic: plan.topic(index),
+            retained_topics,
             payload: vec![b'x'; payload_bytes],
             qos,
             free: (1..=window).rev().collect(),
@@ -71,17 +76,38 @@ impl Publisher {
         if let Some(sequence) = self.payload.get_mut(STAMP_BYTES..SEQUENCE_END) {
             sequence.copy_from_slice(&self.sent.to_le_bytes());
         }
-        let is_told = self.sent > 0 && packet::aliases_topics();
+        let retained_topic = self.retained_topic(self.sent);
+        let topic = match &retained_topic {
+            Some(topic) => topic,
+            None if self.sent > 0 && packet::aliases_topics() => "",
+            None => &self.topic,
+        };
         self.sent += 1;
         let publish = Publish {
             dup: false,
             qos: self.qos,
-            retain: false,
-            topic: if is_told { &[] } else { &self.topic },
+            retain: retained_topic.is_some(),
+            topic: topic.as_bytes(),
             id,
             payload: &self.payload,
         };
         packet::encode_publish(out, &publish);
+    }
+
+    /// Appends an empty PUBLISH for each value that was retained, which deletes it.
+    pub fn encode_deletions(&self, out: &mut Vec<u8>) {
+        let count = self.retained_topics.map_or(0, NonZeroU64::get).min(self.sent);
+        for topic in (0..count).filter_map(|sequence| self.retained_topic(sequence)) {
+            let topic = topic.as_bytes();
+            packet::encode_publish(
+                out,
+                &Publish { dup: false, qos: 0, retain: true, topic, id: 0, payload: &[] },
+            );
+        }
+    }
+
+    fn retained_topic(&self, sequence: u64) -> Option<String> {
+        self.retained_topics.map(|count| format!("{}/{}", self.topic, sequence % count))
     }
 
     /// Takes an acknowledgement and answers it where QoS 2 wants that.
