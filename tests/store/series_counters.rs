@@ -1,7 +1,7 @@
 //! Properties of `increase`, on readings in chunks and in the tail.
 
 use gatewayd_base::random::Random;
-use gatewayd_series::{Query, SeriesStore};
+use gatewayd_series::{Condition, FieldRef, Query, SeriesStore};
 use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::effort;
 
@@ -88,7 +88,9 @@ fn numbers(store: &SeriesStore, query: &Query) -> Vec<u64> {
 fn check(seed: u64, random: &mut Random, meter: &Meter) {
     let mut store = open(&SimDisk::new(seed), None);
     for (second, value) in (0..).zip(&meter.sent) {
-        store.push(reading(NOW + second * 1000, "meter", format!("{{\"value\":{value}}}")));
+        let mut reading = reading(NOW + second * 1000, "meter", format!("{{\"value\":{value}}}"));
+        reading.origin.tags.push(("site".into(), "north".into()));
+        store.push(reading);
         if random.below(200) == 0 {
             flush(&mut store, None);
         }
@@ -97,7 +99,8 @@ fn check(seed: u64, random: &mut Random, meter: &Meter) {
     let truth =
         |from: usize, to: usize| meter.counted[to.min(count) - 1] - meter.counted[from.saturating_sub(1)];
     assert_eq!(numbers(&store, &aggregates("increase")), [truth(0, count)], "seed {seed}");
-    let windows = Query { every_ms: Some(5000), ..aggregates("increase") };
+    let windows =
+        Query { every_ms: Some(5000), by: Vec::from_iter(FieldRef::parse("site")), ..aggregates("increase") };
     let expected: Vec<_> = (0..count).step_by(5).map(|from| truth(from, from + 5)).collect();
     assert_eq!(numbers(&store, &windows), expected, "seed {seed}");
     for _ in 0..10 {
@@ -153,4 +156,28 @@ fn a_gap_in_the_readings_of_a_daily_count_is_no_leap() {
         store.push(reading(NOW + second * 1000, "meter", if second < 100 { second } else { second - 100 }));
     }
     assert_eq!(numbers(&store, &aggregates("increase")), [49 + 109]);
+}
+
+#[test]
+fn a_long_return_counts_once_however_the_meters_are_grouped() {
+    let values = (52_000..52_010).chain(30_010..30_060).chain(41_060..41_100).chain(52_100..52_110);
+    for is_tag in [true, false] {
+        let mut store = open(&SimDisk::new(1), None);
+        for (second, value) in (0..).zip(values.clone()) {
+            for (id, value) in [("a", value), ("b", 2 * second)] {
+                let payload =
+                    if is_tag { value.to_string() } else { format!(r#"{{"id":"{id}","value":{value}}}"#) };
+                let mut reading = reading(NOW + second * 1000, "meters", payload);
+                reading.origin.tags.extend(is_tag.then(|| ("id".into(), id.into())));
+                store.push(reading);
+            }
+        }
+        let by_id = Query { by: Vec::from_iter(FieldRef::parse("id")), ..aggregates("increase") };
+        assert_eq!(numbers(&store, &by_id), [109, 218], "{is_tag}");
+        let before = numbers(&store, &Query { until: Some(NOW + 55_000), ..by_id.clone() });
+        let after = numbers(&store, &Query { since: Some(NOW + 55_000), ..by_id });
+        assert_eq!([before[0] + after[0], before[1] + after[1]], [109, 218], "{is_tag}");
+        let only_one = Query { condition: Condition::parse("id = a").ok(), ..aggregates("increase") };
+        assert_eq!(numbers(&store, &only_one), [109], "{is_tag}");
+    }
 }

@@ -24,6 +24,24 @@ const SIGNIFICANT: f64 = 0.001;
 
 /// The readings of a history that is read again, at least. A mistake at its beginning is then forgotten.
 const HISTORY_READINGS_MIN: usize = 4096;
+/// The readings of other counters that the searches of one query may pass over, in each direction. A series with
+/// many counters would else be read once for each of them.
+const PASSED_READINGS_MAX: usize = 1 << 20;
+
+/// What is left of [`PASSED_READINGS_MAX`].
+struct Budget(std::cell::Cell<usize>);
+
+impl Budget {
+    const fn new() -> Self {
+        Self(std::cell::Cell::new(PASSED_READINGS_MAX))
+    }
+
+    /// Counts a reading of another counter. False if the search has to end.
+    fn pass_over(&self) -> bool {
+        self.0.set(self.0.get().saturating_sub(1));
+        self.0.get() > 0
+    }
+}
 
 /// One counter of a query.
 struct Tracked {
@@ -41,6 +59,8 @@ pub(crate) struct Counters<'q> {
     /// The beginning of the query's span.
     since: ExactTime,
     tracked: BTreeMap<(Origin, Group), Vec<Tracked>>,
+    later_budget: Budget,
+    history_budget: Budget,
     pub bytes: usize,
 }
 
@@ -53,11 +73,16 @@ struct Position<'p> {
 }
 
 impl Position<'_> {
+    /// Whether another reading of the series belongs to the same counter.
+    fn has_counter_of(&self, batch: &Batch<'_>, row: usize) -> bool {
+        let is_same_origin =
+            self.member.origin().is_some() || batch.origin(row) == self.batch.origin(self.row);
+        is_same_origin && batch.group(row) == self.batch.group(self.row)
+    }
+
     /// A field of another reading, if that belongs to the same counter.
     fn value(&self, batch: &Batch<'_>, row: usize, field: usize) -> Option<f64> {
-        let is_same = batch.origin(row) == self.batch.origin(self.row)
-            && batch.group(row) == self.batch.group(self.row);
-        is_same.then(|| batch.fields[field].at(row).number()).flatten()
+        self.has_counter_of(batch, row).then(|| batch.fields[field].at(row).number()).flatten()
     }
 
     /// Calls `each` with the readings of the series from this one on, as long as it returns true.
@@ -78,7 +103,15 @@ impl Position<'_> {
 
 impl<'q> Counters<'q> {
     pub const fn new(projection: Projection<'q>, fields: Vec<usize>, since: ExactTime) -> Self {
-        Self { projection, fields, since, tracked: BTreeMap::new(), bytes: 0 }
+        Self {
+            projection,
+            fields,
+            since,
+            tracked: BTreeMap::new(),
+            later_budget: Budget::new(),
+            history_budget: Budget::new(),
+            bytes: 0,
+        }
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -102,7 +135,7 @@ impl<'q> Counters<'q> {
                 self.bytes += size_of_val(&key) + key.0.bytes() + group_bytes(&key.1);
                 self.bytes += size_of::<Vec<Tracked>>();
                 self.bytes += self.fields.len() * (size_of::<Tracked>() + size_of::<Recovery>());
-                let knows_history = self.since == ExactTime::MIN || !self.has_one_counter(member);
+                let knows_history = self.since == ExactTime::MIN;
                 let states = self.before_span(context, first)?;
                 states.into_iter().map(|state| Tracked { state, knows_history }).collect()
             }
@@ -129,13 +162,6 @@ impl<'q> Counters<'q> {
         Ok(())
     }
 
-    /// True if all readings of a series have one origin and group. Any other series would be searched once for each of
-    /// its counters, so these see only their neighbours.
-    fn has_one_counter(&self, member: &Member) -> bool {
-        let by = &self.projection.query.by;
-        member.origin().is_some_and(|origin| by.iter().all(|by| by.of_origin(origin).is_some()))
-    }
-
     /// Gives a counter the value of one reading, and returns the increase.
     fn advance(
         &self,
@@ -147,11 +173,11 @@ impl<'q> Counters<'q> {
         let following = if counter.doubts(value) { self.onwards(context, here, field)? } else { Vec::new() };
         let sample = Sample { time_ms: Some(here.batch.times[here.row]), value };
         counter.advance(sample, &following, &mut |recovery| {
-            if !self.has_one_counter(here.member) {
-                return Ok(());
-            }
             let next = Position { row: here.row + 1, ..here };
             next.each_onwards(context, self.projection, &mut |batch, row| {
+                if !here.has_counter_of(batch, row) {
+                    return self.later_budget.pass_over();
+                }
                 if let Some(value) = batch.fields[field].at(row).number() {
                     recovery.add(Sample { time_ms: Some(batch.times[row]), value });
                 }
@@ -161,7 +187,7 @@ impl<'q> Counters<'q> {
     }
 
     /// A counter that has seen its history and all readings up to `here`, with the increase of that last one. `None` if
-    /// the reading is gone.
+    /// the reading is gone, or the budget is spent.
     fn replay_history(
         &self,
         context: &mut Context<'_>,
@@ -169,12 +195,18 @@ impl<'q> Counters<'q> {
         field: usize,
     ) -> Result<Option<(Counter, f64)>, QueryError> {
         let end = here.batch.moment(here.row);
-        let span = self.start_of_history(context, here.member, field)?..ExactTime::of_ns(end.0.ns() + 1);
+        let span = self.start_of_history(context, here, field)?..ExactTime::of_ns(end.0.ns() + 1);
         let mut counter = None;
         let mut increase = None;
         let mut merge = Merge::new(&[here.member], self.projection, Order::Oldest, span);
         merge.drain_next(context, None, &mut |context, member, batch, rows| {
             for row in rows.take_while(|row| batch.moment(*row) <= end) {
+                if !here.has_counter_of(batch, row) {
+                    if self.history_budget.pass_over() {
+                        continue;
+                    }
+                    return Ok(false);
+                }
                 let Some(value) = batch.fields[field].at(row).number() else { continue };
                 let counter = counter.get_or_insert_with(|| Counter::at(value));
                 let step = self.advance(context, Position { member, batch, row }, (field, value), counter)?;
@@ -189,15 +221,19 @@ impl<'q> Counters<'q> {
     fn start_of_history(
         &self,
         context: &mut Context<'_>,
-        member: &Member,
+        here: Position<'_>,
         field: usize,
     ) -> Result<ExactTime, QueryError> {
         let mut start = self.since;
         let mut cycles = Cycles::default();
         let mut later = None;
         let mut readings = 0;
-        let mut merge = Merge::new(&[member], self.projection, Order::Newest, ExactTime::MIN..self.since);
+        let mut merge =
+            Merge::new(&[here.member], self.projection, Order::Newest, ExactTime::MIN..self.since);
         merge.each_reading(context, |batch, row| {
+            if !here.has_counter_of(batch, row) {
+                return self.history_budget.pass_over();
+            }
             if let Some(value) = batch.fields[field].at(row).number() {
                 cycles.add(value, later.replace(value).unwrap_or(value));
                 start = batch.time(row);
