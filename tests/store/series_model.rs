@@ -388,3 +388,31 @@ fn a_value_holds_in_windows_and_spans_without_a_reading() {
     let high = Query { condition: Condition::parse("value > 5").ok(), every_ms: Some(1000), ..span(60, 70) };
     assert_eq!(ask(&store, &high).0, [""; 0]);
 }
+
+#[test]
+fn a_value_holds_in_a_group_and_under_a_condition_that_name_a_tag() {
+    let mut store = open(&SimDisk::new(1), None);
+    for (site, value) in [("north", 10), ("south", 2)] {
+        let mut reading = reading(NOW, site, value);
+        reading.origin.tags.push(("site".into(), site.into()));
+        store.push(reading);
+    }
+    let later = Query {
+        since: Some(NOW + 1000),
+        until: Some(NOW + 2000),
+        every_ms: Some(1000),
+        ..aggregates("time_avg")
+    };
+    let by_site = Query { by: Vec::from_iter(gatewayd_series::FieldRef::parse("site")), ..later.clone() };
+    assert_eq!(ask(&store, &by_site).0, ["10", "2"]);
+    for (text, expected) in [
+        ("site = north", "10"),
+        ("site != 'north'", "2"),
+        ("topic = south", "2"),
+        ("site = north and value > 5", ""),
+        ("not exists(fault)", ""),
+    ] {
+        let query = Query { condition: Condition::parse(text).ok(), ..later.clone() };
+        assert_eq!(ask(&store, &query).0.concat(), expected, "{text}");
+    }
+}

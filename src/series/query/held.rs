@@ -139,8 +139,11 @@ impl<'q> HeldValues<'q> {
             self.bytes += size_of_val(key) + key.0.bytes() + group_bytes(&key.1);
             self.bytes += size_of::<Values>() + self.fields.len() * size_of::<Held>();
             let query = self.projection.query;
-            let sees_all =
-                query.takes_all_of(&key.0) && query.by.iter().all(|by| by.of_origin(&key.0).is_some());
+            let (origin, group) = key;
+            let is_selected =
+                query.condition.as_ref().is_none_or(|condition| condition.holds_by_tags(origin));
+            let sees_all = is_selected
+                && query.by.iter().zip(group).all(|(by, name)| by.of_tags(origin) == Some(&**name));
             Values { fields: vec![None; self.fields.len()], sees_all, is_current: false }
         });
         all.is_current |= is_in_window;

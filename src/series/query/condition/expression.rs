@@ -55,7 +55,7 @@ impl Condition {
                 Node::Exists(at) => return Some(self.field_refs[*at].field(item).is_some()),
                 Node::Compare(left, operator, right) => {
                     let asks_for_null = matches!(operator, Operator::Equal | Operator::Unequal)
-                        && [left, right].contains(&&Operand::Null);
+                        && ([left, right].contains(&&Operand::Null) || right.keyword() == Some(Field::Null));
                     let mut sides = [left, right].into_iter().map(|side| side.value(self.texts, &value));
                     !asks_for_null && sides.any(|side| side == Some(Field::Null))
                 }
@@ -130,6 +130,8 @@ mod tests {
             ("text > floor", Some(true)),
             ("pm-25 = 7", Some(true)),
             ("on", Some(false)),
+            ("on = False and on != TRUE and none = NULL and raw != Null and state != True", Some(true)),
+            ("none != NULL", Some(false)),
             ("exists(gone)", Some(false)),
             ("none = null and raw != null", Some(true)),
             ("gone > 1 or raw > 1", Some(true)),

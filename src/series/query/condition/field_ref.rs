@@ -72,6 +72,16 @@ impl FieldRef {
         }
     }
 
+    /// As [`FieldRef::of_origin`], where a name is taken for the tag of that name if the origin has one.
+    pub(crate) fn of_tags<'o>(&self, origin: &'o Origin) -> Option<&'o str> {
+        match self {
+            Self::At(path) => {
+                path.single().map_or_else(|| origin.tag(&path.to_string()), |name| origin.tag(name))
+            }
+            _ => self.of_origin(origin),
+        }
+    }
+
     /// Its value in one reading.
     #[must_use]
     pub fn value(&self, item: &Item<'_>) -> Value {

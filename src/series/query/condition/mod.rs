@@ -140,6 +140,16 @@ impl Condition {
         })
     }
 
+    /// Whether the topic and the tags of an origin make it hold, unless a payload has fields of their names.
+    pub(crate) fn holds_by_tags(&self, origin: &Origin) -> bool {
+        let tag = |at: usize| self.field_refs[at].of_tags(origin).map(|text| Field::Text(text.into()));
+        let holds = self.root.three_valued(&|leaf| match leaf {
+            Node::Exists(at) => tag(*at).map(|_| true),
+            _ => leaf.test(self.texts, &tag),
+        });
+        holds.or_else(|| self.decide(origin)) == Some(true)
+    }
+
     /// The values that it refers to; [`Condition::holds`] asks for them by position.
     #[must_use]
     pub fn field_refs(&self) -> &[FieldRef] {
@@ -197,7 +207,8 @@ impl Node {
                 let is_literal = |side: &Operand| matches!(side, Operand::Text(_));
                 let orders_fields = operator.orders() && !is_literal(left) && !is_literal(right);
                 let has_code = texts == Texts::AsWritten && (left.is_code() || right.is_code());
-                let (left, right) = (left.value(texts, value)?, right.value(texts, value)?);
+                let left = left.value(texts, value)?;
+                let right = right.value_beside(&left, texts, value)?;
                 let has_number = matches!(left, Field::Number(_)) || matches!(right, Field::Number(_));
                 if has_number && has_code && matches!(operator, Operator::Equal | Operator::Unequal) {
                     return Some(*operator == Operator::Unequal);
@@ -220,6 +231,29 @@ impl Operand {
         let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
         let is_plain = digits.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'.'));
         (!is_plain || matches!(digits, [b'0', b'0'..=b'9', ..])) && number_in(text).is_some()
+    }
+
+    /// Its value in a comparison. A word such as `True` or `NULL` is a text only beside a text.
+    fn value_beside<'f>(
+        &'f self,
+        other: &Field<'_>,
+        texts: Texts,
+        value: &dyn Fn(usize) -> Option<Field<'f>>,
+    ) -> Option<Field<'f>> {
+        match (self, other) {
+            (_, Field::Text(_)) => self.value(texts, value),
+            (Self::Word(at, _), _) => {
+                value(*at).or_else(|| self.keyword()).or_else(|| self.value(texts, value))
+            }
+            _ => self.value(texts, value),
+        }
+    }
+
+    /// The value of a word that is `true`, `false` or `null` with capitals.
+    fn keyword<'f>(&self) -> Option<Field<'f>> {
+        let Self::Word(_, word) = self else { return None };
+        let keywords = [("true", Field::Truth(true)), ("false", Field::Truth(false)), ("null", Field::Null)];
+        keywords.into_iter().find(|(name, _)| word.eq_ignore_ascii_case(name)).map(|(_, field)| field)
     }
 
     fn value<'f>(&'f self, texts: Texts, value: &dyn Fn(usize) -> Option<Field<'f>>) -> Option<Field<'f>> {
