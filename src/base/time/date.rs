@@ -1,6 +1,7 @@
 //! The reader of dates, for payloads, the command line and queries. It knows them as standards, firmware and
 //! spreadsheets write them, and reads a date only where its parts can be told apart in one way.
 
+use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
@@ -55,7 +56,8 @@ pub fn read(text: &str, zone: &TimeZone) -> Result<WrittenDate, Unread> {
     };
     let (word, rest) = zone_word(after);
     // The year follows the time in C's `asctime`, and the whole day does in some locales.
-    let local = day(&format!("{} {rest}", before.strip_suffix('t').unwrap_or(before)))?.to_datetime(time);
+    let midnight = DateTime::from(day(&format!("{} {rest}", before.strip_suffix('t').unwrap_or(before)))?);
+    let local = midnight.checked_add(time).map_err(|_| Unread::NoDay)?;
     match offset(word) {
         None if !word.is_empty() => by_abbreviation(local, word, zone).ok_or(Unread::UnknownZone),
         offset => Ok(WrittenDate { local, offset }),
@@ -103,8 +105,9 @@ fn by_abbreviation(local: DateTime, word: &str, zone: &TimeZone) -> Option<Writt
     Some(WrittenDate { local: Offset::UTC.to_datetime(time), offset: Some(Offset::UTC) })
 }
 
-/// Finds the time of day in a text of lower case. Returns it with what stands before and after it.
-fn around_time_of_day(text: &str) -> Option<(&str, Time, &str)> {
+/// Finds the time of day in a text of lower case. Returns the time since midnight, with what stands before and
+/// after it. Meters write the end of a day as `24:00`.
+fn around_time_of_day(text: &str) -> Option<(&str, SignedDuration, &str)> {
     let (head, rest) = text.split_once(':')?;
     let (before, hour) = head.split_at(head.trim_end_matches(|sign: char| sign.is_ascii_digit()).len());
     let (minute, rest) = leading_digits(rest);
@@ -119,7 +122,12 @@ fn around_time_of_day(text: &str) -> Option<(&str, Time, &str)> {
         _ => (hour, rest),
     };
     let nanosecond = format!("{fraction:0<9.9}").parse().ok()?;
-    let time = Time::new(hour, minute.parse().ok()?, second.parse().ok()?, nanosecond).ok()?;
+    let time = match (hour, minute.parse().ok()?, second.parse().ok()?, nanosecond) {
+        (24, 0, 0, 0) => SignedDuration::from_hours(24),
+        (hour, minute, second, nanosecond) => {
+            Time::new(hour, minute, second, nanosecond).ok()?.duration_since(Time::MIN)
+        }
+    };
     Some((before, time, after.trim()))
 }
 

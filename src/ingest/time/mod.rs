@@ -18,6 +18,8 @@ use super::tags::text_of;
 const NS_PER_MS: i128 = 1_000_000;
 /// A longer text is no time.
 const TEXT_BYTES_MAX: usize = 128;
+/// A Unix time of this century has at least so many digits.
+const UNIX_DIGITS_MIN: usize = 9;
 
 /// A time that a payload names, in milliseconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,7 +57,12 @@ pub(super) fn of_reading(json: &str, route: &Route, faults: &mut Faults) -> Opti
                 route.time_zone.name
             )
         }),
-        Ok(_) if joined.is_none() && date::is_day_alone(first) => note_time_apart(json, route, faults),
+        Ok(_) if joined.is_none() && date::is_day_alone(first) => match found.get(1) {
+Some(other) if other.len() < UNIX_DIGITS_MIN && !looks_like_one(other) && !matches!(other.as_str(), "" | "null") => {
+faults.note("time_apart", json, || format!("the reading is filed at midnight: to read {other} as its time of day, set time_format"));
+}
+_ => note_time_apart(json, route, faults),
+},
         Ok(_) => {}
         Err(Unread::Ambiguous) => faults.note("ambiguous_time", json, || {
             format!(

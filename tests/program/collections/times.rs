@@ -58,6 +58,9 @@ fn a_date_is_read_where_it_is_unambiguous() {
         ("24.11.25 17:00", "ambiguous_time"),
         ("31.11.2025 17:00", "bad_time"),
         ("24.11.2025 25:00", "bad_time"),
+        ("24.11.2025 24:00", "25200000"),
+        ("2025-11-24T24:00:00Z", "28800000"),
+        ("24.11.2025 24:01", "bad_time"),
         ("2025-11-24 17:00 CST", "bad_time"),
         ("17:00", "bad_time"),
         ("2025-03-30 02:30", "-20701800000 | skipped_hour"),
@@ -140,5 +143,16 @@ fn local_times_that_are_sent_together_are_filed_by_their_order() {
             let delay_ms = if is_whole_night { random.below(10_000).cast_signed() * MINUTE_MS } else { 1000 };
             assert_eq!(filed(&route, &times, last + delay_ms), times, "{change_ms} {step_ms}");
         }
+    }
+}
+
+#[test]
+fn a_time_of_day_is_joined_with_its_day_or_told_of() {
+    let route = Route { time: vec![Path::name("d"), Path::name("t")], ..route(PayloadFormat::Json) };
+    for (time, expected) in
+        [("24:00", "25200000"), ("13.30", "-61200000 | time_apart"), ("1764000000", "-61200000")]
+    {
+        let json = format!(r#"{{"d":"2025-11-24","t":"{time}"}}"#);
+        assert_eq!(decoded(&route, &message(json.as_bytes())).replace(&format!(" {json}"), ""), expected);
     }
 }
