@@ -41,6 +41,8 @@ struct Birth {
     types: BTreeMap<String, u64>,
     /// The table as [`Births::assume`] was given it.
     assumed: Option<String>,
+    /// Its share of [`Births::bytes`].
+    bytes: usize,
 }
 
 /// The metric names and types of birth messages, by their topics.
@@ -138,20 +140,25 @@ impl Births {
         }
         self.remember(topic, serde_json::from_str(table).unwrap_or_default());
         self.bytes += table.len();
-        self.known.get_mut(topic).expect("it was just remembered").assumed = Some(table.to_owned());
+        let birth = self.known.get_mut(topic).expect("it was just remembered");
+        birth.bytes += table.len();
+        birth.assumed = Some(table.to_owned());
     }
 
     fn remember(&mut self, topic: &str, table: Table) {
+        if let Some(replaced) = self.known.remove(topic) {
+            self.bytes -= replaced.bytes;
+        }
         if self.bytes > BIRTHS_BYTES_MAX {
             *self = Self::default();
         }
-        let mut birth = Birth::default();
-        self.bytes += size_of::<Birth>() + topic.len();
+        let mut birth = Birth { bytes: size_of::<Birth>() + topic.len(), ..Birth::default() };
         for (name, alias, data_type) in table {
-            self.bytes += 2 * (size_of::<(String, u64)>() + name.len());
+            birth.bytes += 2 * (size_of::<(String, u64)>() + name.len());
             birth.names.extend(alias.map(|alias| (alias, name.clone())));
             birth.types.insert(name, data_type);
         }
+        self.bytes += birth.bytes;
         self.known.insert(topic.to_owned(), birth);
     }
 }

@@ -161,3 +161,18 @@ fn the_birth_that_arrived_last_counts_whatever_the_clock_of_the_node_says() {
         "{found:?}"
     );
 }
+
+/// The store cannot help out, since the birth of a steady node may be older than the retention.
+#[test]
+fn a_device_that_is_born_again_and_again_costs_no_other_its_aliases() {
+    let mut collector = collector();
+    decode(&mut collector, "NBIRTH", &[metric("temp", INT32, &[integer(2, 1)])]);
+    let many: Vec<_> = (0..100).map(|number| metric(&format!("{number:0500}"), INT32, &[])).collect();
+    for _ in 0..25 {
+        decode(&mut collector, "DBIRTH", &many);
+    }
+    assert_eq!(
+        decode(&mut collector, "NDATA", &[metric("", 0, &[integer(2, 1), integer(10, 5)])]),
+        r#"- {"temp":5}"#
+    );
+}
