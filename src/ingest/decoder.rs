@@ -290,9 +290,14 @@ impl<'d> Decoder<'d> {
             self.faults.note("no_array", &*json, || format!("no array at {each}"));
             return self.fields(json.clone(), None);
         };
-        let holds_list = |value: &str| value.as_bytes().as_ptr_range().contains(&list.as_ptr());
-        let mut shared: Vec<_> =
-            members(&json).into_iter().flatten().filter(|(_, value)| !holds_list(value)).collect();
+        let beside = members(&json)
+            .into_iter()
+            .flatten()
+            .find(|(_, value)| holds(value, list))
+            .and_then(|(_, holder)| beside_list(holder, list));
+        let without_list =
+            |(name, value)| Some((name, if holds(value, list) { beside.as_deref()? } else { value }));
+        let mut shared: Vec<_> = members(&json).into_iter().flatten().filter_map(without_list).collect();
         // Of members with one name the last counts. The others would cost work for each element.
         let mut names = BTreeSet::new();
         shared.reverse();
@@ -594,6 +599,30 @@ fn items_of(list: &str) -> Option<Items<'_>> {
         return None;
     }
     Some(Box::new(members(list)?.map(|(name, value)| (Some(name), value))))
+}
+
+/// Whether `part` is a slice of `json`.
+fn holds(json: &str, part: &str) -> bool {
+    json.as_bytes().as_ptr_range().contains(&part.as_ptr())
+}
+
+/// The numbers, texts and booleans that stand beside a list in the objects around it. Arrays and other objects are
+/// left out, since they may be lists too. `None` if nothing remains.
+fn beside_list(holder: &str, list: &str) -> Option<String> {
+    if holder.len() == list.len() {
+        return None;
+    }
+    let mut rest: Option<Object> = None;
+    for (name, value) in members(holder)? {
+        if !value.starts_with(['{', '[']) {
+            rest.get_or_insert_default().raw(&name, value);
+        } else if holds(value, list)
+            && let Some(inner) = beside_list(value, list)
+        {
+            rest.get_or_insert_default().raw(&name, &inner);
+        }
+    }
+    rest.map(Object::into_string)
 }
 
 /// An element with the shared members that it does not have itself.

@@ -208,3 +208,17 @@ fn a_route_whose_payloads_are_mostly_malformed_is_a_finding() {
     ];
     assert_eq!(tried.lines().collect::<Vec<_>>(), expected);
 }
+
+#[test]
+fn each_keeps_the_values_beside_a_nested_list() {
+    let route = Route {
+        each: Path::parse("a.b.list"),
+        time: Vec::from_iter(Path::parse("a.ts")),
+        ..route(PayloadFormat::Json)
+    };
+    let payload = br#"{"id":7,"a":{"ts":1764000001,"b":{"list":[{"v":1}],"unit":"C","other":[2]}}}"#;
+    assert_eq!(
+        decoded(&route, &message(payload)),
+        r#"1000 {"v":1,"id":7,"a":{"ts":1764000001,"b":{"unit":"C"}}}"#
+    );
+}
