@@ -12,7 +12,7 @@ use gatewayd_documents::json::Object;
 
 use super::faults::{Faults, NOT_A_NUMBER, SKIPPED_LINE};
 use super::number::Numeral;
-use super::route::{Decimal, Route};
+use super::route::{Decimal, Path, Route};
 use super::text::is_binary;
 use layout::{Layout, Source, is_missing, is_new_header, is_value, names_by_header};
 use records::{Record, Records};
@@ -308,12 +308,19 @@ impl<'t> Table<'t> {
             if name.is_empty() || cell.is_empty() {
                 continue;
             }
-            match self.json(at, cell, record, faults) {
+            let json = if self.is_tag(name) { None } else { self.json(at, cell, record, faults) };
+            match json {
                 Some(json) => object.raw(name, &json),
                 None => object.string(name, cell),
             }
         }
         object.into_string()
+    }
+
+    /// Whether a column of a file becomes a tag, which keeps its text: `+49` and `1.001` are names there.
+    fn is_tag(&self, name: &str) -> bool {
+        let mut tags = self.route.tag_fields.iter().filter_map(Path::single);
+        self.source == Source::File && tags.any(|tag| tag.eq_ignore_ascii_case(name))
     }
 
     /// The boolean or the number in a cell. `None` for a text.

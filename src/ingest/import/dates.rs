@@ -2,7 +2,7 @@
 //! month, and by the order of its rows which of the two equal hours in autumn is meant.
 
 use jiff::SignedDuration;
-use jiff::civil::date;
+use jiff::civil::{DateTime, date};
 
 use super::FileOptions;
 use crate::route::TimeFormat;
@@ -15,6 +15,8 @@ const AHEAD_MS_MAX: i64 = 31 * 24 * HOUR_MS;
 const UNIX_MS_MIN: i64 = 100_000_000_000;
 /// The days since 1900 by which spreadsheets count the years 1968 to 2091.
 const SERIAL_DAYS: std::ops::Range<f64> = 25_000.0..70_000.0;
+/// A spreadsheet saves a long number with so many digits, as in `1.79829E+12`.
+const ROUNDED_DIGITS_MAX: usize = 6;
 /// A smaller step back is the jitter between sensors that share a table.
 const STEP_BACK_MS_MIN: i64 = 60_000;
 /// A year of two digits below this is of this century, as in `strptime`.
@@ -231,9 +233,25 @@ fn read_plausibly(text: &str, options: &FileOptions) -> Option<Moment> {
 
 /// Reads `46382.5`, as a spreadsheet saves a date whose cell has no format. It is rounded to the second.
 fn serial_day(text: &str, options: &FileOptions) -> Option<Moment> {
-    let is_wanted = |days: &f64| SERIAL_DAYS.contains(days) && options.time_format == TimeFormat::Auto;
-    let days = text.parse::<f64>().ok().filter(is_wanted)?;
-    let since = SignedDuration::try_from_secs_f64((days * 86_400.0).round()).ok()?;
-    let local = date(1899, 12, 30).at(0, 0, 0, 0).checked_add(since).ok()?;
+    let local = serial_date(text).filter(|_| options.time_format == TimeFormat::Auto)?;
     read_plausibly(&local.to_string(), options)
+}
+
+/// The local time that a spreadsheet's count of days stands for.
+pub(super) fn serial_date(text: &str) -> Option<DateTime> {
+    let days = text.parse::<f64>().ok().filter(|days| SERIAL_DAYS.contains(days))?;
+    date(1899, 12, 30).at(0, 0, 0, 0).checked_add(duration_of(days)?).ok()
+}
+
+/// A number of days, rounded to the second.
+pub(super) fn duration_of(days: f64) -> Option<SignedDuration> {
+    SignedDuration::try_from_secs_f64((days * 86_400.0).round()).ok()
+}
+
+/// Whether a time looks like a number that a spreadsheet has rounded.
+pub(super) fn is_rounded(text: &str) -> bool {
+    let is_short = |(mantissa, _): (&str, &str)| {
+        mantissa.bytes().filter(u8::is_ascii_digit).count() <= ROUNDED_DIGITS_MAX
+    };
+    text.split_once(['e', 'E']).is_some_and(is_short) && text.parse::<f64>().is_ok()
 }

@@ -12,7 +12,7 @@ use crate::csv::{Bookmark, FileRow, Signs, Table};
 use crate::faults::{COLUMN_NAMES, Faults};
 use crate::json;
 use crate::line_protocol::Lines;
-use crate::route::{Decimal, Route};
+use crate::route::{Decimal, Path, Route};
 
 /// What only the whole file shows.
 #[derive(Debug)]
@@ -46,7 +46,12 @@ impl<'p> Pass<'p> {
         Self {
             options,
             known,
-            route: Route { columns: options.columns.clone(), decimal: options.decimal, ..Route::default() },
+            route: Route {
+                columns: options.columns.clone(),
+                decimal: options.decimal,
+                tag_fields: options.tags.iter().map(|name| Path::name(name)).collect(),
+                ..Route::default()
+            },
             format: FileFormat::Csv,
             rows: Rows::new(options, Dates::new(order, known.is_some_and(|known| known.is_newest_first))),
             bookmark: None,
@@ -107,6 +112,9 @@ impl<'p> Pass<'p> {
             remarks.push("times are read from _measured_at or _received_at".to_owned());
         } else if !self.rows.time_fields.is_empty() {
             remarks.push(format!("times are read from {}", self.rows.time_fields.join(", ")));
+        }
+        if self.rows.has_named_zone() {
+            remarks.push("times are read in the zone that the name of their field gives".to_owned());
         }
         if self.rows.ignores_tags() && self.tally.readings > 0 {
             remarks.push("the rows bring their own tags, so --tags has no effect".to_owned());

@@ -9,10 +9,10 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Path, members};
 
-use super::dates::Dates;
+use super::dates::{Dates, is_rounded};
 use super::{FileOptions, Imported, time_fields};
 use crate::line_protocol::Line;
-use crate::route::TimeFormat;
+use crate::route::{Decimal, TimeFormat};
 use crate::tags::{Tag, text_of};
 use crate::{DATABASE_TOPICS, decoder, time};
 
@@ -22,6 +22,34 @@ const EXPORTED_TOPIC: &str = "_topic";
 
 /// The name of a member, and its value as JSON.
 type Member<'t> = (String, &'t str);
+
+/// A reason to distrust the times of a file, which any one row can remove.
+#[derive(Debug, Default)]
+enum Doubt {
+    #[default]
+    Unraised,
+    /// With the question to the user.
+    Raised(String),
+    Removed,
+}
+
+impl Doubt {
+    /// Looks at a row. `question` is asked for until a row has one.
+    fn note(&mut self, persists: impl FnOnce() -> bool, question: impl FnOnce() -> Option<String>) {
+        if matches!(self, Self::Removed) || !persists() {
+            *self = Self::Removed;
+        } else if matches!(self, Self::Unraised) {
+            *self = question().map_or(Self::Unraised, Self::Raised);
+        }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        match self {
+            Self::Raised(question) => Err(question.clone()),
+            Self::Unraised | Self::Removed => Ok(()),
+        }
+    }
+}
 
 /// Turns the objects of one walk into readings.
 #[derive(Debug)]
@@ -34,6 +62,12 @@ pub(super) struct Rows<'o> {
     pub has_exported_times: bool,
     /// Several fields may hold the time, and this asks which.
     question: Option<String>,
+    /// All times are days, while a field that is not read seems to have the time of day.
+    time_apart: Doubt,
+    /// All times have lost their last digits.
+    rounding: Doubt,
+    /// The options with the zone that the name of a time field gives, if one does.
+    zoned: Option<FileOptions>,
     /// Those of `--tags` that no row has had; `None` before the first row to which they apply.
     missing_tags: Option<BTreeSet<&'o str>>,
 }
@@ -46,6 +80,9 @@ impl<'o> Rows<'o> {
             time_fields: options.time.clone(),
             has_exported_times: false,
             question: None,
+            time_apart: Doubt::default(),
+            rounding: Doubt::default(),
+            zoned: zoned(options, &options.time),
             missing_tags: None,
         }
     }
@@ -55,8 +92,15 @@ impl<'o> Rows<'o> {
         if let Some(question) = &self.question {
             return Err(question.clone());
         }
+        self.time_apart.check()?;
+        self.rounding.check()?;
         let missing = self.missing_tags.as_ref().and_then(BTreeSet::first);
         missing.map_or(Ok(()), |name| Err(format!("no row has a field {name}, which --tags names")))
+    }
+
+    /// Whether the name of a time field gives the zone.
+    pub const fn has_named_zone(&self) -> bool {
+        self.zoned.is_some()
     }
 
     /// Whether `--tags` was given for rows that bring their own tags.
@@ -96,9 +140,15 @@ impl<'o> Rows<'o> {
         let origin = self.origin(topic, tags);
 
         let mut object = Object::default();
-        for (name, value) in &fields {
+        for (at, (name, value)) in fields.iter().enumerate() {
             let is_from_more =
                 more.is_some_and(|more| more.as_bytes().as_ptr_range().contains(&value.as_ptr()));
+            // A field that is a tag too stands in the tag's column, and again in `_more`.
+            if is_from_more
+                && fields[..at].iter().any(|(own, cell)| own == name && text_of(cell) == text_of(value))
+            {
+                continue;
+            }
             match is_export.then(|| unexported(value, is_from_more)).flatten() {
                 Some(json) => object.raw(name, &json),
                 None => object.raw(name, value),
@@ -193,6 +243,7 @@ impl<'o> Rows<'o> {
         if self.time_fields.is_empty() {
             let found = time_fields::find(fields);
             self.time_fields = found.inspect_err(|question| self.question = Some(question.clone()))?;
+            self.zoned = zoned(self.options, &self.time_fields);
         }
         let names: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).take(8).collect();
         if self.time_fields.is_empty() {
@@ -207,11 +258,19 @@ impl<'o> Rows<'o> {
             let value = value.ok_or_else(|| format!("it has no {name:.40}, which is to hold its time"))?;
             parts.push(text_of(value).trim().to_owned());
         }
+        if let ([text], [day_field], []) = (&parts[..], &self.time_fields[..], &self.options.time[..]) {
+            self.time_apart.note(|| time_fields::day_alone(text).is_some(), || time_apart(day_field, fields));
+        }
+        if self.options.time_format == TimeFormat::Auto {
+            time_fields::prepare_parts(&mut parts);
+        }
         self.time_of(&parts.join(" "))
     }
 
     fn time_of(&mut self, text: &str) -> Result<(i64, u32), String> {
-        self.dates.read(text, self.options).ok_or_else(|| {
+        let is_guessed = self.options.time_format == TimeFormat::Auto;
+        self.rounding.note(|| is_guessed && is_rounded(text), || Some(rounded(text)));
+        self.dates.read(text, self.zoned.as_ref().unwrap_or(self.options)).ok_or_else(|| {
             let order = self.dates.order.map(|order| format!(" in the order {}", order.name())).unwrap_or_default();
             format!(
                 "{text:.40} is no time{order}, or is more than 31 days ahead; --time-format takes a pattern such as \
@@ -226,6 +285,27 @@ impl<'o> Rows<'o> {
         tags.dedup_by(|one, other| one.0 == other.0);
         Origin { topic: topic.unwrap_or_else(|| "import".to_owned()).into(), tags }
     }
+}
+
+fn zoned(options: &FileOptions, names: &[String]) -> Option<FileOptions> {
+    let zone = names.iter().find_map(|name| time_fields::zone_in(name))?;
+    Some(FileOptions { zone, ..options.clone() })
+}
+
+/// The question about a row whose time of day is not read, if it seems to have one.
+fn time_apart(day_field: &str, fields: &[Member<'_>]) -> Option<String> {
+    let (name, value) = fields.iter().find(|(name, _)| time_fields::names_time_of_day(name))?;
+    Some(format!(
+        "all rows would be filed at midnight, although {name:.40} has {value:.40}: say --time '{day_field},{name}', \
+         if need be with a --time-format such as '%Y-%m-%d %H%M', or else --time '{day_field}'"
+    ))
+}
+
+fn rounded(time: &str) -> String {
+    format!(
+        "a spreadsheet has rounded its times, as in {time:.40}: save that column with all digits, or take them as \
+         they are with --time-format ms or their other unit"
+    )
 }
 
 /// Removes the field of this name, in whichever case the file has it.
@@ -257,6 +337,9 @@ fn unexported(json: &str, is_from_more: bool) -> Option<String> {
         text.strip_prefix('\'').filter(|rest| rest.starts_with(['=', '+', '-', '@', '\t', '\r']))
     {
         return Some(gatewayd_documents::json::quoted(formula));
+    }
+    if is_from_more && let Some(number) = crate::json::number_with_comma(&text, Decimal::Comma) {
+        return Some(number);
     }
     ((is_from_more || text.starts_with('[') || text == "null") && check(&text).is_ok()).then_some(text)
 }

@@ -1,7 +1,10 @@
 //! Finds the fields of a row that hold its time: one, or a day with a time of day, and perhaps AM or PM.
 
-use gatewayd_base::time::date;
+use gatewayd_base::time::date::{self, Unread};
+use jiff::civil::Time;
+use jiff::tz::TimeZone;
 
+use super::dates::{duration_of, serial_date};
 use crate::tags::text_of;
 use crate::time;
 
@@ -12,6 +15,11 @@ const TIME_WORDS: [&str; 12] =
 const TIME_NAMES: [&str; 8] = ["t", "ts", "at", "when", "data", "ora", "day", "dt"];
 /// Further names that say nothing but that they hold the time.
 const COMPOUND_NAMES: [&str; 4] = ["timestamp", "datetime", "uhrzeit", "zeitstempel"];
+/// The names of columns that complete a day.
+const TIME_OF_DAY_NAMES: [&str; 9] =
+    ["time", "hour", "zeit", "uhrzeit", "stunde", "heure", "hora", "ora", "tijd"];
+/// What programs append to a day when their type for dates has a time too.
+const MIDNIGHTS: [&str; 6] = [" 00:00:00.000", " 00:00:00", "T00:00:00", " 00:00", " 0:00", " 12:00:00 AM"];
 const HALVES_OF_DAY: [&str; 4] = ["am", "pm", "a.m.", "p.m."];
 
 /// A field of the row.
@@ -36,7 +44,9 @@ impl Field<'_> {
     }
 
     fn is_date(&self) -> bool {
-        time::looks_like_one(&self.text) && !date::is_time_of_day(&self.text)
+        let has_zone_name =
+            || date::read(&self.text, &TimeZone::UTC) == Err(Unread::UnknownZone) && self.is_named_exactly();
+        (time::looks_like_one(&self.text) || has_zone_name()) && !date::is_time_of_day(&self.text)
     }
 
     fn is_unix(&self) -> bool {
@@ -98,4 +108,41 @@ fn question(fields: &[&Field<'_>]) -> String {
         "several fields may hold the time ({:.100}): name all that are part of it with --time",
         names.join(", ")
     )
+}
+
+/// Whether a field's name says that it has a time of day.
+pub(super) fn names_time_of_day(name: &str) -> bool {
+    let name = name.split(['(', '[']).next().unwrap_or_default().trim();
+    TIME_OF_DAY_NAMES.iter().any(|known| name.eq_ignore_ascii_case(known))
+}
+
+/// The day of a time that names no more than that, in a form to which a time of day can be appended.
+pub(super) fn day_alone(text: &str) -> Option<String> {
+    if let Some(local) = serial_date(text) {
+        return (local.time() == Time::MIN).then(|| local.date().to_string());
+    }
+    let day = MIDNIGHTS.iter().find_map(|midnight| text.strip_suffix(midnight)).unwrap_or(text);
+    let is_day = !day.contains(':')
+        && (date::is_day_alone(day) || date::read(day, &TimeZone::UTC) == Err(Unread::Ambiguous));
+    is_day.then(|| day.to_owned())
+}
+
+/// Rewrites a day and a time of day as spreadsheets save them, such as `46135` and `0.75`, so that they can be joined.
+pub(super) fn prepare_parts(parts: &mut [String]) {
+    let [first, second, ..] = parts else { return };
+    let Some(day) = day_alone(first) else { return };
+    let is_fraction = |days: &f64| (0.0..1.0).contains(days) && serial_date(first).is_some();
+    if let Some(since) = second.parse().ok().filter(is_fraction).and_then(duration_of) {
+        *second = Time::MIN.saturating_add(since).to_string();
+    }
+    *first = day;
+}
+
+/// The zone in a name such as `Time (UTC)` or `Date Time, GMT-05:00`.
+pub(super) fn zone_in(name: &str) -> Option<TimeZone> {
+    let name = name.to_ascii_lowercase();
+    let (_, after) = name.split_once("utc").or_else(|| name.split_once("gmt"))?;
+    let offset = after.split([')', ']', '_']).next()?.replace(' ', "");
+    let written = date::read(&format!("2000-01-01 00:00 utc{offset}"), &TimeZone::UTC).ok()?;
+    written.offset.map(TimeZone::fixed)
 }

@@ -4,7 +4,7 @@ use std::io::{Cursor, Read};
 
 use gatewayd_base::time::calendar;
 use gatewayd_ingest::import::{DateOrder, FileOptions, Imported, MessageWriter, Tally, check, read, survey};
-use gatewayd_ingest::route::{Decimal, TimeFormat};
+use gatewayd_ingest::route::{Decimal, TimeFormat, TimePattern};
 use gatewayd_series::Twins;
 use jiff::tz::TimeZone;
 
@@ -59,6 +59,14 @@ fn a_row_is_read_as_people_and_spreadsheets_save_it() {
         "Boiler room\n\nDate\tTime\tt\n\t\t°C\n4/23/2026\t10:00 AM\t21.5\n\nEnd of report\n",
         "Date,t\n23-Apr-26 10:00,21.5\n",
         "Date,t\n46135.4166666667,21.5\n",
+        "Date,Time,t\n46135,10:00,21.5\n",
+        "time,t\n23.04.2026 10:00 CEST,21.5\n",
+        "Time (UTC),t\n2026-04-23 08:00,21.5\n",
+        "\"Date Time, GMT-05:00\",t\n04/23/26 03:00:00 AM,21.5\n",
+        "Date,Time [UTC -8],t\n2026-04-22,24:00,21.5\n",
+        "time,t\n1.7769312E9,21.5\n",
+        "_received_at;_topic;_more\n1776931200000;a;\"{\"\"t\"\": \"\"21,5\"\"}\"\n",
+        "_received_at,_topic,t,_more\n1776931200000,a,21.5,\"{\"\"t\"\": \"\"21.5\"\"}\"\n",
         "t,timestamp\r21.5,1776931200\r",
         "{\"ts\": 1776931200000, \"t\": 21.5}\n",
         "[\n  {\n    \"when\": \"2026-04-23 10:00\",\n    \"t\": 21.5\n  }\n]",
@@ -202,4 +210,49 @@ fn the_time_is_in_the_field_with_the_exact_name_or_is_asked_about() {
     let misspelt = FileOptions { tags: vec!["sensr".to_owned()], ..options() };
     let why = imported("time,sensor\n2026-04-23,a\n", &misspelt).unwrap_err();
     assert_eq!(why, "no row has a field sensr, which --tags names");
+}
+
+#[test]
+fn a_time_of_day_that_would_be_left_out_is_asked_about() {
+    for (rows, pattern) in [
+        ("2026-04-23 00:00:00,12:00:00,1", None),
+        ("46135,0.5,1", None),
+        ("2026-04-22,,1\n2026-04-23,12:00,1", None),
+        ("20260423,120000,1", Some("%Y%m%d %H%M%S")),
+        ("23.04.2026,12,1", Some("%d.%m.%Y %H")),
+    ] {
+        let file = format!("Date,Time,v\n{rows}\n");
+        let question = imported(&file, &options()).unwrap_err();
+        assert!(question.contains("say --time 'Date,Time'"), "{question}");
+        let time_format =
+            pattern.map_or(TimeFormat::Auto, |it| TimeFormat::Pattern(TimePattern::parse(it).unwrap()));
+        let told = FileOptions { time: vec!["Date".to_owned(), "Time".to_owned()], time_format, ..options() };
+        assert_eq!(
+            calendar::show(imported(&file, &told).unwrap().0[0].time_ms),
+            "2026-04-23T10:00:00.000Z",
+            "{rows}"
+        );
+        let days = FileOptions { time: vec!["Date".to_owned()], ..options() };
+        assert_eq!(imported(&file, &days).unwrap().1.unread, 0);
+    }
+    assert_eq!(shown("ts,hour\n2026-04-23 00:00,0\n2026-04-23 01:00,1\n").len(), 2);
+}
+
+#[test]
+fn times_that_a_spreadsheet_has_rounded_are_refused() {
+    for file in ["_received_at,v\n1.79829E+12,1\n", "time;v\n1,79829E+12;1\n"] {
+        assert!(imported(file, &options()).unwrap_err().contains("rounded its times"), "{file}");
+        let told = FileOptions { time_format: TimeFormat::Unix { unit_ns: 1_000_000 }, ..options() };
+        assert_eq!(imported(file, &told).unwrap().0[0].time_ms, 1_798_290_000_000);
+    }
+    assert_eq!(shown("time,v\n1.79829E12,1\n1.7982936E12,2\n").len(), 2);
+}
+
+#[test]
+fn a_tag_keeps_the_text_of_its_cell() {
+    let options = FileOptions { tags: vec!["id".to_owned()], ..options() };
+    for id in ["+4917", "1.001", "100 200", "True", "1,50"] {
+        let (readings, _) = imported(format!("time;ID;v\n2026-04-23;{id};1,5\n"), &options).unwrap();
+        assert_eq!(readings[0].origin.tag("id"), Some(id));
+    }
 }
