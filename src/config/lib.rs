@@ -16,6 +16,7 @@ mod error;
 mod fields;
 mod findings;
 pub mod form;
+mod futile_keys;
 mod health;
 mod ingest;
 mod lines;

@@ -28,6 +28,7 @@ pub fn warnings(
     super::rules::warnings(config, &mut warn);
     super::uplink::warnings(config, &mut warn);
     origins(config, &mut warn);
+    super::futile_keys::warnings(config, &mut warn);
     futile_bindings(config).into_iter().for_each(|(key, text)| warn(&key, text));
     for name in config.queues.named.keys() {
         if let Some(meant) = nearest(name, &["default", "session"])

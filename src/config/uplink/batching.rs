@@ -3,6 +3,7 @@
 use super::{Body, Protocol, Uplink};
 use crate::findings::Findings;
 use crate::form::Words;
+use crate::futile_keys::table_of;
 use crate::table::table;
 use crate::{Config, SiteConfig};
 
@@ -35,7 +36,7 @@ impl SiteConfig {
 
 pub(crate) fn check(config: &mut SiteConfig, findings: &mut Findings) {
     for uplink in config.all_uplinks().filter(|uplink| config.batch_form(uplink) == BatchForm::Cheapest) {
-        let key = format!("{}.batch_form", uplink.path());
+        let key = format!("{}.batch_form", table_of(uplink));
         if uplink.body != Body::Payload {
             findings.refuse(&key, "has no effect on line protocol; remove it");
         } else if uplink.batch.messages == 1 {
@@ -56,7 +57,7 @@ pub(crate) fn warnings(config: &Config, warn: &mut dyn FnMut(&str, String)) {
         if uplink.protocol == Protocol::Mqtt311 || uplink.protocol.is_mqtt() && !uplink.gateway_headers {
             let text = "batches save no bytes here, since each line has an identifier, a topic and a time: set \
                         compress = \"gzip\", and batch_topic if there are many topics";
-            warn(&format!("{}.batch.messages", uplink.path()), text.to_owned());
+            warn(&format!("{}.batch.messages", table_of(uplink)), text.to_owned());
         }
     }
 }
