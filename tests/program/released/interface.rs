@@ -35,6 +35,9 @@ fn add_verbs(names: &mut Names, path: &[&str]) {
     for option in Regex::new(r"(?m)^ {2,6}(?:(-\w), )?(--[\w-]+)").unwrap().captures_iter(&help) {
         names.extend(option.iter().skip(1).flatten().map(|flag| format!("{name} {}", flag.as_str())));
     }
+    for alias in Regex::new(r"\[alias(?:es)?: (--[\w-]+)\]").unwrap().captures_iter(&help) {
+        names.insert(format!("{name} {}", &alias[1]));
+    }
     names.insert(name);
     let commands = help.split("Commands:\n").nth(1).and_then(|rest| rest.split("\n\n").next());
     for command in Regex::new(r"(?m)^  ([a-z][\w-]*)").unwrap().captures_iter(commands.unwrap_or_default()) {
