@@ -234,6 +234,7 @@ impl<'o> Destination<'o> {
             return Ok(Self::Out(out));
         }
         let path = file_to_replace(Path::new(file))?;
+        state_folder::refuse_as_output(&path)?;
         let mut temporary = path.clone().into_os_string();
         temporary.push(".part");
         let temporary = PathBuf::from(temporary);
@@ -325,8 +326,12 @@ impl Write for Destination<'_> {
 
 /// Syncs the folder that holds `path`, which makes the file's name durable.
 pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    File::open(parent.unwrap_or_else(|| Path::new(".")))?.sync_all()
+    File::open(folder_of(path))?.sync_all()
+}
+
+/// The folder that holds `path`. For a bare name, [`Path::parent`] is empty and cannot be opened.
+pub(super) fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
 #[cfg(test)]

@@ -8,14 +8,14 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufReader, Read};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
 use rustix::io::Errno;
 
-use super::backup::{print_damage, sync_parent};
+use super::backup::{folder_of, print_damage, sync_parent};
 use super::gateway_name::known_name;
 use super::progress::Progress;
 use super::state_folder::{own_like, refused, state_in};
@@ -55,8 +55,15 @@ enum OldFolder {
 pub fn restore(command: &Restore, io: &mut Io<'_>) -> io::Result<Exit> {
     let Some(config) = io.load_config(command.config.as_deref())? else { return Ok(Exit::BadConfiguration) };
     let file = &command.file;
-    if command.check || file != "-" {
-        // The archive is checked before anything is changed. Standard input can be read only once, so it is
+    let is_stream = file == "-"
+        || match fs::metadata(file) {
+            Ok(found) => found.file_type().is_fifo(),
+            Err(error) => {
+                return writeln!(io.err, "{file}: {error}; nothing has changed").map(|()| Exit::Failed);
+            }
+        };
+    if command.check || !is_stream {
+        // The archive is checked before anything is changed. A pipe can be read only once, so it is
         // checked while it is restored.
         let checked = match open(file, io.input, "checking the backup").and_then(with_name) {
             Ok((_, source)) => restore::check(source),
@@ -252,7 +259,7 @@ fn begin_inside(path: &Path) -> io::Result<PathBuf> {
 
 /// A new folder beside the state folder. Removes what an earlier restore left.
 fn begin(path: &Path) -> io::Result<PathBuf> {
-    let parent = path.parent().unwrap_or_else(|| Path::new("/"));
+    let parent = folder_of(path);
     fs::create_dir_all(parent)?;
     let prefix = format!("{}.restoring-", path.file_name().unwrap_or_default().to_string_lossy());
     for entry in fs::read_dir(parent)? {
@@ -273,7 +280,7 @@ fn finish(path: &Path, fresh: &Path, old_folder: OldFolder) -> io::Result<Option
         own_like(fresh, path)?;
         fs::set_permissions(fresh, fs::Permissions::from_mode(fs::metadata(path)?.mode() & 0o7777))?;
     } else {
-        own_like(fresh, path.parent().unwrap_or_else(|| Path::new("/")))?;
+        own_like(fresh, folder_of(path))?;
     }
     File::open(fresh)?.sync_all()?;
     if old_folder == OldFolder::Missing {

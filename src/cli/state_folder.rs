@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::{Exit, Io};
 use gatewayd_config::Config;
-use gatewayd_store::{Disk, FileDisk, FolderError, NAME_FILE, exchange};
+use gatewayd_store::{Disk, FILES, FileDisk, FolderError, NAME_FILE, exchange};
 
 /// Files in the folder that hold nothing of the gateway's state.
 const WITHOUT_STATE: [&str; 5] =
@@ -48,6 +48,16 @@ pub(super) fn take(config: &Config, io: &mut Io<'_>) -> io::Result<Result<Arc<dy
         Ok(disk) => Ok(Ok(Arc::new(disk))),
         Err(error) => Ok(Err(refused(&error, io)?)),
     }
+}
+
+/// Fails for a file of a gateway's store, which the output of a verb must not replace.
+pub(super) fn refuse_as_output(path: &Path) -> io::Result<()> {
+    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let has_its_name = FILES.iter().chain(&WITHOUT_STATE).any(|name| path.ends_with(name));
+    if has_its_name && path.with_file_name("gateway.lock").exists() {
+        return Err(io::Error::other("it is part of a gateway's state; name the file to write"));
+    }
+    Ok(())
 }
 
 /// Prints why a folder cannot be locked.

@@ -1,9 +1,9 @@
 //! `support`: gathers what somebody needs to help with a gateway into one text file, which its owner can read
 //! before sending it. The file has no passwords, keys or payloads. A part that cannot be had says why.
 
-use std::fs::OpenOptions;
+use std::fs::{OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::cell::printable;
 use super::doctor::{AskGateway, Examples, finding_line, findings_with};
-use super::{Exit, Io};
+use super::{Exit, Io, state_folder};
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_config::reference::harmless_settings;
 use gatewayd_config::{ConfigSource, SiteConfig};
@@ -86,8 +86,7 @@ pub(crate) fn support(
     if file == "-" {
         return io.out.write_all(text.as_bytes()).map(|()| Exit::Ok);
     }
-    let opened = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
-    match opened.and_then(|mut opened| opened.write_all(text.as_bytes())) {
+    match write_private(Path::new(file), &text) {
         Ok(()) => {
             let content =
                 "no passwords, keys or payloads, but names of users, clients and topics, and addresses";
@@ -95,6 +94,16 @@ pub(crate) fn support(
         }
         Err(error) => writeln!(io.err, "{file}: {error}").map(|()| Exit::Failed),
     }
+}
+
+fn write_private(path: &Path, text: &str) -> io::Result<()> {
+    state_folder::refuse_as_output(path)?;
+    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    if file.metadata()?.is_file() {
+        // A file that was there has kept its mode. Some file systems have no modes, and refuse this.
+        drop(file.set_permissions(Permissions::from_mode(0o600)));
+    }
+    file.write_all(text.as_bytes())
 }
 
 fn versions(subject: &Subject<'_>, now: Now, ask: &AskGateway<'_>, files: &dyn ConfigSource) -> String {

@@ -1,8 +1,10 @@
 //! `user add|passwd|rm`: changes a password file that Mosquitto 2.0 reads as well.
 
+use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use super::backup::folder_of;
 use super::service::Service;
 use super::{Exit, Io};
 use gatewayd_auth::{
@@ -34,6 +36,8 @@ pub enum UserAction {
 /// Longest password in bytes: the two-byte length of CONNECT's field. [MQTT-1.5.3-1]
 const PASSWORD_BYTES_MAX: u64 = 65_535;
 
+const EMPTY: &str = "the password is empty; nothing was changed";
+
 /// Carries out `command`.
 ///
 /// # Errors
@@ -64,34 +68,27 @@ pub(super) fn change_file(
         Some(path) => path.clone(),
         None => configured_file(config, io)?,
     };
-    let text = match io.files.read(&path) {
-        Ok(bytes) => String::from_utf8(gatewayd_base::text::normalize(&bytes).into_owned())
-            .map_err(|_| failed(format!("{}: the text is not UTF-8", path.display())))?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound && command.action == UserAction::Add => {
-            String::new()
-        }
-        Err(error) => return Err(failed(format!("{}: cannot be read: {error}", path.display()))),
+    // A change that cannot be made is refused before the password is asked for.
+    read_for(command, &path, io).map_err(failed)?;
+    let hash = if command.action == UserAction::Remove {
+        None
+    } else {
+        let password = password(command, io).map_err(failed)?;
+        let mut salt = [0; SALT_BYTES];
+        getrandom::fill(&mut salt).map_err(|error| failed(format!("no random numbers: {error}")))?;
+        Some(hash_password(password.as_bytes(), salt, command.iterations.unwrap_or(ITERATIONS_DEFAULT)))
     };
-    let mut file = PasswordFile::new(&text);
-    let done = match (command.action, file.contains(name)) {
-        (UserAction::Add, true) => {
-            return Err(failed(format!("user {name} is in {} already: use user passwd", path.display())));
-        }
-        (UserAction::ChangePassword | UserAction::Remove, false) => {
-            return Err(failed(format!("no user {name} in {}", path.display())));
-        }
-        (UserAction::Remove, true) => {
-            file.remove(name);
-            "removed from"
-        }
-        (UserAction::Add | UserAction::ChangePassword, _) => {
-            let password = password(command, io).map_err(failed)?;
-            let mut salt = [0; SALT_BYTES];
-            getrandom::fill(&mut salt).map_err(|error| failed(format!("no random numbers: {error}")))?;
-            let iterations = command.iterations.unwrap_or(ITERATIONS_DEFAULT);
-            file.set(name, &hash_password(password.as_bytes(), salt, iterations));
-            if command.action == UserAction::Add { "added to" } else { "has a new password in" }
-        }
+    let _lock = lock_folder_of(&path);
+    let mut file = read_for(command, &path, io).map_err(failed)?;
+    if let Some(hash) = &hash {
+        file.set(name, hash);
+    } else {
+        file.remove(name);
+    }
+    let done = match command.action {
+        UserAction::Add => "added to",
+        UserAction::ChangePassword => "has a new password in",
+        UserAction::Remove => "removed from",
     };
     replace_private(&path, &file.text(), Service::owner(io.files))
         .map_err(|error| failed(format!("{}: cannot be written: {error}", path.display())))?;
@@ -111,6 +108,32 @@ pub(super) fn change_file(
     Ok(message)
 }
 
+/// Waits for other verbs that change the file. The folder is locked, because the file is replaced. One that cannot be
+/// opened needs no lock, since writing into it fails.
+fn lock_folder_of(path: &Path) -> Option<File> {
+    let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    File::open(folder_of(&path)).ok().filter(|folder| folder.lock().is_ok())
+}
+
+/// Reads the password file, if `command` can be carried out on it.
+fn read_for(command: &UserCommand, path: &Path, io: &Io<'_>) -> Result<PasswordFile, String> {
+    let name = &command.name;
+    let shown = path.display();
+    let is_new = command.action == UserAction::Add;
+    let text = match io.files.read(path) {
+        Ok(bytes) => String::from_utf8(gatewayd_base::text::normalize(&bytes).into_owned())
+            .map_err(|_| format!("{shown}: the text is not UTF-8"))?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound && is_new => String::new(),
+        Err(error) => return Err(format!("{shown}: cannot be read: {error}")),
+    };
+    let file = PasswordFile::new(&text);
+    match (is_new, file.contains(name)) {
+        (true, true) => Err(format!("user {name} is in {shown} already: use user passwd")),
+        (false, false) => Err(format!("no user {name} in {shown}")),
+        _ => Ok(file),
+    }
+}
+
 /// The file that the configuration names.
 fn configured_file(config: Option<&Path>, io: &Io<'_>) -> Result<PathBuf, (Exit, String)> {
     let config = Config::load(config, io.files).map_err(|errors| {
@@ -124,7 +147,12 @@ fn configured_file(config: Option<&Path>, io: &Io<'_>) -> Result<PathBuf, (Exit,
 }
 
 pub(super) fn password(command: &UserCommand, io: &mut Io<'_>) -> Result<String, String> {
-    new_password(&command.name, command.password_stdin, io)
+    let password = new_password(&command.name, command.password_stdin, io)?;
+    // Windows begins a file with a byte order mark, which no client will send.
+    match password.trim_start_matches('\u{feff}') {
+        "" => Err(EMPTY.to_owned()),
+        password => Ok(password.to_owned()),
+    }
 }
 
 /// Reads a password that exists already, so it is asked for once.
@@ -153,7 +181,7 @@ pub(super) fn new_password(owner: &str, is_on_input: bool, io: &mut Io<'_>) -> R
         password
     };
     if password.is_empty() {
-        return Err("the password is empty; nothing was changed".to_owned());
+        return Err(EMPTY.to_owned());
     }
     if password.contains('\0') {
         return Err(
@@ -275,7 +303,7 @@ pub(super) mod tests {
         assert_eq!(exit, Exit::Failed);
         assert!(err.ends_with("already: use user passwd\n"), "{err}");
         scratch.write("passwd", &format!("# kept\n{}", scratch.read("passwd")));
-        assert_eq!(run(UserAction::ChangePassword, "ada", "second\r\n").0, Exit::Ok);
+        assert_eq!(run(UserAction::ChangePassword, "ada", "\u{feff}second\r\n").0, Exit::Ok);
         assert!(users().entry("ada").unwrap().verify(b"second"));
         assert_eq!(run(UserAction::Add, "bob", " b b ").0, Exit::Ok);
         assert!(users().entry("bob").unwrap().verify(b" b b "));
@@ -335,5 +363,26 @@ pub(super) mod tests {
         let (exit, out, _) = run("bob", "x", Some("bad"));
         assert_eq!(exit, Exit::Ok);
         assert!(out.ends_with("bad:1:1: not a line of the form NAME:HASH\nthe gateway refuses the file until these lines are right\n"), "{out}");
+    }
+
+    #[test]
+    fn a_user_that_is_removed_during_a_prompt_stays_removed() {
+        let scratch = Scratch::new("user-meanwhile");
+        let of_file = |action, name| UserCommand {
+            password_file: Some(scratch.path("passwd")),
+            ..command(action, name)
+        };
+        assert_eq!(
+            scratch.run_with("x", None, |io| user(None, &of_file(UserAction::Add, "eve"), io)).0,
+            Exit::Ok
+        );
+        let mut ask = |_: &str| {
+            scratch.run(|io| user(None, &of_file(UserAction::Remove, "eve"), io));
+            Ok("y".to_owned())
+        };
+        let add = UserCommand { password_stdin: false, ..of_file(UserAction::Add, "ada") };
+        assert_eq!(scratch.run_with("", Some(&mut ask), |io| user(None, &add, io)).0, Exit::Ok);
+        let users = Users::parse(scratch.read("passwd").as_bytes()).unwrap();
+        assert!(users.entry("ada").is_some() && users.entry("eve").is_none());
     }
 }
