@@ -34,7 +34,12 @@ fn main() -> ExitCode {
         (_, None) => locally(&command, &files, &mut io),
         (_, Some(remote)) => remotely(&command, remote, &mut io),
     };
-    // Whoever read the output has gone away: nothing is left to say to.
+    // A reader that has gone away, as `head` does, needs no message.
+    if let Err(error) = &exit
+        && error.kind() != io::ErrorKind::BrokenPipe
+    {
+        drop(writeln!(io.err, "gatewayd: {error}"));
+    }
     exit.unwrap_or(Exit::Failed).into()
 }
 
@@ -63,6 +68,7 @@ fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit
             let program = env::args_os().next().unwrap_or_else(|| "gatewayd".into());
             return net::demo::run(Path::new(&program), *duration, io);
         }
+        Command::Reported(verb) => return io.report(|io| locally(verb, files, io)),
         Command::Setup(setup) => return cli::setup(setup, Clock::start().now().wall, io),
         Command::Certificate(asked) => return certificate(asked, io),
         Command::IngestTest(test) => {
@@ -83,9 +89,8 @@ fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit
             return repair(config.as_deref(), files, io);
         }
         Command::Status { config, .. }
-        | Command::Doctor { config }
-        | Command::DoctorJson { config }
-        | Command::Reload { config }
+        | Command::Doctor { config, .. }
+        | Command::Reload { config, .. }
         | Command::Ask { config, .. }
         | Command::Backup { config, .. }
         | Command::ImportReadings { config, .. }
@@ -161,8 +166,9 @@ fn usual_config(named: Option<&Path>, io: &Io<'_>) -> Config {
 
 /// A verb for the gateways of `--url`, one after the other. The exit status is the highest of theirs.
 fn remotely(command: &Command, remote: &Remote, io: &mut Io<'_>) -> io::Result<Exit> {
-    let prepared = targets(command, remote, io)
-        .and_then(|targets| Ok((targets, cli::remote::request_on_files(command, io)?)));
+    let verb = if let Command::Reported(verb) = command { &**verb } else { command };
+    let prepared =
+        targets(verb, remote, io).and_then(|targets| Ok((targets, cli::remote::request_on_files(verb, io)?)));
     let (targets, on_its_files) = match prepared {
         Ok(prepared) => prepared,
         Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Usage),
@@ -175,6 +181,9 @@ fn remotely(command: &Command, remote: &Remote, io: &mut Io<'_>) -> io::Result<E
                 writeln!(out, "== {}", target.client)?;
             }
             worst = worst.max(match &on_its_files {
+                Some((request, body)) if command.prints_json() => {
+                    io.report(|io| target.run_on_files(request, body, io))?
+                }
                 Some((request, body)) => target.run_on_files(request, body, io)?,
                 None => target.run_command(command, io)?,
             });

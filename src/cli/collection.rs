@@ -14,7 +14,7 @@ use super::printer::{Layout, plain};
 use super::request::ApiRequest;
 use super::table::Table;
 use gatewayd_base::time::Wall;
-use gatewayd_base::topic::matches_text;
+use gatewayd_base::topic::{TopicName, matches_text};
 use gatewayd_config::{Config, SiteConfig, show_duration};
 use gatewayd_http::routes::Operation;
 use gatewayd_ingest::{Collector, Taken};
@@ -62,6 +62,12 @@ impl IngestTest {
 
 pub(super) fn query(given: Given<'_>) -> Command {
     let mut parameters = given.parameters();
+    if given.flag("json") {
+        if given.flag("plot") || given.text("format").is_some() {
+            return Command::misuse("--json goes with neither --format nor --plot");
+        }
+        parameters.push(("format", "json".to_owned()));
+    }
     let layout = match (given.text("format"), given.flag("plot")) {
         (Some(_), true) => return Command::misuse("--plot and --format do not go together"),
         (None, true) => Layout::Plot,
@@ -79,6 +85,8 @@ pub(super) fn export(given: Given<'_>) -> Command {
     let mut parameters = given.parameters();
     if given.text("format").is_none() {
         parameters.push(("format", "jsonl".to_owned()));
+    } else if given.flag("json") {
+        return Command::misuse("--json and --format do not go together");
     }
     given.ask(parameters, Layout::Export)
 }
@@ -102,6 +110,7 @@ pub(super) fn usage(given: Given<'_>) -> Command {
         Some(name) => ApiRequest::new(Operation::Collection, &[name], &[], layout),
         None => ApiRequest::new(Operation::Collections, &[], &[], layout),
     };
+    let request = ApiRequest { zone: given.value("zone"), ..request };
     Command::Ask { config: given.config(), request }
 }
 
@@ -185,6 +194,9 @@ fn show_readings(
     now: Option<Wall>,
     out: &mut dyn Write,
 ) -> io::Result<bool> {
+    if let Err(why) = TopicName::parse(&test.topic) {
+        return writeln!(out, "no message can have this topic: {why}").map(|()| false);
+    }
     let payload = match test.read_payload() {
         Ok(bytes) => bytes,
         Err(why) => return writeln!(out, "{why}").map(|()| false),

@@ -155,7 +155,12 @@ macro_rules! conversions {
                     $(Self::$named { $($field),* } => Command::$named { $($field: Clone::clone($field)),* },)*
                     $(Self::$wrapping(inner) => Command::$wrapping(inner.clone()),)*
                     &Self::Status { ref config, json, check, ignore_losses, watch } => {
-                        Command::Status { config: config.clone(), json, check, ignore_losses, strict: false, watch }
+                        Command::Status { config: config.clone(), json, check, ignore_losses, strict: false, watch, zone: None }
+                    }
+                    Self::Reload { config } => Command::Reload { config: config.clone(), json: false },
+                    Self::Doctor { config } | Self::DoctorJson { config } => {
+                        let json = matches!(self, Self::DoctorJson { .. });
+                        Command::Doctor { config: config.clone(), json, no_payloads: false }
                     }
                     Self::Ask { config, request } => {
                         Command::Ask { config: config.clone(), request: request.to_api_request() }
@@ -164,11 +169,14 @@ macro_rules! conversions {
             }
 
             fn of(command: Command) -> Self {
-                if let Command::Ask { config, request } = command {
-                    return Self::Ask { config, request: Request::of(request) };
-                }
                 match command {
-                    Command::Status { config, json, check, ignore_losses, strict: false, watch } => {
+                    Command::Ask { config, request } if request.zone.is_none() => {
+                        Self::Ask { config, request: Request::of(request) }
+                    }
+                    Command::Reload { config, json: false } => Self::Reload { config },
+                    Command::Doctor { config, json: false, no_payloads: false } => Self::Doctor { config },
+                    Command::Doctor { config, json: true, no_payloads: false } => Self::DoctorJson { config },
+                    Command::Status { config, json, check, ignore_losses, strict: false, watch, zone: None } => {
                         Self::Status { config, json, check, ignore_losses, watch }
                     }
                     $(Command::$named { $($field),* } => Self::$named { $($field),* },)*
@@ -183,11 +191,8 @@ macro_rules! conversions {
 conversions! {
     Run { config },
     CheckConfig { config, show_effective },
-    Reload { config },
     User { config, command },
     ImportMosquittoDb { config, file },
-    Doctor { config },
-    DoctorJson { config },
     Support { config, file },
     Backup { config, file },
     Storage { config, command },
@@ -215,7 +220,7 @@ impl Request {
 
     pub(crate) fn to_api_request(&self) -> ApiRequest {
         let Self { method, target, show, watch, is_confirmed } = self.clone();
-        ApiRequest { method, target, layout: show.layout(), watch, is_confirmed }
+        ApiRequest { method, target, layout: show.layout(), watch, is_confirmed, zone: None }
     }
 }
 
@@ -256,10 +261,10 @@ impl Show {
             Self::Document(shape) => Layout::Document(shape),
             Self::Count(member, words) => Layout::Count(member, words),
             Self::Usage => Layout::TextInZone(collection::usage_text),
-            Self::Trace => Layout::Text(trace::trace_text),
+            Self::Trace => Layout::TextInZone(trace::trace_text),
             Self::Uplinks => uplink::UPLINKS,
-            Self::Alarms => Layout::Text(rule::alarms_text),
-            Self::RuleRun => Layout::Text(rule::run_text),
+            Self::Alarms => Layout::TextInZone(rule::alarms_text),
+            Self::RuleRun => Layout::TextInZone(rule::run_text),
         }
     }
 }
@@ -331,5 +336,5 @@ pub fn announce(request: &Request, now: Wall, get: &Get<'_>, io: &mut Io<'_>) ->
 /// The screen for `status`.
 #[must_use]
 pub fn render_status(status: &Status) -> String {
-    super::status_screen(&reshaped(status))
+    super::status_screen(&reshaped(status), None)
 }

@@ -1,5 +1,6 @@
 //! One document as text for a terminal: a line for each member, in the order of the document's shape.
 
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::cell::{cell, label};
@@ -7,13 +8,17 @@ use super::table::render_table;
 use gatewayd_documents::{Member, Shape};
 
 /// Renders an object. A member that is an object or a list of objects follows under a heading of its own.
-pub(super) fn render_document(shape: &Shape, value: &Value, out: &mut String) {
+pub(super) fn render_document(shape: &Shape, value: &Value, zone: Option<&TimeZone>, out: &mut String) {
     let members = members_of(shape);
     let (sections, lines): (Vec<&Member>, Vec<&Member>) =
         members.iter().partition(|member| !members_of(member.shape).is_empty());
     let width = lines.iter().map(|member| label(member.name).len()).max().unwrap_or(0);
     for member in lines {
-        out.push_str(&format!("{:width$}  {}\n", label(member.name), cell(member.name, &value[member.name])));
+        out.push_str(&format!(
+            "{:width$}  {}\n",
+            label(member.name),
+            cell(member.name, &value[member.name], zone)
+        ));
     }
     for member in sections.into_iter().filter(|member| !value[member.name].is_null()) {
         if !out.is_empty() {
@@ -23,9 +28,9 @@ pub(super) fn render_document(shape: &Shape, value: &Value, out: &mut String) {
         match &value[member.name] {
             Value::Array(rows) => {
                 let columns: Vec<_> = members_of(member.shape).iter().map(|column| column.name).collect();
-                render_table(rows, &columns, usize::MAX, out);
+                render_table(rows, &columns, usize::MAX, zone, out);
             }
-            object => render_document(member.shape, object, out),
+            object => render_document(member.shape, object, zone, out),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Times of readings as people read them: in their zone, with its offset, so that they can be typed back in.
+//! Times as people read them: in their zone, with its offset, so that they can be typed back in.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

@@ -37,7 +37,7 @@ pub(super) fn write(folder: &Path, io: &mut Io<'_>) -> io::Result<Exit> {
 
 fn pages(folder: &Path) -> io::Result<usize> {
     fs::create_dir_all(folder)?;
-    let mut command = parser::command();
+    let mut command = parser::command().disable_help_subcommand(true);
     command.build();
     fs::write(folder.join("gateway.toml.5"), settings_page::page())?;
     Ok(1 + verb_pages(folder, &command, "gatewayd")?)

@@ -51,6 +51,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use gatewayd_config::{Config, ConfigSource, SiteConfig};
+use gatewayd_documents::{Document, Report};
+use jiff::tz::TimeZone;
 
 pub use acl_test::{AclTest, acl_test};
 pub use backup::{Online, backup};
@@ -102,10 +104,12 @@ pub enum Command {
         ignore_losses: bool,
         strict: bool,
         watch: bool,
+        zone: Option<TimeZone>,
     },
     /// Have the running gateway read its configuration anew.
     Reload {
         config: Option<PathBuf>,
+        json: bool,
     },
     User {
         config: Option<PathBuf>,
@@ -133,11 +137,11 @@ pub enum Command {
     /// Say what is wrong with all of it.
     Doctor {
         config: Option<PathBuf>,
+        json: bool,
+        no_payloads: bool,
     },
-    /// The same, as JSON.
-    DoctorJson {
-        config: Option<PathBuf>,
-    },
+    /// A verb that works on files, whose words and exit status are printed as the document of its route.
+    Reported(Box<Self>),
     /// A file for support; `-` is standard output.
     Support {
         config: Option<PathBuf>,
@@ -220,6 +224,21 @@ pub struct Io<'a> {
 }
 
 impl Io<'_> {
+    /// Runs a verb, and prints its words and its exit status as JSON.
+    ///
+    /// # Errors
+    /// Writing failed.
+    #[doc(hidden)]
+    pub fn report(&mut self, verb: impl FnOnce(&mut Io<'_>) -> io::Result<Exit>) -> io::Result<Exit> {
+        let mut out = Vec::new();
+        let mut err = Vec::new();
+        let ask = self.ask.as_deref_mut().map(|ask| -> &mut Ask<'_> { ask });
+        let exit =
+            verb(&mut Io { out: &mut out, err: &mut err, input: &mut *self.input, ask, files: self.files })?;
+        let [output, error] = [out, err].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        writeln!(self.out, "{}", Report { exit: exit as u8, output, error }.to_json()).map(|()| exit)
+    }
+
     /// What was loaded; `None` after its errors were printed.
     ///
     /// # Errors
@@ -249,12 +268,22 @@ impl Command {
         Self::Usage(format!("error: {why}\n"))
     }
 
+    /// Applies `--json` to the verbs whose routes answer with a [`Report`].
+    fn with_report(self) -> Self {
+        match self {
+            Self::CheckConfig { .. } | Self::AclTest(_) | Self::IngestTest(_) | Self::User { .. } => {
+                Self::Reported(Box::new(self))
+            }
+            _ => self,
+        }
+    }
+
     /// Whether the output is for programs.
     #[must_use]
     pub const fn prints_json(&self) -> bool {
         match self {
-            Self::Status { json, .. } => *json,
-            Self::DoctorJson { .. } => true,
+            Self::Status { json, .. } | Self::Doctor { json, .. } | Self::Reload { json, .. } => *json,
+            Self::Reported(_) => true,
             Self::Ask { request, .. } => {
                 matches!(request.layout, Layout::Raw | Layout::Export | Layout::TableOnTerminal)
             }
@@ -282,7 +311,7 @@ impl Command {
             | Self::Status { .. }
             | Self::Reload { .. }
             | Self::Doctor { .. }
-            | Self::DoctorJson { .. }
+            | Self::Reported(_)
             | Self::Support { .. }
             | Self::Setup(_)
             | Self::Certificate(_)

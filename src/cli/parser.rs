@@ -11,6 +11,7 @@ use super::Command;
 use super::remote::Remote;
 use super::verbs::{Action, Argument, Kind, VERBS, Verb};
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::time::zone;
 
 /// A verb with the arguments that it was given. An argument that the verb does not have reads as left out.
 #[derive(Clone, Copy)]
@@ -42,6 +43,18 @@ impl<'a> Given<'a> {
         self.value(name).unwrap_or_default()
     }
 
+    /// An option that has taken the next option for its value, as when a shell's variable is empty, and that next
+    /// one. The parser lets this through, because values such as `-5` may begin with a hyphen.
+    fn option_without_value(self, args: &[OsString]) -> Option<(&str, &str)> {
+        let own = self.verb.arguments();
+        args.windows(2).find_map(|pair| {
+            let (option, next) = (pair[0].to_str()?, pair[1].to_str()?);
+            let name = next.strip_prefix("--")?.split('=').next()?;
+            let is_option = ["config", "help"].contains(&name) || own.iter().any(|one| one.name == name);
+            (is_option && self.text(option.strip_prefix("--")?) == Some(next)).then_some((option, next))
+        })
+    }
+
     pub fn words(self, name: &str) -> Vec<String> {
         self.matches.get_many::<String>(name).into_iter().flatten().cloned().collect()
     }
@@ -50,8 +63,9 @@ impl<'a> Given<'a> {
 /// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
 #[doc(hidden)]
 pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Option<Remote>) {
-    match command().try_get_matches_from(args) {
-        Ok(matches) => (read_verb(VERBS, &matches), Remote::of(&matches)),
+    let args: Vec<OsString> = args.into_iter().collect();
+    match command().try_get_matches_from(&args) {
+        Ok(matches) => (read_verb(VERBS, &matches, &args), Remote::of(&matches)),
         Err(error) => {
             let text = error.render().to_string();
             match error.kind() {
@@ -63,7 +77,7 @@ pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Optio
 }
 
 /// The command of the verb that follows. The parser lets only the program's name stand without one.
-fn read_verb(verbs: &'static [Verb], before: &ArgMatches) -> Command {
+fn read_verb(verbs: &'static [Verb], before: &ArgMatches, args: &[OsString]) -> Command {
     let Some((name, matches)) = before.subcommand() else {
         return Command::Run { config: before.get_one("config").cloned() };
     };
@@ -72,9 +86,15 @@ fn read_verb(verbs: &'static [Verb], before: &ArgMatches) -> Command {
         return Command::misuse(&format!("unknown verb {name}"));
     };
     let given = Given { verb, matches };
+    if let Some((option, next)) = given.option_without_value(args) {
+        return Command::misuse(&format!(
+            "{option} lacks its value; if that is {next}, write {option}={next}"
+        ));
+    }
     match verb.action {
-        Action::Group(verbs) => read_verb(verbs, matches),
+        Action::Group(verbs) => read_verb(verbs, matches, args),
         Action::Ask(layout) => given.ask(given.parameters(), layout),
+        Action::Read(read) if given.flag("json") => read(given).with_report(),
         Action::Read(read) => read(given),
     }
 }
@@ -89,7 +109,7 @@ const VALUE_NAMES: &[(&str, &[&str])] = &[
     ("DURATION", &["for", "every", "timeout"]),
     ("GROUPS", &["by"]),
     ("N", &["newest"]),
-    ("TIME", &["since", "until", "from", "to"]),
+    ("TIME", &["since", "until"]),
     ("UPLINK", &["move --to"]),
     ("USER", &["admin"]),
     ("WORDS", &["search"]),
@@ -116,7 +136,6 @@ pub(super) fn command() -> clap::Command {
         .version(env!("CARGO_PKG_VERSION"))
         .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")
         .after_help(EXIT_CODES)
-        .disable_help_subcommand(true)
         .arg(config)
         .args([url].into_iter().chain(remote).map(|arg| arg.help_heading("Other gateways (before the verb)")))
         .subcommands(VERBS.iter().map(subcommand))
@@ -128,7 +147,6 @@ fn subcommand(verb: &Verb) -> clap::Command {
     clap::Command::new(verb.name)
         .about(verb.about())
         .after_help(Resettable::from(examples.map(StyledStr::from)))
-        .disable_help_subcommand(true)
         .subcommand_required(!verb.verbs().is_empty())
         .arg_required_else_help(!verb.verbs().is_empty())
         .args(verb.arguments().iter().map(|one| argument(verb.name, one)))
@@ -144,7 +162,7 @@ fn value_name(verb: &str, option: &str) -> &'static str {
 }
 
 fn argument(verb: &str, argument: &Argument) -> Arg {
-    let arg = Arg::new(argument.name).help(argument.summary);
+    let arg = Arg::new(argument.name).help(argument.summary).visible_aliases(argument.alias);
     let named = || arg.clone().long(argument.name).value_name(value_name(verb, argument.name));
     match argument.kind {
         Kind::Flag => arg.long(argument.name).action(ArgAction::SetTrue),
@@ -156,6 +174,7 @@ fn argument(verb: &str, argument: &Argument) -> Arg {
             arg.long(argument.name).value_name("N").value_parser(value_parser!(u32).range(min..=max))
         }
         Kind::Text | Kind::OfRoute => named().allow_hyphen_values(true),
+        Kind::Zone => named().value_parser(|name: &str| zone::named(name).map_err(|why| format!("it {why}"))),
         Kind::Required => named().allow_hyphen_values(true).required(true),
         Kind::Choice(words) => named().value_parser(words.to_vec()),
         Kind::Word => arg.required(true),
@@ -225,5 +244,105 @@ mod tests {
         let iterations = Route::of(Operation::AddUser).parameters[0];
         assert!(iterations.summary.ends_with(&shown));
         assert_eq!(gatewayd_config::DEFAULT_PATH, "/etc/gateway.toml");
+    }
+
+    /// What a verb makes of the arguments that it needs, and of `more`.
+    fn read_with(words: &[&str], verb: &Verb, more: &[&str]) -> Command {
+        let mut line: Vec<OsString> = ["gatewayd"].iter().chain(words).map(Into::into).collect();
+        for argument in verb.arguments() {
+            match argument.kind {
+                Kind::Word | Kind::Words => line.push("x".into()),
+                Kind::OneOf(choices) => line.push(choices[0].into()),
+                Kind::Required => line.push(format!("--{}=1h", argument.name).into()),
+                _ => {}
+            }
+        }
+        line.extend(more.iter().map(Into::into));
+        read_command(line).0
+    }
+
+    #[test]
+    fn every_option_of_every_verb_changes_its_command() {
+        for (words, verb) in leaves(&[], VERBS) {
+            let without = format!("{:?}", read_with(&words, verb, &[]));
+            for Argument { name, kind, .. } in verb.arguments() {
+                let option = match (name, kind) {
+                    // It prints nothing else.
+                    ("json", _) if verb.name == "tail" => continue,
+                    ("zone", _) => "--zone=Asia/Kathmandu".to_owned(),
+                    ("time-format", _) => "--time-format=ms".to_owned(),
+                    (_, Kind::Flag) => format!("--{name}"),
+                    (_, Kind::Number { max, .. }) => format!("--{name}={max}"),
+                    (_, Kind::Choice(choices)) => format!("--{name}={}", choices.last().unwrap()),
+                    (_, Kind::Text | Kind::List | Kind::Path | Kind::Folder) => format!("--{name}=7s"),
+                    _ => continue,
+                };
+                let with = read_with(&words, verb, &[&option]);
+                assert!(!matches!(with, Command::Usage(_)), "{words:?} {option}: {with:?}");
+                assert_ne!(format!("{with:?}"), without, "{words:?} {option}");
+            }
+        }
+    }
+
+    #[test]
+    fn all_verbs_share_their_options_for_times_and_json() {
+        let mut with_span = Vec::new();
+        for (words, verb) in leaves(&[], VERBS) {
+            let has = |name| verb.arguments().iter().any(|argument| argument.name == name);
+            assert!(!has("from") && has("since") == has("until"), "{words:?}");
+            with_span.extend(has("since").then(|| words.join(" ")));
+            let shows_times = matches!(read_with(&words, verb, &[]), Command::Ask { request, .. } if request.layout.shows_times());
+            assert!(has("zone") || !(has("since") || shows_times), "{words:?}");
+            assert!(has("json") || verb.name != "ls", "{words:?}");
+            if verb.route().is_some() && !["backup", "openapi"].contains(&verb.name) {
+                assert!(read_with(&words, verb, &["--json"]).prints_json(), "{words:?}");
+            }
+            let (help, _) = read_command(["gatewayd", "help"].iter().chain(&words).map(Into::into));
+            assert!(matches!(help, Command::Help(text) if text.starts_with(verb.about())), "{words:?}");
+        }
+        assert_eq!(
+            with_span.join(", "),
+            "alarm history, rule test, rule replay, replay, client disconnects, query, export, delete, denial ls"
+        );
+    }
+
+    fn read_line(line: &str) -> Command {
+        read_command(["gatewayd"].into_iter().chain(line.split(' ')).map(Into::into)).0
+    }
+
+    #[test]
+    fn a_span_reaches_its_route_in_either_spelling_and_in_utc() {
+        let sent = |line: &str, name| {
+            let Command::Ask { request, .. } = read_line(line) else { panic!("{line}") };
+            let now = gatewayd_base::time::Wall(1_798_000_000_000);
+            request.with_times_in_utc(now).map(|request| request.parameter(name).unwrap())
+        };
+        for verb in ["rule replay r", "replay readings --uplink u"] {
+            for (since, until) in [("since", "until"), ("from", "to")] {
+                let line = format!("{verb} --{since} 2026-07-01 --{until} 1h --zone Europe/Berlin");
+                assert_eq!(sent(&line, "from").unwrap(), "2026-06-30T22:00:00.000Z");
+                assert_eq!(sent(&line, "to").unwrap(), "1h");
+            }
+        }
+        assert_eq!(sent("uplink move a --to b", "to").unwrap(), "b");
+        for (time, why) in [("2026", "more than one meaning"), ("2026-10-25T02:30", "clocks change")] {
+            let line = format!("delete readings --until {time} --zone Europe/Berlin");
+            assert!(sent(&line, "until").unwrap_err().contains(why), "{time}");
+        }
+    }
+
+    #[test]
+    fn an_option_is_not_taken_for_the_value_of_the_one_before() {
+        for line in
+            ["import readings f --topic --dry-run", "ban add --name --for=2h", "ban add --name --help"]
+        {
+            assert!(
+                matches!(read_line(line), Command::Usage(why) if why.contains("lacks its value")),
+                "{line}"
+            );
+        }
+        for line in ["ban add --name=--for", "query r --since -5min", "caption set --name --cold-- --json"] {
+            assert!(matches!(read_line(line), Command::Ask { .. }), "{line}");
+        }
     }
 }

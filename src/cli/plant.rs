@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::Command;
 use super::cell::printable;
+use super::local_time;
 use super::parser::Given;
-use super::printer::Layout::{Count, Text};
+use super::printer::Layout::{Count, Text, TextInZone};
 use super::table::render_table;
-use super::verbs::{Argument, JSON, Verb, ask, group, parameter, routed, word};
-use gatewayd_base::time::calendar;
+use super::verbs::{Argument, Verb, ask, group, parameter, routed, word};
 use gatewayd_documents::{Caption, CaptionSet, Display, DisplayKey, FieldCaption, Tile, TileValue, Tiles};
 use gatewayd_http::plant::PlantOperation::{
     self, AddDisplay, Captions, ChangeDisplay, Displays, RemoveCaption, RemoveDisplay, SetCaption,
@@ -35,7 +36,6 @@ pub(super) const TILE: Verb = group(
             parameter("search"),
             parameter("offset"),
             parameter("limit"),
-            JSON,
         ])
         .examples(&["gatewayd tile ls", "gatewayd tile ls --state stale"])],
 );
@@ -50,7 +50,6 @@ pub(super) const CAPTION: Verb = group(
             "gatewayd caption set --topic 'sensors/+/temp' --unit °C --decimals 1",
         ]),
         ask("rm", Plant(RemoveCaption), Count("removed", "# removed"))
-            .with(&[JSON])
             .examples(&["gatewayd caption rm --topic sensors/0x15a2"]),
     ],
 );
@@ -59,11 +58,11 @@ pub(super) const DISPLAY: Verb = group(
     "display",
     "Make and revoke wall displays",
     &[
-        ask("ls", Plant(Displays), Text(displays_text)).examples(&["gatewayd display ls"]),
+        ask("ls", Plant(Displays), TextInZone(displays_text)).examples(&["gatewayd display ls"]),
         ask("add", Plant(AddDisplay), Text(key_text))
             .with(&[DISPLAY_NAME])
             .examples(&["gatewayd display add Hall --groups 'Cold store'"]),
-        ask("set", Plant(ChangeDisplay), Text(display_text))
+        ask("set", Plant(ChangeDisplay), TextInZone(display_text))
             .with(&[DISPLAY_NAME])
             .examples(&["gatewayd display set Hall --tiles 'Fish freezer,Hall:humidity'"]),
         ask("rm", Plant(RemoveDisplay), Text(revoked_text))
@@ -86,7 +85,7 @@ fn table(rows: &[Value], columns: &[&str], if_empty: &str) -> String {
     let has_content = |column: &&str| rows.iter().any(|row| !row[*column].is_null() && row[*column] != "");
     let columns: Vec<&str> = columns.iter().copied().filter(has_content).collect();
     let mut text = String::new();
-    render_table(rows, &columns, usize::MAX, &mut text);
+    render_table(rows, &columns, usize::MAX, None, &mut text);
     text
 }
 
@@ -170,7 +169,7 @@ fn set_text(answer: &[u8]) -> serde_json::Result<String> {
     Ok(warning.iter().fold(shown, |shown, warning| format!("{shown}! {}\n", printable(warning))))
 }
 
-fn display_table(displays: &[Display]) -> String {
+fn display_table(displays: &[Display], zone: Option<&TimeZone>) -> String {
     let row = |display: &Display| {
         let tiles = display.tiles.iter().map(|tile| match &tile.field {
             Some(field) => format!("{}:{field}", tile.name),
@@ -181,20 +180,20 @@ fn display_table(displays: &[Display]) -> String {
             "tiles": tiles.collect::<Vec<_>>().join(", "),
             "groups": display.groups.join(", "),
             "by": display.by,
-            "made": calendar::show(display.created_ms),
-            "seen": display.seen_ms.map(calendar::show),
+            "made": local_time::show(display.created_ms, zone),
+            "seen": display.seen_ms.map(|ms| local_time::show(ms, zone)),
         })
     };
     let rows: Vec<Value> = displays.iter().map(row).collect();
     table(&rows, &["name", "tiles", "groups", "by", "made", "seen"], "no displays")
 }
 
-fn displays_text(answer: &[u8]) -> serde_json::Result<String> {
-    Ok(display_table(&serde_json::from_slice::<Vec<Display>>(answer)?))
+fn displays_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    Ok(display_table(&serde_json::from_slice::<Vec<Display>>(answer)?, zone))
 }
 
-fn display_text(answer: &[u8]) -> serde_json::Result<String> {
-    Ok(display_table(&[serde_json::from_slice(answer)?]))
+fn display_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    Ok(display_table(&[serde_json::from_slice(answer)?], zone))
 }
 
 fn key_text(answer: &[u8]) -> serde_json::Result<String> {

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::cell::printable;
 use super::local_time;
+use gatewayd_series::{FieldRef, Item, Origin};
 
 /// The most points that are drawn. Further ones are left out and counted.
 const POINTS_MAX: usize = 200_000;
@@ -29,6 +30,8 @@ type Cell = (u8, usize);
 /// A chart that collects the rows of a query. There is one line for each group and aggregate.
 #[derive(Debug, Default)]
 pub(super) struct Plot {
+    /// The field of readings that is drawn, if one was asked for.
+    pub field: Option<String>,
     lines: BTreeMap<String, Vec<(i64, f64)>>,
     points: usize,
     left_out: usize,
@@ -65,7 +68,9 @@ impl Plot {
                 _ => {}
             }
         }
-        if is_reading {
+        if is_reading && let Some(field) = &self.field {
+            values = number_of(row, field).map(|number| (field.as_str(), number)).into_iter().collect();
+        } else if is_reading {
             let value =
                 ["value", "payload"].iter().find_map(|name| values.iter().find(|(n, _)| n == name).copied());
             values = value.or_else(|| values.first().copied()).into_iter().collect();
@@ -166,6 +171,14 @@ impl Plot {
         }
         out
     }
+}
+
+/// The number in a field of a reading, as a query would find it.
+fn number_of(row: &Map<String, Value>, field: &str) -> Option<f64> {
+    let payload = serde_json::to_vec(row).ok()?;
+    let origin = Origin::default();
+    let item = Item { time: 0, estimated: false, measured: false, origin: &origin, payload: &payload };
+    FieldRef::of_listed(field).value(&item).number()
 }
 
 /// A number without needless zeros.

@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 use serde_json::{Map, Value};
 
 use super::Exit;
-use super::cell::cell;
+use super::cell::{cell, is_time};
 use super::document::render_document;
 use super::local_time;
 use super::plot::Plot;
@@ -37,11 +37,22 @@ pub(crate) enum Layout {
     Count(&'static str, &'static str),
     /// What this function makes of the whole answer.
     Text(fn(&[u8]) -> serde_json::Result<String>),
-    /// The same, for an answer that has times of readings.
+    /// The same, for an answer that has times.
     TextInZone(fn(&[u8], Option<&TimeZone>) -> serde_json::Result<String>),
 }
 
 impl Layout {
+    /// Whether it writes times for people.
+    pub(super) fn shows_times(self) -> bool {
+        match self {
+            Self::Columns(names) => names.iter().any(|name| is_time(name)),
+            Self::TableOnTerminal | Self::Table | Self::Plot | Self::Document(_) | Self::TextInZone(_) => {
+                true
+            }
+            Self::Raw | Self::Export | Self::Count(..) | Self::Text(_) => false,
+        }
+    }
+
     /// Renders a whole answer. The text is empty for the layouts that print an answer as it arrives.
     fn render(self, answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
         let object = || serde_json::from_slice(answer).map(Value::Object);
@@ -49,13 +60,13 @@ impl Layout {
         match self {
             Self::Columns(names) => {
                 let rows: Vec<Value> = serde_json::from_slice(answer)?;
-                render_table(&rows, names, usize::MAX, &mut text);
+                render_table(&rows, names, usize::MAX, zone, &mut text);
             }
-            Self::Document(shape) => render_document(shape, &object()?, &mut text),
+            Self::Document(shape) => render_document(shape, &object()?, zone, &mut text),
             Self::Count(member, words) => {
                 let object = object()?;
                 let count = object.get(member).ok_or_else(|| serde::de::Error::missing_field(member))?;
-                text = words.replace('#', &cell(member, count)) + "\n";
+                text = words.replace('#', &cell(member, count, zone)) + "\n";
             }
             Self::Text(render) => text = render(answer)?,
             Self::TextInZone(render) => text = render(answer, zone)?,
@@ -80,7 +91,7 @@ pub struct Printer<'o> {
     rest: Vec<u8>,
     table: Table,
     plot: Plot,
-    /// The zone of the times in tables and plots of readings; `None` is UTC.
+    /// The zone of the times  that are shown; `None` is UTC.
     zone: Option<TimeZone>,
     lines: u64,
     /// How many rows could not be shown.
@@ -122,6 +133,12 @@ impl<'o> Printer<'o> {
     #[must_use]
     pub fn with_colour(self, has_colour: bool) -> Self {
         Self { plot: Plot::new(has_colour), ..self }
+    }
+
+    /// The field of readings that a plot draws.
+    pub(crate) fn with_field(mut self, field: Option<String>) -> Self {
+        self.plot.field = field;
+        self
     }
 
     pub(crate) fn with_zone(self, zone: TimeZone) -> Self {
@@ -341,7 +358,7 @@ mod tests {
             Layout::TextInZone(collection::usage_text),
             uplink::UPLINKS,
         ];
-        for layout in texts.map(Layout::Text).into_iter().chain(others) {
+        for layout in texts.map(Layout::TextInZone).into_iter().chain(others) {
             for answer in ["", "<html>", "[{\"name\": "] {
                 let (out, err) = shown(layout, (false, false), &[answer]);
                 assert!(
@@ -351,11 +368,12 @@ mod tests {
             }
         }
         let (mut out, mut err) = (Vec::new(), Vec::new());
-        let mut printer = Printer::of(Layout::Text(rule::alarms_text), &mut out, &mut err, (false, false));
+        let mut printer =
+            Printer::of(Layout::TextInZone(rule::alarms_text), &mut out, &mut err, (false, false));
         printer.piece(b"{}").unwrap();
         assert_eq!(printer.end().unwrap(), Exit::Failed);
         assert!(shown(Layout::Count("a", "#"), (false, false), &["{}"]).1.contains("missing field `a`"));
-        assert_eq!(shown(Layout::Text(rule::alarms_text), (false, false), &["[]"]).0, "no alarms\n");
+        assert_eq!(shown(Layout::TextInZone(rule::alarms_text), (false, false), &["[]"]).0, "no alarms\n");
     }
 
     #[test]

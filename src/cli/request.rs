@@ -1,10 +1,14 @@
 //! A verb's request to the running gateway.
 
+use jiff::tz::TimeZone;
+
 use super::Command;
 use super::parser::Given;
 use super::printer::Layout;
-use super::verbs::Kind;
+use super::verbs::{Kind, SPAN_ENDS};
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::{Wall, calendar, moment, zone};
 use gatewayd_http::routes::{self, Call, Operation, PAGE_ROWS_MAX, Route};
 
 /// The parameters of a request, by name.
@@ -22,6 +26,8 @@ pub struct ApiRequest {
     pub(crate) watch: bool,
     /// `--yes`: a deletion is not asked about.
     pub(crate) is_confirmed: bool,
+    /// `--zone`, unless it is a parameter of the route.
+    pub(crate) zone: Option<TimeZone>,
 }
 
 impl ApiRequest {
@@ -34,7 +40,7 @@ impl ApiRequest {
     ) -> Self {
         let route = Route::of(operation);
         let target = route.target(names, parameters);
-        Self { method: route.method, target, layout, watch: false, is_confirmed: false }
+        Self { method: route.method, target, layout, watch: false, is_confirmed: false, zone: None }
     }
 
     /// The request as the gateway will read it. `None` for one that it will refuse.
@@ -44,9 +50,46 @@ impl ApiRequest {
         routes::call(route, names, parameters).ok()
     }
 
+    /// The same request for a route that reads times as UTC. Only the times that depend on `--zone` are written anew,
+    /// so `1h` still counts back from the gateway's clock.
+    pub(crate) fn with_times_in_utc(&self, now: Wall) -> Result<Self, String> {
+        let Some((zone, call)) = self.zone.as_ref().zip(self.call()) else { return Ok(self.clone()) };
+        let in_utc = |text: &str| -> Result<String, String> {
+            let read = |zone: &TimeZone| moment::parse(text, now.0.cast_signed(), zone);
+            let moment = read(zone)?;
+            if call.route.operation == Operation::DeleteReadings {
+                moment.for_deletion()?;
+            }
+            Ok(if read(&TimeZone::UTC) == Ok(moment) { text.to_owned() } else { calendar::show(moment.ms) })
+        };
+        let mut parameters = Parameters::new();
+        for name in call.route.parameters.iter().map(|parameter| parameter.name) {
+            let Some(text) = call.parameter(name) else { continue };
+            let value = match SPAN_ENDS.iter().find(|names| names.contains(&name)) {
+                Some([option, _]) => {
+                    in_utc(text).map_err(|why| format!("{option}: `{}` {why}", excerpt(text)))?
+                }
+                None => text.to_owned(),
+            };
+            parameters.push((name, value));
+        }
+        let names: Vec<&str> = call.names.iter().map(String::as_str).collect();
+        Ok(Self { target: call.route.target(&names, &parameters), ..self.clone() })
+    }
+
+    /// The value of one of its parameters.
+    pub(crate) fn parameter(&self, name: &str) -> Option<String> {
+        self.call()?.parameter(name).map(str::to_owned)
+    }
+
+    /// The zone that `--zone` names.
+    pub(crate) fn asked_zone(&self) -> Option<TimeZone> {
+        self.zone.clone().or_else(|| zone::named(&self.parameter("zone")?).ok())
+    }
+
     /// Whether the answer is rendered as a whole, in words.
     pub(crate) const fn prints_text(&self) -> bool {
-        matches!(self.layout, Layout::Text(_))
+        matches!(self.layout, Layout::Text(_) | Layout::TextInZone(_))
     }
 
     /// Whether the answer is printed also when it tells of a test that has failed.
@@ -88,7 +131,12 @@ impl Given<'_> {
         let names: Vec<&str> = places.iter().filter_map(|place| self.text(place.name)).collect();
         let layout = if self.flag("json") { Layout::Raw } else { layout };
         let request = ApiRequest::new(route.operation, &names, &parameters, layout);
-        let request = ApiRequest { watch: self.flag("watch"), is_confirmed: self.flag("yes"), ..request };
+        let request = ApiRequest {
+            watch: self.flag("watch"),
+            is_confirmed: self.flag("yes"),
+            zone: self.value("zone"),
+            ..request
+        };
         Command::Ask { config: self.config(), request }
     }
 }

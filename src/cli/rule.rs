@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::cell::{about_bytes, printable};
-use super::printer::Layout::{Columns, Count, Text};
+use super::local_time;
+use super::printer::Layout::{Columns, Count, TextInZone};
 use super::table::render_table;
-use super::verbs::{Argument, JSON, Kind, Verb, ask, group, parameter, word};
-use gatewayd_base::time::calendar;
+use super::verbs::{Argument, Kind, Verb, ask, group, parameter, word};
 use gatewayd_documents::{Alarm, Mute, RuleRun};
 use gatewayd_http::routes::Operation::Rule;
 use gatewayd_http::rules::RuleOperation::{
@@ -37,14 +38,14 @@ pub(super) const RULE: Verb = group(
     "List, test and replay the rules for alarms, changes and summaries",
     &[
         ask("ls", Rule(List), Columns(RULE_COLUMNS)).examples(&["gatewayd rule ls"]),
-        ask("test", Rule(Test), Text(run_text))
+        ask("test", Rule(Test), TextInZone(run_text))
             .with(&[NAME])
             .examples(&["gatewayd rule test warm --since 7d"]),
-        ask("replay", Rule(Replay), Text(run_text))
+        ask("replay", Rule(Replay), TextInZone(run_text))
             .with(&[NAME])
-            .examples(&["gatewayd rule replay hourly --from 29d"]),
+            .examples(&["gatewayd rule replay hourly --since 29d"]),
         ask("forget", Rule(Forget), Count("forgotten", "# series forgotten"))
-            .with(&[NAME, JSON])
+            .with(&[NAME])
             .examples(&["gatewayd rule forget warm --topic sensors/old/temp"]),
     ],
 );
@@ -53,33 +54,35 @@ pub(super) const ALARM: Verb = group(
     "alarm",
     "List, acknowledge and mute alarms",
     &[
-        ask("ls", Rule(Alarms), Text(alarms_text))
+        ask("ls", Rule(Alarms), TextInZone(alarms_text))
             .with(ALARM_ARGUMENTS)
             .examples(&["gatewayd alarm ls", "gatewayd alarm ls --state silent"]),
-        ask("history", Rule(History), Text(alarms_text))
+        ask("history", Rule(History), TextInZone(alarms_text))
             .with(ALARM_ARGUMENTS)
-            .examples(&["gatewayd alarm history --rule warm"]),
+            .examples(&["gatewayd alarm history --rule warm --since yesterday --zone Europe/Berlin"]),
         ask("ack", Rule(Acknowledge), Count("acknowledged", "# acknowledged"))
-            .with(&[NAME, JSON])
+            .with(&[NAME])
             .examples(&["gatewayd alarm ack warm --topic sensors/fish/temp --by ann"]),
-        ask("mute", Rule(RuleOperation::Mute), Text(mute_text))
+        ask("mute", Rule(RuleOperation::Mute), TextInZone(mute_text))
             .with(&[NAME])
             .examples(&["gatewayd alarm mute warm --topic sensors/fish/temp --for 2h"]),
         ask("unmute", Rule(Unmute), Count("ended", "# unmuted"))
-            .with(&[NAME, JSON])
+            .with(&[NAME])
             .examples(&["gatewayd alarm unmute warm"]),
-        ask("mutes", Rule(Mutes), Text(mutes_text)).examples(&["gatewayd alarm mutes"]),
+        ask("mutes", Rule(Mutes), TextInZone(mutes_text)).examples(&["gatewayd alarm mutes"]),
     ],
 );
 
-pub(super) fn alarms_text(answer: &[u8]) -> serde_json::Result<String> {
-    Ok(alarm_table(&serde_json::from_slice::<Vec<Alarm>>(answer)?))
+pub(super) fn alarms_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
+    Ok(alarm_table(&serde_json::from_slice::<Vec<Alarm>>(answer)?, zone))
 }
 
 /// Renders a table of alarms. An estimated time has `~` before it.
-pub(super) fn alarm_table(alarms: &[Alarm]) -> String {
+pub(super) fn alarm_table(alarms: &[Alarm], zone: Option<&TimeZone>) -> String {
     let row = |alarm: &Alarm| {
-        let time = |time_ms| format!("{}{}", if alarm.estimated { "~" } else { "" }, calendar::show(time_ms));
+        let time = |time_ms| {
+            format!("{}{}", if alarm.estimated { "~" } else { "" }, local_time::show(time_ms, zone))
+        };
         json!({
             "time": time(alarm.time_ms),
             "rule": alarm.rule,
@@ -88,7 +91,7 @@ pub(super) fn alarm_table(alarms: &[Alarm]) -> String {
             "since": time(alarm.since_ms),
             "tags": pairs(&alarm.tags),
             "acknowledged": alarm.acknowledged_by,
-            "muted_until": alarm.muted_until_ms.map(calendar::show),
+            "muted_until": alarm.muted_until_ms.map(|ms| local_time::show(ms, zone)),
             "reading": alarm.reading,
         })
     };
@@ -104,7 +107,7 @@ pub(super) fn alarm_table(alarms: &[Alarm]) -> String {
         _ => true,
     });
     let mut text = String::new();
-    render_table(&alarms.iter().map(row).collect::<Vec<Value>>(), &columns, usize::MAX, &mut text);
+    render_table(&alarms.iter().map(row).collect::<Vec<Value>>(), &columns, usize::MAX, zone, &mut text);
     text
 }
 
@@ -112,16 +115,16 @@ fn pairs(tags: &BTreeMap<String, String>) -> Vec<String> {
     tags.iter().map(|(name, value)| format!("{name}={value}")).collect()
 }
 
-fn mute_text(answer: &[u8]) -> serde_json::Result<String> {
+fn mute_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let Mute { series, until_ms, .. } = serde_json::from_slice(answer)?;
     let doubt =
         if series == 0 { "! the rule knows no such series yet: check --topic and --tags\n" } else { "" };
-    Ok(format!("{series} series muted until {}\n{doubt}", calendar::show(until_ms)))
+    Ok(format!("{series} series muted until {}\n{doubt}", local_time::show(until_ms, zone)))
 }
 
-fn mutes_text(answer: &[u8]) -> serde_json::Result<String> {
+fn mutes_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let row = |Mute { rule, topic, tags, exact, by, until_ms, series }: Mute| {
-        let until = calendar::show(until_ms);
+        let until = local_time::show(until_ms, zone);
         json!({"rule": rule, "topic": topic, "tags": pairs(&tags), "exact": exact,
             "series": series, "until": until, "by": by})
     };
@@ -130,15 +133,23 @@ fn mutes_text(answer: &[u8]) -> serde_json::Result<String> {
         return Ok("no mutes\n".to_owned());
     }
     let mut text = String::new();
-    render_table(&rows, &["rule", "topic", "tags", "exact", "series", "until", "by"], usize::MAX, &mut text);
+    render_table(
+        &rows,
+        &["rule", "topic", "tags", "exact", "series", "until", "by"],
+        usize::MAX,
+        zone,
+        &mut text,
+    );
     Ok(text)
 }
 
 /// Renders the answer of a test or a replay: its first messages, and what it has made of how much.
-pub(super) fn run_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn run_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     let run: RuleRun = serde_json::from_slice(answer)?;
     let mut lines: Vec<String> = (run.first.iter())
-        .map(|message| format!("{}  {}  {}", calendar::show(message.time_ms), message.topic, message.payload))
+        .map(|message| {
+            format!("{}  {}  {}", local_time::show(message.time_ms, zone), message.topic, message.payload)
+        })
         .collect();
     let unlisted = run.messages.saturating_sub(run.first.len() as u64);
     if unlisted > 0 && !lines.is_empty() {

@@ -1,4 +1,4 @@
-//! The notes that `query`, `export`, `tail` and `delete` print before they run: how a time without an offset
+//! The notes that verbs with a span of time or a filter print before they run: how a time without an offset
 //! was read, why a filter or an aggregate finds nothing, and what a deletion will remove.
 
 use std::io;
@@ -12,6 +12,7 @@ use super::cell::printable;
 pub use super::compat::announce;
 use super::local_time;
 use super::request::ApiRequest;
+use super::verbs::SPAN_ENDS;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment::{self, Assumption, Moment};
 use gatewayd_base::time::{Wall, calendar, zone};
@@ -34,21 +35,22 @@ pub(crate) fn print_notes(
     io: &mut Io<'_>,
 ) -> io::Result<bool> {
     use Operation::{DeleteReadings, QueryCollection, TailCollection};
-    let call = request
-        .call()
-        .filter(|call| matches!(call.route.operation, QueryCollection | TailCollection | DeleteReadings));
+
     // A wrong request gets no note, because the gateway refuses it with the reason.
-    let Some((bounds, call)) = call.and_then(|call| Some((bounds(&call, now)?, call))) else {
+    let Some((bounds, call)) = request.call().and_then(|call| Some((bounds(&call, now)?, call))) else {
         return Ok(true);
     };
     for (key, moment) in &bounds {
-        if call.parameter("zone").is_none() && moment.assumption != Assumption::None {
+        if request.asked_zone().is_none() && moment.assumption != Assumption::None {
             let read = calendar::show(moment.ms);
             writeln!(
                 io.err,
-                "note: --{key} is read as {read} (UTC); local time needs its offset, as in 2026-12-24T10:00+01:00"
+                "note: --{key} is read as {read} (UTC); local time needs --zone or its offset, as in 2026-12-24T10:00+01:00"
             )?;
         }
+    }
+    if !matches!(call.route.operation, QueryCollection | TailCollection | DeleteReadings) {
+        return Ok(true);
     }
     if let Some(filter) = call.parameter("topic")
         && let Some(doubt) = doubt(filter)
@@ -72,13 +74,6 @@ pub(crate) fn print_notes(
         return Ok(true);
     }
     confirm(&what, io)
-}
-
-/// The zone in which the times of readings are shown: that of `--zone`, else that of the variable `TZ`, else the
-/// system's.
-pub(crate) fn zone_to_show(request: &ApiRequest, variable: Option<&str>) -> TimeZone {
-    let asked = request.call().and_then(|call| zone::named(call.parameter("zone")?).ok());
-    asked.unwrap_or_else(|| zone::of_variable(variable))
 }
 
 /// Says so if a recent reading has a text where an aggregate needs a number.
@@ -123,7 +118,11 @@ fn bounds(call: &Call, now: Wall) -> Option<Vec<(&'static str, Moment)>> {
         (call.route.operation != Operation::DeleteReadings || moment.for_deletion().is_ok())
             .then_some((key, moment))
     };
-    ["since", "until"].into_iter().filter_map(|key| Some((key, call.parameter(key)?))).map(read).collect()
+    // Without `from`, the parameter `to` is no time.
+    let has_aliases = call.route.parameters.iter().any(|parameter| parameter.name == "from");
+    let given =
+        |[key, alias]: [&'static str; 2]| Some((key, call.parameter(if has_aliases { alias } else { key })?));
+    SPAN_ENDS.into_iter().filter_map(given).map(read).collect()
 }
 
 /// Runs a query with the parameters of `call` that `kept` names and with `key`, and returns its rows.

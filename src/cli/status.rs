@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use jiff::tz::TimeZone;
+
 use super::cell::{about_bytes, about_time, printable};
 use super::table::render_table;
 use gatewayd_documents::{Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic};
@@ -19,7 +21,7 @@ const COLLECTION_COLUMNS: [&str; 6] = ["name", "readings", "bytes", "series_coun
 
 /// The screen for `status`.
 #[must_use]
-pub(crate) fn status_screen(status: &Status) -> String {
+pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String {
     let mut out = String::new();
     let health = match (status.healthy, status.lost.dropping, status.lost.unacknowledged) {
         (false, ..) => "NOT HEALTHY",
@@ -60,10 +62,10 @@ pub(crate) fn status_screen(status: &Status) -> String {
     }
     if !status.alarms.newest.is_empty() {
         out.push_str("\nNEWEST OPEN ALARMS\n");
-        out.push_str(&super::rule::alarm_table(&status.alarms.newest));
+        out.push_str(&super::rule::alarm_table(&status.alarms.newest, zone));
     }
-    push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS);
-    push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS);
+    push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS, zone);
+    push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS, zone);
     out
 }
 
@@ -160,11 +162,17 @@ fn counted(counts: &BTreeMap<String, u64>) -> String {
     if shown.is_empty() { "nothing".to_owned() } else { shown.join(", ") }
 }
 
-fn push_table(out: &mut String, title: &str, rows: &[impl Document], columns: &[&str]) {
+fn push_table(
+    out: &mut String,
+    title: &str,
+    rows: &[impl Document],
+    columns: &[&str],
+    zone: Option<&TimeZone>,
+) {
     if !rows.is_empty() {
         out.push('\n');
         push_line(out, title);
-        render_table(&rows.iter().map(Document::to_value).collect::<Vec<_>>(), columns, ROWS_MAX, out);
+        render_table(&rows.iter().map(Document::to_value).collect::<Vec<_>>(), columns, ROWS_MAX, zone, out);
     }
 }
 
@@ -212,13 +220,14 @@ FULLEST QUEUES
 name  kind     fill percent  messages  bytes  oldest  full in
 c1    session  100%          12        900B   4s      -
 ";
-        assert_eq!(status_screen(&status), expected);
+        assert_eq!(status_screen(&status, None), expected);
     }
 
     #[test]
     fn anything_is_rendered_and_long_tables_end() {
-        assert!(status_screen(&Status::default()).contains("NOT HEALTHY"));
-        let text = status_screen(&Status { fullest: vec![Default::default(); 25], ..Status::default() });
+        assert!(status_screen(&Status::default(), None).contains("NOT HEALTHY"));
+        let text =
+            status_screen(&Status { fullest: vec![Default::default(); 25], ..Status::default() }, None);
         assert!(text.ends_with("and 15 more\n"), "{text}");
     }
 }

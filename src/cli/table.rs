@@ -1,8 +1,9 @@
 //! A table on a terminal. The first rows decide the width of the columns, and later rows are printed as they
-//! come.
+//! come. A row that does not fit begins a new table.
 
 use std::io::{self, Write};
 
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::cell::{cell, label, printable};
@@ -13,13 +14,20 @@ const SAMPLE: usize = 500;
 const WIDTH_MAX: usize = 60;
 
 /// Renders a list of documents, with `members` as columns. No cell is cut.
-pub(super) fn render_table(rows: &[Value], members: &[&str], rows_max: usize, out: &mut String) {
+pub(super) fn render_table(
+    rows: &[Value],
+    members: &[&str],
+    rows_max: usize,
+    zone: Option<&TimeZone>,
+    out: &mut String,
+) {
     // `payload_bytes` beside `payload` would have the same label.
     let label = |name: &str| match name.strip_suffix("_bytes") {
         Some(measured) if members.contains(&measured) => "size".to_owned(),
         _ => label(name),
     };
-    let cells = |row: &Value| members.iter().map(|name| (label(name), cell(name, &row[name]))).collect();
+    let cells =
+        |row: &Value| members.iter().map(|name| (label(name), cell(name, &row[name], zone))).collect();
     let columns = members.iter().map(|name| (label(name), label(name).len())).collect();
     let mut table = Table { sample: rows.iter().take(rows_max).map(cells).collect(), columns, begun: false };
     out.push_str(&table.begin(usize::MAX));
@@ -41,7 +49,11 @@ impl Table {
     pub fn add(&mut self, row: Vec<(String, String)>, out: &mut dyn Write) -> io::Result<()> {
         let row: Vec<_> = row.into_iter().map(|(name, text)| (printable(&name), printable(&text))).collect();
         if self.begun {
-            return out.write_all(self.line(&row).as_bytes());
+            if self.fits(&row) {
+                return out.write_all(self.line(&row).as_bytes());
+            }
+            *self = Self::default();
+            writeln!(out)?;
         }
         self.sample.push(row);
         if self.sample.len() >= SAMPLE { out.write_all(self.begin(WIDTH_MAX).as_bytes()) } else { Ok(()) }
@@ -49,6 +61,14 @@ impl Table {
 
     pub fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
         if self.begun { Ok(()) } else { out.write_all(self.begin(WIDTH_MAX).as_bytes()) }
+    }
+
+    /// Whether each cell has a column that cuts it no more than any would.
+    fn fits(&self, row: &[(String, String)]) -> bool {
+        row.iter().all(|(name, text)| {
+            let needed = text.chars().count().min(WIDTH_MAX);
+            self.columns.iter().any(|(known, width)| known == name && *width >= needed)
+        })
     }
 
     /// Fixes the columns. Returns the heading and the rows so far.
@@ -102,5 +122,22 @@ mod tests {
         table.add(row(&[("a", "22222"), ("more", "y")]), &mut out).unwrap();
         table.finish(&mut out).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "a      long  more\n1      x\n22222        y\n");
+    }
+
+    #[test]
+    fn a_late_row_keeps_its_wider_value_and_its_new_column() {
+        for (name, text) in [("v", "12345"), ("fault", "1")] {
+            let mut out = Vec::new();
+            let mut table = Table::default();
+            for _ in 0..=SAMPLE {
+                table.add(vec![("v".to_owned(), "1".to_owned())], &mut out).unwrap();
+            }
+            table.add(vec![(name.to_owned(), text.to_owned())], &mut out).unwrap();
+            table.finish(&mut out).unwrap();
+            assert_eq!(
+                String::from_utf8(out).unwrap(),
+                format!("v\n{}\n{name}\n{text}\n", "1\n".repeat(SAMPLE + 1))
+            );
+        }
     }
 }

@@ -1,14 +1,15 @@
 //! The answer of `trace` as text for a terminal.
 
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::cell::cell;
+use super::local_time;
 use super::table::render_table;
-use gatewayd_base::time::calendar;
 
-fn since(trace: &Value) -> String {
+fn since(trace: &Value, zone: Option<&TimeZone>) -> String {
     let since = trace.get("since_ms").and_then(Value::as_i64).unwrap_or(0);
-    calendar::show(since)
+    local_time::show(since, zone)
 }
 
 /// A step of a trace with its example as one text.
@@ -40,7 +41,7 @@ fn cut(text: &str) -> String {
 }
 
 /// Renders a trace, section by section. Empty sections are left out.
-pub(super) fn trace_text(answer: &[u8]) -> serde_json::Result<String> {
+pub(super) fn trace_text(answer: &[u8], zone: Option<&TimeZone>) -> serde_json::Result<String> {
     const STEPS: &[&str] = &["step", "count", "failed", "last_at_ms", "example", "key"];
     const PUBLISHERS: &[&str] = &["client_identifier", "user_name", "protocol", "count", "last_at_ms"];
     const NEAR_MISSES: &[&str] = &["topic", "difference", "messages", "denied", "last_at_ms"];
@@ -52,13 +53,14 @@ pub(super) fn trace_text(answer: &[u8]) -> serde_json::Result<String> {
     let trace = Value::Object(serde_json::from_slice(answer)?);
     let rows = |name: &str| trace.get(name).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
     let mut out = String::new();
-    let text = |path: &str| trace.pointer(path).map_or_else(|| "-".to_owned(), |value| cell(path, value));
+    let text =
+        |path: &str| trace.pointer(path).map_or_else(|| "-".to_owned(), |value| cell(path, value, zone));
     out.push_str(&match trace.get("watched_ms").and_then(Value::as_u64) {
         Some(0) => format!("counted from now on: ask again, within {}\n", text("/watched_on_s")),
-        _ => format!("counted for {}, since {}\n", text("/watched_ms"), since(&trace)),
+        _ => format!("counted for {}, since {}\n", text("/watched_ms"), since(&trace, zone)),
     });
     let steps: Vec<Value> = rows("steps").iter().map(|step| step_row(step, &trace["topic"])).collect();
-    render_table(&steps, STEPS, usize::MAX, &mut out);
+    render_table(&steps, STEPS, usize::MAX, zone, &mut out);
     out.push('\n');
     for (name, title, columns) in [
         ("near_misses", "ALMOST THIS TOPIC", NEAR_MISSES),
@@ -73,15 +75,15 @@ pub(super) fn trace_text(answer: &[u8]) -> serde_json::Result<String> {
         if !rows(name).is_empty() {
             out.push_str(title);
             out.push('\n');
-            render_table(rows(name), columns, usize::MAX, &mut out);
+            render_table(rows(name), columns, usize::MAX, zone, &mut out);
             out.push('\n');
         }
     }
     if let Some(value) = trace.pointer("/retained/payload") {
-        out.push_str(&format!("last known value: {}\n", cell("", value)));
+        out.push_str(&format!("last known value: {}\n", cell("", value, zone)));
     }
     for advice in rows("advice") {
-        out.push_str(&format!("! {}\n", cell("", advice)));
+        out.push_str(&format!("! {}\n", cell("", advice, zone)));
     }
     Ok(out)
 }

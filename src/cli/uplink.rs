@@ -31,7 +31,7 @@ pub(super) const UPLINK: Verb = group(
 
 pub(super) const REPLAY: Verb = ask("replay", Uplink(Replay), UPLINKS)
     .with(&[COLLECTION])
-    .examples(&["gatewayd replay readings --uplink cloud --from 2d --to 1d"]);
+    .examples(&["gatewayd replay readings --uplink cloud --since 2d --until 1d"]);
 
 /// Renders an answer that is a list of uplinks, one uplink, or the steps of a test.
 fn text(answer: &[u8]) -> serde_json::Result<String> {

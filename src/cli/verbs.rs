@@ -39,11 +39,10 @@ pub(super) enum Action {
     Read(fn(Given<'_>) -> Command),
 }
 
-/// How a row states the arguments of its verb.
+/// How a row states the arguments of its verb. [`Verb::arguments`] adds those that all verbs share.
 #[derive(Clone, Copy)]
 enum Arguments {
-    /// All parameters of the route, `--json` if the answer is more than a count, and these. One of these that
-    /// has the name of a parameter takes its place.
+    /// All parameters of the route, and these. One of these that has the name of a parameter takes its place.
     With(&'static [Argument]),
     /// These and no others.
     Only(&'static [Argument]),
@@ -55,6 +54,8 @@ pub(super) struct Argument {
     /// Its long option, or the name of its place.
     pub name: &'static str,
     pub kind: Kind,
+    /// An older spelling, which still works and is the name of the route's parameter.
+    pub alias: Option<&'static str>,
     /// Empty for the summary of the route's parameter of this name.
     pub summary: &'static str,
 }
@@ -78,6 +79,8 @@ pub(super) enum Kind {
     Number { min: i64, max: i64 },
     /// `--name TEXT`
     Text,
+    /// `--name ZONE`
+    Zone,
     /// `--name TEXT`, which must be there.
     Required,
     /// `--name`, one of these words.
@@ -153,13 +156,11 @@ impl Verb {
     /// All arguments in the order of the help, with what they take from the route filled in.
     pub fn arguments(&self) -> Vec<Argument> {
         let parameters = self.route().map(|route| route.parameters).unwrap_or_default();
-        let listed = match self.arguments {
+        let mut listed = match self.arguments {
             Arguments::Only(own) => own.to_vec(),
             Arguments::With(own) => {
                 let mut all: Vec<_> = parameters.iter().map(|one| parameter(option_name(one))).collect();
-                if matches!(self.action, Action::Ask(layout) if !matches!(layout, Layout::Count(..))) {
-                    all.push(JSON);
-                }
+
                 for argument in own {
                     match all.iter_mut().find(|known| known.name.eq_ignore_ascii_case(argument.name)) {
                         Some(known) => *known = *argument,
@@ -169,7 +170,32 @@ impl Verb {
                 all
             }
         };
+        self.add_shared(&mut listed);
         listed.into_iter().map(|argument| argument.completed(parameters)).collect()
+    }
+
+    /// Gives a span of time its usual spelling, `--zone` to a verb that reads or shows times, and `--json` to one
+    /// whose route answers with JSON.
+    fn add_shared(&self, arguments: &mut Vec<Argument>) {
+        let has = |arguments: &[Argument], name| arguments.iter().any(|argument| argument.name == name);
+        if has(arguments, "from") {
+            for argument in arguments.iter_mut() {
+                if let Some([name, alias]) = SPAN_ENDS.into_iter().find(|[_, alias]| *alias == argument.name)
+                {
+                    *argument = Argument { name, alias: Some(alias), ..*argument };
+                }
+            }
+        }
+        if has(arguments, "since") && !has(arguments, "zone") {
+            arguments.push(ZONE_OF_SPAN);
+        } else if matches!(self.action, Action::Ask(layout) if layout.shows_times())
+            && !has(arguments, "zone")
+        {
+            arguments.push(ZONE);
+        }
+        if self.operation.is_some_and(|one| !matches!(one, Operation::Backup | Operation::Description)) {
+            arguments.push(JSON);
+        }
     }
 }
 
@@ -181,7 +207,7 @@ impl Argument {
 
     /// The parameter that this argument fills, if there is one of its name.
     pub fn parameter(&self, parameters: &'static [Parameter]) -> Option<&'static Parameter> {
-        let name = self.name.to_lowercase().replace('-', "_");
+        let name = self.alias.unwrap_or(self.name).to_lowercase().replace('-', "_");
         parameters.iter().find(|parameter| parameter.name == name)
     }
 
@@ -206,16 +232,16 @@ impl Argument {
 
 /// The argument for the route's parameter of this name.
 pub(super) const fn parameter(name: &'static str) -> Argument {
-    Argument { name, kind: Kind::OfRoute, summary: "" }
+    option(name, Kind::OfRoute, "")
 }
 
 /// A word at its place, which must be there.
 pub(super) const fn word(name: &'static str, summary: &'static str) -> Argument {
-    Argument { name, kind: Kind::Word, summary }
+    option(name, Kind::Word, summary)
 }
 
 pub(super) const fn option(name: &'static str, kind: Kind, summary: &'static str) -> Argument {
-    Argument { name, kind, summary }
+    Argument { name, kind, alias: None, summary }
 }
 
 /// An option has hyphens where its parameter has underscores. clap takes only names that live for ever.
@@ -225,7 +251,17 @@ fn option_name(parameter: &Parameter) -> &'static str {
 
 pub(super) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
 
-pub(super) const JSON: Argument = option("json", Kind::Flag, "Print JSON");
+/// The options for the ends of a span of time, each with the name that the routes of replays have for it.
+pub(super) const SPAN_ENDS: [[&str; 2]; 2] = [["since", "from"], ["until", "to"]];
+
+const ZONE: Argument =
+    option("zone", Kind::Zone, "Show times in this zone, such as Europe/Berlin or UTC [default: local]");
+const ZONE_OF_SPAN: Argument = option(
+    "zone",
+    Kind::Zone,
+    "Zone of times, such as Europe/Berlin [default: read as UTC, shown in local time]",
+);
+const JSON: Argument = option("json", Kind::Flag, "Print JSON");
 pub(super) const COLLECTION: Argument = word("COLLECTION", "Name of the collection");
 const WATCH: Argument = option("watch", Kind::Flag, "Show it again every two seconds");
 
@@ -258,6 +294,7 @@ pub(super) static VERBS: &[Verb] = &[
     super::plant::TILE,
     super::plant::CAPTION,
     super::plant::DISPLAY,
+    readings::COLLECTIONS,
     readings::QUERY,
     readings::TAIL,
     readings::EXPORT,

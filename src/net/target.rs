@@ -10,13 +10,15 @@ use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
 use serde_json::{Map, Value};
 
 use super::client::{Client, ListCounts, pause, refusal};
 use super::clock::Clock;
 use crate::cli::import::readings::Failure;
 use crate::cli::support::{Subject, support};
-use crate::cli::{self, ApiRequest, Command, Exit, Io, Printer, StorageCommand};
+use crate::cli::{self, ApiRequest, Command, Examples, Exit, Io, Printer, StorageCommand};
+use gatewayd_base::time::zone;
 use gatewayd_config::Config;
 use gatewayd_documents::{Finding, Problem, ReloadRefused, Report, Status};
 use gatewayd_gateway::ProblemKind;
@@ -38,8 +40,6 @@ pub struct Target {
 /// Status and body of an answer, or why there is none.
 type Answer = io::Result<(u16, String)>;
 
-type ShowFindings = fn(&[Finding], &mut Io<'_>) -> io::Result<Exit>;
-
 impl Target {
     /// Runs a verb.
     ///
@@ -48,7 +48,7 @@ impl Target {
     #[doc(hidden)]
     pub fn run_command(&self, command: &Command, io: &mut Io<'_>) -> io::Result<Exit> {
         match command {
-            Command::Status { json, check, ignore_losses, strict, .. } => {
+            Command::Status { json, check, ignore_losses, strict, zone, .. } => {
                 let keeps_data =
                     |status: &Status| status.healthy && (*ignore_losses || status.lost.unacknowledged == 0);
                 let is_excused =
@@ -60,16 +60,18 @@ impl Target {
                         !check || keeps_data(status)
                     }
                 };
-                self.status(*json, passes, io)
+                self.status(*json, &zone_to_show(zone.clone()), passes, io)
             }
-            Command::Doctor { config } => self.doctor(config.as_deref(), cli::show_findings, io),
-            Command::DoctorJson { config } => self.doctor(config.as_deref(), cli::show_findings_as_json, io),
+            Command::Doctor { config, json, no_payloads } => {
+                let examples = if *no_payloads { Examples::Withheld } else { Examples::Shown };
+                self.doctor(config.as_deref(), *json, examples, io)
+            }
             Command::Support { config, file } => {
                 let subject =
                     self.client.socket().map_or(Subject::Remote, |_| Subject::Local(config.as_deref()));
                 support(&subject, file, Clock::start().now(), &|path| self.client.document(path), io)
             }
-            Command::Reload { .. } => self.reload(io),
+            Command::Reload { json, .. } => self.reload(*json, io),
             Command::Ask { request, .. } => self.ask(request, io),
             Command::ImportReadings { import, .. } => import.run(
                 Clock::start().now().wall,
@@ -126,32 +128,50 @@ impl Target {
         serde_json::from_str::<Status>(&body).is_ok_and(|status| status.clock.trusted)
     }
 
-    fn status(&self, json: bool, passes: impl Fn(&Status) -> bool, io: &mut Io<'_>) -> io::Result<Exit> {
+    fn status(
+        &self,
+        json: bool,
+        zone: &TimeZone,
+        passes: impl Fn(&Status) -> bool,
+        io: &mut Io<'_>,
+    ) -> io::Result<Exit> {
         let answer = self.client.get(path(Operation::Status));
         let Ok((200, body)) = &answer else { return self.failed(answer, io) };
         let Ok(status) = serde_json::from_str::<Status>(body) else { return self.failed(answer, io) };
-        let text = if json { body } else { &cli::status_screen(&status) };
+        let text = if json { body } else { &cli::status_screen(&status, Some(zone)) };
         io.out.write_all(text.as_bytes())?;
         Ok(if passes(&status) { Exit::Ok } else { Exit::Failed })
     }
 
     /// A gateway that runs examines itself, since this process may have other rights and another environment.
-    fn doctor(&self, file: Option<&Path>, show: ShowFindings, io: &mut Io<'_>) -> io::Result<Exit> {
-        let answer = self.send("GET", path(Operation::Doctor), &[]);
+    fn doctor(
+        &self,
+        file: Option<&Path>,
+        json: bool,
+        examples: Examples,
+        io: &mut Io<'_>,
+    ) -> io::Result<Exit> {
+        let show = if json { cli::show_findings_as_json } else { cli::show_findings };
+        let parameter = (examples == Examples::Withheld).then(|| ("no_payloads", true.to_string()));
+        let answer = self.send("GET", &Route::of(Operation::Doctor).target(&[], parameter.as_slice()), &[]);
         if let Some(config) = &self.config
             && !matches!(answer, Ok((200, _)))
         {
             let ask = |path: &str| self.client.document(path);
-            return show(&cli::findings(config, file, Clock::start().now(), &ask, io.files), io);
+            return show(
+                &cli::findings_with(examples, config, file, Clock::start().now(), &ask, io.files),
+                io,
+            );
         }
         let Ok((200, body)) = &answer else { return self.failed(answer, io) };
         let Ok(findings) = serde_json::from_str::<Vec<Finding>>(body) else { return self.failed(answer, io) };
         show(&findings, io)
     }
 
-    fn reload(&self, io: &mut Io<'_>) -> io::Result<Exit> {
+    fn reload(&self, json: bool, io: &mut Io<'_>) -> io::Result<Exit> {
         match self.send("POST", path(Operation::Reload), &[]) {
             Ok((200, body)) => match serde_json::from_str::<Map<String, Value>>(&body) {
+                Ok(_) if json => io.out.write_all(body.as_bytes()).map(|()| Exit::Ok),
                 Ok(_) => io.out.write_all(cli::render_reload(body.as_bytes()).as_bytes()).map(|()| Exit::Ok),
                 Err(error) => writeln!(io.err, "{}", cli::unreadable_answer(&error)).map(|()| Exit::Failed),
             },
@@ -173,19 +193,25 @@ impl Target {
         let get = |target: &str| {
             self.client.get(target).ok().and_then(|(status, body)| (status == 200).then_some(body))
         };
-        let variable = env::var_os("TZ");
-        let zone = cli::selection::zone_to_show(request, variable.as_deref().and_then(OsStr::to_str));
-        if !cli::selection::print_notes(request, Clock::start().now().wall, &zone, &get, io)? {
+        let now = Clock::start().now().wall;
+        let request = &match request.with_times_in_utc(now) {
+            Ok(request) => request,
+            Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Failed),
+        };
+        let zone = zone_to_show(request.asked_zone());
+        if !cli::selection::print_notes(request, now, &zone, &get, io)? {
             return Ok(Exit::Failed);
         }
         let terminals = (io::stdout().is_terminal(), io::stderr().is_terminal());
         let mut printer = Printer::of(request.layout, io.out, io.err, terminals)
             .with_colour(self.has_colour)
+            .with_field(request.parameter("field"))
             .with_zone(zone);
         let mut began = false;
+        let mut is_output_broken = false;
         let mut piece = |bytes: &[u8]| {
             began = true;
-            printer.piece(bytes)
+            printer.piece(bytes).inspect_err(|_| is_output_broken = true)
         };
         match self.client.stream_page(request.method, &request.target, &mut piece) {
             Ok((200, _, ListCounts { total, hidden })) => {
@@ -206,6 +232,7 @@ impl Target {
                 printer.end()?;
                 self.failed(Ok((424, body)), io)
             }
+            Err(error) if is_output_broken => Err(error),
             Err(error) if began => writeln!(io.err, "the answer broke off: {error}").map(|()| Exit::Failed),
             answer => self.failed(answer.map(|(status, body, _)| (status, body)), io),
         }
@@ -255,6 +282,11 @@ impl Target {
             }
         }
     }
+}
+
+/// The zone in which times are shown: that of `--zone`, else that of the variable `TZ`, else the system's.
+fn zone_to_show(asked: Option<TimeZone>) -> TimeZone {
+    asked.unwrap_or_else(|| zone::of_variable(env::var_os("TZ").as_deref().and_then(OsStr::to_str)))
 }
 
 fn path(operation: Operation) -> &'static str {

@@ -25,7 +25,7 @@ enum CertificateAction {
     Renew,
     Device,
     Revoke,
-    List,
+    List { json: bool },
     BeginReplacement,
     FinishReplacement,
 }
@@ -49,7 +49,7 @@ impl CertificateCommand {
             "device" => (CertificateAction::Device, given.words("DEVICE")),
             "revoke" => (CertificateAction::Revoke, given.words("DEVICE")),
             "renew" => (CertificateAction::Renew, Vec::new()),
-            "ls" => (CertificateAction::List, Vec::new()),
+            "ls" => (CertificateAction::List { json: given.flag("json") }, Vec::new()),
             _ if given.flag("finish") => (CertificateAction::FinishReplacement, Vec::new()),
             _ => (CertificateAction::BeginReplacement, Vec::new()),
         };
@@ -104,7 +104,7 @@ impl CertificateCommand {
                 report.extend(names.iter().filter_map(warning));
             }
             CertificateAction::Revoke => folder.revoke(names, now.wall, report)?,
-            CertificateAction::List => report.push(folder.list(now.wall, files)?),
+            CertificateAction::List { json } => report.push(folder.list(json, now.wall, files)?),
             CertificateAction::BeginReplacement => folder.begin_replacement(now.wall, files, report)?,
             CertificateAction::FinishReplacement => folder.finish_replacement(now.wall, files, report)?,
         }
@@ -194,7 +194,7 @@ impl Folder {
     }
 
     /// A table of the CAs, the gateway's certificates and the newest certificate of each device.
-    fn list(&self, now: Wall, files: &dyn ConfigSource) -> Result<String, String> {
+    fn list(&self, json: bool, now: Wall, files: &dyn ConfigSource) -> Result<String, String> {
         let authorities = self.certificates("ca.pem")?;
         if authorities.is_empty() {
             return Err(self.no_authority());
@@ -212,8 +212,11 @@ impl Folder {
         for Device { name, certificate } in self.devices(files)? {
             rows.push(row("device", name, certificate.as_ref()));
         }
+        if json {
+            return Ok(serde_json::Value::from(rows).to_string());
+        }
         let mut table = String::new();
-        render_table(&rows, &["kind", "name", "state", "until", "issuer"], usize::MAX, &mut table);
+        render_table(&rows, &["kind", "name", "state", "until", "issuer"], usize::MAX, None, &mut table);
         Ok(table.trim_end().to_owned())
     }
 

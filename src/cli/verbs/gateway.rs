@@ -1,6 +1,6 @@
 //! The verbs about the gateway as a whole, and about the program itself.
 
-use super::{JSON, Kind, SHELLS, Verb, WATCH, local, option, routed, word};
+use super::{Kind, SHELLS, Verb, WATCH, ZONE, local, option, routed, word};
 use crate::cli::Command;
 use crate::cli::parser::Given;
 use gatewayd_base::units::{DAY, SECOND, parse_duration};
@@ -24,7 +24,7 @@ pub(super) const CHECK_CONFIG: Verb = routed("check-config", Operation::CheckCon
 
 pub(super) const STATUS: Verb = routed("status", Operation::Status, status)
     .with(&[
-        JSON,
+        ZONE,
         option("check", Kind::Flag, "For monitoring: exit 1 while data cannot be stored or a loss is unacknowledged, 3 when unreachable"),
         option("strict", Kind::Flag, "As --check, and exit 1 for any other problem too"),
         option("ignore-losses", Kind::Flag, "With --check, for a probe that restarts the gateway: losses do not count"),
@@ -32,9 +32,8 @@ pub(super) const STATUS: Verb = routed("status", Operation::Status, status)
     ])
     .examples(&["gatewayd status", "gatewayd status --check", "gatewayd --url https://plant-7:8443 --ca ca.pem --user ann status"]);
 
-pub(super) const DOCTOR: Verb = routed("doctor", Operation::Doctor, doctor)
-    .with(&[JSON])
-    .examples(&["gatewayd doctor", "gatewayd doctor --json"]);
+pub(super) const DOCTOR: Verb =
+    routed("doctor", Operation::Doctor, doctor).examples(&["gatewayd doctor", "gatewayd doctor --json"]);
 
 pub(super) const SUPPORT: Verb = local(
     "support",
@@ -44,9 +43,11 @@ pub(super) const SUPPORT: Verb = local(
 .with(&[word("FILE", "File to write; - for standard output")])
 .examples(&["gatewayd support plant-7.txt"]);
 
-pub(super) const RELOAD: Verb =
-    routed("reload", Operation::Reload, |given| Command::Reload { config: given.config() })
-        .examples(&["gatewayd reload"]);
+pub(super) const RELOAD: Verb = routed("reload", Operation::Reload, |given| Command::Reload {
+    config: given.config(),
+    json: given.flag("json"),
+})
+.examples(&["gatewayd reload"]);
 
 pub(super) const MANUAL: Verb = local("manual", "Write the manual pages", |given| Command::Manual {
     folder: given.word("FOLDER").into(),
@@ -91,12 +92,16 @@ fn status(given: Given<'_>) -> Command {
         ignore_losses: given.flag("ignore-losses"),
         strict: given.flag("strict"),
         watch: given.flag("watch"),
+        zone: given.value("zone"),
     }
 }
 
 fn doctor(given: Given<'_>) -> Command {
-    let config = given.config();
-    if given.flag("json") { Command::DoctorJson { config } } else { Command::Doctor { config } }
+    Command::Doctor {
+        config: given.config(),
+        json: given.flag("json"),
+        no_payloads: given.flag("no-payloads"),
+    }
 }
 
 fn support(given: Given<'_>) -> Command {

@@ -1,7 +1,7 @@
 //! The verbs about queues, clients, losses and the path of a message.
 
-use super::{Argument, JSON, Kind, Verb, WATCH, ask, group, parameter, word};
-use crate::cli::printer::Layout::{Columns, Count, Text};
+use super::{Argument, Kind, Verb, WATCH, ask, group, parameter, word};
+use crate::cli::printer::Layout::{Columns, Count, TextInZone};
 use crate::cli::trace::trace_text;
 use gatewayd_http::routes::{InventoryOperation, Operation};
 
@@ -68,7 +68,7 @@ pub(super) const QUEUES: Verb = group(
     "Inspect, purge and delete queues",
     &[
         ask("ls", Operation::Queues, Columns(QUEUE_COLUMNS))
-            .only(&[parameter("search"), JSON])
+            .only(&[parameter("search")])
             .examples(&["gatewayd queue ls", "gatewayd queue ls --search line-3 --json"]),
         ask("peek", Operation::PeekQueue, Columns(MESSAGE_COLUMNS))
             .with(&[QUEUE, QUEUE_KIND])
@@ -82,7 +82,7 @@ pub(super) const QUEUES: Verb = group(
     ],
 );
 
-pub(super) const TRACE: Verb = ask("trace", Operation::Trace, Text(trace_text))
+pub(super) const TRACE: Verb = ask("trace", Operation::Trace, TextInZone(trace_text))
     .with(&[parameter("TOPIC").of(Kind::Word), WATCH])
     .examples(&["gatewayd trace sensors/hall/temp", "gatewayd trace 'sensors/#' --watch"]);
 
@@ -91,7 +91,7 @@ pub(super) const CLIENT: Verb = group(
     "List and disconnect clients",
     &[
         ask("ls", Operation::Clients, Columns(CLIENT_COLUMNS))
-            .only(&[parameter("search"), JSON])
+            .only(&[parameter("search")])
             .examples(&["gatewayd client ls", "gatewayd client ls --search 192.168.1."]),
         ask(
             "disconnects",

@@ -5,6 +5,13 @@ use crate::cli::collection;
 use crate::cli::printer::Layout;
 use gatewayd_http::routes::Operation;
 
+pub(super) const COLLECTIONS: Verb = group(
+    "collection",
+    "List the collections of readings",
+    &[ask("ls", Operation::Collections, Layout::TextInZone(collection::usage_text))
+        .examples(&["gatewayd collection ls"])],
+);
+
 pub(super) const QUERY: Verb = routed("query", Operation::QueryCollection, collection::query)
     .with(&[
         COLLECTION,
@@ -56,7 +63,7 @@ pub(super) const DELETE: Verb =
         .with(&[COLLECTION, option("yes", Kind::Flag, "Do not ask on a terminal")])
         .examples(&[
             "gatewayd delete readings --topic 'sensors/test/#'",
-            "gatewayd delete readings --until 365d --yes",
+            "gatewayd delete readings --until 1y --yes",
         ]);
 
 pub(super) const INGEST: Verb = group(

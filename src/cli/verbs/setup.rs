@@ -1,7 +1,7 @@
 //! The verbs that let devices in: `setup` and `cert`.
 
 use super::access::PASSWORD_STDIN;
-use super::{Argument, Kind, Verb, group, local, option, word};
+use super::{Argument, JSON, Kind, Verb, group, local, option, word};
 use crate::cli::{CertificateCommand, Setup};
 
 const NAMES: Argument = option(
@@ -56,7 +56,7 @@ pub(super) const CERT: Verb = group(
             "List the CA, and the certificates of the gateway and the devices",
             CertificateCommand::read,
         )
-        .with(&[FOLDER])
+        .with(&[FOLDER, JSON])
         .examples(&["gatewayd cert ls"]),
         local("renew", "Renew the gateway's certificate if it ends within 60 days", CertificateCommand::read)
             .with(&[FOLDER])

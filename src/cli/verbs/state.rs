@@ -1,7 +1,7 @@
 //! The verbs about the state folder.
 
 use super::access::PASSWORD_STDIN;
-use super::{JSON, Kind, Verb, group, local, option, routed, word};
+use super::{Kind, Verb, ZONE, group, local, option, routed, word};
 use crate::cli::parser::Given;
 use crate::cli::{Command, Restore, StorageCommand, collection};
 use gatewayd_http::routes::Operation;
@@ -11,7 +11,7 @@ pub(super) const STORAGE: Verb = group(
     "Inspect, verify and repair the state folder",
     &[
         routed("usage", Operation::Collections, collection::usage)
-            .with(&[option("collection", Kind::Text, "Series by series of this one"), JSON])
+            .with(&[option("collection", Kind::Text, "Series by series of this one"), ZONE])
             .examples(&["gatewayd storage usage", "gatewayd storage usage --collection readings"]),
         local("verify", "Verify all checksums, changing nothing", storage)
             .examples(&["gatewayd storage verify"]),

@@ -12,7 +12,7 @@ const INTRODUCTION: &str = "# Verbs and HTTP routes
 
 <!-- Generated from src/cli and src/http. -->
 
-For options see `gatewayd VERB --help` or `man gatewayd-VERB`; for parameters and schemas, `gatewayd openapi`.
+For options see `gatewayd help VERB` or `man gatewayd-VERB`; for parameters and schemas, `gatewayd openapi`.
 Each route needs a [role](security.md#roles); `user` is any login, subject to the ACL.
 ";
 
@@ -24,7 +24,7 @@ fn verbs(words: &str) -> Vec<(String, String)> {
         return vec![(words.trim().to_owned(), help)];
     };
     let names = list.lines().map_while(|line| line.split_whitespace().next());
-    names.flat_map(|name| verbs(&format!("{words} {name}"))).collect()
+    names.filter(|name| *name != "help").flat_map(|name| verbs(&format!("{words} {name}"))).collect()
 }
 
 #[test]
