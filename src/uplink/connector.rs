@@ -26,7 +26,7 @@ const DENIED_PAUSE: Duration = Duration::from_secs(30);
 const PROVEN_AFTER: Duration = Duration::from_secs(30);
 /// Changes of the network cause at most one attempt in this time.
 const EARLY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// A connection to a later URL is left after this time, to try the first one again.
+/// A later URL is left after this time, to try the first one again.
 const FALLBACK_FOR: Duration = Duration::from_secs(600);
 /// A connection that only sends or only receives lasts at least this long, however short `backoff.max` is.
 const ONE_WAY_MIN: Duration = Duration::from_secs(2);
@@ -60,6 +60,8 @@ pub(super) struct Connector {
     /// Under `connect_interval`, when the uplink stops taking messages from its spool and disconnects.
     pub rests_at: Option<Mono>,
     url_index: usize,
+    /// When the present URL is left for the first one. It outlasts connections that are closed as idle.
+    fallback_until: Option<Mono>,
     redirect: Option<Url>,
     redirects: u8,
     /// Rounds over all URLs that failed in a row.
@@ -122,6 +124,7 @@ impl Connector {
     }
 
     pub fn connect(&mut self, now: Mono, config: &Uplink, shared: &mut Shared) {
+        self.end_fallback_if_over(now);
         let receive_only_url = self.receive_only_url.take();
         let is_receive_only = receive_only_url.is_some();
         let url =
@@ -164,6 +167,17 @@ impl Connector {
         shared.outputs.push_back(UplinkOutput::Connect { dial, uplink: config.name.clone(), url });
     }
 
+    fn end_fallback_if_over(&mut self, now: Mono) {
+        if !self.is_closed_for_idleness {
+            self.fallback_until = None;
+        }
+        if self.fallback_until.is_some_and(|until| until <= now) {
+            self.fallback_until = None;
+            self.redirect = None;
+            self.url_index = 0;
+        }
+    }
+
     /// Notes that the link has become ready.
     pub fn became_ready(&mut self, now: Mono, config: &Uplink, shared: &mut Shared) {
         let url = self.url(config).cloned();
@@ -183,7 +197,9 @@ impl Connector {
         } else {
             self.inbound_failure = None;
             self.inbound_failures = 0;
-            connection.leave_at = (self.url_index > 0).then(|| now + FALLBACK_FOR);
+            self.fallback_until =
+                self.fallback_until.or_else(|| (self.url_index > 0).then(|| now + FALLBACK_FOR));
+            connection.leave_at = self.fallback_until;
         }
     }
 
@@ -202,6 +218,18 @@ impl Connector {
         self.inbound_failures = inbound_failures;
     }
 
+    /// Closes in good order until there is work, and until `not_before`. A later URL keeps the rest of its time.
+    pub fn rest(&mut self, shared: &mut Shared, not_before: Mono) {
+        let Self { fallback_until, url_index, .. } = *self;
+        self.close(shared);
+        self.is_closed_for_idleness = true;
+        self.not_before = not_before;
+        if fallback_until.is_some() {
+            self.fallback_until = fallback_until;
+            self.url_index = url_index;
+        }
+    }
+
     /// Closes in good order. The next attempt starts with the first URL and without a pause.
     pub fn close(&mut self, shared: &mut Shared) {
         self.disconnect(shared);
@@ -217,6 +245,7 @@ impl Connector {
     pub fn turn_to_next_url(&mut self, config: &Uplink, shared: &mut Shared) -> bool {
         self.disconnect(shared);
         self.redirect = None;
+        self.fallback_until = None;
         self.url_index = (self.url_index + 1) % config.urls.len();
         self.url_index > 0
     }

@@ -9,6 +9,9 @@ use super::Protocols;
 /// A collection keeps the hash of an identifier as the nanoseconds after the reading's millisecond.
 const ID_HASHES: u32 = 1_000_000;
 
+/// The header with the identifier that the first gateway gave a message, once a second one forwards it.
+pub(super) const FIRST_ID_HEADER: &str = "x-first-id";
+
 /// When a gateway received a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Arrival {
@@ -37,7 +40,7 @@ impl Protocols {
         Some(Arrival { at: Wall(u64::try_from(at_ms).ok()?), is_estimated })
     }
 
-    /// A hash of the identifier under which another gateway has forwarded a message. It is below a million, and
+    /// A hash of the identifier under which the first gateway has forwarded a message. It is below a million, and
     /// differs for any million serial numbers in a row.
     #[must_use]
     pub fn forwarded_id_hash(&self, message: &Message) -> u32 {
@@ -50,6 +53,11 @@ impl Protocols {
     /// That identifier.
     pub(super) fn forwarded_id(&self, message: &Message) -> Option<String> {
         self.path_of(message)?;
+        self.text(message, FIRST_ID_HEADER).or_else(|| self.last_id(message))
+    }
+
+    /// The identifier under which a message has come here.
+    pub(super) fn last_id(&self, message: &Message) -> Option<String> {
         self.text(message, ID_HEADER)
     }
 

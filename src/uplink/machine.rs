@@ -162,9 +162,7 @@ impl Machine {
 
     /// Closes the connection until there is work, and until `not_before`.
     fn rest(&mut self, context: &mut UplinkContext<'_>, not_before: Mono) {
-        self.connector.close(context.shared);
-        self.connector.is_closed_for_idleness = true;
-        self.connector.not_before = not_before;
+        self.connector.rest(context.shared, not_before);
         self.sender.disconnected(context);
         self.receiver.disconnected();
     }

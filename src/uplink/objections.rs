@@ -106,6 +106,11 @@ impl Objections {
         self.fruitless_since.map(|since| since + patience)
     }
 
+    /// True when there have been only objections for [`BLOCKED_AFTER`], counted from `start` at the earliest.
+    pub fn have_lasted(&self, now: Mono, start: Mono) -> bool {
+        self.fruitless_since.is_some_and(|since| since.max(start) + BLOCKED_AFTER <= now)
+    }
+
     /// The next time after `now` at which a deferred parcel is tried.
     pub fn poll_timeout(&self, now: Mono) -> Option<Mono> {
         let retry_at = self.timed.front().map(|parcel| parcel.since + RETRY_AFTER);

@@ -9,6 +9,7 @@ use gatewayd_config::uplink::{BatchForm, Body, Protocol, TOPIC_PLACEHOLDER, Upli
 
 use super::alarms::is_deletion;
 use super::connector::Connection;
+use super::forwarded::FIRST_ID_HEADER;
 use super::link::{CONTENT_ENCODING, HeaderValue, LinkEvent, Offer, Outcome, Outgoing, Token};
 use super::parcel::{Item, Parcel};
 use super::reason::PAYLOAD_BYTES_MAX;
@@ -174,6 +175,9 @@ impl Item {
             headers.push(("x-topic", HeaderValue::Text(Cow::Borrowed(&message.address))));
             headers.push((TIME_HEADER, HeaderValue::Integer(arrival.at.0.cast_signed())));
             headers.extend(arrival.is_estimated.then_some((ESTIMATED_HEADER, HeaderValue::Flag(true))));
+            // A repeat of the gateway before has a new serial number here.
+            let first_id = shared.protocols.forwarded_id(message).map(short_id);
+            headers.extend(first_id.map(|id| (FIRST_ID_HEADER, HeaderValue::Text(id.into()))));
         }
         let knows_age = message.received_trusted && now.wall_trusted;
         let age_ms = if knows_age { now.wall.0.saturating_sub(message.received_at.0) } else { 0 };

@@ -10,7 +10,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicName;
-use gatewayd_broker::{Envelope, Gate, Published, Service, Source};
+use gatewayd_broker::{Envelope, Gate, Published, Routed, Service, Source};
 use gatewayd_config::uplink::Downlink;
 
 use super::UplinkContext;
@@ -143,7 +143,12 @@ impl Receiver {
         }
         let local = context.config.topics.iter().find_map(|topic| topic.to_local(&command.message.address));
         command.message.address = local.ok_or(Rejection::Unwanted)?.into();
-        let (gate, _) = publish(context, command.message)?;
+        // An MQTT broker drops a message whatever its PUBACK says, so a refusal here is a loss.
+        let is_refusal_a_loss = command.message.assurance != Assurance::AtMostOnce;
+        let Routed { gate, refused, .. } = publish(context, command.message, is_refusal_a_loss)?;
+        if refused {
+            return Ok(Handled { result: Rejection::QueueFull.name(), verdict: Verdict::Reject, gate });
+        }
         Ok(Handled { result: "published", verdict: Verdict::Accept, gate })
     }
 
@@ -171,10 +176,13 @@ impl Receiver {
         let time_to_live_ms = Some(life_left_ms(context.now, downlink, &command)?);
         let address = address.into();
         let assurance = Assurance::AtLeastOnce;
-        let (gate, is_taken) = publish(
-            context,
-            Message { address, assurance, retain: false, time_to_live_ms, ..command.message },
-        )?;
+        let message = Message { address, assurance, retain: false, time_to_live_ms, ..command.message };
+        let is_refusal_a_loss = false;
+        let Routed { gate, refused, queues, .. } = publish(context, message, is_refusal_a_loss)?;
+        if refused {
+            return Err(Rejection::QueueFull);
+        }
+        let is_taken = queues > 0;
         match (is_taken, was_released) {
             (false, true) => return Err(Rejection::Unwanted),
             (false, false) => {
@@ -209,16 +217,19 @@ fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<u64,
     }
 }
 
-/// Routes a message to all queues except this uplink's own spool. Returns its gate, and whether any queue
-/// took it.
-fn publish(context: &mut UplinkContext<'_>, message: Message) -> Result<(Gate, bool), Rejection> {
+/// Routes a message to all queues except this uplink's own spool.
+fn publish(
+    context: &mut UplinkContext<'_>,
+    message: Message,
+    is_refusal_a_loss: bool,
+) -> Result<Routed, Rejection> {
     if TopicName::parse(&message.address).is_err() || message.body.len() > context.shared.message_bytes_max {
         return Err(Rejection::Invalid);
     }
     let user = context.config.path();
     let client = Identity { username: Some(&user), client_identifier: &user };
     let rights = Rights { acl: context.acl, denials: context.denials, at: context.now.wall, client };
-    let source = Source::bound_by(Interface::Uplink, &rights);
+    let source = Source::bound_by(Interface::Uplink, &rights).losing_refusals(is_refusal_a_loss);
     let envelope = Envelope::default().awaited_by(Service::Uplink);
     context.broker.mute_spool(context.spool, true);
     let Published { is_allowed, routed } =
@@ -227,7 +238,7 @@ fn publish(context: &mut UplinkContext<'_>, message: Message) -> Result<(Gate, b
     if !is_allowed {
         return Err(Rejection::Denied);
     }
-    if routed.refused { Err(Rejection::QueueFull) } else { Ok((routed.gate, routed.queues > 0)) }
+    Ok(routed)
 }
 
 fn fingerprint(Command { id, message, .. }: &Command) -> Fingerprint {

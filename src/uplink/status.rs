@@ -263,7 +263,8 @@ impl Machine {
                     format!("{}; `gatewayd uplink test {name}` tries each step", advice(*step, config));
                 (format!("{}: {why}", step.name()), advice)
             }
-            State::Blocked => match &self.connector.connection.as_ref()?.blocked {
+            State::Blocked => match self.connector.connection.as_ref().and_then(|open| open.blocked.as_ref())
+            {
                 Some((_, reason)) => (reason.to_string(), far_end()),
                 None => self.explain_objection(now.mono, config)?,
             },

@@ -167,13 +167,16 @@ fn the_test_of_a_database_fails_at_a_400_unless_influxdb_2_gives_it() {
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 std::thread::spawn(move || {
-                    BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty)?;
+                    let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                    let keys =
+                        lines.take_while(|line| !line.is_empty()).filter(|line| line == "X-Api-Key: k");
+                    let head = if keys.count() == 1 { head } else { "401 Who" };
                     write!(&stream, "HTTP/1.1 {head}\r\nContent-Length: 0\r\n\r\n").ok()
                 });
             }
         });
-        let edge =
-            Daemon::started("uplink-edge", &format!("[uplink.cloud]\nurl = '{url}'\nbody = 'line-protocol'"));
+        let table = format!("[uplink.cloud]\nurl = '{url}'\nbody = 'line-protocol'\nheaders.X-Api-Key = 'k'");
+        let edge = Daemon::started("uplink-edge", &table);
         match verb(&edge, "uplink test cloud") {
             Ok(steps) => assert!(passes && steps.contains("an empty write was let in"), "{head}: {steps}"),
             Err(error) => assert!(!passes && error.contains("400"), "{head}: {error}"),

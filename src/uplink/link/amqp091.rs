@@ -19,7 +19,7 @@ use gatewayd_config::uplink::{Auth, Uplink, Url};
 
 use super::{
     COMMANDS_IN_FLIGHT, Command, Failure, HeaderValue, Link, LinkEvent, LinkSetup, Offer, Outcome, Outgoing,
-    Token, Verdict, Wire,
+    Token, UNNAMED_COMMAND, Verdict, Wire,
 };
 
 const CHANNEL: u16 = 1;
@@ -398,6 +398,7 @@ impl Amqp091Link {
         self.commands_waiting = self.commands_waiting.saturating_sub(1);
         // Without an address a command is rejected as invalid.
         let key = if content.body.is_some() { std::str::from_utf8(&content.key).ok() } else { None };
+        let key = key.map(|key| if key.is_empty() { UNNAMED_COMMAND } else { key });
         let message = Message {
             assurance: Assurance::AtLeastOnce,
             time_to_live_ms: properties.expiration.and_then(|text| text.as_str()?.parse().ok()),

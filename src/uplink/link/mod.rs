@@ -23,6 +23,9 @@ use gatewayd_config::uplink::{Uplink, Url};
 /// Commands that the far end may have unanswered on one link.
 pub const COMMANDS_IN_FLIGHT: u16 = 20;
 
+/// The topic of a command that names none.
+const UNNAMED_COMMAND: &str = "command";
+
 /// The header that names the compression of a batch. A protocol with a property for that sets it too.
 pub(crate) const CONTENT_ENCODING: &str = "content-encoding";
 

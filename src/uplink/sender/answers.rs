@@ -62,6 +62,10 @@ impl Sender {
             Meaning::Halve => self.halve(parcel),
             Meaning::Object(how) => {
                 self.object(context, parcel, how);
+                if self.objections.have_lasted(now, self.url_left_at) {
+                    self.wants_other_url = true;
+                    self.url_left_at = now;
+                }
             }
             Meaning::Blame => {
                 // The link has only guessed which message the far end means.

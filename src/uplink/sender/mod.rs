@@ -105,8 +105,10 @@ pub(super) struct Sender {
     pub throttle: Option<Throttle>,
     pub objections: Objections,
     pub alarms: Alarms,
-    /// The far end has taken nothing through several pauses, so that another URL is worth a try.
+    /// The far end has taken nothing through several pauses or tries, so that another URL is worth a try.
     pub wants_other_url: bool,
+    /// When objections last called for another URL.
+    url_left_at: Mono,
     /// The earlier lines of a bridge's `topics`.
     pub former_topics: Vec<BridgeTopic>,
     pace: Pace,
@@ -234,10 +236,11 @@ impl Sender {
     pub fn is_echo(&self, context: &UplinkContext<'_>, message: &Message) -> bool {
         let Some((lowest, highest)) = self.sent_serials else { return false };
         let Shared { gateway_id, protocols, .. } = &*context.shared;
-        let id = protocols.forwarded_id(message).unwrap_or_default();
+        let id = protocols.last_id(message).unwrap_or_default();
         let serial = id.strip_prefix(&format!("{gateway_id}/{}/", context.config.name));
+        // The identifier of a batch goes on after the serial number of its first message.
         let is_own = serial
-            .and_then(|digits| digits.parse().ok())
+            .and_then(|rest| rest.split('+').next()?.parse().ok())
             .is_some_and(|serial| (lowest..=highest).contains(&serial));
         is_own && protocols.path_of(message).is_some_and(|path| path.rsplit(',').next() == Some(gateway_id))
     }

@@ -227,3 +227,21 @@ fn equal_readings_whose_identifiers_have_one_hash_are_each_stored_once() {
     }
     assert_eq!(stored(&far, "sensors/a").len(), 3);
 }
+
+#[test]
+fn a_repeat_that_passes_a_gateway_between_is_stored_once() {
+    let far = Daemon::started("uplink-far", "");
+    let now_ms = jiff::Timestamp::now().as_millisecond();
+    let [amqp10, _, amqp091, mqtt5] = tables(&far, "");
+    for (number, table) in [amqp10, amqp091, mqtt5].iter().enumerate() {
+        let between = Daemon::started("uplink-edge", &format!("{table}{QUICK}"));
+        let topic = format!("sensors/{number}");
+        for serial in [1, 2, 1].map(|serial| 10 * number + serial) {
+            let line =
+                format!(r#"{{"id":"{serial}","topic":"{topic}","time":{now_ms},"payload":{{"n":1}}}}"#);
+            mqtt::publish(&between, "$batch/north/u", &line);
+        }
+        wait_until(&between, |uplink| uplink["confirmed"] == 3);
+        assert_eq!(stored(&far, &topic).len(), 2, "{table}");
+    }
+}

@@ -1,7 +1,7 @@
 //! The down-link: which commands reach an actuator, and when the cloud hears of it.
 
 use gatewayd_codec::amqp091::BasicProperties;
-use gatewayd_test_support::driver::Setup;
+use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_uplink::Order;
 
 use super::site::{AMQP, MQTT5, MQTT311, Site};
@@ -193,4 +193,48 @@ fn an_echo_of_a_bridges_own_message_is_no_loss_and_that_of_a_namesake_is() {
         );
     }
     assert_eq!(site.cloud.verdicts, ["ack", "ack"]);
+}
+
+#[test]
+fn an_echo_of_a_batch_is_no_loss() {
+    let mut site = Site::online(&MQTT5.replace("sensors/#", "sensors/# both"), "batch.messages = 2");
+    site.publish([1, 2]);
+    site.settle();
+    let id = &site.cloud.stored[0].id;
+    let packet = format!(
+        "PUBLISH topic=sensors/a qos=1 id=7 property=x-gateway:gw property=message-id:{id} payload=1"
+    );
+    site.session().output = gatewayd_test_support::packet::encode_for(&packet, true);
+    site.settle();
+    assert_eq!((site.status().dropped, site.cloud.verdicts.len()), (0, 1));
+}
+
+#[test]
+fn what_a_full_queue_refuses_of_a_bridge_has_its_receipt_on_flash_before_the_answer() {
+    for table in [MQTT5, MQTT311] {
+        let keys = "[queue.session]\nmessages_max = 2\noverflow = 'reject'";
+        let mut site = Site::online(&table.replace("sensors/#", "cmd/# in 1"), keys);
+        for packet in [ACTUATOR, "SUBSCRIBE id=1 filter=cmd/# qos=1", "DISCONNECT"] {
+            site.world.send("valve", packet);
+        }
+        for id in 1..=5 {
+            let packet = format!("PUBLISH topic=cmd/a qos=1 id={id} payload=1");
+            site.session().output = gatewayd_test_support::packet::encode_for(&packet, table == MQTT5);
+            site.pass(u64::from(id <= 2));
+        }
+        assert_eq!((site.status().commands["queue_full"], site.cloud.verdicts.len()), (3, 5));
+        site.restart(World::cut_power);
+        let lost: u64 = site.world.gateway.broker().loss_receipts().map(|receipt| receipt.messages).sum();
+        assert_eq!(lost, 3, "{table}");
+    }
+}
+
+#[test]
+fn a_command_with_an_empty_routing_key_gets_a_topic() {
+    let mut site = Site::online(AMQP, "downlink.queue = 'q'");
+    site.world.send("valve", ACTUATOR);
+    site.world.send("valve", "SUBSCRIBE id=1 filter=cmd/command qos=1");
+    site.session().deliver("", "open", None, None);
+    site.pass(1);
+    assert_eq!(site.cloud.verdicts, ["ack"]);
 }

@@ -141,6 +141,7 @@ fn a_lone_refused_message_keeps_no_connection_open_and_is_parked_after_a_witness
         "{:?}",
         site.status()
     );
+    assert_eq!(site.status().reason.as_deref(), Some("413 Too Large: sensors/a"));
     site.publish([1]);
     site.settle();
     assert_eq!((site.status().parked, site.status().state.as_str()), (1, "running"));
@@ -181,4 +182,29 @@ fn a_websocket_at_the_wrong_path_is_named() {
         site.status().reason.unwrap().starts_with("login: asked for a WebSocket, the far end answers 404")
     );
     assert_eq!(site.status().url, "ws://cloud.test:80/other?...");
+}
+
+#[test]
+fn the_first_url_is_tried_every_ten_minutes_although_the_second_closes_after_each_answer() {
+    let mut site = Site::online("[uplink.cloud]\nurl = ['http://gone.test/', 'http://cloud.test/']\n", "");
+    site.cloud.response = Some("HTTP/1.0 200 OK\r\n\r\n".to_owned());
+    site.attempts.clear();
+    for minute in 0..25 {
+        site.publish([minute]);
+        site.pass(60);
+    }
+    let tries = site.attempts.iter().filter(|host| *host == "gone.test").count();
+    assert_eq!((tries, site.status().confirmed), (2, 25));
+}
+
+#[test]
+fn a_message_whose_headers_are_too_large_is_at_fault_itself() {
+    let mut site = Site::online(HTTP, "");
+    site.cloud.response = Some("HTTP/1.1 431 Too Large\r\nConnection: close\r\n\r\n".to_owned());
+    site.publish(["long"]);
+    site.settle();
+    site.cloud.response = None;
+    site.publish(["short"]);
+    site.settle();
+    assert_eq!(site.cloud.bodies(), ["short", "long"]);
 }

@@ -2,6 +2,7 @@
 //! dropped while the spool has room.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::effort;
@@ -208,6 +209,56 @@ fn a_web_server_that_fails_at_all_or_at_random_gets_few_requests_and_nothing_is_
     }
 }
 
+fn site_of_two_urls(table: &str) -> Site {
+    let url = table.split('\'').nth(1).unwrap();
+    let urls = format!("['{}', '{url}']", url.replace("cloud.test", "dead.cloud.test"));
+    Site::offline(&table.replace(&format!("'{url}'"), &urls), "")
+}
+
+/// The first URL gives `answer` to everything, and the second confirms. Each step carries bytes, or waits for `pause`.
+fn pass_with_first_url(site: &mut Site, answer: Answer, steps: u32, pause: Duration) {
+    site.is_online = true;
+    for _ in 0..steps {
+        let is_dead = site.attempts.last().unwrap().starts_with("dead");
+        site.cloud.answer = Box::new(move |_| if is_dead { answer } else { Answer::Confirm });
+        if !site.carry_up(usize::MAX) && !site.carry_down(usize::MAX) {
+            site.world.pass(pause);
+            site.round();
+        }
+    }
+}
+
+#[test]
+fn a_first_url_that_objects_to_every_message_is_left() {
+    for (table, answer) in WAYS {
+        let mut site = site_of_two_urls(table);
+        site.publish(0..5);
+        pass_with_first_url(&mut site, answer, 150, Duration::from_secs(5));
+        assert_eq!((arrived(&site), site.status().parked), (5, 0), "{table} {answer:?}");
+    }
+}
+
+#[test]
+fn a_first_url_that_objects_to_one_topic_is_kept() {
+    for table in [AMQP, AMQP10, MQTT5, HTTP] {
+        let mut site = site_of_two_urls(table);
+        site.cloud.answer =
+            Box::new(|one| if one.key.ends_with("bad") { Answer::Return } else { Answer::Confirm });
+        site.attempts.clear();
+        site.go_online();
+        for number in 0..10 {
+            site.publish([number]);
+            site.publish_to("sensors/bad", ["x"]);
+            site.pass(25);
+        }
+        assert_eq!(
+            (arrived(&site), &site.attempts[..]),
+            (10, &["dead.cloud.test".to_owned()][..]),
+            "{table}"
+        );
+    }
+}
+
 #[test]
 fn a_first_url_that_answers_and_takes_nothing_is_left() {
     let ways = [
@@ -219,20 +270,9 @@ fn a_first_url_that_answers_and_takes_nothing_is_left() {
         (HTTP, Answer::Deny),
     ];
     for ((table, answer), count) in ways.into_iter().flat_map(|way| [(way, 1), (way, 23)]) {
-        let url = table.split('\'').nth(1).unwrap();
-        let urls = format!("['{}', '{url}']", url.replace("cloud.test", "dead.cloud.test"));
-        let mut site = Site::offline(&table.replace(&format!("'{url}'"), &urls), "");
+        let mut site = site_of_two_urls(table);
         site.publish(0..count);
-        site.cloud.answer = Box::new(move |_| answer);
-        site.is_online = true;
-        for _ in 0..400 {
-            let is_dead = site.attempts.last().unwrap().starts_with("dead");
-            site.cloud.answer = Box::new(move |_| if is_dead { answer } else { Answer::Confirm });
-            if !site.carry_up(usize::MAX) && !site.carry_down(usize::MAX) {
-                site.world.pass(std::time::Duration::from_millis(100));
-                site.round();
-            }
-        }
+        pass_with_first_url(&mut site, answer, 400, Duration::from_millis(100));
         assert_eq!((arrived(&site), site.status().parked), (count, 0), "{table} {answer:?}");
     }
 }

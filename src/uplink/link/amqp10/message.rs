@@ -12,7 +12,7 @@ use gatewayd_codec::amqp10::{
 
 use super::iot_hub;
 use super::plan::{FarEnd, Plan};
-use crate::link::{Command, HeaderValue, Outgoing, Token};
+use crate::link::{Command, HeaderValue, Outgoing, Token, UNNAMED_COMMAND};
 
 /// The stored form of a [`Container`] for a message of any protocol.
 pub type ContainerOf = fn(&Message) -> Cow<'_, [u8]>;
@@ -138,9 +138,6 @@ pub(super) fn encode_batch(plan: &Plan, container_of: ContainerOf, batch: &[Outg
 /// The last level of the address of IoT Hub's commands, and their topic, since they have no subject.
 const DEVICE_BOUND: &str = "devicebound";
 
-/// The topic of any other command that names none.
-const UNNAMED: &str = "command";
-
 fn is_device_bound(to: Value<'_>) -> bool {
     to.as_str()
         .and_then(|to| to.rsplit('/').next())
@@ -152,7 +149,8 @@ pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Opt
     let sections = Sections::decode(bytes).ok()?;
     let properties = Properties::from_list(sections.properties).unwrap_or_default();
     let annotations = sections.message_annotations;
-    let key = annotations.get("x-routing-key").as_str().or_else(|| properties.subject.as_str());
+    let keys = [annotations.get("x-routing-key").as_str(), properties.subject.as_str()];
+    let key = keys.into_iter().flatten().find(|key| !key.is_empty());
     let topic = key
         .map(swap_separators)
         .or_else(|| sections.application_properties.get("x-topic").as_str().map(Into::into))
@@ -179,7 +177,7 @@ pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Opt
         properties: Container::of(&sections).to_stored().into(),
         priority: sections.header.priority.unwrap_or(0),
         time_to_live_ms: sections.header.ttl_ms.map(u64::from).into_iter().chain(until_expiry_ms).min(),
-        ..Message::received(now, topic.as_deref().unwrap_or(UNNAMED), sections.payload)
+        ..Message::received(now, topic.as_deref().unwrap_or(UNNAMED_COMMAND), sections.payload)
     };
     Some(Command {
         token,

@@ -3,7 +3,7 @@
 //! | status | outcome |
 //! |---|---|
 //! | 2xx | confirmed |
-//! | 400, 409, 413, 415, 422 | refused: the message is at fault |
+//! | 400, 409, 413, 415, 422, 431 | refused: the message is at fault |
 //! | 403 and 500 without `Retry-After` | unroutable: the message or the server is at fault |
 //! | 408, 429, other 5xx | throttled, for `Retry-After` |
 //! | any other | the connection is denied: a setting is at fault, and no redirect is followed |
@@ -81,17 +81,22 @@ impl HttpLink {
         put_header(out, "Idempotency-Key", kept_id.unwrap_or(outgoing.id.as_bytes()));
         put_content_headers(out, content_type, content_encoding);
         for (name, value) in &outgoing.headers {
-            match *name {
-                // The escapes in a topic can be undone, because its own percent signs are escaped too.
-                "x-topic" => put_header(out, name, value.to_text().replace('%', "%25").as_bytes()),
-                _ if !is_free_http_header(name) || *name == CONTENT_ENCODING => {}
-                _ if self.uplink.headers.contains_key(*name) => {
-                    put_header(out, name, encoded_words(&value.to_text()).as_bytes())
-                }
-                _ => put_header(out, name, value.to_text().as_bytes()),
-            }
+            self.put_field(out, name, &value.to_text());
         }
         put_body(out, body);
+    }
+
+    /// Writes a header of the gateway or of the key `headers`.
+    fn put_field(&self, out: &mut Vec<u8>, name: &str, value: &str) {
+        match name {
+            // The escapes in a topic can be undone, because its own percent signs are escaped too.
+            "x-topic" => put_header(out, name, value.replace('%', "%25").as_bytes()),
+            _ if !is_free_http_header(name) || name == CONTENT_ENCODING => {}
+            _ if self.uplink.headers.contains_key(name) => {
+                put_header(out, name, encoded_words(value).as_bytes())
+            }
+            _ => put_header(out, name, value.as_bytes()),
+        }
     }
 
     /// Handles the front of `input` and returns the bytes taken, 0 when more must come first.
@@ -139,6 +144,9 @@ impl Link for HttpLink {
             self.state = State::Waiting(None);
             wire.output.append(|out| {
                 out.extend_from_slice(&self.start.0);
+                for (name, value) in &self.uplink.headers {
+                    self.put_field(out, name, value);
+                }
                 put_body(out, b"");
             });
         } else {
@@ -189,7 +197,7 @@ fn answer(token: Token, head: &Head, wire: &mut Wire) -> Result<(), Failure> {
     let text = head.text.clone();
     let outcome = match head.status {
         200..300 => Outcome::Confirmed,
-        400 | 409 | 413 | 415 | 422 => Outcome::Refused(text),
+        400 | 409 | 413 | 415 | 422 | 431 => Outcome::Refused(text),
         403 | 500 if head.retry_after.is_none() => Outcome::Unroutable(text),
         403 | 408 | 429 | 500..600 => Outcome::Throttled(text, head.retry_after),
         _ => {
