@@ -211,6 +211,13 @@ impl Acl {
         self.of_user(client).is_some_and(|own| own.resources.allow(resource, right, name))
     }
 
+    /// Whether a `deny` keeps `client` from the queue `name`, and so also from what a role would allow there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn denies_queue(&self, client: Identity<'_>, name: &str) -> bool {
+        self.of_user(client).is_some_and(|own| own.resources.deny(Resource::Queue, name))
+    }
+
     /// Whether the rules let `client` write every queue, whatever its name.
     #[must_use]
     pub fn may_write_every_queue(&self, client: Identity<'_>) -> bool {

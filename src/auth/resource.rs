@@ -110,6 +110,13 @@ impl ResourceRules {
             && rules().any(|rule| &*rule.name == "*" && rule.rights & right as u8 != 0)
     }
 
+    /// Whether a `deny` matches the name.
+    pub fn deny(&self, resource: Resource, name: &str) -> bool {
+        let denies =
+            |rule: &&Rule| rule.resource == resource && rule.rights & DENY != 0 && matches(&rule.name, name);
+        self.0.iter().find(denies).inspect(|rule| rule.met.note()).is_some()
+    }
+
     /// Whether the right is given.
     pub fn allow(&self, resource: Resource, right: Right, name: &str) -> bool {
         let mut allowed = false;

@@ -108,7 +108,16 @@ impl Drop for OpenPeek<'_> {
     }
 }
 
-pub(super) async fn purge(core: &Core, call: &Call) -> Result<Response, ApiError> {
+/// The role allows a purge, unless the ACL denies the queue to a caller who is no admin.
+pub(super) async fn purge(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
+    let is_named = call.parameter("kind") != Some("session")
+        && core.gateway().broker().named_queue(call.name()).is_some();
+    let is_denied =
+        is_named && core.gateway().acl().is_some_and(|acl| acl.denies_queue(identity, call.name()));
+    if is_denied && caller.role < Some(Role::Admin) {
+        return Err(ApiError::forbidden("the ACL denies this queue; an admin can purge it"));
+    }
     let purged = core.with_gateway(|gateway, now| gateway.purge(now, call.name(), call.parameter("kind")));
     let (purged, ticket) = purged.ok_or_else(no_queue)?;
     let is_kept = core.wait_kept(ticket).await;

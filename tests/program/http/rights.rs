@@ -103,3 +103,17 @@ fn a_regular_expression_is_refused_before_it_takes_memory() {
     println!("the peak grew by {grown_kib} KiB");
     assert!(grown_kib < 32 << 10, "{grown_kib} KiB");
 }
+
+#[test]
+fn an_operator_purges_every_queue_but_a_denied_one() {
+    let mut daemon = Daemon::new("rights-purge", "");
+    let users = daemon.write_users(&["ann", "bob"], "user ann\nqueue deny pay\nuser bob\nqueue deny p*\n");
+    let queues = "[queue.pay]\ndeclare = true\n[queue.jobs]\ndeclare = true";
+    daemon.configure(&format!("{users}admins = ['ann']\noperators = ['bob']\n{queues}"));
+    daemon.start_listening();
+    for (user, queue, status) in [("bob", "pay", 403), ("bob", "jobs", 200), ("ann", "pay", 200)] {
+        let target = format!("/api/v1/queues/{queue}/messages");
+        let answer = Request::new("DELETE", &target).login(&format!("{user}:secret")).send(&daemon);
+        assert_eq!(answer.status, status, "{user} {queue}");
+    }
+}
