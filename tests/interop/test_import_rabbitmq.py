@@ -258,3 +258,26 @@ def test_what_cannot_be_declared_here_is_listed_and_the_rest_starts(gateway):
 def test_another_file_is_refused_with_the_command_that_makes_the_right_one(gateway, definitions):
     remarks = convert(definitions, status=1)
     assert "rabbitmqctl export_definitions" in remarks and "secret" not in remarks
+
+
+def test_a_worker_behind_another_exchange_or_dead_letters_is_told_its_missing_right(gateway):
+    bindings = [
+        binding("amq.topic", "app.events", "doors.#") | {"destination_type": "exchange"},
+        binding("amq.topic", "other", "jobs.*"),
+        binding("amq.topic", "short.one", "brief"),
+    ]
+    definitions = plant()
+    definitions["bindings"] += bindings
+    definitions["queues"][1] = queue("other", **{"x-dead-letter-exchange": "app.events"})
+    definitions["permissions"].append(permission("idle", "plant", "", "", "^dead$"))
+    told = re.findall(r"user (consumer|idle): queue (\S+) may get .*`topic read (\S+)`", convert(definitions, "--vhost", "plant"))
+    same(sorted(told), [("consumer", "app.work", "doors/#"), ("consumer", "app.work", "jobs/+"), ("idle", "dead", "brief")])
+
+
+def test_a_shovel_s_keys_without_a_counterpart_are_listed(gateway):
+    value = {"src-uri": "amqp://", "src-queue": "other", "dest-uri": "amqps://127.0.0.2:1", "dest-queue": "inbox"}
+    usual = {"ack-mode": "on-confirm", "src-protocol": "amqp091", "src-delete-after": "never", "dest-add-forward-headers": False}
+    odd = {"src-delete-after": "queue-length", "dest-publish-properties": {"app_id": "a"}}
+    shovels = [{"component": "shovel", "vhost": "plant", "name": name, "value": value | keys} for name, keys in [("a", usual), ("b", odd)]]
+    listed = re.findall(r"not mapped: (\S+) of shovel (\w)", convert(plant() | {"parameters": shovels}, "--vhost", "plant"))
+    same(sorted(listed), [("dest-publish-properties", "b"), ("src-delete-after", "b")])

@@ -5,6 +5,7 @@ mod definitions;
 mod patterns;
 mod permissions;
 mod policies;
+mod reach;
 mod shovels;
 mod topology;
 mod users;

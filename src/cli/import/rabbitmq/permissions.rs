@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::definitions::{Definitions, Permission, TopicPermission};
 use super::patterns::{Patterns, fits_a_line};
+use super::reach::Ways;
 use crate::cli::import::draft::Draft;
 use gatewayd_auth::DEFAULT_EXCHANGE;
 use gatewayd_base::message::{SHARED_EXCHANGE, swap_separators};
@@ -91,6 +92,7 @@ impl<'a> Grant<'a> {
         }
         if !readable.iter().any(|filter| filter == "#") {
             readable.extend(self.bound_topics(definitions, draft));
+            self.remark_on_indirect_topics(definitions, &readable, draft);
         }
         lines.extend(readable.iter().map(|filter| format!("topic read {filter}")));
         lines
@@ -149,6 +151,35 @@ impl<'a> Grant<'a> {
             filters.extend(found);
         }
         filters
+    }
+
+    /// Names the topics that reach a queue of the user by way of another exchange or queue. The user may get only
+    /// some of their messages in RabbitMQ, so the right to all is for the operator to give.
+    fn remark_on_indirect_topics(&self, definitions: &Definitions, readable: &[String], draft: &mut Draft) {
+        let Permission { user, vhost, .. } = self.permission;
+        let ways = Ways::of(definitions, vhost);
+        let shared = definitions
+            .bindings
+            .iter()
+            .filter(|binding| binding.vhost == *vhost && binding.source == SHARED_EXCHANGE);
+        for binding in shared {
+            let key = &binding.routing_key;
+            let filter =
+                filter_of_binding(key).filter(|_| !key.contains("#.")).unwrap_or_else(|| "#".to_owned());
+            let is_direct = binding.destination_type == "queue" && self.read.matches(&binding.destination);
+            if is_direct || readable.iter().any(|given| *given == filter || given == "#") {
+                continue;
+            }
+            if let Some(queue) =
+                ways.queues_behind(binding).into_iter().find(|queue| self.read.matches(queue))
+            {
+                draft.remarks.push(format!(
+                    "decide: user {user}: queue {queue} may get the messages of the binding {key} by way of {}, \
+                     and the user is given them only with `topic read {filter}`",
+                    binding.destination
+                ));
+            }
+        }
     }
 
     /// The filters for one side of the user's topic permission on `amq.topic`. Without one, every topic is allowed.

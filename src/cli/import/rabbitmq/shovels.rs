@@ -12,14 +12,30 @@ use gatewayd_base::message::SHARED_EXCHANGE;
 use gatewayd_base::percent;
 use gatewayd_codec::websocket::is_loopback_host;
 
+/// The keys that an uplink takes over, and those that only tune what it does anyway.
+const MAPPED_KEYS: &str = "src-uri src-protocol src-queue src-exchange src-exchange-key src-prefetch-count \
+    dest-uri dest-protocol dest-address dest-queue dest-exchange dest-exchange-key ack-mode prefetch-count reconnect-delay";
+
 pub(super) fn convert(definitions: &Definitions, folder: &Path, draft: &mut Draft) {
     for parameter in &definitions.parameters {
         let Parameter { component, name, .. } = parameter;
         match Shovel::read(parameter) {
-            Ok(shovel) => shovel.write(folder, draft),
+            Ok(shovel) => {
+                shovel.write(folder, draft);
+                for key in unmapped_keys(&parameter.value) {
+                    draft.not_mapped(format!("{key} of shovel {name}"));
+                }
+            }
             Err(why) => draft.not_mapped(format!("{component} {name}: {why}")),
         }
     }
+}
+
+/// The keys that ask for something which the uplink does not do.
+fn unmapped_keys(shovel: &Value) -> impl Iterator<Item = &String> {
+    let is_off = |value: &Value| value.as_bool() == Some(false) || value.as_str() == Some("never");
+    let asking = shovel.as_object().into_iter().flatten().filter(move |(_, value)| !is_off(value));
+    asking.map(|(key, _)| key).filter(|key| !MAPPED_KEYS.split(' ').any(|mapped| mapped == key.as_str()))
 }
 
 /// A shovel in the terms of an uplink.
