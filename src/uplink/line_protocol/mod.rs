@@ -21,7 +21,7 @@ use gatewayd_broker::Broker;
 use gatewayd_config::uplink::{Body, Uplink};
 use gatewayd_config::{FieldNames, SiteConfig};
 use gatewayd_ingest::{Collector, Points, Route, Taken, import};
-use gatewayd_series::{LinePoint, LineStyle, LineWriter};
+use gatewayd_series::{LinePoint, LineStyle, LineWriter, MEASUREMENT_TAG, Reading};
 
 use super::parcel::Item;
 use super::{Context, UplinkContext, UplinkOutput, Uplinks};
@@ -43,6 +43,8 @@ pub(super) struct Lines {
     collector: Collector,
     /// Has no routes, since a replayed reading has all its tags.
     replay_collector: Collector,
+    /// The routes of `collector`.
+    routes: Vec<Route>,
     take: Take,
     /// By the name of their uplink.
     far_ends: BTreeMap<String, FarEnd>,
@@ -71,6 +73,7 @@ impl Uplinks {
         let lines = &mut self.shared.lines;
         lines.take = take;
         lines.collector = routes::collector_of(config);
+        lines.routes.clone_from(&config.routes);
         lines.far_ends.retain(|name, _| self.entries.contains_key(name));
         memos::remove_others(context.now, context.broker, |name| self.entries.contains_key(name));
         for uplink in config.uplinks.values() {
@@ -102,6 +105,7 @@ impl Lines {
         Self {
             collector: Collector::new(Vec::new()),
             replay_collector: Collector::new(Vec::new()),
+            routes: Vec::new(),
             take: take_plainly,
             far_ends: BTreeMap::new(),
         }
@@ -109,6 +113,7 @@ impl Lines {
 
     pub fn set_routes(&mut self, routes: &[Route]) {
         self.collector.set_routes(routes.to_vec());
+        self.routes = routes.to_vec();
     }
 }
 
@@ -152,7 +157,7 @@ impl FarEnd {
 /// without a value.
 pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<String> {
     let uplink = context.config.name.as_str();
-    let Lines { collector, replay_collector, take, far_ends } = &mut context.shared.lines;
+    let Lines { collector, replay_collector, routes, take, far_ends } = &mut context.shared.lines;
     let far_end = FarEnd::of(far_ends, context.config, context.broker);
     let takers_max = if far_end.writer.style == LineStyle::InfluxQl { usize::MAX } else { 1 };
     let mut text = String::new();
@@ -178,6 +183,12 @@ pub(super) fn text(context: &mut UplinkContext<'_>, items: &[Item]) -> Option<St
             let mut points = collector.points(taken, &|topic| far_end.births.before(topic, serial));
             if let Some(table) = points.birth.take() {
                 far_end.births.add(&taken.topic, serial, table);
+            }
+            if is_replayed {
+                points
+                    .points
+                    .iter_mut()
+                    .for_each(|point| rename_claimed_measurement(&mut point.reading, routes));
             }
             all_points.push(points);
         }
@@ -213,6 +224,23 @@ fn takers(collector: &Collector, taken: &Taken, uplink: &str) -> Vec<Taken> {
         collections.push(uplink);
     }
     collections.into_iter().map(|name| Taken { collection: name.into(), ..taken.clone() }).collect()
+}
+
+/// Gives a stored reading the tags that it had when it was sent live, where its payload could not name a measurement.
+fn rename_claimed_measurement(reading: &mut Reading, routes: &[Route]) {
+    let origin = &mut reading.origin;
+    let at = origin.tags.iter().position(|(name, _)| &**name == MEASUREMENT_TAG);
+    let Some(at) = at.filter(|_| !origin.is_written()) else { return };
+    let mut of_collection = routes.iter().filter(|route| *route.collection == *reading.collection);
+    let Some((route, own)) = of_collection.find_map(|route| Some((route, route.tags_of(&origin.topic)?)))
+    else {
+        return;
+    };
+    if route.tags_from.is_some() && !own.contains(&origin.tags[at]) {
+        origin.tags[at].0 = format!("{MEASUREMENT_TAG}_").into();
+        origin.tags.sort();
+        origin.tags.dedup_by(|one, other| one.0 == other.0);
+    }
 }
 
 fn serial_of(item: &Item) -> u64 {

@@ -312,3 +312,13 @@ fn parked_messages_of_a_burst_replace_no_other_point() {
         assert_eq!((lines.len(), times.len(), times.last() == Some(&199)), (200, 200, is_exact));
     }
 }
+
+#[test]
+fn a_payload_names_no_measurement_in_a_replay_either() {
+    let mut site = site("[ingest.r]\ntopics = 's'\ntags_from = 'tags'\n");
+    publish(&mut site, "s", [r#"{"tags":{"_measurement":"m"},"t":3}"#]);
+    let live = arrived(&mut site);
+    assert!(live[0].starts_with("r,topic=s,_measurement_=m t=3 "), "{live:?}");
+    replay(&mut site, "r");
+    assert_eq!(arrived(&mut site), live);
+}
