@@ -358,3 +358,23 @@ fn a_file_of_another_redb_format_is_refused_and_nothing_is_written() {
     whole.flip("gateway.redb", 64, 1);
     assert!(Store::open(whole.disk(), options()).is_ok(), "one slot alone is damage");
 }
+
+#[test]
+fn the_syncs_of_a_salvage_follow_its_bytes_and_not_its_chunks() {
+    let disk = SimDisk::new(1);
+    let (mut store, _) = Store::open(disk.disk(), options()).unwrap();
+    let mut builder = BatchBuilder::new(store.last_batch().next());
+    let row = builder.push(3, &[7; 3_000]).unwrap();
+    store.append(builder.finish()).unwrap();
+    store.change_backlog(&change_of(row, 1..801, 0..0)).unwrap();
+    store.close(None).unwrap();
+    disk.flip("backlog.redb", 0, 1);
+
+    let syncs_before = disk.syncs();
+    let (mut store, found) = Store::open(disk.disk(), options()).unwrap();
+    let syncs = disk.syncs() - syncs_before;
+    assert!(found.backlog_damage.concat().contains("salvaged 800 chunks"), "{found:?}");
+    assert!(syncs < 60, "{syncs} syncs");
+    assert_eq!(store.take_chunks().len(), 800);
+    assert!((1..801).all(|number| read(&mut store, ChunkNumber(number), usize::MAX)[0].2 == [7; 3_000]));
+}

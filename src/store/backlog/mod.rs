@@ -23,6 +23,7 @@ pub mod chunk;
 pub(super) mod cold;
 mod compaction;
 mod merge;
+mod rebuild;
 pub(super) mod salvage;
 mod tables;
 
@@ -42,9 +43,8 @@ use super::error::{OpenError, StoreError};
 use super::fields::{u16_at, u32_at, u64_at};
 use super::log::cap::Backend;
 use super::log::{drop_database, guarded, redb_error};
-use crate::folder::{finish_replacement, replacement_of, set_aside};
+use crate::folder::{finish_replacement, replacement_of};
 use chunk::{ChunkRead, ChunkRows, PartView, RowReader};
-use salvage::Salvage;
 
 /// Name of the file.
 pub(super) const BACKLOG: &str = "backlog.redb";
@@ -380,56 +380,6 @@ impl Backlog {
         };
         drop_database(database);
         Ok(refused)
-    }
-
-    /// Sets the damaged file aside and keeps the chunks that are found in it: how many, and how many of them
-    /// lack a part.
-    fn rebuild(&mut self) -> Result<(usize, usize), OpenError> {
-        let fresh = replacement_of(BACKLOG);
-        let damaged = disk::create(&*self.disk, BACKLOG)?;
-        let salvage = Salvage::scan(&*damaged)?;
-        self.disk.remove(&fresh)?;
-        let marker = Marker { chunks: 0, highest: salvage.highest(), highest_key: RowKey(0) };
-        self.create_as(&fresh, marker).map_err(open_error)?;
-        let Opened::Good(database, mut marker, _) = self.try_open(&fresh)? else {
-            return Err(OpenError::Io(format!("{BACKLOG} is damaged as it is made")));
-        };
-        let mut kept = 0;
-        let mut incomplete = 0;
-        for number in salvage.chunks() {
-            let parts = salvage.parts(&*damaged, number);
-            let first = parts.first().and_then(|(_, part)| PartView::read(part));
-            let Some((summary, count)) = first.and_then(|p| Some((p.summary()?.to_vec(), p.parts))) else {
-                continue;
-            };
-            kept += 1;
-            incomplete += usize::from(parts.len() < usize::from(count));
-            marker.chunks += 1;
-            let keys = parts.iter().filter_map(|(_, part)| PartView::read(part)?.pieces().last());
-            marker.highest_key = keys.map(|piece| piece.key).fold(marker.highest_key, RowKey::max);
-            let charge = parts.iter().map(|(_, part)| chunk::charge(part.len())).sum();
-            let value = envelope(count, charge, &summary);
-            guarded(|| {
-                let mut transaction = database.begin_write().map_err(redb_error)?;
-                transaction.set_quick_repair(true);
-                {
-                    let mut chunks = transaction.open_table(CHUNKS).map_err(redb_error)?;
-                    let mut summaries = transaction.open_table(SUMMARIES).map_err(redb_error)?;
-                    for (index, part) in &parts {
-                        chunks.insert(part_key(number, *index), part.as_slice()).map_err(redb_error)?;
-                    }
-                    summaries.insert(number.0, value.as_slice()).map_err(redb_error)?;
-                    summaries.insert(MARKER_KEY, marker.to_bytes().as_slice()).map_err(redb_error)?;
-                }
-                transaction.commit().map_err(redb_error)
-            })
-            .map_err(open_error)?;
-        }
-        guarded(|| database.close().map_err(redb_error)).map_err(open_error)?;
-        set_aside(&*self.disk, BACKLOG)?;
-        self.disk.rename(&fresh, BACKLOG)?;
-        self.disk.sync_folder()?;
-        Ok((kept, incomplete))
     }
 }
 
