@@ -13,6 +13,8 @@
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+use std::cmp::Reverse;
+
 use gatewayd_base::ids::RowKey;
 
 use super::page::RecordWriter;
@@ -39,16 +41,17 @@ pub(crate) fn payload_bytes_max(batch: &Batch) -> usize {
 
 fn deletes(batch: &Batch) -> Vec<u8> {
     let mut spans = batch.deletes.clone();
-    spans.sort_unstable_by_key(|span| span.key);
+    spans.sort_unstable_by_key(|span| (span.key, Reverse(span.pieces)));
+    // A distance cannot be negative, so a delete within a row that is deleted already is left out.
+    spans.dedup_by(|span, kept| span.key.0 < kept.key.0.saturating_add(u64::from(kept.pieces)));
     let mut out = Vec::with_capacity(spans.len().saturating_mul(3).saturating_add(20));
     put_varint(&mut out, batch.min_live_key.map_or(0, |key| key.0));
     put_varint(&mut out, spans.len() as u64);
     let mut end = 0u64;
     for span in spans {
-        // Overlapping deletes say nothing new; a distance of zero keeps them readable.
         put_varint(&mut out, span.key.0.saturating_sub(end));
         put_varint(&mut out, u64::from(span.pieces));
-        end = end.max(span.key.0).saturating_add(u64::from(span.pieces));
+        end = span.key.0.saturating_add(u64::from(span.pieces));
     }
     out
 }

@@ -27,6 +27,7 @@ use super::journal::record::Content;
 use super::journal::{JOURNAL, Journal, Scan, ScannedJournal, Slots};
 use super::log::overlay::Overlay;
 use super::log::sizes::{Sizes, reserve, usable_bytes};
+use super::log::space::Space;
 use super::log::{ApplyMode, LOG, LOG_VERSION, Log, LogError, Marker};
 use super::row::Piece;
 use crate::folder::{finish_replacement, replacement_of, set_aside};
@@ -237,7 +238,7 @@ impl Opening<'_> {
                 file.read_ahead();
             }
         }
-        self.make_room(&*file)?;
+        self.make_room(&*file, 0)?;
         let expected = expected_applied(journal, known);
         let what = match self.try_log_twice()? {
             Ok(mut log) if log.marker().applied >= expected => {
@@ -316,7 +317,11 @@ impl Opening<'_> {
         let fresh = replacement_of(LOG);
         self.disk.remove(&fresh)?;
         let file = Counted::new(disk::create(self.disk, &fresh)?, self.counters);
-        self.make_room(file.file())?;
+        // The rows that are left may take of the disk's reserve, since a start that fails helps nobody.
+        let salvaged_bytes = salvage.map_or(0, |(salvage, _)| salvage.charged());
+        let rows = Space { capacity: 0, used: (salvaged_bytes + self.sizes.journal).div_ceil(PAGE) };
+        let needed_bytes = if marker.rebuilt { rows.capacity_for_used() * PAGE } else { 0 };
+        self.make_room(file.file(), needed_bytes)?;
         Log::create(file, self.sizes.log, marker).map_err(open_error)?;
         let mut log = self.try_log(&fresh)?.map_err(log_error)?;
         log.release().map_err(open_error)?;
@@ -352,8 +357,12 @@ impl Opening<'_> {
         Ok(log)
     }
 
-    fn make_room(&mut self, file: &dyn File) -> Result<(), OpenError> {
-        let usable = usable_bytes(self.disk, self.options)?;
+    /// Reserves the row log's blocks. Up to `needed_bytes` may come out of the disk's reserve.
+    fn make_room(&mut self, file: &dyn File, needed_bytes: u64) -> Result<(), OpenError> {
+        let mut usable = usable_bytes(self.disk, self.options)?;
+        if usable < needed_bytes {
+            usable = needed_bytes.min(self.disk.free_bytes()?);
+        }
         let (size, note) = reserve(file, self.sizes.log, usable)?;
         self.sizes.log = size;
         self.recovery.notes.extend(note);

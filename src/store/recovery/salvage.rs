@@ -46,6 +46,12 @@ struct SalvagedPiece {
     doubtful: bool,
 }
 
+impl SalvagedPiece {
+    fn charge(&self) -> u64 {
+        charge_of(self.part, usize::from(self.len))
+    }
+}
+
 impl Salvage {
     /// Goes through the file, which should have applied batch `expected`.
     pub(crate) fn scan(file: &dyn File, expected: BatchNumber) -> io::Result<Self> {
@@ -95,18 +101,22 @@ impl Salvage {
     /// was deleted and is found again can be more than a file holds. Returns how many.
     pub(crate) fn fit(&mut self, bytes_max: u64) -> usize {
         let before = self.pieces.len();
-        let cost = |found: &SalvagedPiece| charge_of(found.part, usize::from(found.len));
-        let mut bytes = self.pieces.values().map(cost).fold(0, u64::saturating_add);
+        let mut bytes = self.charged();
         for doubtful in [true, false] {
             self.pieces.retain(|_, found| {
                 let drop = bytes > bytes_max && found.doubtful == doubtful;
                 if drop {
-                    bytes = bytes.saturating_sub(cost(found));
+                    bytes = bytes.saturating_sub(found.charge());
                 }
                 !drop
             });
         }
         before.saturating_sub(self.pieces.len())
+    }
+
+    /// Bytes that the pieces are charged.
+    pub(crate) fn charged(&self) -> u64 {
+        self.pieces.values().map(SalvagedPiece::charge).fold(0, u64::saturating_add)
     }
 
     /// The highest key found.
