@@ -71,10 +71,17 @@ fn listed_seeds() -> impl Iterator<Item = (u64, bool)> {
     lines.filter_map(|(seed, why)| Some((seed.parse().ok()?, why.starts_with("hard:"))))
 }
 
-/// Runs a seed; a panic is a finding like any other.
+/// Makes a run's panic a finding like any other.
+fn caught<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
+        let formatted = panic.downcast_ref::<String>().map(String::as_str);
+        let text = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
+        Err(format!("a panic: {}", text.unwrap_or("see above")))
+    })
+}
+
 fn try_run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, String> {
-    catch_unwind(AssertUnwindSafe(|| world::run(seed, mistake, shown)))
-        .unwrap_or_else(|_| Err("a panic, see above".into()))
+    caught(|| world::run(seed, mistake, shown))
 }
 
 fn run_once(seed: u64, shown: bool) -> Result<Outcome, String> {

@@ -168,7 +168,7 @@ impl Run {
             self.site.world.gateway.broker().loss_receipts().map(|receipt| receipt.messages).sum();
         assert!(
             missing.len() as u64 <= status.waiting_messages + status.parked_waiting + receipted,
-            "{missing:?}: {status:?}"
+            "{missing:?} vanished: {status:?}"
         );
     }
 
@@ -251,15 +251,17 @@ fn seeds_hold_and_repeat_themselves() {
 #[test]
 fn each_mutation_of_the_uplink_is_found() {
     use gatewayd_broker::mutation::{Mutation, inject};
-    for (mutation, likely) in
-        [(Mutation::SettleBeforeConfirm, 1), (Mutation::CountOldAnswers, 139), (Mutation::NoWatchdog, 31)]
-    {
+    for (mutation, check, likely) in [
+        (Mutation::SettleBeforeConfirm, "entered = confirmed", 1),
+        (Mutation::CountOldAnswers, "vanished", 139),
+        (Mutation::NoWatchdog, "stuck", 31),
+    ] {
         inject(Some(mutation));
-        let found = crate::mutations::seeds_from(likely)
-            .find(|seed| std::panic::catch_unwind(|| run(*seed)).is_err());
+        let seed = crate::mutations::seed_that_fails(check, likely, |seed| {
+            run(seed);
+            Ok(())
+        });
         inject(None);
-        let seed = found.unwrap_or_else(|| panic!("{mutation:?} was not found"));
         run(seed);
-        crate::trace::show(format_args!("{mutation:?} was found by seed {seed}"));
     }
 }
