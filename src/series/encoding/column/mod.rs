@@ -219,15 +219,38 @@ mod tests {
                 let at = below(&mut random, bytes.len() as u64);
                 bytes[at] = u8::try_from(random.below(256)).unwrap();
             }
-            let mut reader = Reader::new(&bytes);
+            let (_, heap_bytes) = read_all(&bytes, 4);
+            assert!(heap_bytes < 4096, "{heap_bytes} bytes of heap for {bytes:?}");
+        }
+    }
+
+    #[test]
+    fn texts_that_expand_beyond_their_bound_are_refused_within_it() {
+        let texts: Vec<_> = (0..500).map(|number| format!("{number:04000}")).collect();
+        let texts: Vec<_> = texts.iter().map(String::as_bytes).collect();
+        let mut bytes = Vec::new();
+        Column::of_texts(&texts).put(&mut bytes);
+        assert!(bytes.len() < 8_000, "two megabytes share their beginnings");
+        let (columns, heap_bytes) = read_all(&bytes, texts.len());
+        assert_eq!(columns, 0);
+        assert!(heap_bytes < 4 << 16, "{heap_bytes} bytes of heap");
+    }
+
+    /// Reads columns that may have 64 KiB of text. Returns their number, and the most heap that it took.
+    fn read_all(bytes: &[u8], count: usize) -> (usize, u64) {
+        let mut columns = 0;
+        let heap = allocation_counter::measure(|| {
+            Column::skip(&mut Reader::new(bytes), count, &mut (1 << 16));
+            let mut reader = Reader::new(bytes);
             let mut text_bytes_left = 1 << 16;
-            Column::skip(&mut Reader::new(&bytes), 4, &mut text_bytes_left);
-            while let Some(column) = Column::read(&mut reader, 4, &mut text_bytes_left) {
-                for at in 0..4 {
+            while let Some(column) = Column::read(&mut reader, count, &mut text_bytes_left) {
+                columns += 1;
+                for at in 0..count {
                     column.write(at, &mut Vec::new());
                     column.number(at);
                 }
             }
-        }
+        });
+        (columns, heap.bytes_max)
     }
 }
