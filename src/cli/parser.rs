@@ -64,7 +64,10 @@ impl<'a> Given<'a> {
 #[doc(hidden)]
 pub fn read_command(args: impl IntoIterator<Item = OsString>) -> (Command, Option<Remote>) {
     let args: Vec<OsString> = args.into_iter().collect();
-    match command().try_get_matches_from(&args) {
+    // The tree of all verbs would stay in the daemon's memory.
+    let named = args.get(1).and_then(|word| VERBS.iter().find(|verb| *word == verb.name));
+    let parser = named.map_or_else(command, |verb| without_verbs().subcommand(subcommand(verb)));
+    match parser.try_get_matches_from(&args) {
         Ok(matches) => (read_verb(VERBS, &matches, &args), Remote::of(&matches)),
         Err(error) => {
             let text = error.render().to_string();
@@ -119,6 +122,10 @@ const EXIT_CODES: &str = "Exit codes: 0 ok, 1 failed, 2 usage, 3 daemon unreacha
 
 /// The parser of the command line.
 pub(super) fn command() -> clap::Command {
+    without_verbs().subcommands(VERBS.iter().map(subcommand))
+}
+
+fn without_verbs() -> clap::Command {
     let config = Arg::new("config")
         .long("config")
         .value_name("FILE")
@@ -138,7 +145,6 @@ pub(super) fn command() -> clap::Command {
         .after_help(EXIT_CODES)
         .arg(config)
         .args([url].into_iter().chain(remote).map(|arg| arg.help_heading("Other gateways (before the verb)")))
-        .subcommands(VERBS.iter().map(subcommand))
 }
 
 fn subcommand(verb: &Verb) -> clap::Command {
