@@ -101,7 +101,7 @@ fn locally(command: &Command, files: &Files, io: &mut Io<'_>) -> io::Result<Exit
     let needs_settings = matches!(command, Command::Reload { .. } | Command::Storage { .. });
     if !needs_settings && Config::load(named, io.files).is_err() {
         let target = Target {
-            client: Client::local(control_socket(named, &usual_config(named, io), io)?),
+            client: Client::local(control_socket(named, &usual_config(named, None, io), io)?),
             config: None,
             has_colour: has_colour(),
         };
@@ -150,17 +150,22 @@ fn check_config(named: Option<&Path>, show_effective: bool, io: &mut Io<'_>) -> 
 
 /// `support` for the gateway of this machine. It is needed most when the configuration is wrong.
 fn support(command: &Command, named: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
-    let config = Config::load(named, io.files).unwrap_or_else(|_| usual_config(named, io));
+    let config = Config::load(named, io.files).unwrap_or_else(|_| {
+        // A file that was named, and names a folder of its own, is not about the machine's usual gateway.
+        let own = named.and_then(|_| state_paths_despite_mistakes(named, io.files).into_iter().next());
+        usual_config(named, own, io)
+    });
     let client = Client::local(control_socket(named, &config, io)?);
     Target { client, config: Some(config), has_colour: false }.run_command(command, io)
 }
 
 /// The defaults, with the state folder that a wrong configuration seems to name.
-fn usual_config(named: Option<&Path>, io: &Io<'_>) -> Config {
+/// If no gateway has used such a folder, it is `fallback`, or else the default.
+fn usual_config(named: Option<&Path>, fallback: Option<PathBuf>, io: &Io<'_>) -> Config {
     let mut config = Config::default();
     let mut folders = state_paths_despite_mistakes(named, io.files).into_iter();
     let in_use = folders.find(|folder| folder.join("gateway.lock").exists());
-    config.storage.path = in_use.unwrap_or_else(|| io.files.state_path());
+    config.storage.path = in_use.or(fallback).unwrap_or_else(|| io.files.state_path());
     config
 }
 

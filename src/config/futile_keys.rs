@@ -3,6 +3,7 @@
 
 use gatewayd_base::topic::TopicName;
 use gatewayd_base::units::SECOND;
+use gatewayd_ingest::route::{PayloadFormat, Route, TimeFormat};
 
 use super::findings::join;
 use super::uplink::{Protocol, Uplink};
@@ -22,6 +23,9 @@ pub(super) fn warnings(config: &Config, warn: &mut dyn FnMut(&str, String)) {
     }
     for uplink in config.all_uplinks().filter(|uplink| uplink.enabled) {
         report(&table_of(uplink), &of_uplink(&uplink.filled("id", &config.gateway.labels)));
+    }
+    for route in &config.routes {
+        report(&join("ingest", &route.name), &of_route(route));
     }
     let keep_alive = config.limits.keep_alive_max;
     let is_fraction = !keep_alive.is_zero() && keep_alive < SECOND;
@@ -45,6 +49,16 @@ fn of_listener(listener: &Listener) -> [Row; 4] {
         ("group", is_tcp && listener.group.is_some(), OF_SOCKET),
         ("origins", !is_web && !listener.origins.is_empty(), "has no effect unless kind is http or ws"),
         ("announce", !is_amqp && listener.announces_rabbitmq, "has no effect unless kind is amqp"),
+    ]
+}
+
+fn of_route(route: &Route) -> [Row; 2] {
+    const OF_TIME: &str = "has no effect until time names a field: readings get the time of their arrival";
+    let reads_no_time =
+        route.time.is_empty() && matches!(route.format, PayloadFormat::Json | PayloadFormat::Cbor);
+    [
+        ("time_format", reads_no_time && route.time_format != TimeFormat::Auto, OF_TIME),
+        ("time_zone", reads_no_time && route.time_zone.name != "local", OF_TIME),
     ]
 }
 

@@ -230,6 +230,8 @@ fn a_value_that_cannot_take_effect_is_warned_of_at_its_line() {
         ("[listener.mqtt]", "group = 'plant'"),
         ("[listener.mqtt]", "origins = '*'"),
         ("[listener.mqtt]", "announce = 'rabbitmq'"),
+        ("[ingest.readings]", "time_format = 's'"),
+        ("[ingest.readings]", "time_zone = 'Asia/Tokyo'"),
         ("[limits]", "keep_alive_max = '500ms'"),
         ("[storage]", "path = '~/state'"),
         ("[uplink.a]\nurl = 'amqp://localhost'", "address = '/queues/a'"),
@@ -243,5 +245,17 @@ fn a_value_that_cannot_take_effect_is_warned_of_at_its_line() {
         let (code, _, err) = folder.run(&["check-config", "--config", "g.toml"], "");
         let place = format!("warning: g.toml:{}:", table.lines().count() + 1);
         assert!(code == Some(0) && err.starts_with(&place), "{line}: {err}");
+    }
+}
+
+#[test]
+fn support_for_a_wrong_file_tells_nothing_of_another_gateway() {
+    let usual = Daemon::started("usual", "");
+    let folder = Folder::new("other");
+    std::os::unix::fs::symlink(usual.state(), folder.0.join("state")).unwrap();
+    for (path, is_other) in [("", false), ("path = 'other'", true)] {
+        folder.write("g.toml", &format!("[storage]\nwrong = 1\n{path}\n"));
+        let (_, out, _) = folder.run(&["support", "--config", "g.toml", "-"], "");
+        assert_eq!(out.contains("running gateway: none answers"), is_other, "{out}");
     }
 }
