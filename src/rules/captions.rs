@@ -7,6 +7,7 @@ use gatewayd_series::{Origin, Path, Value};
 
 use crate::Rules;
 use crate::plan::Plan;
+use crate::tagging::Tag;
 
 impl Rules {
     /// Puts captions in force for all later sentences. The caller repeats it after the rules were configured.
@@ -35,20 +36,34 @@ impl Wording {
 
     /// The name and the group of the series; `None` if it has no name.
     pub fn device(&self, plan: &Plan, origin: &Origin) -> Option<String> {
-        self.0.name.as_ref()?;
-        let title = self.0.title(&origin.topic, plan.tagging.own_tags(origin).into_iter());
-        Some(self.0.group.iter().fold(title, |title, group| format!("{title} in {group}")))
+        name_with_group(&self.0, origin, plan.tagging.own_tags(origin))
     }
 
     /// Such as `air is -13.2 °C`. `words` are the value without a caption.
-    pub fn value(&self, field: &str, value: &Value, words: &str) -> String {
+    pub fn value(&self, plan: &Plan, field: &str, value: &Value, words: &str) -> String {
         let caption = self.0.field(field);
         let name = caption.name.as_deref().unwrap_or(field);
         let Some(number) = value.number() else { return format!("{name} is {words}") };
-        let digits = match caption.decimals {
-            Some(decimals) if number.abs() < 1e15 => with_decimals(number, decimals),
-            _ => words.to_owned(),
-        };
+        let decimals = caption.decimals.filter(|_| number.abs() < 1e15);
+        let rounded = decimals.map(|decimals| with_decimals(number, decimals));
+        let digits = rounded.filter(|rounded| !contradicts_limit(plan, field, number, rounded));
+        let digits = digits.as_deref().unwrap_or(words);
         caption.unit.iter().fold(format!("{name} is {digits}"), |text, unit| format!("{text} {unit}"))
     }
+}
+
+/// Such as `Fish in Cellar`, with those of `tags` that the name does not account for. `None` without a name.
+pub(crate) fn name_with_group(caption: &SeriesCaption, origin: &Origin, tags: Vec<&Tag>) -> Option<String> {
+    caption.name.as_ref()?;
+    let title = caption.title(&origin.topic, tags.into_iter());
+    Some(caption.group.iter().fold(title, |title, group| format!("{title} in {group}")))
+}
+
+/// Whether rounding has moved a number onto one of its limits or across it, as 8.3 becomes 8 beside `value > 8`.
+fn contradicts_limit(plan: &Plan, field: &str, number: f64, rounded: &str) -> bool {
+    let rounded = rounded.parse().unwrap_or(number);
+    let mut limits = plan.settings.raise.iter().flat_map(|raise| raise.value.limits());
+    limits.any(|(limited, _, limit)| {
+        rounded.partial_cmp(&limit) != number.partial_cmp(&limit) && limited.to_string() == field
+    })
 }

@@ -223,7 +223,7 @@ impl Rules {
         }
         let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
         // A new rule may publish on the topics of one that is gone, so those are cleared first.
-        self.retirement.work(turn);
+        self.retirement.work(turn, &self.captions);
         for reader in &mut self.readers {
             reader.work(turn, feed, &mut self.redeliveries);
         }

@@ -7,6 +7,7 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::matches_text;
 use gatewayd_broker::Broker;
 use gatewayd_documents as documents;
+use gatewayd_series::captions::{has_tag, is_granted};
 use gatewayd_series::{Allowed, Origin};
 
 use crate::Rules;
@@ -40,7 +41,7 @@ impl SeriesFilter {
             value.trim().is_empty() || self.tags.iter().any(|(named, _)| **named == **name)
         };
         matches_text(&self.topics, &origin.topic)
-            && self.tags.iter().all(|(name, value)| origin.tag(name) == Some(value))
+            && self.tags.iter().all(|(name, value)| has_tag(origin, name, value))
             && (!self.is_exact || origin.tags.iter().all(is_named))
     }
 
@@ -51,10 +52,9 @@ impl SeriesFilter {
     /// Whether a caller may read all that it names, and every series of a rule that it takes.
     fn is_within(&self, allowed: Option<&Allowed>, alarms: &Alarms) -> bool {
         let Some(allowed) = allowed else { return true };
-        // Asked as a topic, a wildcard is granted only by a wildcard. The second level tells `#` from `+`.
-        let is_granted = allowed.takes(&self.topics) && allowed.takes(&self.topics.replace('#', "+/+"));
         let is_hidden = |origin: &Origin| self.takes(origin) && !allowed.takes(&origin.topic);
-        is_granted && !alarms.table.rows_from(0).any(|(_, origin, _)| is_hidden(origin))
+        is_granted(&self.topics, |topic| allowed.takes(topic))
+            && !alarms.table.rows_from(0).any(|(_, origin, _)| is_hidden(origin))
     }
 
     /// Whether it names another filter, or all that the other one may mean.

@@ -3,8 +3,9 @@
 
 use gatewayd_base::message::record::Reader;
 use gatewayd_broker::Broker;
+use gatewayd_series::captions::Captions;
 
-use crate::alarm::Watch;
+use crate::alarm::{Subject, Watch};
 use crate::memo::Group;
 use crate::step::Counters;
 use crate::table::Row;
@@ -39,7 +40,7 @@ impl Retirement {
     }
 
     /// Removes series until none is left or the turn is spent.
-    pub fn work(&mut self, turn: &mut Turn<'_>) {
+    pub fn work(&mut self, turn: &mut Turn<'_>, captions: &Captions) {
         while !turn.is_spent()
             && let Some((group, name)) = self.0.last()
         {
@@ -50,7 +51,8 @@ impl Retirement {
             };
             let moment = turn.moment(0);
             if let Some((origin, watch)) = Watch::of_memo(content) {
-                for output in watch.last_messages(name, &origin, moment) {
+                for output in watch.last_messages(&Subject::of_removed_rule(name, captions, &origin), moment)
+                {
                     turn.publish(name, output, &mut Counters::default());
                 }
             }

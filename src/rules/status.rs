@@ -7,6 +7,7 @@ use gatewayd_broker::Broker;
 use gatewayd_documents::{Alarm, Alarms, Page, RuleStatus, Selection};
 use gatewayd_series::Allowed;
 
+use crate::alarm::device_in;
 use crate::reader::Reader;
 use crate::rule::{Machine, Rule};
 use crate::{Rules, history};
@@ -28,11 +29,17 @@ pub struct AlarmFilter<'f> {
 }
 
 impl AlarmFilter<'_> {
-    fn takes(&self, selection: &Selection, [rule, topic, state]: [&str; 3]) -> bool {
+    /// `device` is what the sentence calls the series. It is made only for a search that rule and topic do not meet.
+    fn takes(
+        &self,
+        selection: &Selection,
+        [rule, topic, state]: [&str; 3],
+        device: impl FnOnce() -> String,
+    ) -> bool {
         self.rule.is_none_or(|wanted| wanted == rule)
             && self.state.is_none_or(|wanted| wanted == state)
             && self.allowed.is_none_or(|allowed| allowed.takes(topic))
-            && selection.matches(&[rule, topic])
+            && (selection.matches(&[rule, topic]) || selection.matches(&[rule, topic, &device()]))
     }
 }
 
@@ -111,8 +118,9 @@ impl Rules {
         for (_, rule) in self.rules().filter(|(_, rule)| open_counts(rule) != (0, 0)) {
             let Machine::Alarms(alarms) = &rule.machine else { continue };
             let name = rule.plan.name.as_str();
-            let rows = alarms.table.rows_from(0).filter(|(_, origin, watch)| {
-                watch.is_open() && filter.takes(selection, [name, &origin.topic, watch.state_name()])
+            let rows = alarms.table.rows_from(0).filter(|(index, origin, watch)| {
+                let device = || device_in(&alarms.document(&rule.plan, *index).unwrap_or_default());
+                watch.is_open() && filter.takes(selection, [name, &origin.topic, watch.state_name()], device)
             });
             open.extend(rows.map(|(index, origin, watch)| {
                 ((Reverse(watch.changed_ms()), name, origin), rule, alarms, index)
@@ -129,7 +137,7 @@ impl Rules {
     pub fn history(broker: &Broker, filter: AlarmFilter<'_>, selection: &Selection) -> Page<Alarm> {
         let is_wanted = |change: &Alarm| {
             selection.covers(change.time_ms)
-                && filter.takes(selection, [&change.rule, &change.topic, &change.state])
+                && filter.takes(selection, [&change.rule, &change.topic, &change.state], || device_in(change))
         };
         let changes: Vec<Alarm> = history::changes(broker).filter(is_wanted).collect();
         selection.page(&changes, Alarm::clone)

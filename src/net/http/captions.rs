@@ -18,7 +18,9 @@ use gatewayd_http::tiles::{Entry, Index, Wanted};
 use gatewayd_http::{Response, plant};
 use gatewayd_ingest::route::Filter;
 use gatewayd_series::Allowed;
-use gatewayd_series::captions::{DEFAULT_FIELD, field_key, has_tags, is_pattern, parse_field, plain_filter};
+use gatewayd_series::captions::{
+    DEFAULT_FIELD, field_key, has_tags, is_granted, is_pattern, parse_field, plain_filter,
+};
 
 const CAPTIONS_DEFAULT: usize = 1000;
 /// The main field of a pattern is looked for in so many of its series.
@@ -73,7 +75,7 @@ impl Subject {
             covered.extend(entry.earlier.iter().filter(|earlier| covers(earlier)).cloned().map(Arc::new));
             covered.extend(covers(entry).then(|| Arc::clone(entry)));
         }
-        if allowed.is_some_and(|allowed| !allowed.takes(&filter))
+        if allowed.is_some_and(|allowed| !is_granted(&filter, |topic| allowed.takes(topic)))
             || !covered.iter().all(|one| one.is_readable(allowed))
         {
             return Err(ApiError::forbidden(

@@ -3,25 +3,49 @@
 use bytes::Bytes;
 use gatewayd_documents::json::Object;
 use gatewayd_series::Origin;
+use gatewayd_series::captions::Captions;
 
 use super::watch::Watch;
+use crate::captions::name_with_group;
+use crate::plan::Plan;
 use crate::step::{Moment, Output};
+
+/// The alarm that ends.
+pub(crate) struct Subject<'s> {
+    pub(super) rule: &'s str,
+    pub(super) origin: &'s Origin,
+    /// What the captions call its series.
+    pub(super) name: Option<String>,
+}
+
+impl<'s> Subject<'s> {
+    pub fn of(plan: &'s Plan, origin: &'s Origin) -> Self {
+        let name = name_with_group(&plan.captions.of(origin), origin, plan.tagging.own_tags(origin));
+        Self { rule: &plan.name, origin, name }
+    }
+
+    /// Without the rule's settings it is unknown which tags follow from the topic, so all are named.
+    pub fn of_removed_rule(rule: &'s str, captions: &Captions, origin: &'s Origin) -> Self {
+        let name = name_with_group(&captions.of(origin), origin, origin.tags.iter().collect());
+        Self { rule, origin, name }
+    }
+}
 
 impl Watch {
     /// The messages with which a series ends.
     pub(crate) fn last_messages(
         &self,
-        rule: &str,
-        origin: &Origin,
+        subject: &Subject<'_>,
         now: Moment,
     ) -> impl Iterator<Item = Output> + use<> {
-        self.forgotten(rule, origin, now, "").into_iter().chain(self.deletion(rule, origin, now))
+        self.forgotten(subject, now, "").into_iter().chain(self.deletion(subject, now))
     }
 
     /// The message `forgotten`, if subscribers believe the alarm to be open. It goes before the deletion of the
     /// retained message, which a pager never sees. `remark` ends its sentence.
-    pub(super) fn forgotten(&self, rule: &str, origin: &Origin, now: Moment, remark: &str) -> Option<Output> {
-        let change = self.deletion(rule, origin, now).filter(|_| self.told.is_open)?.change?;
+    pub(super) fn forgotten(&self, subject: &Subject<'_>, now: Moment, remark: &str) -> Option<Output> {
+        let Subject { rule, origin, .. } = *subject;
+        let change = self.deletion(subject, now).filter(|_| self.told.is_open)?.change?;
         let mut object = Object::default();
         object.string("rule", rule);
         object.string("topic", &origin.topic);

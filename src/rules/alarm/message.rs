@@ -10,6 +10,7 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{Item, MEASUREMENT_TAG, Origin, Value};
 
+use super::forgetting::Subject;
 use super::known::words_of;
 use super::watch::{State, Watch};
 use crate::captions::Wording;
@@ -80,8 +81,9 @@ impl Watch {
             (_, Some(raise)) => shortened(&raise.text, PART_CHARS_MAX),
         };
         let values = self.known.iter().filter(|(_, value)| **value != Value::Whole);
-        let values = values
-            .map(|(name, value)| wording.value(name, value, shortened(&words_of(value), VALUE_CHARS_MAX)));
+        let values = values.map(|(name, value)| {
+            wording.value(plan, name, value, shortened(&words_of(value), VALUE_CHARS_MAX))
+        });
         let values = values.collect::<Vec<_>>().join(", ");
         if values.is_empty() {
             return format!("the limit is {raise}");
@@ -90,7 +92,9 @@ impl Watch {
     }
 
     /// The message that deletes the retained one; `None` when the state has never changed.
-    pub(crate) fn deletion(&self, rule: &str, origin: &Origin, now: Moment) -> Option<Output> {
+    pub(super) fn deletion(&self, subject: &Subject<'_>, now: Moment) -> Option<Output> {
+        let Subject { rule, origin, name } = subject;
+        let device = name.clone().unwrap_or_else(|| device(origin, origin.tags.iter().collect()));
         let forgotten = self.is_open().then(|| Alarm {
             state: "forgotten".to_owned(),
             was: self.change.state.name().to_owned(),
@@ -98,7 +102,7 @@ impl Watch {
             time_ms: now.wall_ms,
             estimated: !now.is_trusted,
             reading: serde_json::Value::Null,
-            text: sentence(rule, &device(origin, origin.tags.iter().collect()), "no longer watched"),
+            text: sentence(rule, &device, "no longer watched"),
             ..self.document(rule, origin)
         });
         (self.change.sequence > 0).then(|| Output { change: forgotten.map(Box::new), ..self.empty_message() })
@@ -131,6 +135,12 @@ impl Watch {
 fn sentence(rule: &str, device: &str, state: &str) -> String {
     let text = format!("Alarm {rule} for {} is {state}", shortened(device, PART_CHARS_MAX));
     replace_controls(&text, ' ').into_owned()
+}
+
+/// What the sentence of an alarm calls its series. A change that 0.4.0 has recorded has no sentence.
+pub(crate) fn device_in(alarm: &Alarm) -> String {
+    let rest = alarm.text.strip_prefix(&format!("Alarm {} for ", alarm.rule));
+    rest.and_then(|rest| rest.split_once(" is ")).map_or("", |(device, _)| device).to_owned()
 }
 
 /// The topic of a series, with the tags that tell it from others.

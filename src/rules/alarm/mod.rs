@@ -42,6 +42,8 @@ use gatewayd_series::{Item, Origin};
 use crate::plan::{Plan, millis};
 use crate::step::{Moment, Step};
 use crate::table::Table;
+pub(crate) use forgetting::Subject;
+pub(crate) use message::device_in;
 pub(crate) use mutes::{Mute, Mutes};
 use review::Review;
 pub(crate) use timers::Timers;
@@ -309,6 +311,7 @@ impl Alarms {
         self.owners.remove(&watch.topic);
         self.counts[watch.change.state as usize] -= 1;
         self.schedule.remove(index, &mut watch);
-        watch.last_messages(&step.plan.name, &origin, step.moment).for_each(|output| step.emit(output));
+        let subject = Subject::of(step.plan, &origin);
+        watch.last_messages(&subject, step.moment).for_each(|output| step.emit(output));
     }
 }

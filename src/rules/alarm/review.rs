@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use gatewayd_series::Origin;
 
-use super::Alarms;
 use super::timers::Timer;
 use super::watch::{Phase, Start, State};
+use super::{Alarms, Subject};
 use crate::plan::Plan;
 use crate::step::Step;
 
@@ -97,7 +97,8 @@ impl Alarms {
         else {
             return;
         };
-        if let Some(forgotten) = watch.forgotten(&step.plan.name, origin, step.moment, " on this topic") {
+        let subject = Subject::of(step.plan, origin);
+        if let Some(forgotten) = watch.forgotten(&subject, step.moment, " on this topic") {
             step.emit(forgotten);
             // One number has gone to that message, and the one on the new topic needs a higher one.
             watch.change.sequence += 2;

@@ -119,7 +119,19 @@ pub fn plain_filter(topic: &str) -> String {
 /// Whether a series has all of these tags.
 #[must_use]
 pub fn has_tags(origin: &Origin, tags: &BTreeMap<String, String>) -> bool {
-    tags.iter().all(|(name, value)| origin.tag(name) == Some(value))
+    tags.iter().all(|(name, value)| has_tag(origin, name, value))
+}
+
+/// Whether a series has a tag that a person has named. Devices pad texts with blanks, which a list of tags drops.
+#[must_use]
+pub fn has_tag(origin: &Origin, name: &str, value: &str) -> bool {
+    origin.tag(name).is_some_and(|own| own == value || own.trim() == value)
+}
+
+/// Whether access rules grant a whole filter. Asked as a topic, a wildcard is granted only by a wildcard, and a second
+/// level tells `#` from `+`.
+pub fn is_granted(filter: &str, may_read: impl Fn(&str) -> bool) -> bool {
+    may_read(filter) && may_read(&filter.replace('#', "+/+"))
 }
 
 /// A caption with its place among others that cover the same series.

@@ -52,6 +52,16 @@ fn an_alarm_has_the_names_and_units_of_its_moment() {
 }
 
 #[test]
+fn a_sentence_rounds_no_value_onto_its_limit_and_keeps_the_name_to_the_end() {
+    let mut site = Site::new(&format!("{RULE}{DECLARED}"));
+    site.temperature("a", -14.97);
+    let text = "Alarm warm for Room a in Cellar is raised: value is -14.97 °C (limit: value > -15)";
+    assert_eq!(site.published()[0].1["text"], text);
+    site.reload(DECLARED);
+    assert_eq!(site.published()[0].1["text"], "Alarm warm for Room a in Cellar is no longer watched");
+}
+
+#[test]
 fn patterns_and_displays_are_bounded() {
     let mut site = Site::new(RULE);
     let set = |site: &mut Site, topic: &str, name: &str| {
