@@ -3,7 +3,8 @@
 use gatewayd_documents::{Document, Error, FollowedMessage, Shape};
 use serde_json::{Map, Value, json};
 
-use super::routes::{Access, Answer, Kind, Parameter, Route, routes};
+use super::plant::PlantOperation;
+use super::routes::{Access, Answer, Kind, Operation, Parameter, Route, routes};
 
 /// The description, version 3.0.3 of the format.
 #[must_use]
@@ -101,13 +102,18 @@ fn operation(route: &Route) -> Value {
         Access::Operator => "Needs the role operator.",
         Access::Admin => "Needs the role admin.",
     };
+    let security = match (route.operation, route.access) {
+        (Operation::Plant(PlantOperation::Wall), _) => json!([{ "tokens": [] }]),
+        (_, Access::Public) => json!([]),
+        _ => json!([{}, { "users": [] }, { "tokens": [] }]),
+    };
     let mut shown = json!({
         "operationId": route.name,
         "summary": route.summary,
         "description": who,
         "parameters": parameters,
         "responses": responses,
-        "security": if route.access == Access::Public { json!([]) } else { json!([{}, { "users": [] }, { "tokens": [] }]) },
+        "security": security,
     });
     if let (Value::Object(members), Some(body)) = (&mut shown, route.body) {
         let schema = json!({ "type": "string", "format": "binary" });

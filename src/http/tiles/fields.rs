@@ -18,6 +18,10 @@ const MEASURED: &str = "value temperature temp celsius fahrenheit power kw watts
 const HOUSEKEEPING: &str = "battery batt bat vbat batv vcc vdd rssi snr lqi linkquality signal wifi uptime heap id mac \
     serial seq sequence fcnt channel mic model version firmware fw update device cpu outage tamper calibration \
     sensitivity behavior memory interval quality";
+/// Words that make a name one of a setting or an extreme, such as `max_temperature`.
+const BOUNDS: &str = "min max setpoint target threshold limit offset";
+/// Last words of the names that only describe a quantity, such as `power_source`.
+const DESCRIPTIONS: &str = "unit units scale source type mode";
 const TIMES: &str = "t ts time timestamp date datetime seen at";
 const COUNTER_UNITS: [&str; 6] = ["Wh", "kWh", "MWh", "kvarh", "kVAh", "m³"];
 const COUNTER_WORDS: &str = "wh kwh mwh energy total counter pulses";
@@ -39,9 +43,14 @@ fn position(list: &str, words: &[String]) -> Option<usize> {
     list.split(' ').position(|listed| words.iter().any(|word| word == listed))
 }
 
+/// Whether the last of `words` is in `list`.
+fn ends_in(list: &str, words: &[String]) -> bool {
+    position(list, &words[words.len().saturating_sub(1)..]).is_some()
+}
+
 /// Whether a field says when the reading was taken: it is that time in some unit, or a moment under a usual name.
 fn is_time(words: &[String], value: &Value, time_ms: i64) -> bool {
-    let has_usual_name = position(TIMES, &words[words.len().saturating_sub(1)..]).is_some();
+    let has_usual_name = ends_in(TIMES, words);
     match value {
         Value::Number(number) => {
             let is_own_time =
@@ -53,19 +62,22 @@ fn is_time(words: &[String], value: &Value, time_ms: i64) -> bool {
     }
 }
 
-/// How fit a field is to be the main one; the lowest is best. `None` for a time.
-fn rank(key: &str, value: &Value, time_ms: i64, has_battery: bool) -> Option<(u8, usize)> {
+/// How fit a field is to be the main one; the lowest is best. `None` for a time. Of two names for one quantity
+/// the one with fewer words wins, so `Power` comes before `ApparentPower`.
+fn rank(key: &str, value: &Value, time_ms: i64, has_battery: bool) -> Option<(u8, [usize; 2])> {
     let words = words_of(key);
     if is_time(&words, value, time_ms) {
         return None;
     }
     let is_of_device = position(HOUSEKEEPING, &words).is_some() || has_battery && key == "voltage";
     Some(match (position(MEASURED, &words), value) {
-        _ if is_of_device => (4, 0),
-        (Some(at), _) => (0, at),
-        (None, Value::Number(_)) => (1, 0),
-        (None, Value::Truth(_)) => (2, 0),
-        (None, _) => (3, 0),
+        _ if is_of_device => (4, [0, 0]),
+        (Some(_), _) if ends_in(DESCRIPTIONS, &words) => (3, [1, 0]),
+        (Some(at), _) if position(BOUNDS, &words).is_some() => (1, [1, at]),
+        (Some(at), _) => (0, [at, words.len()]),
+        (None, Value::Number(_)) => (1, [0, 0]),
+        (None, Value::Truth(_)) => (2, [0, 0]),
+        (None, _) => (3, [0, 0]),
     })
 }
 
@@ -82,7 +94,7 @@ pub(super) fn ranked_keys(entry: &Entry, recent: &Recent) -> Vec<String> {
         let is_chosen = entry.caption.main() == Some(key);
         let only_describes = key == UNIT_FIELD && has_unit_field || entry.origin.tag(key).is_some();
         let rank = if only_describes { None } else { rank(key, value, *time_ms, has_battery) };
-        if let Some((class, at)) = rank.or_else(|| is_chosen.then_some((0, 0))) {
+        if let Some((class, at)) = rank.or_else(|| is_chosen.then_some((0, [0, 0]))) {
             ranked.push(((!is_chosen, class == 4, *time_ms < recent_from_ms, class, at), key.as_str()));
         }
     }
@@ -112,8 +124,7 @@ fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileV
     let field = caption.field(key);
     let seems_counter = || match &field.unit {
         Some(unit) => COUNTER_UNITS.contains(&unit.as_str()),
-        None => position(COUNTER_WORDS, words_of(key).last().map(std::slice::from_ref).unwrap_or_default())
-            .is_some(),
+        None => ends_in(COUNTER_WORDS, &words_of(key)),
     };
     let counter = matches!(value, Value::Number(_)) && field.counter.unwrap_or_else(seems_counter);
     let value = match value {

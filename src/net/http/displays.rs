@@ -11,13 +11,13 @@ use super::caller::Caller;
 use super::error::ApiError;
 use super::response::{HttpResponse, ok, whole};
 use super::state::HttpState;
-use super::tiles::{gravest_alarms, only};
+use super::tiles::{alarmed, gravest_alarms, only};
 use super::workers::once_kept;
 use gatewayd_base::text::excerpt;
 use gatewayd_documents::{ChosenTile, Display, DisplayKey, Wall};
 use gatewayd_gateway::DisplayChoice;
 use gatewayd_http::routes::Call;
-use gatewayd_http::tiles::{self, Index, Wanted};
+use gatewayd_http::tiles::{self, Entry, Index, Wanted};
 use gatewayd_http::{Response, plant};
 use gatewayd_series::Allowed;
 use gatewayd_series::captions::{field_key, parse_field, parse_name};
@@ -133,6 +133,14 @@ fn no_display(call: &Call) -> ApiError {
     ApiError::NotFound(format!("no display `{}`; gatewayd display ls lists them", excerpt(call.name())))
 }
 
+/// Leaves out the last tiles that are too many, but those in alarm only when no others are left.
+fn shorten(entries: &mut Vec<(ChosenTile, Option<Arc<Entry>>)>, has_alarm: impl Fn(&Entry) -> bool) {
+    let alarms = entries.iter().filter(|(_, entry)| entry.as_deref().is_some_and(&has_alarm)).count();
+    let mut free_places = alarms..TILES_MAX;
+    entries.retain(|(_, entry)| entry.as_deref().is_some_and(&has_alarm) || free_places.next().is_some());
+    entries.truncate(TILES_MAX);
+}
+
 /// Answers a display's key with its tiles, under the access rules of the user who chose them.
 pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpResponse, ApiError> {
     let core = state.core();
@@ -150,9 +158,15 @@ pub(super) async fn wall(state: &HttpState, headers: &HeaderMap) -> Result<HttpR
         return Ok(refusal);
     };
     let allowed = (!reads_all).then(|| core.guard().allowed(display.by.clone()));
-    let mut entries = tiles::wall_entries(&*state.tiles.index(core).await?, &display, allowed.as_ref());
+    let index = state.tiles.index(core).await?;
+    let mut entries = tiles::wall_entries(&index, &display, allowed.as_ref());
     let left_out = entries.len().saturating_sub(TILES_MAX);
-    entries.truncate(TILES_MAX);
+    if left_out > 0 {
+        let alarmed = alarmed(core, &index);
+        shorten(&mut entries, |entry| {
+            index.position(&entry.collection, &entry.origin).is_some_and(|at| alarmed.contains_key(&at))
+        });
+    }
     let wanted = entries.iter().filter_map(|(chosen, entry)| {
         let field = chosen.field.as_deref().map(field_key);
         Some(Wanted { field, ..Wanted::new(entry.clone()?, true, allowed.as_ref()) })

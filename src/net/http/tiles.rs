@@ -121,7 +121,7 @@ pub(super) fn only(mut found: Vec<&Arc<Entry>>, id_or_name: &str) -> Result<Arc<
     }
 }
 
-fn alarmed(core: &Core, index: &Index) -> Alarmed {
+pub(super) fn alarmed(core: &Core, index: &Index) -> Alarmed {
     let mut alarmed = Alarmed::new();
     for alarm in core.gateway().rules().alarms_by_series() {
         if let Some(at) = index.position(alarm.collection, alarm.origin) {

@@ -166,8 +166,9 @@ impl LastFields {
                 return;
             }
             let value = match (kind, number_in(text)) {
-                (Kind::Number | Kind::String, Some(number)) => Value::Number(number),
-                (Kind::String, None) => Value::Text(shortened(text, TEXT_CHARS_MAX).into()),
+                (Kind::Number, Some(number)) => Value::Number(number),
+                (Kind::String, Some(number)) if !is_code(text) => Value::Number(number),
+                (Kind::String, _) => Value::Text(shortened(text, TEXT_CHARS_MAX).into()),
                 (Kind::Word, _) => Value::Truth(text == "true"),
                 _ => return,
             };
@@ -186,6 +187,12 @@ impl LastFields {
             self.values.entry(key).or_insert(value);
         }
     }
+}
+
+/// Whether a text has only digits, some of which a number would lose: leading zeros, or the end of a long code.
+fn is_code(text: &str) -> bool {
+    let loses_digits = text.len() > f64::DIGITS as usize || text.len() > 1 && text.starts_with('0');
+    loses_digits && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// See [`LastFields::interval_ms`]. `query` selects the readings, the newest first.

@@ -92,6 +92,55 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
 }
 
 #[test]
+fn the_main_value_is_no_setting_and_a_code_keeps_its_digits() {
+    let daemon = Daemon::started("tiles-main", "");
+    let cases = [
+        (json!({"max_temperature": 60, "temperature": 4}), json!(4.0)),
+        (json!({"temp_setpoint": 60, "temp_unit": "C", "t1": 4}), json!(4.0)),
+        (json!({"ENERGY": {"ApparentPower": 9, "Power": 5}}), json!(5.0)),
+        (json!({"power_source": "battery", "contact": true}), json!(true)),
+        (json!({"code": "007"}), json!("007")),
+        (json!({"code": "340123450000000011"}), json!("340123450000000011")),
+        (json!({"t": "07.5"}), json!(7.5)),
+    ];
+    let mut device = Client::new(&daemon);
+    for (at, (reading, _)) in cases.iter().enumerate() {
+        device.publish(&format!("sensors/{at}"), reading.to_string());
+    }
+    for (tile, (reading, value)) in tiles(&daemon, cases.len()).iter().zip(cases) {
+        assert_eq!(tile["main"]["value"], value, "{reading}");
+    }
+}
+
+#[test]
+fn an_alarm_stays_on_a_full_wall_and_is_found_by_its_name_and_a_padded_tag() {
+    let settings = "[ingest.readings]\ntag_fields = ['id']\n[rule.warm]\nraise = 'value > 100'\n\
+        [caption.all]\ntopic = 'sensors/+'\nname = 'Shelf'\ngroup = 'Hall'\n";
+    let daemon = Daemon::started("tiles-full-wall", settings);
+    let mut device = Client::new(&daemon);
+    for at in 0..=101 {
+        device.send(&format!("sensors/{at}"), json!({"id": "K1  ", "value": at}).to_string(), 1, false);
+    }
+    device.wait_acknowledged();
+    wait_until("the alarm is raised", || verb(&daemon, "alarm ls").contains("raised"));
+    for (search, found) in
+        [("alarms?search=shelf", 1), ("alarms/history?search=hall+k1", 1), ("alarms?search=limit", 0)]
+    {
+        assert_eq!(
+            get(&daemon, &format!("/api/v1/{search}")).json().as_array().unwrap().len(),
+            found,
+            "{search}"
+        );
+    }
+    verb(&daemon, "alarm ack warm --tags id=K1");
+    let made: Value = serde_json::from_str(&verb(&daemon, "display add Hall --groups Hall --json")).unwrap();
+    let bearer = format!("Authorization: Bearer {}", made["key"].as_str().unwrap());
+    let wall = Request::get("/api/v1/wall").header(&bearer).send(&daemon).json();
+    let last = &wall["tiles"][99];
+    assert_eq!(json!([wall["left_out"], last["name"], last["acknowledged"]]), json!([2, "Shelf 101", true]));
+}
+
+#[test]
 fn a_tile_is_stale_by_its_recent_pace_and_by_a_value_that_has_failed() {
     let daemon = Daemon::started("tiles-stale", TIMED);
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
@@ -142,6 +191,10 @@ fn a_replaced_sensor_keeps_its_tile_while_it_is_in_alarm() {
     let wall = Request::get("/api/v1/wall").header(&bearer).send(&daemon).json();
     assert_eq!([&wall["tiles"][0]["alarm"], &wall["tiles"][1]["alarm"]], [&Value::Null, &json!("raised")]);
     verb(&daemon, "rule forget warm --topic sensors/a");
+    assert_eq!(
+        get(&daemon, "/api/v1/alarms/history").json()[0]["text"],
+        "Alarm warm for Fish is no longer watched"
+    );
     assert_eq!(tiles(&daemon, 1)[0]["topic"], "sensors/b");
 }
 
@@ -226,7 +279,7 @@ fn a_replaced_sensor_continues_the_tile_the_chart_and_the_wall() {
 fn access_rules_hide_tiles_and_a_display_s_key_opens_its_values_alone() {
     let mut daemon = Daemon::new("tiles-rights", "");
     let acl = |of_bob: &str| format!("user ann\ntopic #\nuser eve\ntopic #\nuser bob\ntopic read {of_bob}\n");
-    let users = daemon.write_users(&["ann", "bob", "eve"], &acl("sensors/open/#"));
+    let users = daemon.write_users(&["ann", "bob", "eve"], &acl("sensors/open/#\ntopic read yard/+"));
     daemon.configure(&format!("{users}operators = ['ann', 'bob']\n"));
     daemon.start_listening();
     let ask = |daemon: &Daemon, user: &str, request: &str| -> Answer {
@@ -245,6 +298,7 @@ fn access_rules_hide_tiles_and_a_display_s_key_opens_its_values_alone() {
         ("eve", "POST captions?topic=sensors/secret&name=x", 403),
         ("eve", "GET displays", 403),
         ("bob", "POST captions?topic=sensors/%2B&name=x", 403),
+        ("bob", "POST captions?topic=yard/%23&name=x", 403),
         ("bob", "DELETE captions?topic=sensors/secret", 403),
         ("bob", "GET tiles/Vault", 404),
         ("bob", "GET tiles/Vault/alarms", 404),
