@@ -16,6 +16,8 @@ use crate::{Context, LinkEvent, Outbox};
 /// A probe that would delay a turn waits this long after the last one without an answer. So many silent units cost
 /// a bus no more than one does in this time.
 const PROBE_SPACING: Duration = Duration::from_secs(10);
+/// On a bus that has no time left, probes go before the other units after this wait, until one gets no answer.
+const PROBE_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Whom the master works for.
 #[derive(Debug)]
@@ -41,6 +43,8 @@ pub(crate) struct Bus {
     /// The earliest of all polls.
     next_turn: Mono,
     delaying_probe_at: Mono,
+    /// `None` while no probe waits.
+    probes_overdue_at: Option<Mono>,
 }
 
 impl Bus {
@@ -56,6 +60,7 @@ impl Bus {
             was_trial_last: false,
             next_turn: now,
             delaying_probe_at: now,
+            probes_overdue_at: None,
         }
     }
 
@@ -143,15 +148,20 @@ impl Bus {
         if trial.is_some() && !self.was_trial_last {
             return trial;
         }
-        let may_probe = trial.is_none() && self.may_probe(context.now);
-        let with_probe = || self.next_poll(Poll::has_probes).filter(|_| may_probe);
-        let Some(poll) = self.next_poll(Poll::has_waiting_units).or_else(with_probe) else { return trial };
+        let waiting = self.next_poll(Poll::has_waiting_units);
+        let probing = self.next_poll(Poll::has_probes);
+        self.probes_overdue_at =
+            probing.map(|_| self.probes_overdue_at.unwrap_or_else(|| context.now + PROBE_WAIT_MAX));
+        let is_overdue = self.probes_overdue_at.is_some_and(|at| at <= context.now);
+        let has_time = waiting.is_none() && self.may_probe(context.now);
+        let probing = probing.filter(|_| trial.is_none() && (has_time || is_overdue));
+        let Some(poll) = probing.or(waiting) else { return trial };
         if context.is_held_back {
             self.is_held_back = trial.is_none();
             return trial;
         }
         self.last_poll = poll;
-        let (unit, visit) = self.polls[poll].begin_visit(context.now)?;
+        let (unit, visit) = self.polls[poll].begin_visit(probing.is_some())?;
         Some(Job::Visit { poll, unit, visit })
     }
 
@@ -180,8 +190,9 @@ impl Bus {
                 }
                 if poll.units[unit].is_silent() && !visit.has_answer && !outcome.sent.is_empty() {
                     self.delaying_probe_at = now + PROBE_SPACING;
+                    self.probes_overdue_at = None;
                 }
-                outbox.readings.extend(poll.end_visit(now, unit, visit));
+                outbox.readings.extend(poll.end_visit(now, unit, &visit));
             }
             Some(Job::Trial) => {
                 let Some(trial) = &mut self.trial else { return };

@@ -16,6 +16,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_WAIT: Duration = Duration::from_millis(500);
 /// A device with only one connection gets this time to notice that the master has closed it.
 const RECONNECT_WAIT: Duration = Duration::from_millis(100);
+/// A firewall or a device may have forgotten a connection that was idle so long, without closing it.
+const STALE_AFTER: Duration = Duration::from_secs(30);
 /// Room for an echo, noise and an answer.
 const RTU_INPUT_BYTES_MAX: usize = 2 * FRAME_BYTES_MAX;
 
@@ -155,6 +157,11 @@ impl Master {
                 self.close(now, outbox);
                 return self.fail_to_open(now, "the attempt to open it timed out");
             }
+            Link::Open { has_answered: true, .. } if self.may_be_stale() => {
+                self.close(now, outbox);
+                self.outwait_answer(now);
+                self.exchange.as_mut()?.sent = None;
+            }
             Link::Open { .. } if is_sent => return self.give_up(now, self.failure_at_deadline(), outbox),
             Link::Open { .. } if self.is_idle() || self.is_link_doubted => self.close(now, outbox),
             Link::Open { id, .. } => self.send(now, id, outbox),
@@ -228,11 +235,18 @@ impl Master {
         self.exchange.as_ref().filter(|exchange| exchange.sent.is_some()).map(|exchange| exchange.request)
     }
 
+    /// Whether the request in flight is the first on its connection for a long time.
+    fn may_be_stale(&self) -> bool {
+        let sent = self.exchange.as_ref().and_then(|exchange| exchange.sent.as_ref());
+        self.config.url.serial_port().is_none()
+            && sent.is_some_and(|sent| sent.at.since(self.idle_since) >= STALE_AFTER)
+    }
+
     /// A device may close an idle connection just as a request leaves, so a request on a link that has worked is
     /// repeated on a new one.
     fn lose_link(&mut self, now: Mono, has_answered: bool, outbox: &mut Outbox) -> Option<Outcome> {
         self.close(now, outbox);
-        self.outwait_answer();
+        self.outwait_answer(now);
         if !has_answered {
             return self.finish(now, Err(Failure::Disconnected));
         }
@@ -292,7 +306,7 @@ impl Master {
         let exchange = self.exchange.as_mut()?;
         if exchange.is_confirmation && !is_as_before {
             // The first answer was a copy, so the unit may still answer the second request.
-            self.outwait_answer();
+            self.outwait_answer(now);
         } else if may_be_copy && !exchange.is_confirmation {
             *exchange = Exchange { request, sent: None, is_confirmation: true };
             self.ready_at = now + self.rest();
@@ -312,7 +326,7 @@ impl Master {
 
     /// Ends a request whose answer may still come, so that it cannot pass for that of the next.
     fn give_up(&mut self, now: Mono, failure: Failure, outbox: &mut Outbox) -> Option<Outcome> {
-        self.outwait_answer();
+        self.outwait_answer(now);
         match self.config.url {
             BusUrl::Tcp { .. } => self.close(now, outbox),
             BusUrl::RtuOverTcp { .. } => self.is_link_doubted = true,
@@ -322,11 +336,12 @@ impl Master {
     }
 
     /// On RTU, discards all input until one more timeout has passed after the deadline of the request in flight.
-    fn outwait_answer(&mut self) {
+    /// If the gateway has stood still beyond that deadline, the request may have left only now.
+    fn outwait_answer(&mut self, now: Mono) {
         if let Some(Exchange { sent: Some(sent), .. }) = &self.exchange
             && self.config.url.is_rtu()
         {
-            self.ready_at = sent.deadline + self.config.timeout;
+            self.ready_at = sent.deadline.max(now) + self.config.timeout;
         }
     }
 

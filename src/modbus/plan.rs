@@ -120,6 +120,26 @@ impl Plan {
         Request { count: counts.fold(0, u16::max), ..first.request_at(unit, first.address) }
     }
 
+    /// Merges the neighbours among `spans` that are parts of one planned request and were both read. Returns the slots
+    /// at which they met. The spans that were not read come last, in their order.
+    pub fn merge(&self, spans: &mut Vec<Span>, was_read: impl Fn(&Span) -> bool) -> Vec<usize> {
+        let (mut read, unread): (Vec<_>, Vec<_>) = spans.drain(..).partition(was_read);
+        read.sort_by_key(|span| span.start);
+        let mut borders = Vec::new();
+        for span in read {
+            let is_planned = self.spans.binary_search_by_key(&span.start, |planned| planned.start).is_ok();
+            match spans.last_mut().filter(|last| last.end == span.start && !is_planned) {
+                Some(last) => {
+                    borders.push(span.start);
+                    last.end = span.end;
+                }
+                None => spans.push(span),
+            }
+        }
+        spans.extend(unread);
+        borders
+    }
+
     /// Two spans for one that was refused; `None` if all its fields have the same registers.
     pub fn halves(&self, span: &Span) -> Option<[Span; 2]> {
         let extent = |index: usize| (self.slots[index].address, self.slots[index].count());

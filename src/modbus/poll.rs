@@ -17,10 +17,8 @@ use crate::visit::Visit;
 const TURNS_UNTIL_PROBLEM: u8 = 3;
 /// The time between two requests to a silent unit doubles up to this.
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// Split requests that all succeed are tried whole again, at most this often.
+/// A unit that has refused a merged request gets the next after this time.
 const MERGE_INTERVAL: Duration = Duration::from_secs(3600);
-/// After this time they are tried whole although one of them fails.
-const SPLIT_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Skipped turns are forgotten after this time without one, or after three turns if that is longer.
 const SKIP_MEMORY: Duration = Duration::from_secs(120);
 
@@ -31,9 +29,9 @@ pub(crate) struct Unit {
     pub topic: Rc<str>,
     /// Its requests, as the last visit has left them.
     spans: Vec<Span>,
+    /// Where some of these were merged after that visit.
+    borders: Vec<usize>,
     merge_at: Mono,
-    /// The last visit whose requests were not split.
-    whole_at: Mono,
     /// Visits in a row without any answer.
     unanswered_visits: u8,
     /// Visits in a row in which it answered and a field failed.
@@ -47,6 +45,18 @@ pub(crate) struct Unit {
 impl Unit {
     pub const fn is_silent(&self) -> bool {
         self.unanswered_visits >= TURNS_UNTIL_PROBLEM
+    }
+
+    /// Merges the split requests that have succeeded in `visit`. That risks no reading: the next visit splits them
+    /// again at once if it must.
+    fn merge_spans(&mut self, now: Mono, visit: &Visit) {
+        self.borders.clear();
+        if visit.has_refused_merge {
+            self.merge_at = now + MERGE_INTERVAL;
+        }
+        if self.merge_at <= now && self.spans.len() > visit.plan.spans.len() {
+            self.borders = visit.plan.merge(&mut self.spans, |span| visit.raws[span.start].is_ok());
+        }
     }
 
     /// The slot of a field that is not expected to mend by itself, and why.
@@ -94,8 +104,8 @@ impl Poll {
             address: *address,
             topic: poll.topic(name, *address, config, gateway_id).into(),
             spans: plan.spans.clone(),
+            borders: Vec::new(),
             merge_at: Mono::ZERO,
-            whole_at: Mono::ZERO,
             unanswered_visits: 0,
             incomplete_visits: 0,
             probe_at: Mono::ZERO,
@@ -178,45 +188,39 @@ impl Poll {
         units.for_each(|unit| unit.probe_at = Mono::ZERO);
     }
 
-    /// The index of the next unit, a silent one only after all others, and the visit to it.
-    pub fn begin_visit(&mut self, now: Mono) -> Option<(usize, Visit)> {
-        let index = self.waiting.front().copied().or_else(|| self.probes.pop_front())?;
-        let unit = &mut self.units[index];
-        let may_merge =
-            unit.failure.is_none() && unit.merge_at <= now || unit.whole_at + SPLIT_AGE_MAX <= now;
-        if may_merge && unit.spans.len() != self.plan.spans.len() {
-            unit.spans.clone_from(&self.plan.spans);
-            unit.merge_at = now + MERGE_INTERVAL;
-        }
-        if unit.spans.len() == self.plan.spans.len() {
-            unit.whole_at = now;
-        }
-        Some((index, Visit::new(&self.plan, unit.address, &unit.spans)))
+    /// The index of the next silent unit if `is_probe`, or else of the next other one, and the visit to it.
+    pub fn begin_visit(&mut self, is_probe: bool) -> Option<(usize, Visit)> {
+        let index = if is_probe { self.probes.pop_front()? } else { *self.waiting.front()? };
+        let unit = &self.units[index];
+        Some((index, Visit::new(&self.plan, unit.address, &unit.spans, &unit.borders)))
     }
 
     /// Notes how the visit to the unit `index` has ended. Returns its message, if it has one.
-    pub fn end_visit(&mut self, now: Mono, index: usize, visit: Visit) -> Option<Reading> {
+    pub fn end_visit(&mut self, now: Mono, index: usize, visit: &Visit) -> Option<Reading> {
         if self.waiting.pop_front_if(|first| *first == index).is_some() && self.waiting.is_empty() {
             self.last_turn_took = Some(now.since(self.turn_began));
         }
         self.probes.retain(|probe| *probe != index);
-        let reading = visit.has_registers().then(|| self.reading(index, &visit));
+        let reading = visit.has_registers().then(|| self.reading(index, visit));
         let unit = &mut self.units[index];
         let failure = visit.raws.iter().enumerate().find_map(|(slot, raw)| Some((slot, raw.err()?)));
-        let failed_before = unit.failure.is_some();
+        unit.spans = visit.next_spans(unit.failure.is_some());
         if visit.has_answer {
+            unit.merge_spans(now, visit);
             unit.failure = failure.map(|(slot, failure)| (Some(slot), failure));
             unit.answered_at = Some(now);
             unit.unanswered_visits = 0;
             unit.incomplete_visits = failure.map_or(0, |_| unit.incomplete_visits.saturating_add(1));
         } else if let Some((_, failure)) = failure.filter(|(_, failure)| *failure != Failure::BusDown) {
+            // Silence splits requests that the unit may well take when it is back.
+            unit.borders.clear();
+            unit.merge_at = Mono::ZERO;
             unit.failure = Some((None, failure));
             unit.unanswered_visits = unit.unanswered_visits.saturating_add(1);
             let doublings = unit.unanswered_visits.saturating_sub(TURNS_UNTIL_PROBLEM);
             let interval = self.config.every.saturating_mul(2_u32.saturating_pow(doublings.into()));
             unit.probe_at = self.turn_began + interval.min(PROBE_INTERVAL_MAX);
         }
-        unit.spans = visit.next_spans(failed_before);
         reading
     }
 

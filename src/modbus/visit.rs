@@ -20,6 +20,10 @@ pub(crate) struct Visit {
     pub unit: u8,
     /// The first is the one that is asked.
     waiting: VecDeque<Span>,
+    /// The slots at which requests of the last visit were merged, in ascending order.
+    borders: Vec<usize>,
+    /// The unit has refused or ignored a merged request.
+    pub has_refused_merge: bool,
     answered: Vec<Span>,
     unanswered: Vec<Span>,
     unanswered_in_a_row: u8,
@@ -33,11 +37,13 @@ pub(crate) struct Visit {
 }
 
 impl Visit {
-    pub fn new(plan: &Rc<Plan>, unit: u8, spans: &[Span]) -> Self {
+    pub fn new(plan: &Rc<Plan>, unit: u8, spans: &[Span], borders: &[usize]) -> Self {
         Self {
             plan: Rc::clone(plan),
             unit,
             waiting: spans.iter().cloned().collect(),
+            borders: borders.to_vec(),
+            has_refused_merge: false,
             answered: Vec::new(),
             unanswered: Vec::new(),
             unanswered_in_a_row: 0,
@@ -50,7 +56,7 @@ impl Visit {
 
     /// A visit for a test.
     pub fn thorough(plan: &Rc<Plan>, unit: u8) -> Self {
-        Self { is_thorough: true, ..Self::new(plan, unit, &plan.spans) }
+        Self { is_thorough: true, ..Self::new(plan, unit, &plan.spans, &[]) }
     }
 
     /// The next request; `None` at the end.
@@ -65,6 +71,14 @@ impl Visit {
         let failure = result.as_ref().err().copied();
         let is_answer = failure.is_none_or(Failure::is_answer);
         self.has_answer |= is_answer;
+        if failure.is_some_and(|failure| failure.is_timeout() || failure.may_be_about_addresses())
+            && let Some(border) = self.middle_border(&span)
+        {
+            self.has_refused_merge = true;
+            self.waiting.push_front(border..span.end);
+            self.waiting.push_front(span.start..border);
+            return None;
+        }
         self.unanswered_in_a_row = if is_answer { 0 } else { self.unanswered_in_a_row + 1 };
         if failure.is_some_and(Failure::may_be_about_addresses)
             && let Some([lower, upper]) = self.plan.halves(&span)
@@ -102,16 +116,22 @@ impl Visit {
         failure
     }
 
+    /// Where a merged request is split again; `None` for one that was not merged.
+    fn middle_border(&self, span: &Span) -> Option<usize> {
+        let inside =
+            self.borders.iter().copied().filter(|border| (span.start + 1..span.end).contains(border));
+        inside.min_by_key(|border| border.abs_diff(span.start.midpoint(span.end)))
+    }
+
     /// The requests for the next visit. Some devices ignore a request for an address that they lack, and that must
     /// not hide their other fields. So those without an answer come last, and in halves if `splits_ignored`.
-    pub fn next_spans(self, splits_ignored: bool) -> Vec<Span> {
-        let mut spans = self.answered;
-        spans.extend(self.waiting);
-        for span in self.unanswered {
+    pub fn next_spans(&self, splits_ignored: bool) -> Vec<Span> {
+        let mut spans: Vec<_> = self.answered.iter().chain(&self.waiting).cloned().collect();
+        for span in &self.unanswered {
             let is_ignored = self.raws[span.start].is_err_and(Failure::is_timeout);
-            match self.plan.halves(&span).filter(|_| splits_ignored && is_ignored) {
+            match self.plan.halves(span).filter(|_| splits_ignored && is_ignored) {
                 Some(halves) => spans.extend(halves),
-                None => spans.push(span),
+                None => spans.push(span.clone()),
             }
         }
         spans

@@ -2,17 +2,24 @@
 
 import json
 import math
+import os
 import random
 import re
+import select
 import shutil
+import signal
+import socket
 import struct
 import subprocess
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from helpers.gateway import HOST, PROGRAMS, ROOT, run, same, until, unused_ports
+from helpers.gateway import HOST, PATIENCE, PROGRAMS, ROOT, run, same, until, unused_ports
 from pymodbus.client import ModbusTcpClient as Converter
+from pymodbus.framer import FramerRTU
 from test_setup import etc, on_a_machine_of_its_own  # noqa: F401
 
 TYPES = {"u16": "UINT16", "i16": "INT16", "u32": "UINT32", "i32": "INT32", "u64": "UINT64", "i64": "INT64", "f32": "FLOAT32", "f64": "FLOAT64"}
@@ -138,6 +145,37 @@ def test_a_server_that_closes_idle_connections_costs_no_poll(gateway, device):
     until(lambda: Path("relay.log").read_text().count("inactivity timeout") >= 3, "three idle connections are closed")
     poll = status(gateway)
     assert poll["published"] >= 3 and not any(poll["failures"].values()), poll
+
+
+@pytest.mark.parametrize("kind", ["rtu", "rtu+tcp"])
+def test_an_answer_that_arrives_while_the_gateway_stands_still_lands_in_no_other_field(gateway, kind):
+    """Each register holds its address. The unit repeats an old answer during the pause before the third request."""
+    server, (far, near) = socket.create_server((HOST, 0)), os.openpty()
+    server.settimeout(PATIENCE)
+    url = f"rtu:{os.ttyname(near)}" if kind == "rtu" else f"rtu+tcp://{HOST}:{server.getsockname()[1]}"
+    gateway.set("bus.b", url=url, line="115200 8N1", timeout="500ms", pause="300ms")
+    gateway.set("poll.p", bus="b", units=[1], **{f"fields.h{at}.holding": at for at in (0, 2, 4)})
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(gateway.start)
+        far = far if kind == "rtu" else server.accept()[0].detach()
+        answers = []
+        for number in range(3):
+            if number == 2:
+                time.sleep(0.03)
+                gateway.process.send_signal(signal.SIGSTOP)
+                time.sleep(0.3)
+                # On a busy machine the next request may have left before the signal came.
+                if not select.select([far], [], [], 0)[0]:
+                    os.write(far, answers[0])
+                time.sleep(0.05)
+                gateway.process.send_signal(signal.SIGCONT)
+            assert select.select([far], [], [], PATIENCE)[0]
+            body = b"\1\3\2" + os.read(far, 8)[2:4]
+            answers.append(body + FramerRTU.compute_CRC(body).to_bytes(2))
+            os.write(far, answers[-1])
+        started.result()
+    reading = until(lambda: readings(gateway), "a reading")[0]
+    same(reading.get("h4", 4), 4)
 
 
 def test_the_doctor_names_the_drop_in_the_group_and_a_lasting_path(gateway, etc):  # noqa: F811

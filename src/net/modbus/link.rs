@@ -24,7 +24,7 @@ pub(super) struct Link {
 impl Link {
     pub fn start(core: &Rc<Core>, id: LinkId, bus: Bus) -> Self {
         let (frames, to_send) = mpsc::channel(1);
-        let task = LinkTask { core: Rc::clone(core), id };
+        let task = LinkTask { core: Rc::clone(core), id, is_rtu: bus.url.is_rtu() };
         Self { frames, task: spawn_local(task.run(bus, to_send)) }
     }
 
@@ -63,6 +63,19 @@ impl Stream {
         }
     }
 
+    /// Drops what the kernel has received, whether or not the runtime has noticed it yet.
+    fn discard_input(&self, buffer: &mut [u8]) -> io::Result<()> {
+        match self {
+            Self::Tcp(tcp) => {
+                for _ in 0..rustix::io::ioctl_fionread(tcp)?.div_ceil(buffer.len() as u64) {
+                    rustix::io::read(tcp, &mut *buffer)?;
+                }
+                Ok(())
+            }
+            Self::Serial(port) => port.discard_input(),
+        }
+    }
+
     async fn write(&mut self, frame: &[u8]) -> io::Result<()> {
         match self {
             Self::Tcp(tcp) => tcp.write_all(frame).await,
@@ -74,6 +87,7 @@ impl Stream {
 struct LinkTask {
     core: Rc<Core>,
     id: LinkId,
+    is_rtu: bool,
 }
 
 impl LinkTask {
@@ -94,7 +108,13 @@ impl LinkTask {
             tokio::select! {
                 biased;
                 frame = frames.recv() => match frame {
-                    Some(frame) => stream.write(&frame).await?,
+                    Some(frame) => {
+                        // A late answer may lie unread if the gateway has stood still, and would fit this request.
+                        if self.is_rtu {
+                            stream.discard_input(&mut buffer)?;
+                        }
+                        stream.write(&frame).await?;
+                    }
                     None => return Ok(()),
                 },
                 read = stream.read(&mut buffer) => match read? {

@@ -34,6 +34,10 @@ impl Port {
         self.0.async_io(Interest::READABLE, read).await
     }
 
+    pub fn discard_input(&self) -> io::Result<()> {
+        self.0.get_ref().discard_input_buffer()
+    }
+
     /// A port that has no room for one request is stuck, and that is an error.
     pub fn write(&self, frame: &[u8]) -> io::Result<()> {
         let written = rustix::io::write(self.0.get_ref(), frame)?;

@@ -6,7 +6,7 @@ use gatewayd_test_support::driver::{Setup, World};
 use serde_json::{Value, json};
 
 use super::plant::Plant;
-use super::site::{BUSES, RTU, Site, TCP, poll};
+use super::site::{BUSES, RTU, RTU_OVER_TCP, Site, TCP, poll};
 use crate::uplink;
 
 #[test]
@@ -66,7 +66,7 @@ fn a_hole_in_the_table_costs_one_field_until_it_is_filled() {
         assert_eq!(site.problems(), [problem]);
         site.plant.asked.clear();
         site.pass(600);
-        assert_eq!((site.plant.asked.len(), site.status().failures["illegal_address"]), (4, 2));
+        assert_eq!((site.plant.asked.len(), site.status().failures["illegal_address"]), (3, 2));
         site.plant.holes.clear();
         site.pass(1200);
         assert_eq!((site.problems(), site.plant.asked.last().unwrap().1.count), (vec![], 8));
@@ -85,6 +85,77 @@ fn an_address_that_the_unit_ignores_costs_one_field() {
             format!("fields_failing: poll p lacks fields of unit 1, such as h{hole}: no answer within 1s");
         assert_eq!(site.problems(), [problem]);
     }
+}
+
+#[test]
+fn a_unit_that_ignores_some_requests_loses_no_reading_once_that_is_known() {
+    for (ignored, count_max) in [(0, 125), (99, 2)] {
+        let mut site = Site::new(RTU, &poll("units = 1\nevery = '1h'", 0..8));
+        site.plant.ignored.insert(ignored);
+        site.plant.count_max = count_max;
+        site.pass(10 * 3600);
+        site.heard.clear();
+        site.pass(30 * 3600);
+        let is_whole = |values: &Value| (1..8).all(|at| values[format!("h{at}")] == 1000 + at);
+        assert_eq!(site.heard.iter().filter(|one| is_whole(&one.values)).count(), 30, "{count_max}");
+    }
+}
+
+#[test]
+fn a_unit_needs_no_more_requests_after_its_outages_than_before() {
+    for (hole, requests) in [(99, 1), (5, 3)] {
+        let mut site = Site::new(TCP, &poll("units = 1", 0..16));
+        site.plant.holes.insert(hole);
+        site.pass(25);
+        for _ in 0..2 {
+            site.plant.dead_units.insert(1);
+            site.pass(600);
+            site.plant.dead_units.clear();
+            site.pass(70);
+            site.plant.asked.clear();
+            site.pass(10);
+            assert_eq!(site.plant.asked.len(), requests);
+        }
+    }
+}
+
+#[test]
+fn a_silent_unit_returns_to_a_bus_that_is_never_idle() {
+    let table =
+        |unit| poll(&format!("units = {unit}\nevery = '1s'"), [0]).replace(".p]", &format!(".p{unit}]"));
+    let mut site = Site::new(TCP, &(1..=4).map(table).collect::<String>());
+    site.plant.answer_time = Duration::from_millis(900);
+    site.plant.dead_units.insert(1);
+    site.pass(30);
+    assert_eq!(site.status().units[0].state, "silent");
+    site.plant.dead_units.clear();
+    site.pass(70);
+    assert_eq!(site.status().units[0].state, "ok");
+}
+
+#[test]
+fn a_connection_that_a_firewall_forgets_while_idle_costs_no_reading() {
+    for bus in [TCP, RTU_OVER_TCP] {
+        let mut site = Site::new(bus, &poll("units = 1\nevery = '15m'", [0]));
+        site.pass(10);
+        for _ in 0..4 {
+            site.plant.stale_link = site.plant.link;
+            site.pass(900);
+        }
+        assert_eq!((site.heard.len(), site.status().failures["timeout"]), (5, 0), "{bus}");
+    }
+}
+
+#[test]
+fn an_answer_that_waits_while_the_gateway_stands_still_lands_in_no_other_field() {
+    let mut site = Site::new(RTU, &poll("units = 1", [0, 2, 4]));
+    while site.plant.asked.len() < 2 {
+        site.pass_ms(1);
+    }
+    site.world.now.mono = site.world.now.mono + Duration::from_secs(3);
+    site.world.gateway.handle_timeout(site.world.now);
+    site.pass(3);
+    assert_eq!(*site.last(), json!({"h0": 1000, "h4": 1004, "_errors": {"h2": "timeout"}}));
 }
 
 #[test]

@@ -57,6 +57,10 @@ pub struct Plant {
     pub exception: u8,
     /// Addresses whose requests get no answer.
     pub ignored: BTreeSet<u16>,
+    /// Longer requests get no answer.
+    pub count_max: u16,
+    /// A connection whose packets a firewall drops.
+    pub stale_link: Option<LinkId>,
     /// Registers of all units that hold something else than their number.
     pub registers: BTreeMap<u16, u16>,
     pub is_unplugged: bool,
@@ -81,6 +85,8 @@ impl Plant {
             holes: BTreeSet::new(),
             exception: 2,
             ignored: BTreeSet::new(),
+            count_max: u16::MAX,
+            stale_link: None,
             registers: BTreeMap::new(),
             is_unplugged: false,
             answer_time: Duration::from_millis(10),
@@ -143,6 +149,7 @@ impl Plant {
                     self.timeout = bus.timeout;
                     if self.is_unplugged { self.hang_up(world) } else { self.tell(world, LinkEvent::Opened) }
                 }
+                BusOutput::Send { link, .. } if self.stale_link == Some(link) => {}
                 BusOutput::Send { link, frame } if self.link == Some(link) => self.answer(world, &frame),
                 BusOutput::Close { link } if self.link == Some(link) => self.forget_link(),
                 BusOutput::Send { .. } | BusOutput::Close { .. } => {}
@@ -161,7 +168,7 @@ impl Plant {
         assert!((1..=if asked.function < HOLDING { 2000 } else { 125 }).contains(&count), "{asked:?}");
         let now = world.now.mono;
         self.asked.push((now, asked));
-        if self.dead_units.contains(&asked.unit) || touches(asked, &self.ignored) {
+        if self.dead_units.contains(&asked.unit) || touches(asked, &self.ignored) || count > self.count_max {
             return;
         }
         let mut frame = self.framed(request, &self.answer_body(asked));
