@@ -67,7 +67,8 @@ pub(super) const NO_DEADLINE: Mono = Mono(u64::MAX);
 impl Endpoint {
     /// True while the connection is not read because it waits for the flash or for its turn.
     pub fn is_held_back(&self) -> bool {
-        matches!(self.pause, Pause::Congested | Pause::Reading | Pause::Turn) || self.protocol.owes_too_much()
+        matches!(self.pause, Pause::Congested | Pause::Reading | Pause::Replying | Pause::Turn)
+            || self.protocol.owes_too_much()
     }
 
     /// Keeps input for later; room is made for the whole packet at its front.

@@ -34,6 +34,7 @@ mod turns;
 mod unpacking;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
 
 pub use admission::ConnectionInfo;
 pub use connections::Accept;
@@ -89,6 +90,7 @@ use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Client, Event, RecoverySummary};
 use gatewayd_config::Overlap;
+use gatewayd_protocols::amqp::ReservePool;
 use gatewayd_protocols::endpoint::Cause;
 use gatewayd_protocols::stream::Streams;
 use gatewayd_store::Salvaged;
@@ -98,6 +100,8 @@ use gatewayd_store::batch::{Batch, Persisted};
 /// connection, plus [`DEADLINES_SPARE`].
 const DEADLINES_PER_CONNECTION: usize = 4;
 const DEADLINES_SPARE: usize = 1024;
+/// A large packet takes long on a slow line, so each further piece of this size counts as a sign of life.
+const SIGN_OF_LIFE_BYTES: usize = 1024;
 
 /// A request of the gateway to its driver. Requests are carried out in order.
 #[derive(Debug)]
@@ -159,6 +163,8 @@ pub struct Gateway {
     replied: Vec<ConnectionId>,
     logins: Logins,
     redis: protocols::redis::Redis,
+    /// What AMQP connections hold outside the broker.
+    reserves: Rc<ReservePool>,
     system_topics: SystemTopics,
     services: Services,
     tickets: Tickets,
@@ -189,6 +195,7 @@ impl Gateway {
             services: Services::new(&mut Setup { now, seed, policy: &policy, broker: &mut broker }),
             logins: Logins::new(LoginPolicy::default(), seed),
             redis: protocols::redis::Redis::default(),
+            reserves: Rc::default(),
             policy,
             users,
             acl: None,
@@ -214,6 +221,7 @@ impl Gateway {
             #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
             lent_tallies: compat::LentTallies::default(),
         };
+        gateway.reserves.set_bounds(gateway.policy.memory_max, gateway.policy.message_bytes_max);
         gateway.set_acl(now, acl);
         // The wills of the last run can be published now that the collections and the rules are in place.
         gateway.drain(now);
@@ -275,6 +283,11 @@ impl Gateway {
         let Some(endpoint) = self.connections.live(id) else { return };
         if bytes.is_empty() || endpoint.ended {
             return;
+        }
+        if endpoint.input.len() % SIGN_OF_LIFE_BYTES + bytes.len() >= SIGN_OF_LIFE_BYTES
+            && endpoint.protocol.is_joined()
+        {
+            endpoint.protocol.reset_idle_timer(now.mono);
         }
         endpoint.keep(bytes);
         self.input_bytes += bytes.len();
@@ -412,6 +425,16 @@ impl Gateway {
             endpoint.pause == Pause::None && !endpoint.blocked && !endpoint.protocol.owes_too_much()
         };
         self.connections.get(id).is_some_and(reads)
+    }
+
+    /// True while input that was received waits, as for the check of a password or for the flash. [`Output::Read`]
+    /// says when that is over.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_paused_input(&self, id: ConnectionId) -> bool {
+        self.connections
+            .get(id)
+            .is_some_and(|endpoint| endpoint.pause != Pause::None && !endpoint.input.is_empty())
     }
 
     /// The next batch for the store, when it is idle and something is due.
@@ -553,7 +576,10 @@ impl Gateway {
             endpoint.dirty = true;
             self.dirty.push(id);
         }
-        if waiting > limits::OUTPUT_BYTES_HIGH && !endpoint.blocked {
+        if waiting > limits::OUTPUT_BYTES_HIGH
+            && !endpoint.blocked
+            && waiting - limits::OUTPUT_BYTES_HIGH > endpoint.protocol.delivery_bytes()
+        {
             endpoint.blocked = true;
             if let Some(queue) = endpoint.protocol.session() {
                 self.broker.set_blocked(now, queue, true);

@@ -33,6 +33,7 @@ pub fn apply_settings(
     gateway.review_consumers(now, &revoked);
     gateway.overlap = config.mqtt.overlap;
     gateway.policy = GatewayPolicy::new(config, gateway.policy.id.clone());
+    gateway.reserves.set_bounds(gateway.policy.memory_max, gateway.policy.message_bytes_max);
     let quota = gateway.broker.flash_quota_bytes();
     // The quotas of the files do not change until the next start.
     gateway.broker.set_policy(now, broker_policy(config, quota, 0));

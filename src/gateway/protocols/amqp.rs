@@ -32,7 +32,7 @@ impl Gateway {
     pub(super) fn handle_frames(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) -> usize {
         let is_flash_failing = !self.is_healthy();
         if let Some(endpoint) = self.connections.live(id) {
-            endpoint.protocol.decide(bytes, is_flash_failing);
+            endpoint.protocol.decide(bytes, is_flash_failing, &self.reserves);
         }
         let mut taken = 0;
         let turn = self.begin_turn();

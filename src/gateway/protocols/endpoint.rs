@@ -1,6 +1,7 @@
 //! One interface to the endpoint of a connection, whatever protocol it speaks.
 
 use std::fmt;
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_auth::Identity;
@@ -160,7 +161,12 @@ impl ProtocolEndpoint {
     }
 
     /// Becomes the endpoint that the first bytes ask for, once there are enough of them.
-    pub(super) fn decide(&mut self, first_bytes: &[u8], is_flash_failing: bool) {
+    pub(super) fn decide(
+        &mut self,
+        first_bytes: &[u8],
+        is_flash_failing: bool,
+        pool: &Rc<amqp::ReservePool>,
+    ) {
         if let Self::Undecided(peer, product) = self
             && let Some(header) = ProtocolHeader::decode(first_bytes)
         {
@@ -168,7 +174,7 @@ impl ProtocolEndpoint {
             let mut peer =
                 Peer::new(peer.id, peer.last_received, peer.allow_anonymous, peer.take_certified_user());
             peer.set_connect_timeout(connect_timeout);
-            let mut connection = Amqp::new(header, peer, *product);
+            let mut connection = Amqp::new(header, peer, *product, pool);
             connection.set_blocked(is_flash_failing);
             *self = Self::Amqp(connection);
         }
@@ -245,6 +251,16 @@ impl ProtocolEndpoint {
 
     pub fn output_bytes(&self) -> usize {
         self.peer().output.len()
+    }
+
+    /// The output that does not count towards blocking the connection. An AMQP consumer with a long queue always has
+    /// its output full of deliveries, and its heartbeats, settlements and cancel must be read all the same.
+    pub fn delivery_bytes(&self) -> usize {
+        match self {
+            Self::Amqp(Amqp::V091(connection)) => connection.delivery_bytes(),
+            Self::Amqp(Amqp::V10(connection)) => connection.delivery_bytes(),
+            Self::Mqtt(_) | Self::Undecided(..) | Self::Redis(_) => 0,
+        }
     }
 
     /// True once the client has joined.

@@ -68,11 +68,11 @@ impl Gateway {
     /// `count` bytes of the connection's output have left.
     pub(crate) fn output_sent(&mut self, now: Now, id: ConnectionId, count: usize) {
         let Some(endpoint) = self.connections.live(id) else { return };
+        // A blocked connection is not read, so taking output is its only sign of life.
+        if endpoint.blocked && count > 0 && endpoint.protocol.is_joined() {
+            endpoint.protocol.reset_idle_timer(now.mono);
+        }
         match endpoint.protocol {
-            // A blocked connection is not read, so taking output is its only sign of life.
-            ProtocolEndpoint::Mqtt(_) if endpoint.blocked && count > 0 => {
-                endpoint.protocol.reset_idle_timer(now.mono)
-            }
             ProtocolEndpoint::Mqtt(_) | ProtocolEndpoint::Undecided(..) => {}
             ProtocolEndpoint::Amqp(_) => self.sent_frames(now, id),
             ProtocolEndpoint::Redis(_) => self.sent_messages(now, id),

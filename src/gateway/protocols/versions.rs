@@ -1,10 +1,12 @@
 //! An AMQP connection of either version. Both share a port; the client's first eight bytes choose.
 
+use std::rc::Rc;
+
 use gatewayd_base::message::{PROPERTIES_AMQP10, PROPERTIES_AMQP091};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Delivery};
 use gatewayd_codec::amqp091::ProtocolHeader;
-use gatewayd_protocols::amqp::{Context, End, Next};
+use gatewayd_protocols::amqp::{Context, End, Next, ReservePool};
 use gatewayd_protocols::amqp10::{self, Product};
 use gatewayd_protocols::amqp091;
 use gatewayd_protocols::batches::{Batch, Unpacked};
@@ -42,13 +44,13 @@ macro_rules! either {
 impl Amqp {
     /// The endpoint that `header` asks for. A peer that speaks neither version is refused by the endpoint of
     /// 0-9-1.
-    pub fn new(header: ProtocolHeader, peer: Peer, product: Product) -> Self {
+    pub fn new(header: ProtocolHeader, peer: Peer, product: Product, pool: &Rc<ReservePool>) -> Self {
         match header {
             ProtocolHeader::Amqp10 { .. } => {
-                Self::V10(Box::new(amqp10::Connection::new(peer, product, management::manage)))
+                Self::V10(Box::new(amqp10::Connection::new(peer, product, management::manage).in_pool(pool)))
             }
             ProtocolHeader::Amqp091 | ProtocolHeader::Foreign => {
-                Self::V091(Box::new(amqp091::connection::Connection::new(peer)))
+                Self::V091(Box::new(amqp091::connection::Connection::new(peer).in_pool(pool)))
             }
         }
     }

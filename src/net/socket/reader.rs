@@ -43,8 +43,7 @@ async fn read_all(sockets: Rc<ClientSockets>, socket: Rc<ClientSocket>, id: Conn
         // The TLS layer may hold bytes that came right behind the handshake.
         let is_open = receive_through_layers(&sockets, id, &socket, &mut []);
         if !is_open {
-            sockets.queue_peer_closed(id);
-            return;
+            return finish(&sockets, &socket, id).await;
         }
     }
     loop {
@@ -53,15 +52,7 @@ async fn read_all(sockets: Rc<ClientSockets>, socket: Rc<ClientSocket>, id: Conn
             continue;
         }
         match poll_fn(|cx| poll_read(cx, &sockets, id, &socket)).await {
-            Ok(0) | Err(_) => {
-                // TLS and WebSocket may bring the last packets and the end in one read.
-                while sockets.core().gateway().awaits_turn(id) {
-                    sockets.core().request_round();
-                    yield_now().await;
-                }
-                sockets.queue_peer_closed(id);
-                return;
-            }
+            Ok(0) | Err(_) => return finish(&sockets, &socket, id).await,
             Ok(count) => {
                 events::record_denials(sockets.core(), Some(id));
                 sockets.core().request_round();
@@ -72,6 +63,20 @@ async fn read_all(sockets: Rc<ClientSockets>, socket: Rc<ClientSocket>, id: Conn
             }
         }
     }
+}
+
+/// Reports the end of a connection once its input is handled. TLS and WebSocket may bring the last packets and
+/// the end in one read.
+async fn finish(sockets: &ClientSockets, socket: &ClientSocket, id: ConnectionId) {
+    while sockets.core().gateway().has_paused_input(id) {
+        sockets.core().request_round();
+        socket.may_read.notified().await;
+    }
+    while sockets.core().gateway().awaits_turn(id) {
+        sockets.core().request_round();
+        yield_now().await;
+    }
+    sockets.queue_peer_closed(id);
 }
 
 /// Reads once, and hands the bytes to the gateway while they lie in the read buffer. Returns their number,

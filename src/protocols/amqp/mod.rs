@@ -8,7 +8,7 @@ pub mod rights;
 
 pub use context::{Context, PropertiesOf};
 pub use end::{End, Next};
-pub use reserve::{Reserve, Reserved};
+pub use reserve::{Reserve, ReservePool, Reserved};
 
 /// The names of the queues for direct replies begin with this.
 pub const REPLY_TO: &str = "amq.rabbitmq.reply-to";

@@ -9,6 +9,7 @@
 //! channel is in `channel`. Leaves waiting for the flash to `gateway`, which calls again when a gate opens.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::greeting::Greeting;
@@ -27,7 +28,7 @@ use super::codec::{
 use super::fault::Fault;
 use super::transport::{CONNECTION_CHANNEL, Transport};
 use crate::amqp::rights::may_go_on_consuming;
-use crate::amqp::{Context, End, Next};
+use crate::amqp::{Context, End, Next, Reserve, ReservePool};
 use crate::batches::{self, Batch, Unpacked};
 use crate::endpoint::{Cause, Peer};
 
@@ -67,6 +68,8 @@ pub struct Connection {
     pub(super) heartbeat_s: u16,
     channels: BTreeMap<u16, Box<Channel>>,
     last_sent: Mono,
+    /// The last delivery ends within so many bytes of the output.
+    delivery_bytes: usize,
     /// The socket failed during a commit; the connection ends with that.
     is_peer_gone: bool,
     end: Option<End>,
@@ -99,9 +102,25 @@ impl Connection {
             heartbeat_s: 0,
             channels: BTreeMap::new(),
             last_sent: now,
+            delivery_bytes: 0,
             is_peer_gone: false,
             end: None,
         }
+    }
+
+    /// Has a new connection share its bounds of memory with others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_pool(mut self, pool: &Rc<ReservePool>) -> Self {
+        self.transport.assembling = Reserve::in_pool(pool);
+        self
+    }
+
+    /// The bytes by which deliveries, which have a bound of their own, may raise the output above its high mark.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn delivery_bytes(&self) -> usize {
+        self.delivery_bytes
     }
 
     /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in
@@ -131,7 +150,12 @@ impl Connection {
         match codec::decode(bytes, frame_bytes_max) {
             Ok(Decoded::Incomplete { needed }) => (0, needed, Next::Continue),
             Ok(Decoded::Frame { frame, consumed }) => {
-                self.transport.peer.last_received = context.now.mono;
+                // The deadlines of opening and closing are not put off by frames that are passed over.
+                if self.state == State::Open
+                    || self.state != State::Closing && frame.frame_type != FrameType::Heartbeat
+                {
+                    self.transport.peer.last_received = context.now.mono;
+                }
                 match self.handle_frame(context, frame) {
                     // The frame stays in the input.
                     next @ (Next::Congested | Next::AwaitRows | Next::Unfinished) => (0, consumed, next),
@@ -167,7 +191,9 @@ impl Connection {
     /// is gone.
     pub fn deliver(&mut self, delivery: &Delivery, properties: &[u8]) -> bool {
         let Some(channel) = self.channels.get_mut(&channel_of(delivery.consumer)) else { return false };
-        channel.deliver(&mut self.transport, delivery, properties)
+        let is_sent = channel.deliver(&mut self.transport, delivery, properties);
+        self.delivery_bytes = self.transport.peer.output.len();
+        is_sent
     }
 
     /// Returns the credit for a delivery to this consumer that was settled without being sent.
@@ -209,6 +235,7 @@ impl Connection {
     pub fn sent(&mut self, now: Now, broker: &mut Broker) {
         self.last_sent = now.mono;
         let waiting = self.transport.peer.output.len();
+        self.delivery_bytes = self.delivery_bytes.min(waiting);
         let outlet = &self.transport.outlet;
         outlet.room.set(limits::OUTPUT_BYTES_HIGH as i64 - i64::try_from(waiting).unwrap_or(i64::MAX));
         if waiting <= limits::OUTPUT_BYTES_LOW && outlet.starved.get() {
@@ -283,6 +310,8 @@ impl Connection {
     /// Cancels the connection's consumers, requeues their unsettled deliveries, and deletes its exclusive
     /// queues.
     fn leave(&mut self, context: &mut Context<'_>) {
+        // What one channel gives back must not go to the consumer of another, which may settle it unseen.
+        self.transport.outlet.room.set(0);
         for channel in std::mem::take(&mut self.channels).into_values() {
             channel.close(&self.transport, context);
         }

@@ -15,17 +15,20 @@ use super::settlement::Unsettled;
 use super::stream_declaration::read_only;
 use super::transport::Transport;
 use crate::amqp::rights::{may_use, rights};
-use crate::amqp::{Context, REPLY_TO};
+use crate::amqp::{Context, REPLY_TO, Reserved};
 use crate::stream;
 
 /// The most consumers on one channel, so that a peer cannot fill memory with them.
 const CONSUMERS_MAX: usize = 10_000;
+/// The memory of a consumer here and in the broker, beside two copies of its tag.
+const CONSUMER_BYTES: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Consumer {
     pub queue: QueueIndex,
     /// Its handle in the broker: the channel's number in the upper 16 bits.
     pub handle: u64,
+    _reserved: Reserved,
 }
 
 impl Channel {
@@ -47,6 +50,9 @@ impl Channel {
             let text = format!("attempt to reuse consumer tag '{tag}'");
             return Err(Fault::new(ReplyCode::NotAllowed, text));
         }
+        let reserved = transport.assembling.take(CONSUMER_BYTES + 2 * tag.len());
+        let reserved =
+            reserved.ok_or_else(|| Fault::new(ReplyCode::ResourceError, "no memory for another consumer"))?;
         let priority = arguments::consumer_priority(consume.arguments)?;
         let replies = consume.queue == REPLY_TO;
         let queue = if replies {
@@ -82,7 +88,7 @@ impl Channel {
             transport.send(self.number, &basic::ConsumeOk { consumer_tag: &tag });
         }
         self.handles.insert(handle, tag.clone());
-        self.consumers.insert(tag, Consumer { queue, handle });
+        self.consumers.insert(tag, Consumer { queue, handle, _reserved: reserved });
         Ok(())
     }
 

@@ -140,8 +140,7 @@ impl Channel {
         properties.push(PROPERTIES_AMQP091);
         properties.extend_from_slice(header.encoded_properties);
         let body_bytes = usize::try_from(header.body_bytes).unwrap_or(usize::MAX);
-        let bytes = body_bytes.saturating_add(properties.len());
-        content.reserved = Some(transport.assembling.take(bytes).ok_or_else(reserve_exhausted)?);
+        content.reserved = Some(transport.assembling.take(properties.len()).ok_or_else(reserve_exhausted)?);
         content.header = Some(Header { body_bytes, properties: properties.into() });
         if body_bytes == 0 {
             return self.finish(transport, context, Bytes::new());
@@ -170,6 +169,11 @@ impl Channel {
             return self.finish(transport, context, Bytes::copy_from_slice(payload));
         }
         // The size is the peer's claim: room grows with what has come.
+        content
+            .reserved
+            .as_mut()
+            .and_then(|reserved| reserved.grow(payload.len()))
+            .ok_or_else(reserve_exhausted)?;
         content.body.extend_from_slice(payload);
         if received == header.body_bytes {
             let body = std::mem::take(&mut content.body).into_boxed_slice();
@@ -185,12 +189,14 @@ impl Channel {
         context: &mut Context<'_>,
         body: Bytes,
     ) -> Result<(), Fault> {
-        let Some(Content { exchange, exchange_name, address, mandatory, header: Some(header), .. }) =
-            self.content.take()
+        let Some(Content {
+            exchange, exchange_name, address, mandatory, header: Some(header), reserved, ..
+        }) = self.content.take()
         else {
             invariant::broken("a whole content has its header");
             return Ok(());
         };
+        drop(reserved);
         let mut message = Message {
             address,
             body,

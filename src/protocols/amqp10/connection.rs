@@ -9,6 +9,7 @@
 //! by credit first, then by the session window, and only then by not reading: dispositions must get through,
 //! as they free room.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
@@ -21,7 +22,7 @@ use super::handshake::{OpenResult, Product};
 use super::management::Manage;
 use super::session::Session;
 use super::transport::{CHANNEL_MAX, FRAME_BYTES_MAX, HANDLE_MAX, Intake, Transport, channel_of, handle_of};
-use crate::amqp::{Context, End, Next};
+use crate::amqp::{Context, End, Next, Reserve, ReservePool};
 use crate::batches::{self, Batch, Unpacked};
 use crate::endpoint::{Cause, Peer};
 
@@ -107,6 +108,22 @@ impl Connection {
 
     pub const fn peer_mut(&mut self) -> &mut Peer {
         &mut self.transport.peer
+    }
+
+    /// Has a new connection share its bounds of memory with others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_pool(mut self, pool: &Rc<ReservePool>) -> Self {
+        self.transport.reserve = Reserve::in_pool(pool);
+        self
+    }
+
+    /// The bytes by which deliveries, which have a bound of their own, may raise the output above its high mark.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn delivery_bytes(&self) -> usize {
+        // Transfers stop at the high mark, with the frame that crosses it.
+        2 * FRAME_BYTES_MAX as usize
     }
 
     /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in

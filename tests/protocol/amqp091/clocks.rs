@@ -77,3 +77,30 @@ fn a_message_expires_on_time_however_it_came_to_the_front() {
         assert_eq!(bench.take_sizes(undertaker), [2], "{way}");
     }
 }
+
+#[test]
+fn heartbeats_do_not_put_off_the_login() {
+    let mut bench = Bench::new();
+    let id = bench.accept();
+    bench.gateway.receive(bench.now, id, &PROTOCOL_HEADER);
+    for _ in 0..12 {
+        bench.gateway.receive(bench.now, id, &raw(8, 0, &[]));
+        bench.pass(1000);
+    }
+    bench.take(id);
+    assert_eq!(bench.closed, [id]);
+}
+
+#[test]
+fn a_client_whose_reply_waits_for_the_flash_misses_no_heartbeat() {
+    let mut bench = Bench::new();
+    let id = bench.open();
+    declare(&mut bench, id, "q", true);
+    for _ in 0..10 {
+        bench.gateway.receive(bench.now, id, &raw(8, 0, &[]));
+        bench.pass(5000);
+    }
+    bench.keep();
+    assert!(bench.take(id).iter().any(|frame| frame.contains("DeclareOk")));
+    assert_eq!(bench.closed, []);
+}

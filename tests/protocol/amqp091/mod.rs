@@ -17,6 +17,8 @@ use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, Output, Protocol, StoreCo
 use gatewayd_store::Persisted;
 
 mod clocks;
+mod consumers;
+mod memory;
 mod parity;
 mod prefetch;
 mod replies;

@@ -40,7 +40,7 @@ fn connections_that_send_nothing_are_cut_off() {
     assert_eq!(world.lines_of("late"), ["CONNACK present=0 code=0"]);
 }
 
-/// A packet that comes slowly after CONNECT is a matter of the keep-alive: whole packets count, pieces do
+/// A packet that comes slowly after CONNECT is a matter of the keep-alive: whole packets count, small pieces do
 /// not.
 #[test]
 fn a_packet_that_dribbles_in_does_not_keep_alive() {
@@ -55,6 +55,17 @@ fn a_packet_that_dribbles_in_does_not_keep_alive() {
     }
     assert_eq!(world.lines_of("mallory"), ["CONNACK present=0 code=0", "closed keep_alive_timeout"]);
     exchange(&mut world);
+}
+
+#[test]
+fn a_large_packet_on_a_slow_line_may_take_longer_than_the_keep_alive() {
+    let mut world = world(Setup::default());
+    world.send("camera", "CONNECT client=camera keep_alive=10");
+    for piece in packet::encode("PUBLISH topic=picture qos=1 id=1 payload=x*20000").chunks(500) {
+        world.send_bytes("camera", piece);
+        world.pass(Duration::from_secs(1));
+    }
+    assert_eq!(world.lines_of("camera"), ["CONNACK present=0 code=0", "PUBACK id=1"]);
 }
 
 /// QoS 0 and 1 to a subscriber that never reads: what waits for it is bounded, and the publisher is not
