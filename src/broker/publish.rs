@@ -250,6 +250,7 @@ impl Broker {
         while let Some(share) = self.routing.matching_shares.pop() {
             self.sessions.match_share(&mut self.queues, share, number, publisher, message, &mut matches);
         }
+        self.routing.narrowed.narrow(&mut matches, &message.address, &mut self.counters.searched);
         matches
     }
 

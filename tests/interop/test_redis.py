@@ -1,16 +1,19 @@
 """Redis' publish and subscribe: its clients, the same bytes as redis-server, rights, and bounds."""
 
+import contextlib
 import json
 import os
 import re
 import socket
+import ssl
 import subprocess
 import urllib.request
 
+import pika
 import pytest
 import redis
 from helpers.clients import Amqp, Mqtt
-from helpers.gateway import HOST, PATIENCE, PORTS, PROGRAMS, ROOT, run, same, until, unused_ports
+from helpers.gateway import HOST, PATIENCE, PORTS, PROGRAMS, ROOT, run, same, tls, until, unused_ports
 from helpers.resp import Resp, conversation, encode, redis_server
 
 
@@ -152,6 +155,40 @@ def test_a_client_that_has_closed_its_side_gets_the_replies_that_wait_for_flash(
     client.link.sendall(encode("PUBLISH", "sensors/hall", 1) * 1000)
     client.link.shutdown(socket.SHUT_WR)
     same(client.file.read(), b":1\r\n" * 1000)
+
+
+def test_commands_that_come_with_the_end_of_tls_wait_for_their_login(gateway, port):
+    gateway.users("ann", "bob").secure()
+    secure = unused_ports()["mqtt"]
+    gateway.set("listener.cache", kind="redis", bind=f"{HOST}:{secure}", tls="server").start()
+    subscriber = Resp(port)
+    subscriber.exchange(encode("AUTH", "ann", "ann") + encode("SUBSCRIBE", "a"))
+    link = tls().wrap_socket(socket.create_connection((HOST, secure), PATIENCE), server_hostname=HOST)
+    link.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+    link.sendall(encode("AUTH", "bob", "bob") + encode("PUBLISH", "a", "last"))
+    link.setblocking(False)
+    with contextlib.suppress(ssl.SSLError):
+        link.unwrap()
+    same(subscriber.frame(), encode("message", "a", "last"))
+
+
+def test_a_pattern_takes_no_mandatory_message_that_it_does_not_match(gateway, port):
+    gateway.start()
+    subscriber = Resp(port)
+    subscriber.exchange(encode("PSUBSCRIBE", "news*") + encode("SUBSCRIBE", "door"))
+    channel = pika.BlockingConnection(pika.ConnectionParameters(HOST, PORTS["amqp"])).channel()
+    channel.confirm_delivery()
+    publish = lambda key: channel.basic_publish("amq.topic", key, b"", mandatory=True)
+    with pytest.raises(pika.exceptions.UnroutableError):
+        publish("orders")
+    publish("news.it")
+    publish("door")
+    same(subscriber.exchange(b""), [encode("pmessage", "news*", "news/it", ""), encode("message", "door", "")])
+    # The next session gets the place of this one, and not its patterns.
+    subscriber.ask("RESET")
+    successor = Mqtt()
+    assert successor.subscribe("orders")
+    publish("orders")
 
 
 def test_presence_goes_by_the_name_that_a_client_has_chosen(gateway, port):

@@ -27,6 +27,19 @@ impl Broker {
         self.allowance.refund(bytes);
     }
 
+    /// Routes to a session only the topics that `wants` takes, so that it does not count as a receiver of others.
+    /// `wants` adds its cost to its second argument. The endpoint calls [`Broker::widen_session`] at the session's end.
+    #[doc(hidden)]
+    pub fn narrow_session(&mut self, index: QueueIndex, wants: impl Fn(&str, &mut u64) -> bool + 'static) {
+        self.routing.narrowed.0.insert(index, Box::new(wants));
+    }
+
+    /// Takes back [`Broker::narrow_session`].
+    #[doc(hidden)]
+    pub fn widen_session(&mut self, index: QueueIndex) {
+        self.routing.narrowed.0.remove(&index);
+    }
+
     /// Counts work against the present turn. Handing over one copy is 1.
     #[doc(hidden)]
     #[inline]

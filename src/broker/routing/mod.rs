@@ -5,6 +5,7 @@ pub(crate) mod options;
 pub(crate) mod topic_index;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::terms::client::Client;
 use super::terms::queue::QueueIndex;
@@ -62,11 +63,35 @@ pub(crate) struct BindingEnds {
     pub key: Box<str>,
 }
 
+/// Says whether a session wants a topic that its filters match, and adds what that has cost to the work.
+pub(crate) type WantsTopic = Box<dyn Fn(&str, &mut u64) -> bool>;
+
+/// The sessions that want fewer topics than their filters match.
+#[derive(Default)]
+pub(crate) struct NarrowedSessions(pub BTreeMap<QueueIndex, WantsTopic>);
+
+impl NarrowedSessions {
+    /// Takes the sessions out of `matches` that do not want the topic.
+    #[inline]
+    pub fn narrow(&self, matches: &mut Vec<Match>, topic: &str, work: &mut u64) {
+        if !self.0.is_empty() {
+            matches.retain(|one| self.0.get(&one.queue).is_none_or(|wants| wants(topic, work)));
+        }
+    }
+}
+
+impl fmt::Debug for NarrowedSessions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
 /// The tables that say which queues a message reaches, and the lists that matching reuses.
 #[derive(Debug)]
 pub(crate) struct Routing {
     pub index: TopicIndex<SubscribeOptions>,
     pub exchanges: Exchanges,
+    pub narrowed: NarrowedSessions,
     /// Bindings between named queues and exchanges.
     pub bindings: usize,
     /// Source, target and key of each binding that has a record, by the record's number.
@@ -91,6 +116,7 @@ impl Routing {
         Self {
             index: TopicIndex::new(seed ^ 1),
             exchanges: Exchanges::new(seed ^ 4),
+            narrowed: NarrowedSessions::default(),
             bindings: 0,
             recorded_bindings: BTreeMap::new(),
             publish_number: 0,

@@ -17,7 +17,7 @@ use super::subscriptions::Kind;
 /// What has become of a message that the subscriber's session was given.
 #[derive(Clone, Copy, Debug)]
 pub struct Delivered {
-    /// The copies that it gets. They are none if only a filter matched and no pattern, or a right is missing.
+    /// The copies that it gets. They are none if a right is missing.
     pub copies: usize,
     /// The subscriber cannot stay.
     pub end: Option<End>,

@@ -1,6 +1,7 @@
 //! `SUBSCRIBE`, `PSUBSCRIBE` and their opposites: a connection's channels and patterns, and the filters of the
 //! session that brings their messages.
 
+use std::cell::{Ref, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -12,7 +13,7 @@ use gatewayd_broker::{QueueIndex, Replay, SessionTerms, SubscribeOptions};
 use super::codec::{self, Arguments};
 use super::commands::Verb;
 use super::connection::{Connection, Context};
-use super::pattern;
+use super::pattern::{self, Matcher};
 
 /// The memory of a subscription beside its name and filter, roughly.
 const SUBSCRIPTION_BYTES: usize = 160;
@@ -57,11 +58,37 @@ pub(super) fn topic_of(channel: &[u8]) -> Option<&str> {
     Some(TopicName::parse(str::from_utf8(channel).ok()?).ok()?.as_str())
 }
 
+/// The channels and patterns of one connection.
+#[derive(Debug, Default)]
+struct Names {
+    channels: RefCell<BTreeSet<Rc<[u8]>>>,
+    patterns: RefCell<BTreeSet<Rc<[u8]>>>,
+}
+
+impl Names {
+    #[inline]
+    const fn of(&self, kind: Kind) -> &RefCell<BTreeSet<Rc<[u8]>>> {
+        match kind {
+            Kind::Channel => &self.channels,
+            Kind::Pattern => &self.patterns,
+        }
+    }
+
+    /// Whether any of them takes the channel. Patterns that are too costly do, so that the delivery ends their connection.
+    fn take(&self, channel: &[u8], work: &mut u64) -> bool {
+        let mut matcher = Matcher::default();
+        let is_taken = self.channels.borrow().contains(channel)
+            || self.patterns.borrow().iter().any(|pattern| matcher.matches(pattern, channel) != Ok(false));
+        *work += 1 + matcher.work();
+        is_taken
+    }
+}
+
 /// The subscriptions of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    channels: BTreeSet<Rc<[u8]>>,
-    patterns: BTreeSet<Rc<[u8]>>,
+    /// Routing reads them too, once there is a pattern.
+    names: Rc<Names>,
     /// The bytes of all these names.
     name_bytes: usize,
     /// The filters of the session, each with the number of names that need it.
@@ -72,22 +99,16 @@ pub(super) struct Subscriptions {
 
 impl Subscriptions {
     #[inline]
-    pub const fn names(&self, kind: Kind) -> &BTreeSet<Rc<[u8]>> {
-        match kind {
-            Kind::Channel => &self.channels,
-            Kind::Pattern => &self.patterns,
-        }
+    pub fn names(&self, kind: Kind) -> Ref<'_, BTreeSet<Rc<[u8]>>> {
+        self.names.of(kind).borrow()
     }
 
-    const fn names_mut(&mut self, kind: Kind) -> &mut BTreeSet<Rc<[u8]>> {
-        match kind {
-            Kind::Channel => &mut self.channels,
-            Kind::Pattern => &mut self.patterns,
-        }
+    fn names_mut(&mut self, kind: Kind) -> RefMut<'_, BTreeSet<Rc<[u8]>>> {
+        self.names.of(kind).borrow_mut()
     }
 
     fn count(&self) -> usize {
-        self.channels.len() + self.patterns.len()
+        self.names(Kind::Channel).len() + self.names(Kind::Pattern).len()
     }
 
     #[inline]
@@ -138,7 +159,8 @@ impl Connection {
         // The session may be gone already, if an operator or an MQTT client of its name has ended it.
         self.close_session(context);
         for kind in [Kind::Channel, Kind::Pattern] {
-            while let Some(name) = self.subscriptions.names(kind).first().cloned() {
+            let names = self.subscriptions.names(kind).clone();
+            for name in names {
                 self.remove_subscription(context, kind, &name);
             }
         }
@@ -180,6 +202,10 @@ impl Connection {
         *subscriptions.filters.entry(filter).or_default() += 1;
         subscriptions.name_bytes += name.len();
         subscriptions.names_mut(kind).insert(context.shared.add_subscriber(kind, name));
+        if kind == Kind::Pattern {
+            let names = Rc::clone(&subscriptions.names);
+            context.broker.narrow_session(session, move |topic, work| names.take(topic.as_bytes(), work));
+        }
         Ok(())
     }
 
@@ -230,6 +256,7 @@ impl Connection {
 
     fn close_session(&mut self, context: &mut Context<'_>) {
         if let Some(session) = self.subscriptions.session.take() {
+            context.broker.widen_session(session);
             context.broker.detach(context.now, session, self.peer.id);
         }
     }
