@@ -9,31 +9,23 @@ use bytes::Bytes;
 pub const SHARED_BYTES_MIN: usize = 16 * 1024;
 
 /// Room that a buffer begins with: a few small packets.
-const OWNED_BYTES: usize = 512;
+const OWNED_BYTES: usize = 640;
+
+/// A small buffer with less room than this grows fourfold. Doubling would copy each burst once more as a whole.
+const SPARE_BYTES_MIN: usize = 192;
+const SMALL_BYTES_MAX: usize = 16 * OWNED_BYTES;
 
 /// A chunk grows no more once so much of it has left. Only a whole chunk is freed, so otherwise a peer that reads
 /// steadily and never catches up would keep all that it was ever sent in memory.
 const SENT_BYTES_MAX: usize = 64 * 1024;
 
-#[derive(Debug)]
-enum Chunk {
-    Owned(Vec<u8>),
-    Shared(Bytes),
-}
-
-impl Chunk {
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Self::Owned(bytes) => bytes,
-            Self::Shared(bytes) => bytes,
-        }
-    }
-}
-
 /// Bytes in the order in which they leave. An idle connection's buffer holds no memory.
 #[derive(Debug, Default)]
 pub struct OutputBuffer {
-    chunks: VecDeque<Chunk>,
+    /// The chunks that grow no more. Only a large body or a slow peer causes any.
+    closed: VecDeque<Bytes>,
+    /// The last chunk.
+    tail: Vec<u8>,
     /// Bytes of the first chunk that have left.
     sent: usize,
     len: usize,
@@ -53,51 +45,66 @@ impl OutputBuffer {
     }
 
     /// Appends what `write` writes.
+    #[inline]
     pub fn append<T>(&mut self, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
-        let mut tail = match self.chunks.pop_back() {
-            Some(Chunk::Owned(tail)) if self.sent < SENT_BYTES_MAX || !self.chunks.is_empty() => tail,
-            Some(closed) => {
-                self.chunks.push_back(closed);
-                Vec::with_capacity(OWNED_BYTES)
-            }
-            None => Vec::with_capacity(OWNED_BYTES),
-        };
-        let before = tail.len();
-        let written = write(&mut tail);
-        self.len += tail.len().saturating_sub(before);
-        self.chunks.push_back(Chunk::Owned(tail));
+        if self.tail.capacity() - self.tail.len() < SPARE_BYTES_MIN {
+            self.grow_if_small();
+        }
+        let before = self.tail.len();
+        let written = write(&mut self.tail);
+        self.len += self.tail.len().saturating_sub(before);
         written
     }
 
     /// Appends a body without copying it.
     pub fn append_shared(&mut self, body: Bytes) {
+        self.close_tail();
         self.len += body.len();
-        self.chunks.push_back(Chunk::Shared(body));
+        self.closed.push_back(body);
     }
 
     /// The first pieces that wait, for a vectored write. Answers how many of `slices` were filled.
     pub fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let mut filled = 0;
-        for (chunk, slice) in self.chunks.iter().zip(slices.iter_mut()) {
+        for (chunk, slice) in self.chunks().zip(slices.iter_mut()) {
             let skip = if filled == 0 { self.sent } else { 0 };
-            *slice = IoSlice::new(chunk.bytes().get(skip..).unwrap_or_default());
+            *slice = IoSlice::new(chunk.get(skip..).unwrap_or_default());
             filled += 1;
         }
         filled
     }
 
     /// Drops the first `count` bytes, which were written to the socket.
-    pub fn advance(&mut self, mut count: usize) {
-        self.len = self.len.saturating_sub(count);
-        while let Some(chunk) = self.chunks.front() {
-            let left = chunk.bytes().len().saturating_sub(self.sent);
-            if count < left {
-                self.sent += count;
-                return;
-            }
-            count -= left;
-            self.sent = 0;
-            self.chunks.pop_front();
+    pub fn advance(&mut self, count: usize) {
+        if count >= self.len {
+            *self = Self::default();
+            return;
+        }
+        self.len -= count;
+        self.sent += count;
+        while let Some(chunk) = self.closed.pop_front_if(|chunk| chunk.len() <= self.sent) {
+            self.sent -= chunk.len();
+        }
+        if self.closed.is_empty() && self.sent >= SENT_BYTES_MAX {
+            self.close_tail();
+        }
+    }
+
+    fn chunks(&self) -> impl Iterator<Item = &[u8]> {
+        let tail = Some(self.tail.as_slice()).filter(|tail| !tail.is_empty());
+        self.closed.iter().map(|chunk| &**chunk).chain(tail)
+    }
+
+    fn grow_if_small(&mut self) {
+        if self.tail.capacity() <= SMALL_BYTES_MAX {
+            let capacity = OWNED_BYTES.max(4 * self.tail.capacity());
+            self.tail.reserve_exact(capacity - self.tail.len());
+        }
+    }
+
+    fn close_tail(&mut self) {
+        if !self.tail.is_empty() {
+            self.closed.push_back(std::mem::take(&mut self.tail).into());
         }
     }
 }
@@ -113,7 +120,7 @@ mod tests {
         for _ in 0..1000 {
             output.append(|out| out.extend_from_slice(&[0; 1000]));
             output.advance(1000);
-            let kept: usize = output.chunks.iter().map(|chunk| chunk.bytes().len()).sum();
+            let kept: usize = output.chunks().map(<[u8]>::len).sum();
             assert!(output.len() == 1 && kept < 2 * SENT_BYTES_MAX, "{kept} bytes");
         }
     }
