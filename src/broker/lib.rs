@@ -162,7 +162,7 @@ impl Broker {
             timekeeping: Timekeeping::new(now.mono),
             insight: Insight::new(seed),
             readings_congested: false,
-            retained: Retained::default(),
+            retained: Retained::new(seed ^ 9),
             losses: Losses::default(),
             memos: Memos::default(),
             series_transaction: 0,

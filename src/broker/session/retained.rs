@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Mono;
@@ -14,10 +15,13 @@ use crate::ledger::held::Held;
 use crate::terms::policy::Policy;
 use crate::terms::queue::NEVER;
 
-/// The values, in the order of their addresses: a pattern's literal beginning limits the walk.
-#[derive(Debug, Default)]
+/// The values by address.
+#[derive(Debug)]
 pub(crate) struct Retained {
-    values: BTreeMap<Box<str>, Rc<Held>>,
+    values: Map<Rc<str>, Rc<Held>>,
+    /// The same addresses in order, so that a pattern's literal beginning limits the walk. A value that replaces
+    /// another does not touch them.
+    addresses: BTreeSet<Rc<str>>,
     /// The expiry times of the values that have one, by address and in order of time.
     expiries: BTreeMap<Box<str>, Mono>,
     expiring: BTreeSet<(Mono, Box<str>)>,
@@ -28,6 +32,17 @@ pub(crate) struct Retained {
 }
 
 impl Retained {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            values: hash_map::map(seed),
+            addresses: BTreeSet::new(),
+            expiries: BTreeMap::new(),
+            expiring: BTreeSet::new(),
+            bytes: 0,
+            deletion: None,
+        }
+    }
+
     pub fn len(&self) -> usize {
         self.values.len()
     }
@@ -44,10 +59,11 @@ impl Retained {
     pub fn has_room_for(&self, message: &Message, policy: &Policy) -> bool {
         let bytes = sent_bytes(message);
         let fits_without = |old_bytes| self.bytes - old_bytes + bytes <= policy.retained_bytes_max;
-        match self.get(&message.address).map(|old| sent_bytes(&old.message)) {
-            Some(old_bytes) => bytes <= old_bytes || fits_without(old_bytes),
-            None => self.len() < policy.retained_max && fits_without(0),
+        if self.len() < policy.retained_max && fits_without(0) {
+            return true;
         }
+        let old_bytes = self.get(&message.address).map(|old| sent_bytes(&old.message));
+        old_bytes.is_some_and(|old_bytes| bytes <= old_bytes || fits_without(old_bytes))
     }
 
     /// Sets the value of the message's address; answers the one that it replaces.
@@ -58,16 +74,19 @@ impl Retained {
             self.expiries.insert(held.message.address.clone(), expires_at);
             self.expiring.insert((expires_at, held.message.address.clone()));
         }
-        let old = self.values.insert(held.message.address.clone(), Rc::clone(held));
-        if let Some(old) = &old {
-            self.bytes -= sent_bytes(&old.message);
+        if let Some(value) = self.values.get_mut(&*held.message.address) {
+            self.bytes -= sent_bytes(&value.message);
+            return Some(std::mem::replace(value, Rc::clone(held)));
         }
-        old
+        let address = Rc::<str>::from(&*held.message.address);
+        self.addresses.insert(Rc::clone(&address));
+        self.values.insert(address, Rc::clone(held))
     }
 
     /// Forgets the value of `address`.
     pub fn remove(&mut self, address: &str) -> Option<Rc<Held>> {
         let old = self.values.remove(address)?;
+        self.addresses.remove(address);
         self.forget_expiry(address);
         self.bytes -= sent_bytes(&old.message);
         Some(old)
@@ -81,7 +100,7 @@ impl Retained {
     /// Makes each value that expires do so no later than `latest` says.
     pub fn expire_sooner(&mut self, latest: impl Fn(&Held) -> Mono) {
         for (address, at) in &mut self.expiries {
-            *at = self.values.get(address).map_or(*at, |held| latest(held).min(*at));
+            *at = self.values.get(&**address).map_or(*at, |held| latest(held).min(*at));
         }
         self.expiring = self.expiries.iter().map(|(address, at)| (*at, address.clone())).collect();
     }
@@ -124,13 +143,14 @@ impl Retained {
         self.deletion = self.deletion.and(Some(batch));
     }
 
+    /// All values, by address.
     pub fn values(&self) -> impl Iterator<Item = &Rc<Held>> {
-        self.values.values()
+        self.values_from(Bound::Unbounded)
     }
 
     /// The values from `start` on, by address.
     pub fn values_from<'a>(&'a self, start: Bound<&str>) -> impl Iterator<Item = &'a Rc<Held>> + use<'a> {
-        self.values.range::<str, _>((start, Bound::Unbounded)).map(|(_, held)| held)
+        self.addresses.range::<str, _>((start, Bound::Unbounded)).filter_map(|address| self.get(address))
     }
 
     /// The values from the address `from` on that may match `filter`, by address, each with whether it does.
@@ -140,10 +160,10 @@ impl Retained {
         from: &'a str,
     ) -> impl Iterator<Item = (&'a Rc<Held>, bool)> {
         let literal = literal_beginning(filter);
-        self.values
+        self.addresses
             .range::<str, _>((Bound::Included(literal.max(from)), Bound::Unbounded))
-            .take_while(move |(address, _)| address.starts_with(literal))
-            .map(move |(address, held)| (held, matches_text(filter, address)))
+            .take_while(move |address| address.starts_with(literal))
+            .filter_map(move |address| Some((self.get(address)?, matches_text(filter, address))))
     }
 }
 
@@ -179,7 +199,7 @@ mod tests {
     #[test]
     fn a_filter_finds_exactly_what_it_matches() {
         let addresses = ["a", "a/b", "a/b/c", "a/bc", "ab", "$SYS/x", "/", "/a", "b/x/c"];
-        let mut retained = Retained::default();
+        let mut retained = Retained::new(1);
         for address in addresses {
             assert!(retained.set(&held(address), NEVER).is_none());
         }
