@@ -124,8 +124,9 @@ struct Scan {
     wildcards: bool,
 }
 
-/// The rules that names and filters share, and whether there is a wildcard, in one pass over the bytes: this
-/// runs for each PUBLISH.
+/// The rules that names and filters share, and whether there is a wildcard. This runs for each PUBLISH, so
+/// the usual name takes one pass over its bytes.
+#[inline]
 fn scan(text: &str) -> Result<Scan, TopicError> {
     if text.is_empty() {
         return Err(TopicError::Empty);
@@ -133,20 +134,16 @@ fn scan(text: &str) -> Result<Scan, TopicError> {
     if text.len() > TOPIC_BYTES_MAX {
         return Err(TopicError::TooLong);
     }
-    let mut null = false;
-    let mut wildcards = false;
-    for byte in text.bytes() {
-        null |= byte == 0;
-        wildcards |= is_wildcard(byte);
-    }
-    if null {
+    // U+0000 and both wildcards sort before letters, digits and the usual separators.
+    let is_plain = text.bytes().fold(u8::MAX, u8::min) > b'+';
+    if !is_plain && text.contains('\0') {
         return Err(TopicError::NullCharacter);
     }
     // A shorter text cannot have as many separators.
     if text.len() >= TOPIC_LEVELS_MAX && text.split('/').count() > TOPIC_LEVELS_MAX {
         return Err(TopicError::TooManyLevels);
     }
-    Ok(Scan { wildcards })
+    Ok(Scan { wildcards: !is_plain && text.bytes().any(is_wildcard) })
 }
 
 /// A wildcard is a whole level, and `#` is the last. [MQTT-4.7.1-2], [MQTT-4.7.1-3]

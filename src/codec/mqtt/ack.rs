@@ -29,6 +29,7 @@ impl<'a> Acknowledgement<'a> {
         Self { packet_identifier, reason: ReasonCode::Success, properties: Properties::NONE }
     }
 
+    #[inline]
     pub(super) fn decode(
         body: &'a [u8],
         packet_type: PacketType,

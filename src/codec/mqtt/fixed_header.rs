@@ -27,6 +27,7 @@ impl FixedHeader {
     /// Reads the fixed header at the start of `input` and the bytes it takes, or `None` when more are needed.
     ///
     /// A first byte that no packet can start with is refused at once. `version` is `None` before CONNECT.
+    #[inline(always)]
     pub fn decode(
         input: &[u8],
         version: Option<ProtocolVersion>,
@@ -71,6 +72,7 @@ fn may_name_version_31(after_first: &[u8]) -> bool {
 ///
 /// MQTT 3.1 calls the bits unused or lets a client set DUP on PUBREL, SUBSCRIBE and UNSUBSCRIBE: ignored
 /// there.
+#[inline]
 fn check_flags(
     packet_type: PacketType,
     flags: u8,
@@ -99,6 +101,7 @@ pub(super) enum Sender {
 }
 
 /// Cuts the first packet out of `input`. Type, order and size are refused before the body is there.
+#[inline(always)]
 pub(super) fn cut(
     input: &[u8],
     version: Option<ProtocolVersion>,
@@ -124,6 +127,7 @@ pub(super) fn cut(
 }
 
 /// The first packet of a client is CONNECT and there is one CONNECT only; each side sends its own types.
+#[inline]
 fn check_order(
     packet_type: PacketType,
     version: Option<ProtocolVersion>,

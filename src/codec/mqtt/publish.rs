@@ -41,6 +41,7 @@ const QOS_SHIFT: u32 = 1;
 const RETAIN: u8 = 0b0001;
 
 impl<'a> Publish<'a> {
+    #[inline]
     pub(super) fn decode(
         header: FixedHeader,
         body: &'a [u8],
@@ -101,6 +102,7 @@ impl fmt::Debug for Publish<'_> {
 }
 
 /// Flags of the fixed header of a PUBLISH, checked before its body arrives.
+#[inline]
 pub(super) fn check_flags(flags: u8, version: Option<ProtocolVersion>) -> Result<(), ProtocolError> {
     let qos = qos(flags)?;
     if flags & DUP != 0 && qos == QualityOfService::AtMostOnce && version != Some(ProtocolVersion::V31) {

@@ -70,6 +70,7 @@ impl<'a> MqttReader<'a> {
     }
 
     /// Bytes behind a two-byte length.
+    #[inline]
     pub(super) fn binary(&mut self) -> Result<&'a [u8], ProtocolError> {
         let length = self.two_bytes()?;
         self.take(usize::from(length))
@@ -87,10 +88,12 @@ impl<'a> MqttReader<'a> {
     }
 
     /// UTF-8 encoded string that the caller checks for U+0000 together with its other characters.
+    #[inline]
     pub(super) fn topic_string(&mut self) -> Result<&'a str, ProtocolError> {
         utf8(self.binary()?)
     }
 
+    #[inline]
     pub(super) fn packet_identifier(&mut self) -> Result<PacketIdentifier, ProtocolError> {
         PacketIdentifier::new(self.two_bytes()?)
             .ok_or(ProtocolError::malformed("packet identifier is zero", "MQTT-2.3.1-1"))
@@ -114,6 +117,7 @@ fn utf8(bytes: &[u8]) -> Result<&str, ProtocolError> {
 }
 
 /// Appends the first byte and the remaining length of a packet and reserves room for its body.
+#[inline]
 pub(super) fn put_fixed_header(
     out: &mut Vec<u8>,
     first_byte: u8,
@@ -130,6 +134,7 @@ pub(super) fn put_fixed_header(
 
 /// Appends an integer of at most 268 435 455 in seven bits a byte, low bits first. A larger one leaves no
 /// bytes.
+#[inline]
 pub(super) fn put_variable_byte_integer(out: &mut Vec<u8>, value: usize) -> Result<(), EncodeError> {
     if value > REMAINING_LENGTH_MAX {
         return Err(EncodeError::PacketTooLarge);

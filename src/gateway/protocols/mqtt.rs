@@ -103,6 +103,7 @@ impl Gateway {
         taken
     }
 
+    #[inline]
     fn follow_mqtt_step(&mut self, now: Now, id: ConnectionId, next: Option<Next>) {
         match next {
             None | Some(Next::Continue) => {}
@@ -213,6 +214,7 @@ impl Gateway {
     }
 
     /// Calls `act` with an MQTT connection and its context.
+    #[inline]
     pub(super) fn with_mqtt<T>(
         &mut self,
         now: Now,

@@ -1,7 +1,6 @@
 //! The sockets of MQTT and AMQP clients: the table of them, writing their output, and closing them.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::io::{self, IoSlice};
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,6 +14,7 @@ use super::layers::Layers;
 use super::lingering_close::LingeringCloses;
 use super::stream::Stream;
 use crate::net::core::Core;
+use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
 use gatewayd_gateway::{End, Gateway};
@@ -40,7 +40,8 @@ enum Sent {
 /// The sockets of all MQTT and AMQP connections, by the gateway's identifier of each.
 pub(in crate::net) struct ClientSockets {
     core: Rc<Core>,
-    by_id: RefCell<HashMap<ConnectionId, Rc<ClientSocket>>>,
+    /// No peer chooses an identifier, so the hash needs no seed.
+    by_id: RefCell<Map<ConnectionId, Rc<ClientSocket>>>,
     /// Reads that have brought bytes since the last round.
     read_count: Cell<u32>,
     closed_peers: Rc<ClosedPeers>,
