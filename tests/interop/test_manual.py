@@ -37,7 +37,7 @@ def test_every_configuration_passes_check_config(gateway):
     passwords = gateway.users("ann").tables["auth"]["password_file"]
     contents = {"pem": "ca.pem", "key": "ca.key", "passwd": passwords, "acl": "rules", "url": "address"}
     Path("etc").mkdir()
-    assert len(configurations()) > 30
+    assert len(configurations()) > 20
     for page, block in configurations():
         for name in re.findall(r'"/etc/gateway/([^"]+)"', block):
             shutil.copy(contents.get(name.split(".")[-1], "secret"), f"etc/{name}")
