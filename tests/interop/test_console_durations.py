@@ -1,4 +1,4 @@
-"""The console reads durations with a parser of its own, which must agree with the table in docs/reference/values.md."""
+"""The console reads durations with a parser of its own, which must agree with the table in docs/reference/configuration.md."""
 
 import json
 import re
@@ -18,9 +18,10 @@ def read_by_the_console(texts):
 
 
 def test_the_console_takes_and_refuses_the_durations_of_the_manual():
-    row = re.search(r"^\| duration \|(.*)\|(.*)\|$", (ROOT / "docs/reference/values.md").read_text(), re.M)
+    row = re.search(r"^\| duration \|(.*)\|(.*)\|$", (ROOT / "docs/reference/configuration.md").read_text(), re.M)
     accepted, refused = (re.findall(r"`(.*?)`", cell) for cell in row.groups())
-    assert read_by_the_console(accepted) == [500, 30_000, 5 * MINUTE_MS, 90 * MINUTE_MS, 90 * MINUTE_MS, 7 * DAY_MS, 14 * DAY_MS]
+    expected = [500, 30_000, 5 * MINUTE_MS, 90 * MINUTE_MS, 90 * MINUTE_MS, 7 * DAY_MS, 14 * DAY_MS, 365 * DAY_MS]
+    assert read_by_the_console(accepted) == expected
     assert refused and read_by_the_console(refused) == [None] * len(refused)
 
 

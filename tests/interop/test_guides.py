@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from test_manual import blocks
 from test_setup import etc, on_a_machine_of_its_own  # noqa: F401
 
 SUDO = """case "$1 $2 $3" in
-    "gatewayd user add") echo "the password" | "$@" --password-stdin ;;
+    "gatewayd user add" | "gatewayd setup "* | "gatewayd transfer "*) echo "the password" | "$@" --password-stdin ;;
     "rabbitmqctl add_user "*) "$@" "the password" ;;
     "nano "*) echo "the password" >"$2" ;;
     "apt install "*) ;;
@@ -24,6 +25,8 @@ esac
 SYSTEMCTL = """verb=$1
 shift
 for unit; do
+    unit=${unit%.service}
+    [ "$verb" != is-active ] || exec test -e "/run/$unit.pid"
     if [ "$verb" != start ] && [ -e "/run/$unit.pid" ]; then
         kill "$(cat "/run/$unit.pid")"
         while kill -0 "$(cat "/run/$unit.pid")" 2>/dev/null; do sleep 0.05; done
@@ -33,6 +36,7 @@ for unit; do
     case $unit in
         gatewayd) start=gatewayd ready="gatewayd status" ;;
         mosquitto) start="mosquitto -c /etc/mosquitto/mosquitto.conf" ready="grep -q running /run/mosquitto.log" ;;
+        influxdb) start="influxd -config /etc/influxdb.conf" ready="curl -f 127.0.0.1:8086/ping" ;;
         rabbitmq-server) start=rabbitmq-server ready="grep -q completed.with /run/rabbitmq-server.log" ;;
     esac
     : >"/run/$unit.log"
@@ -43,6 +47,15 @@ for unit; do
         sleep 0.05
     done
 done
+"""
+
+WEBHOOK = """from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+class Hook(BaseHTTPRequestHandler):
+    def do_POST(self):
+        print(self.rfile.read(int(self.headers["Content-Length"])), flush=True)
+        self.send_response(204)
+        self.end_headers()
+ThreadingHTTPServer(("127.0.0.1", 9000), Hook).serve_forever()
 """
 
 TYPE = 'python "$0/tests/interop/programs/transcript.py" "$0/{}"'.format
@@ -64,35 +77,44 @@ def machine(gateway, etc):  # noqa: F811
     with (etc / "passwd").open("a") as users:
         users.write("gatewayd:x:0:0::/:/bin/false\nrabbitmq:x:0:0::/:/bin/false\n")
     (etc / "hosts").write_text("127.0.0.1 localhost gw central.example.com rabbit.example.com\n")
-    return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}")
+    return lambda script: on_a_machine_of_its_own(gateway, f"set -e\nexport GATEWAYD_CLOCK=trusted\n{script}", timeout=280)
 
 
 def commands(page):
     """The page's blocks of commands. Their temporary files go where the machine has a folder of its own."""
-    return [block.replace("/tmp/", "/run/") for block in blocks(page, "sh")]
+    return [block.replace("/tmp/", "/run/") for block in blocks(f"docs/guides/{page}.md", "sh")]
 
 
-def test_a_move_from_mosquitto_keeps_passwords_sessions_and_retained_messages(machine):
+def typed(page):
+    return TYPE(f"docs/guides/{page}.md") + "\n"
+
+
+def saved(page):
+    """The command that saves the page's first configuration where its first line says."""
+    block = blocks(f"docs/guides/{page}.md", "toml")[0]
+    return f"printf %s {shlex.quote(block)} >{block.split()[1]}\n"
+
+
+def move_from_mosquitto():
     Path("etc/mosquitto").mkdir()
     Path("etc/mosquitto/mosquitto.conf").write_text(
         "user root\npersistence true\npersistence_location /var/lib/mosquitto/\nlistener 1883\npassword_file /etc/mosquitto/passwd\n"
     )
-    printed = machine(f"""
+    return f"""
         mkdir /var/lib/mosquitto
-        mosquitto_passwd -c -b /etc/mosquitto/passwd ann secret
+        mosquitto_passwd -c -b /etc/mosquitto/passwd old secret
         systemctl start mosquitto
-        mosquitto_sub -u ann -P secret -i logger -c -q 1 -t 'status/#' -E
-        mosquitto_pub -u ann -P secret -q 1 -r -t status/boiler -m on
-        {TYPE("docs/guides/move-from-mosquitto.md")}
-        mosquitto_sub -u ann -P secret -i logger -c -q 1 -t other -v -C 1 -W 30
-        sed -i '/^.listener.http.$/,+1d' /etc/gateway.d/mosquitto.toml
+        mosquitto_sub -u old -P secret -i logger -c -q 1 -t 'status/#' -E
+        mosquitto_pub -u old -P secret -q 1 -r -t status/boiler -m on
+        {typed("move-from-mosquitto")}
+        mosquitto_sub -u old -P secret -i logger -c -q 1 -t other -v -C 1 -W 30 | grep -x 'status/boiler on'
+        sed -i -E '/^.listener.(http|amqp).$/,+1d' /etc/gateway.d/mosquitto.toml
         gatewayd reload
-        curl -fsu ann:secret http://127.0.0.1:8380/api/v1/caller
-    """)
-    assert "status/boiler on\n" in printed and '"viewer"' in printed
+        curl -fsu old:secret http://127.0.0.1:8380/api/v1/caller | grep '"viewer"'
+    """
 
 
-def test_a_move_from_rabbitmq_brings_queues_and_passwords(machine):
+def move_from_rabbitmq(password_file=None):
     """test_import_rabbitmq.py compares such definitions with RabbitMQ itself."""
     definitions = {
         "users": [user("app")],
@@ -101,61 +123,165 @@ def test_a_move_from_rabbitmq_brings_queues_and_passwords(machine):
         "queues": [queue("orders", "/")],
         "bindings": [binding("amq.topic", "orders", "orders.#", "/")],
     }
-    stand_in("rabbitmqctl", f"echo '{json.dumps(definitions)}' >$2")
-    printed = machine(f"""
-        {"".join(commands("docs/guides/move-from-rabbitmq.md"))}
+    export, convert, append, switch, check = commands("move-from-rabbitmq")
+    return f"""
+        echo '{json.dumps(definitions)}' >{export.split()[-1]}
+        {convert}{append.replace("/etc/gateway/passwd", password_file) if password_file else ""}{switch}{check}
         mosquitto_pub -u app -P app -q 1 -t orders/new -m 'order 7'
-        gatewayd queue peek orders
-    """)
-    assert "order 7" in printed
+        gatewayd queue peek orders | grep 'order 7'
+    """
 
 
-def test_the_whole_plant_takes_readings_and_lots(machine):
-    machine(f'ln -s "$0/examples" && {TYPE("examples/plant/README.md")}')
+def move_from_influxdb():
+    Path("etc/influxdb.conf").write_text(
+        'reporting-enabled = false\n[meta]\ndir = "/run/meta"\n[data]\ndir = "/run/data"\nwal-dir = "/run/wal"\n'
+    )
+    lines = [f'°C,entity_id=t{n % 9} value={n / 8},state="on",n={n}i {1_764_000_000 + n}000000000\n' for n in range(600)]
+    Path("etc/points").write_text("".join(lines))
+    return f"""
+        systemctl start influxdb
+        influx -execute 'CREATE DATABASE home; CREATE DATABASE back'
+        curl -fs '127.0.0.1:8086/write?db=home' --data-binary @/etc/points
+        ln -s "$0/examples"
+        {typed("move-from-influxdb")}
+        grep -w 600 counts.txt
+        curl -fs '127.0.0.1:8086/write?db=back' --data-binary @new.txt
+        influx -database back -execute 'SELECT count(n) FROM /./' | grep -w 600
+        systemctl stop influxdb
+    """
 
 
-def test_a_metered_line_brings_every_reading_to_the_far_end(gateway, machine):
-    """Both machines share one network, so the server's own listeners on loopback are switched off."""
-    page = "docs/guides/metered-line.md"
-    certificate, password, start, publish, query = commands(page)
-    server, site = blocks(page, "toml")
-    shutil.copytree("etc", "central/etc", symlinks=True)
-    Path("central/etc/gateway.d/10-sites.toml").write_text(server)
-    Path("central/etc/gateway.d/90-test.toml").write_text("".join(f"listener.{name}.enabled = false\n" for name in ["mqtt", "amqp", "http"]))
-    Path("etc/gateway.d/20-central.toml").write_text(site)
+def notify():
+    """The webhook takes everything. tests/program/uplink/recipes.rs holds each recipe to its service's rules."""
+    Path("etc/webhook.py").write_text(WEBHOOK)
+    return f"""
+        python /etc/webhook.py >phone.txt 2>/dev/null &
+        until curl -so /dev/null 127.0.0.1:9000; do sleep 0.05; done
+        echo http://127.0.0.1:9000/hook | install -m 0640 /dev/stdin /etc/gateway/slack.url
+        printf %s {shlex.quote(blocks("docs/guides/notify.md", "toml")[0])} >/etc/gateway.d/40-phone.toml
+        {"".join(commands("notify"))}
+        grep -i test phone.txt
+    """
+
+
+def other_machine(name):
+    """Makes the command `on-NAME`, which runs its input on a new installation in the same network."""
+    shutil.copytree("etc", f"{name}/etc", symlinks=True)
     mounts = ""
     for folder in ["etc", "run", "var/lib"]:
-        Path("central", folder).mkdir(parents=True, exist_ok=True)
-        mounts += f"mount --bind {gateway.folder}/central/{folder} /{folder}; "
-    stand_in("on-server", f'unshare -m sh -ec "{mounts} $(cat)"')
-    # The page sleeps where a person would wait.
-    confirmed = """until gatewayd uplink ls --json | grep -Eq '"confirmed": ?1000'; do sleep 0.05; done"""
-    printed = machine(f"""
-        on-server <<'END'\n{certificate}systemctl restart gatewayd\nEND
-        cp {gateway.folder}/central/etc/gateway/central.pem /etc/gateway/
-        {password}{start}{publish.replace("sleep 5", confirmed)}
-        on-server <<'END'\n{query}gatewayd query readings --agg 'count(n)' --format jsonl\nEND
-    """)
-    assert '{"count(n)": 1000}' in printed
-    assert int(re.search(r'"bytes_sent": ?(\d+)', printed)[1]) < 18 * 1000
+        Path(name, folder).mkdir(parents=True, exist_ok=True)
+        mounts += f"mount --bind {Path(name, folder).resolve()} /{folder}; "
+    stand_in(f"on-{name}", f'unshare -m sh -ec "{mounts} cd /run; $(cat)"')
+    return Path(name).resolve()
 
 
-def test_a_reading_is_forwarded_to_a_new_rabbitmq(machine):
+def leave_ports_to_the_servers():
+    """They share the gateway's network, and have loopback as their address."""
+    return """
+        printf '%s\\n' 'listener.mqtts.bind = "192.168.1.20:8883"' 'listener.amqps.bind = "192.168.1.20:5673"' >/etc/gateway.d/90-test.toml
+        systemctl restart gatewayd
+    """
+
+
+def forward_to_rabbitmq():
     """RabbitMQ's commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
-    page = "docs/guides/forward-to-rabbitmq.md"
-    install, declare, password, start, publish, count = commands(page)
+    install, declare, password, start, publish, count = commands("forward-to-rabbitmq")
     usr = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "gatewayd/trixie/usr")
     for name in ["rabbitmq-server", "rabbitmqctl"]:
         stand_in(name, f"""HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec unshare -m sh -c \\
             'mount --bind {usr} /usr && exec /usr/lib/rabbitmq/bin/{name} "$@"' - "$@"
         """)
     Path("etc/rabbitmq").mkdir()
-    Path("etc/gateway.d/20-cloud.toml").write_text(*blocks(page, "toml"))
-    machine(f"""
+    Path("etc/rabbitmq/rabbitmq.conf").write_text("listeners.tcp = none\n")
+    return f"""
         mkdir /var/lib/rabbitmq
-        {install}{declare}
+        ({install}{declare})
         cp /etc/rabbitmq/server.pem /etc/gateway/rabbit.pem
-        {password}{start}{publish}
-        until gatewayd uplink ls | grep -q 'confirmed 1'; do sleep 0.05; done
+        {password}{saved("forward-to-rabbitmq")}{start}{publish}
+        until gatewayd uplink ls | grep -q '^cloud.*confirmed 1'; do sleep 0.05; done
         until {count.strip()} | grep -q '^readings.1$'; do sleep 1; done
-    """)
+    """
+
+
+def metered_line():
+    admit, install, start, publish, query = commands("metered-line")
+    central = other_machine("central")
+    (central / "etc/gateway.d/90-test.toml").write_text(
+        'listener.mqtt.bind = "127.0.0.1:1884"\nlistener.amqp.enabled = false\nlistener.http.enabled = false\n'
+    )
+    ports = "sed -i 's/.::.:8883/127.0.0.1:8883/; s/:5671/:5674/; s/:8443/:8444/' /etc/gateway.d/50-setup.toml"
+    admit = admit.replace("sudo gatewayd reload", f"{ports}; sudo gatewayd reload")
+    # The page sleeps where a person would wait.
+    confirmed = "until gatewayd uplink ls | grep -q '^central.*confirmed 1000'; do sleep 0.05; done"
+    return f"""
+        on-central <<'END'\nsystemctl start gatewayd\n{admit}END
+        (cd {central}/run; {install})
+        {saved("metered-line")}{start}{publish.replace("sleep 5", confirmed).strip()} >{central}/uplinks.json
+        on-central <<'END'\n{query}gatewayd query readings --agg 'count(n)' --format jsonl | grep -w 1000\nEND
+    """
+
+
+def forward_to_clouds():
+    """No cloud is asked: their settings are only checked beside all the others."""
+    return f"""
+        gatewayd cert device aws
+        {commands("forward-to-aws-iot")[1]}{saved("forward-to-aws-iot")}{commands("forward-to-azure")[1]}{saved("forward-to-azure")}
+        echo 'HostName=plant-hub.azure-devices.net;DeviceId=north;SharedAccessKey=c2VjcmV0' >/etc/gateway/azure.secret
+        gatewayd check-config
+        rm /etc/gateway.d/20-aws.toml /etc/gateway.d/20-azure.toml
+    """
+
+
+def replace_the_machine():
+    """The new machine has what each earlier guide has left."""
+    pack, unpack = commands("replace-the-machine")
+    spare = other_machine("spare")
+    shutil.rmtree(spare / "etc/mosquitto")
+    return f"""
+        mkdir -p /run/systemd/system {spare}/run/systemd/system
+        {pack}
+        cp plant.transfer {spare}/run
+        on-spare <<'END'
+            systemctl start gatewayd
+            {unpack}
+            gatewayd queue peek orders | grep 'order 7'
+            gatewayd retained ls | grep status/boiler
+            gatewayd alarm history | grep sensors/freezer/fish
+            gatewayd query hourly --format jsonl | grep -F 21.5
+            gatewayd poll ls | grep meter
+            for uplink in slack cloud central; do gatewayd uplink test $uplink; done\nEND
+        influx -port 8380 -username grafana -password 'the password' -database home -execute 'SELECT count(n) FROM /./' | grep -w 600
+        curl -fs --cacert ca.pem -u 'ann:the password' https://192.168.1.20:8443/api/v1/caller | grep '"admin"'
+        mosquitto_pub -h 192.168.1.20 -p 8883 --cafile ca.pem -u old -P secret -q 1 -r -t sensors/old -m 7
+        mosquitto_sub -t sensors/old -C 1 -W 30
+    """
+
+
+def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
+    steps = [
+        move_from_mosquitto(),
+        typed("let-devices-in"),
+        move_from_rabbitmq("/etc/mosquitto/passwd"),
+        typed("alarms"),
+        notify(),
+        typed("keep-ten-years"),
+        typed("grafana"),
+        move_from_influxdb(),
+        leave_ports_to_the_servers(),
+        forward_to_rabbitmq(),
+        metered_line(),
+        typed("read-a-modbus-meter"),
+        forward_to_clouds(),
+        replace_the_machine(),
+    ]
+    machine("\n".join(steps))
+    (central,) = (uplink for uplink in json.loads(Path("central/uplinks.json").read_text()) if uplink["name"] == "central")
+    assert int(re.search(r'"bytes_sent": (\d+)', json.dumps(central))[1]) < 18 * 1000
+
+
+def test_a_move_from_rabbitmq_gives_a_new_gateway_its_first_users(machine):
+    machine(move_from_rabbitmq())
+
+
+def test_the_whole_plant_takes_readings_and_lots(machine):
+    machine(f'ln -s "$0/examples" && {TYPE("examples/plant/README.md")}')

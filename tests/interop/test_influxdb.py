@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlencode
 
-from helpers.gateway import HOST, PORTS, PROGRAM, ROOT, run, unused_ports
+from helpers.gateway import HOST, PORTS, ROOT, run, unused_ports
 
 T0 = 1_764_000_000_000
 
@@ -342,15 +342,9 @@ def test_clients_log_in_write_and_see_only_their_own(gateway):
     assert "secret" not in gateway.stop().log(), "a refusal is logged without the password"
 
 
-def blocks(page, language):
-    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.M | re.S)
-
-
-def test_the_guide_to_grafana_works_as_typed(gateway):
+def test_the_panels_of_the_guide_to_grafana_have_answers(gateway):
     gateway.start()
-    *commands, printed = blocks("guides/grafana.md", "console")[0].splitlines()
-    script = "\n".join(command.removeprefix("$ ") for command in commands)
-    assert run("sh", "-ec", script.replace("127.0.0.1:8380", gateway.address("http"))).strip() == printed
+    call("/api/v1/publish", "21.5", topic="sensors/hall/temp")
     call("/api/v1/publish", '{"pos": {"speed": 3}, "kwh": 7}', topic="sensors/van")
     panels = re.findall(r"\| `(S.*)` \|", (ROOT / "docs/guides/grafana.md").read_text())
     assert len(panels) == 4
@@ -358,29 +352,30 @@ def test_the_guide_to_grafana_works_as_typed(gateway):
         assert values(panel.replace("$timeFilter", "time > now() - 1h").replace("$__interval", "1m"), db="gateway"), panel
 
 
-def test_the_guide_to_a_move_works_as_typed(gateway):
-    """Debian has no influx_inspect, so the test writes the file that it would export."""
-    gateway.set("collection.home", retention="").start()
-    head = "# DDL\nCREATE DATABASE home WITH NAME autogen\n# DML\n# CONTEXT-DATABASE:home\n# CONTEXT-RETENTION-POLICY:autogen\n"
-    lines = [f'°C,entity_id=t{n % 9} value={n / 8},state="on",n={n}i {T0 + n}000000\n' for n in range(6000)]
-    Path("home.txt").write_text(head + "".join(lines))
-    commands = "".join(blocks("guides/move-from-influxdb.md", "sh")).splitlines()
-    cardinality, _, importing, theirs, ours, back = commands
+def test_an_exported_database_comes_over_point_for_point(gateway):
+    """By `import readings` as in the guide, and by the shell of InfluxDB with the head that influx_inspect writes."""
+    gateway.start()
+    lines = [f'°C,entity_id=t{n % 9} value={n / 8},state="on",n={n}i {T0 + n}000007' for n in range(6000)]
+    lines += [
+        rf'a\ b\,c,x\=y=1\ 2\,3 big=9007199254740993i,on=true,t\ x="say \"hi\" \\ bye" {T0}000001',
+        rf"a\ b\,c tiny=1e-300,on=false {T0}000002",
+    ]
     with influxd() as influxdb:
-
-        def typed(command, address):
-            host, port = address.split(":")
-            return run("sh", "-c", command.replace(" -port 8380", "").replace("influx ", f"influx -host {host} -port {port} "))
-
-        typed(importing, influxdb)
-        assert typed(cardinality, influxdb).split()[-1] == "9"
+        assert call("/write", "\n".join(lines).encode(), server=influxdb, db="d") == (204, "")
+        exported = run(ROOT / "examples/influxdb/export-database", "d", "--url", f"http://{influxdb}")
+        run(ROOT / "examples/influxdb/export-database", "missing", "--url", f"http://{influxdb}", status=1)
+        Path("d.txt").write_text(exported)
+        head = "# DDL\nCREATE DATABASE home WITH NAME autogen\n# DML\n# CONTEXT-DATABASE:home\n# CONTEXT-RETENTION-POLICY:autogen\n"
+        Path("home.txt").write_text(head + exported)
+        call("/query", "", q="CREATE DATABASE d")
         for _ in ["imported", "imported again"]:
-            typed(importing, gateway.address("http"))
-        counts = typed(theirs, influxdb)
-        assert "6000" in counts and typed(ours, gateway.address("http")) == counts
-        run("sh", "-c", back.replace("gatewayd", f"{PROGRAM} --config {gateway.folder}/gateway.toml").replace("2026", "2025"))
-        assert call("/write", Path("new.txt").read_bytes(), server=influxdb, db="export") == (204, "")
-        assert values('SELECT count(n) FROM "°C"', server=influxdb, db="export") == [[0, 6000]]
+            gateway.verb("import readings d.txt --collection d")
+            run("influx", "-host", HOST, "-port", str(PORTS["http"]), "-import", "-path", "home.txt", "-precision", "ns")
+        for statement in ['SELECT * FROM "°C" GROUP BY *', 'SELECT * FROM "a b,c"']:
+            theirs = ask(statement, server=influxdb, epoch="ns")
+            assert theirs["series"]
+            for database in ["d", "home"]:
+                assert is_same(ask(statement, db=database, epoch="ns"), theirs), (database, statement)
 
 
 def write_within_and_beyond_the_limits():

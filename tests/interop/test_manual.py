@@ -40,6 +40,7 @@ def test_every_configuration_passes_check_config(gateway):
     assert len(configurations()) > 20
     for page, block in configurations():
         for name in re.findall(r'"/etc/gateway/([^"]+)"', block):
+            Path("etc", name).parent.mkdir(exist_ok=True)
             shutil.copy(contents.get(name.split(".")[-1], "secret"), f"etc/{name}")
             os.chmod(f"etc/{name}", 0o600)
         # The name is for the message of a failure.
@@ -51,9 +52,6 @@ def test_every_configuration_passes_check_config(gateway):
 PAGES = [
     "README.md",
     "docs/tour.md",
-    "docs/guides/alarms.md",
-    "docs/guides/keep-ten-years.md",
-    "docs/guides/read-a-modbus-meter.md",
     "examples/quick-start/README.md",
     "examples/tls/README.md",
 ]

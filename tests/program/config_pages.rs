@@ -9,6 +9,10 @@ use gatewayd_config::{Schema, SiteConfig, schemas};
 
 /// Characters of a comment line in the shipped file.
 const WIDTH: usize = 118;
+/// What every secret takes. The page says it once.
+const SECRET_FORMS: &str = r#"text, { file = "PATH" }, { credential = "NAME" } or { env = "NAME" }"#;
+/// From this heading on, the page is written by hand.
+const VALUES_HEADING: &str = "\n## Times, sizes and filters\n";
 
 /// `config/gateway.toml`: every key with its default, commented out.
 pub fn shipped_file() -> String {
@@ -51,13 +55,19 @@ fn template(section: &Schema) -> String {
 /// `docs/reference/configuration.md`.
 pub fn markdown() -> String {
     let mut out = format!(
-        "# Configuration\n\n<!-- Generated from src/config. -->\n\n{}\n",
-        INTRODUCTION.join("\n\n").replace("Sizes and durations", "[Sizes and durations](values.md)")
+        "# Configuration\n\n<!-- Generated from src/config, except for the last section. -->\n\n{}\n",
+        INTRODUCTION
+            .join("\n\n")
+            .replace("Sizes and durations", "[Sizes and durations](#times-sizes-and-filters)")
     );
     for section in schemas() {
         let mut keys = section.manual();
-        let shared =
-            if section.header() == "[bridge.NAME]" { take_uplink_keys(&mut keys) } else { String::new() };
+        keys.retain(|(name, _)| name != "fields.NAME");
+        let shared = match &*section.header() {
+            "[bridge.NAME]" => take_uplink_keys(&mut keys),
+            "[poll.NAME]" => take_field_keys(&mut keys),
+            _ => String::new(),
+        };
         out += &format!("\n## `{}`\n\n{}{shared}\n\n", section.header(), section.about);
         out += "| key | default | meaning (values) |\n|---|---|---|\n";
         for (name, key) in &keys {
@@ -67,9 +77,12 @@ pub fn markdown() -> String {
                 &format!("| `{name}` | {default} | {}{} |\n", key.summary.replace('|', "\\|"), values(key));
         }
     }
+    out += &format!("\n## Secrets\n\nA secret is written as {SECRET_FORMS}.\n");
     out += "\n## Fixed limits\n\n| of | limit |\n|---|---|\n";
     out.extend(fixed_limits().iter().map(|(what, limit)| format!("| {what} | {limit} |\n")));
-    out
+    let page = std::fs::read_to_string("docs/reference/configuration.md").unwrap();
+    let (_, written) = page.split_once(VALUES_HEADING).unwrap();
+    out + VALUES_HEADING + written
 }
 
 /// Replaces the keys that a bridge shares with an uplink by a sentence.
@@ -87,15 +100,24 @@ fn take_uplink_keys(keys: &mut Vec<(String, Entry)>) -> String {
     )
 }
 
+/// Replaces the keys that the fields of a poll share with those of a route by a sentence.
+fn take_field_keys(keys: &mut Vec<(String, Entry)>) -> String {
+    let route = schemas().iter().find(|section| section.name == "ingest").unwrap().manual();
+    keys.retain(|(name, _)| !name.starts_with("fields.") || route.iter().all(|(other, _)| other != name));
+    " A field has one address in place of `byte`, and the other keys of [a route's fields](#ingestname)."
+        .to_owned()
+}
+
 /// The range or the choices of a key, and what `""` means. Its default and summary show a plain type already.
 fn values(key: &Entry) -> String {
     let is_shown = |part: &str| match part {
         "\"\": none" => key.value.as_deref() == Some("\"\""),
-        _ if part.starts_with("a rate") => false,
+        _ if part.starts_with("a rate") || part.starts_with('[') => false,
         _ if part.contains("such as") || part.contains("queue:NAME") => true,
         _ => !(part.contains('"') || part.contains(" to ")),
     };
-    let parts: Vec<_> = key.form.takes.split("; ").filter(|part| !is_shown(part)).collect();
+    let takes = key.form.takes.replace(SECRET_FORMS, "[a secret](#secrets)");
+    let parts: Vec<_> = takes.split("; ").filter(|part| !is_shown(part)).collect();
     if parts.is_empty() { String::new() } else { format!(" ({})", parts.join("; ").replace(" to ", "–")) }
 }
 

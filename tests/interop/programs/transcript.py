@@ -2,9 +2,11 @@
 
 usage: transcript.py PAGE
 In the page's output `...` matches any text, and runs of white space are alike.
+A `toml` block that begins with a path in a comment is saved there.
 """
 
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -20,8 +22,12 @@ sleep() {
 }
 """
 
-blocks = "".join(re.findall(r"^```console\n(.*?)^```", Path(sys.argv[1]).read_text(), re.M | re.S))
-steps = [step.split("\n", 1) for step in re.split(r"^\$ ", blocks, flags=re.M)[1:]]
+steps = []
+for language, block in re.findall(r"^```(console|toml)\n(.*?)^```", Path(sys.argv[1]).read_text(), re.M | re.S):
+    if language == "console":
+        steps += [step.split("\n", 1) for step in re.split(r"^\$ ", block, flags=re.M)[1:]]
+    elif path := re.match(r"# (/\S+)\n", block):
+        steps.append([f"printf %s {shlex.quote(block)} >{path[1]}", ""])
 assert steps, "the page has no commands"
 script = PRELUDE + "".join(f'{command}\necho "@@$?"\n' for command, _ in steps) + "kill $(jobs -p)"
 output = subprocess.run(["bash", "-c", script], stdout=subprocess.PIPE, text=True, timeout=100).stdout
