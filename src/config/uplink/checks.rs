@@ -193,6 +193,14 @@ fn check_templates(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>
         match references(template).map(|names| names.into_iter().find(|name| !known.contains(&name.as_str())))
         {
             Ok(None) => {}
+            // The value of a header may be a key, so no part of it is repeated.
+            _ if key == "headers" => {
+                let known = known.join("}, {");
+                report.refuse(
+                    key,
+                    format!("a value has a brace that is no placeholder; known are {{{known}}}"),
+                );
+            }
             Ok(Some(name)) => report
                 .refuse(key, format!("{{{name}}} is unknown here; known are {{{}}}", known.join("}, {"))),
             Err(why) => report.refuse(key, why),

@@ -58,6 +58,18 @@ fn only_names_of_an_uplink_are_passed_on_and_no_message_repeats_the_rest() {
 }
 
 #[test]
+fn a_mistake_in_a_header_does_not_repeat_its_value() {
+    let daemon = Daemon::new("marked-header", "");
+    for value in [format!("{{{MARKER}}}"), format!("{{\"key\": \"{MARKER}\"}}"), format!("a{{{MARKER}")] {
+        fs::write(daemon.config(), format!("[uplink.a]\nurl = 'http://localhost'\nheaders.Key = '{value}'"))
+            .unwrap();
+        let loaded = SiteConfig::load(Some(&daemon.config()), &Files { state_path: daemon.state() });
+        let errors = format!("{:?}", loaded.unwrap_err());
+        assert!(errors.contains("no placeholder") && !errors.contains(MARKER), "{errors}");
+    }
+}
+
+#[test]
 fn no_default_setting_is_hidden() {
     let effective = SiteConfig::default().show_effective();
     assert_eq!(harmless_settings(&effective), effective);
