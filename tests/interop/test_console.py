@@ -23,6 +23,15 @@ def test_a_browser_does_every_task_on_a_desktop_and_a_phone(gateway):
     run("node", PROGRAMS / "page.cjs", *addresses, cwd=ROOT, timeout=600)
 
 
+def test_a_line_breaks_at_an_outage_and_not_at_a_slower_pace():
+    script = """
+        const { runsOf } = await import(process.argv[1]);
+        console.log(runsOf(process.argv.slice(2).map(time => ({ time: Number(time) }))).map(run => run.length).join());
+    """
+    times = [0, 30, 60, *range(90, 100), 200, *range(300, 305)]
+    assert run("node", "--input-type=module", "-e", script, ROOT / "src/http/page/scales.js", *map(str, times)).strip() == "13,1,5"
+
+
 def test_a_browser_shows_the_plant_by_name_with_its_alarms_charts_and_a_wall_display(gateway):
     gateway.users(ada="secret").set("auth", admins=["ada"]).set("ingest.readings", time="at")
     gateway.set("rule.warm", topics=["sensors/0x00158d0001a2b301"], clear="temperature < -17", **{"raise": "temperature > -15"})

@@ -3,7 +3,7 @@
 import { get, roleButton, send } from "./api.js";
 import { chartAddress, watchedFields } from "./charted.js";
 import { button, confirmed, dim, element, notify, picked, pill, prose, topicText } from "./dom.js";
-import { age, HOUR, localTime, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
+import { age, HOUR, localTime, MINUTE, now, shortened, tagsParameter, tagsText, withoutOverrides, words } from "./format.js";
 import { SERIES_MAX } from "./plot.js";
 import { ageColumn, choice, countColumn, momentColumn, PagedTable, Table, textColumn, topicColumn, wordColumn } from "./table.js";
 
@@ -91,15 +91,19 @@ async function openChart(alarm, isOpen) {
   if (!tile?.main) throw new Error(`There is no reading of ${alarm.topic} to chart.`);
   const watched = watchedFields(rule, tile);
   const values = watched.length > 0 ? watched : [tile.main];
-  const hours = Math.ceil((2 * (now() - alarm.since_ms)) / HOUR);
+  // A young alarm of a quick sensor would be a mere line in the chart of an hour.
+  const spanMs = Math.max(2 * (now() - alarm.since_ms), Math.min(HOUR, 4 * tile.stale_after_ms));
+  const span = spanMs < HOUR ? `${Math.ceil(spanMs / MINUTE)}m` : `${Math.ceil(spanMs / HOUR)}h`;
   const around = { from: String(alarm.since_ms - 3 * HOUR), to: String(Math.min(now(), alarm.time_ms + 3 * HOUR)) };
-  location.hash = chartAddress(tile, values.slice(0, SERIES_MAX), isOpen ? { span: `${Math.max(1, hours)}h` } : around);
+  location.hash = chartAddress(tile, values.slice(0, SERIES_MAX), isOpen ? { span } : around);
 }
 
 /** @param {Series} series */
 async function acknowledge(series) {
-  await send("POST", ["rules", series.rule, "ack"], selecting(series));
-  notify(`The alarm ${series.rule} is acknowledged.`);
+  /** @type {Api.AlarmsAcknowledged} */
+  const { acknowledged } = await send("POST", ["rules", series.rule, "ack"], selecting(series));
+  if (acknowledged > 0) notify(`The alarm ${series.rule} is acknowledged.`);
+  else notify("Nothing was acknowledged. The alarm may have ended, or somebody else was quicker.", "warn");
 }
 
 /** @param {Series} series */

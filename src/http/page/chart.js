@@ -16,7 +16,8 @@ const KEY_STEPS = 50;
 function pointAt({ isState, period, points }, time) {
   if (isState || period) return points.findLast(point => point.time <= time && time < (point.until ?? Infinity));
   const [nearest] = points.toSorted((a, b) => Math.abs(a.time - time) - Math.abs(b.time - time));
-  return nearest && Math.abs(nearest.time - time) <= gapMs(points) / 2 ? nearest : undefined;
+  const isOnLine = runsOf(points).some(run => run[0].time <= time && time <= run[run.length - 1].time);
+  return nearest && (isOnLine || Math.abs(nearest.time - time) <= gapMs(points) / 2) ? nearest : undefined;
 }
 
 /** @param {Line} line @param {Point | undefined} point */

@@ -12,6 +12,8 @@ import { periodStart } from "./scales.js";
 
 const FORMS = ["line", "band", "day", "month"];
 const LIMIT_WORDS = new Map([[">", "above"], [">=", "from"], ["<", "below"], ["<=", "up to"]]);
+/** A live chart of a long span asks for new points after this time at the latest. */
+const PAUSE_MS_MAX = 5 * SECOND;
 
 /** Grows whenever what is known of the tiles may be out of date. */
 let edition = 0;
@@ -171,13 +173,15 @@ export class Charted {
   }
 
   /**
-   * A live chart asks only for its newest points, and for all once a minute: readings can arrive late.
+   * A live chart asks for its newest points when it has moved by half a point, and for all once a minute: readings can arrive late.
    * @param {Span} span @param {number} everyMs
    */
   async #points(span, everyMs) {
     const old = this.#loaded?.step === everyMs ? this.#loaded : null;
     if (old?.span === span) return old.points;
     const goesOn = old !== null && old.span.from <= span.from && old.span.to <= span.to && now() < old.loadedAt + MINUTE;
+    const movedMs = goesOn ? Math.max(span.from - old.span.from, span.to - old.span.to) : Infinity;
+    if (old?.points.length && movedMs < Math.min(everyMs / 2, PAUSE_MS_MAX)) return old.points;
     const since = goesOn ? Math.max(span.from, Math.floor((old.span.to - 5 * SECOND) / everyMs) * everyMs) : span.from;
     let points = await this.#queryPoints({ since: isoTime(since), until: isoTime(span.to), every: `${everyMs}ms` });
     if (since > span.from && old) points = [...old.points.filter(point => point.time < since), ...points];

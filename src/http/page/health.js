@@ -126,8 +126,9 @@ async function acknowledgeAll() {
 
 async function reloadConfiguration() {
   /** @type {Api.Reloaded} */
-  const { changed, needs_restart: restart } = await send("POST", ["reload"]);
-  notify(`Reloaded: ${changed.join(", ") || "nothing was different"}.${restart.length > 0 ? ` Needs a restart: ${restart.join(", ")}.` : ""}`);
+  const { changed, needs_restart: restart, warnings } = await send("POST", ["reload"]);
+  const outcome = `Reloaded: ${changed.join(", ") || "nothing was different"}.${restart.length > 0 ? ` Needs a restart: ${restart.join(", ")}.` : ""}`;
+  notify([outcome, ...warnings].join("\n").replaceAll("`", ""), warnings.length + restart.length > 0 ? "warn" : "good");
   examinedAt = -Infinity;
 }
 

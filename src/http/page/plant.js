@@ -12,8 +12,9 @@ import { tileElement } from "./tile.js";
 /** @import { Query } from "./api.js" */
 
 const PAGE_TILES = 60;
-/** Alarms above the tiles. A phone has room for one. */
-const alarmsMax = () => (matchMedia("(max-width: 44rem)").matches ? 1 : 3);
+const isPhone = () => matchMedia("(max-width: 44rem)").matches;
+/** Alarms above the tiles. */
+const alarmsMax = () => (isPhone() ? 1 : 3);
 
 const search = typedById("tile-search", HTMLInputElement);
 const groupChoice = typedById("tile-group", HTMLSelectElement);
@@ -57,7 +58,7 @@ function linkedTile(tile, { total, line_step_ms: stepMs }) {
   const values = tile.fields.filter(({ field }) => field === main?.field || alarm?.limits.some(limit => limit.field === field));
   const href = chartAddress(tile, values, { span: "1d", ...(total > PAGE_ROWS ? { search: name } : null) });
   const handling = alarm?.acknowledged_by ? ", seen" : alarm?.muted_until_ms ? ", muted" : "";
-  const note = alarm?.state === "raised" ? `${handling}: ${alarm.rule}` : handling;
+  const note = alarm?.state === "raised" && !isPhone() ? `${handling}: ${alarm.rule}` : handling;
   const [line, gapMax] = [lines.get(id) ?? null, tile.stale_after_ms / stepMs];
   return tileElement({ name, href, main, stale, line, gapMax, alarm: alarm?.state ?? null, note }, editButton(tile));
 }
@@ -99,10 +100,18 @@ function showFilters({ groups, alarms, stale, total, tiles }) {
   next.disabled = offset + tiles.length >= total;
 }
 
+/** An alarm that nobody attends to comes first, and then a raised one before a silence. @param {Api.Alarm} alarm */
+const urgency = ({ state, acknowledged_by: by, muted_until_ms: until }) => 2 * Number(by === null && until === null) + Number(state === "raised");
+
 /** @param {Api.Alarms} alarms */
-function showOpenAlarms({ newest, raised, silent }) {
+async function showOpenAlarms({ newest, raised, silent }) {
+  const silences = newest.filter(alarm => alarm.state === "silent");
+  // Sensors that fall silent together must not push a warm freezer off the page.
+  const lacksRaised = raised > newest.length - silences.length;
+  /** @type {Api.Alarm[]} */
+  const open = lacksRaised ? [...(await get(["alarms"], { state: "raised", limit: PAGE_ROWS })), ...silences] : newest;
   /** @type {HTMLElement[]} */
-  const shown = newest.toSorted((a, b) => Number(b.state === "raised") - Number(a.state === "raised")).slice(0, alarmsMax()).map(alarmLine);
+  const shown = open.toSorted((a, b) => urgency(b) - urgency(a)).slice(0, alarmsMax()).map(alarmLine);
   const more = raised + silent - shown.length;
   if (more > 0 && shown.length > 0) shown.push(element("a", { href: "#view=alarms" }, dim(`and ${counted(more, "more alarm")}`)));
   keepingFocus(byId("plant-alarms"), () => update(byId("plant-alarms"), shown));
@@ -110,7 +119,7 @@ function showOpenAlarms({ newest, raised, silent }) {
 
 /** @param {Api.Status} state */
 export async function showPlant(state) {
-  showOpenAlarms(state.alarms);
+  await showOpenAlarms(state.alarms);
   // A gateway whose collections cannot be read still has its alarms and problems to show.
   const answer = await loadTiles().catch(error => (error instanceof Refusal && !needsLogin(error) ? error : Promise.reject(error)));
   if (answer instanceof Refusal) {
@@ -149,3 +158,5 @@ search.oninput = groupChoice.oninput = () => attempt(() => turnTo(0));
 previous.onclick = () => attempt(() => turnTo(offset - PAGE_TILES));
 next.onclick = () => attempt(() => turnTo(offset + PAGE_TILES));
 byId("tiles").onkeydown = moveFocus;
+// An acknowledged alarm gives its place to the next, which the second half of a double click must not acknowledge unseen.
+byId("plant-alarms").addEventListener("click", event => event.detail > 1 && event.stopPropagation(), { capture: true });

@@ -186,7 +186,7 @@ function explanation(all, lines, span, everyMs) {
   if (all.length === 0) return "Pick a value to chart it.";
   if (lines.every(line => line.points.length === 0)) return "No readings in this span.";
   const period = lines.find(line => line.period)?.period;
-  const every = everyMs < SECOND ? `${everyMs} ms` : duration(everyMs);
+  const every = everyMs < SECOND ? `${everyMs} ms` : duration(everyMs).replace(/ 0 \w+$/u, "");
   const knownSince = Math.max(...all.map(series => series.alarmsKnownSince ?? 0));
   return [
     period && `A bar is the use of one ${period}, and is pale while that lasts.`,
@@ -234,8 +234,10 @@ function offerCollections(collections) {
 export async function showReadings({ collections, alarms }) {
   offerCollections(collections);
   if (collections.length === 0) return latestTable.show([], "There is no collection. An [ingest.NAME] table makes one.");
-  if (knownAlarms !== JSON.stringify(alarms)) forgetTiles();
-  knownAlarms = JSON.stringify(alarms);
+  // The sentences are left out, since they change with every reading.
+  const openAlarms = [alarms.raised, alarms.silent, ...alarms.newest.map(alarm => alarm.time_ms)].join();
+  if (knownAlarms !== openAlarms) forgetTiles();
+  knownAlarms = openAlarms;
   // A chart whose series cannot be found says so itself, below.
   for (const series of charted ?? []) await series.describe().catch(() => {});
   const whenEmpty = "No readings yet. Publish to a topic of an ingest route, such as sensors/room.";

@@ -91,9 +91,17 @@ export function gapMs(points) {
   return 4 * (distances[Math.floor((distances.length - 1) / 2)] ?? Infinity);
 }
 
+/** Whether the distance before a point is one of three alike in a row, as from a sensor that had a slower pace then. @param {Point[]} points @param {number} at */
+function keepsPace(points, at) {
+  return [at - 3, at - 2, at - 1].filter(first => first >= 0 && first + 3 < points.length).some(first => {
+    const distances = [1, 2, 3].map(step => points[first + step].time - points[first + step - 1].time);
+    return Math.max(...distances) <= 2 * Math.min(...distances);
+  });
+}
+
 /** The points between gaps. @param {Point[]} points */
 export function runsOf(points) {
   const gap = gapMs(points);
-  const starts = points.flatMap((point, at) => (at === 0 || point.time - points[at - 1].time > gap ? [at] : []));
+  const starts = points.flatMap((point, at) => (at === 0 || (point.time - points[at - 1].time > gap && !keepsPace(points, at)) ? [at] : []));
   return starts.map((start, at) => points.slice(start, starts[at + 1]));
 }

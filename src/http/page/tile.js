@@ -1,16 +1,16 @@
 // A tile: the name of a series, its main value, its last day as a small line, and in words whatever is wrong with it.
 
-import { drawing, element, topicText } from "./dom.js";
+import { dim, drawing, element, topicText } from "./dom.js";
 import { duration, isPlainField, NONE, now, numberOf, quantity, SECOND, shortened } from "./format.js";
 
 /** @import { Child } from "./dom.js" */
 
 /**
  * `alarm` is raised or silent, and `note` is said after it. Points of the `line` up to `gapMax` apart are joined.
- * A tile `isOutdated` while the gateway does not answer.
+ * A tile `isOutdated` while the gateway does not answer. One that `showsField` has its field beside its name.
  * @typedef {{
  *   name: string, href?: string, main: Api.TileValue | null, line: (number | null)[] | null, gapMax: number, stale: boolean,
- *   alarm: string | null, note: string, isOutdated?: boolean,
+ *   alarm: string | null, note: string, isOutdated?: boolean, showsField?: boolean,
  * }} Face
  */
 
@@ -45,6 +45,15 @@ function joined(line, gapMax) {
   });
 }
 
+/**
+ * Lets a line end at the value that the tile shows. The mean of the last half hour would hide a sudden rise.
+ * @param {Face} face
+ */
+function upToNow({ line, main, stale, alarm }) {
+  const isPresent = !stale && alarm !== "silent";
+  return line && isPresent && typeof main?.value === "number" ? [...line.slice(0, -1), main.value] : (line ?? []);
+}
+
 /** A counter's line is its use, and is drawn as bars from zero. @param {(number | null)[]} line @param {boolean} isCounter */
 function smallLine(line, isCounter) {
   const known = line.filter(value => value !== null);
@@ -65,7 +74,9 @@ function smallLine(line, isCounter) {
     area += `${start && `M${at} ${LINE_HEIGHT}L${start}`}L${corner}${isLast ? `h.5V${LINE_HEIGHT}` : ""}`;
   });
   const box = { viewBox: `0 0 ${line.length || 1} ${LINE_HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" };
-  return drawing("svg", box, drawing("path", { class: isCounter ? "bars" : "area", d: area }), drawing("path", { class: "stroke", d: stroke }));
+  const last = isCounter ? null : (line.at(-1) ?? null);
+  const paths = { [isCounter ? "bars" : "area"]: area, stroke, dot: last === null ? "" : `M${line.length - 0.25} ${y(last)}h.01` };
+  return drawing("svg", box, ...Object.entries(paths).map(([name, d]) => drawing("path", { class: name, d })));
 }
 
 /** The classes of a tile, and the words that say the same. @param {Face} face */
@@ -76,22 +87,29 @@ function condition({ alarm, note, stale, isOutdated }) {
   return stale ? { classes: "warn stale", text: "Stale" } : { classes: "", text: "" };
 }
 
+/** @param {Face} face */
+function ageText({ main, stale, isOutdated }) {
+  if (!main) return "no value";
+  const ageMs = now() - main.time_ms;
+  if (stale && ageMs < 0) return `${duration(-ageMs)} ahead`;
+  return ageMs < FRESH_MS && !isOutdated ? "just now" : `${duration(ageMs)} ago`;
+}
+
 /** @param {Face} face @param {Child} action */
 export function tileElement(face, action = null) {
-  const { name, href, main, line, gapMax, isOutdated } = face;
+  const { name, href, main, line, gapMax } = face;
   const { classes, text } = condition(face);
   const [value, unit] = [main ? valueText(main) : NONE, main?.unit ?? ""];
   const title = href ? element("a", { href, title: name, "aria-label": name }, topicText(name)) : topicText(name);
-  const ageMs = now() - (main?.time_ms ?? 0);
-  const ageText = ageMs < FRESH_MS && !isOutdated ? "just now" : `${duration(ageMs)} ago`;
-  const fieldName = main && !isPlainField(main.name) ? main.name : "";
+  const subtitle = face.showsField && main ? dim(` ${main.name}`) : null;
+  const fieldName = main && !subtitle && !isPlainField(main.name) ? main.name : "";
   // The style sheet makes a long value smaller, so that no digit is cut off.
   const width = Math.ceil(value.length + 0.55 * unit.length);
   return element("li", { class: `tile ${classes}` },
-    element("div", { class: "title" }, element("h3", { class: name.length > NAME_LENGTH_LONG ? "long" : "" }, title), action),
+    element("div", { class: "title" }, element("h3", { class: name.length > NAME_LENGTH_LONG ? "long" : "" }, title, subtitle), action),
     element("div", { class: "value", style: `--letters: ${width}` }, element("b", {}, value), unit ? element("span", {}, ` ${unit}`) : null),
-    main?.counter ? smallLine(line ?? [], true) : smallLine(joined(line ?? [], gapMax), false),
+    main?.counter ? smallLine(line ?? [], true) : smallLine(joined(upToNow(face), gapMax), false),
     element("div", { class: "foot" },
       text ? element("strong", {}, text) : element("span", {}, fieldName),
-      element("span", { class: "age" }, main ? ageText : "no value")));
+      element("span", { class: "age" }, ageText(face))));
 }

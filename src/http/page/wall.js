@@ -58,7 +58,8 @@ function draw() {
   if (performance.now() - turnedAt > TURN_MS) turn(1);
   page = (page + pages) % pages;
   const each = Math.ceil(tiles.length / pages);
-  const alarms = isOutdated ? [] : tiles.filter(tile => tile.alarm);
+  // Several values of one series have the same alarm.
+  const alarms = isOutdated ? [] : [...new Map(tiles.filter(tile => tile.alarm).map(tile => [`${tile.alarm_since_ms} ${tile.name}`, tile])).values()];
 
   document.title = byId("wall-name").textContent = wall?.name ?? "Wall display";
   byId("wall-alarms").textContent = alarms.length > 0 ? `${counted(alarms.length, "alarm")}: ${alarms.map(tile => withoutOverrides(tile.name)).join(", ")}` : "";
@@ -70,8 +71,11 @@ function draw() {
   const area = byId("wall-tiles");
   const columns = columnsFor(each, area);
   area.style.cssText = `--columns: ${columns}; --rows: ${Math.ceil(each / columns) || 1}`;
-  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, stale, stale_after_ms: staleMs, alarm, acknowledged }) =>
-    tileElement({ name, main, line, gapMax: staleMs / (wall?.line_step_ms ?? 1), stale, alarm, note: acknowledged ? ", seen" : "", isOutdated })));
+  update(area, tiles.slice(page * each, (page + 1) * each).map(({ name, main, line, stale, stale_after_ms: staleMs, alarm, acknowledged }) => {
+    const showsField = tiles.some(other => other.name === name && other.main?.field !== main?.field);
+    const note = acknowledged ? ", seen" : "";
+    return tileElement({ name, main, line, gapMax: staleMs / (wall?.line_step_ms ?? 1), stale, alarm, note, isOutdated, showsField });
+  }));
 }
 
 /** @param {number} pages */

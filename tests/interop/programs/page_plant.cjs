@@ -109,6 +109,7 @@ async function alarms(page, report) {
   await go(page, "Plant");
   await seeTile(page, NAME, /−9.3 °C.*Alarm: warm/);
   await see(page, ".alarm p", /Fish <img.* -9.3 °C/);
+  await tile(page, NAME).locator('.dot[d*=" 3.0h"]').waitFor({ state: "attached" });
   await inspectBoth(page, "plant");
   await press(page, `Acknowledge ${FREEZER}`);
   await seeTile(page, NAME, "Alarm, seen");
@@ -147,7 +148,7 @@ async function charts(page) {
   await charted(page, /kWh \(panel 4\): [12] bars?$/);
 }
 
-/** Answers that the real gateway gives only when its flash fails or it hangs. */
+/** Answers that the real gateway gives only when its flash fails, many sensors fall silent, or it hangs. */
 async function trouble(page) {
   await page.route("**/tiles?*", route => route.fulfill({ status: 503, json: { error: "the collections cannot be read" } }));
   await go(page, "Plant");
@@ -155,6 +156,15 @@ async function trouble(page) {
   await see(page, ".alarm p", "is raised");
   await page.unrouteAll();
   await seeTile(page, NAME, "Alarm");
+  await page.route("**/status", async route => {
+    const json = await (await route.fetch()).json();
+    const silence = { ...json.alarms.newest[0], state: "silent", text: "A sensor is silent" };
+    await route.fulfill({ json: { ...json, alarms: { raised: 1, silent: 5, newest: range(5).map(() => silence) } } });
+  });
+  await go(page, "Alarms");
+  await go(page, "Plant");
+  await see(page, "#plant-alarms", /is raised.*is silent.*3 more alarms/);
+  await page.unrouteAll({ behavior: "wait" });
   await page.route("**/status", () => {});
   await see(page, "#main.outdated .problem", "does not answer");
   await page.unrouteAll();
@@ -198,13 +208,18 @@ async function wall(page, browser) {
   await inspectBoth(screen, "wall");
   for (const path of ["tiles", "collections/readings/query"]) assert.equal(await statusOf(page, "GET", `api/v1/${path}`, undefined, address.split("=").at(-1)), 401);
 
+  const choice = new URLSearchParams({ tiles: `${NAME},${NAME}:battery`, groups: "Hall,Cold store" });
+  assert.equal(await statusOf(page, "PUT", `api/v1/displays/${encodeURIComponent(`Door ${MARKUP}`)}?${choice}`), 200);
+  await seeTile(screen, `${NAME} battery`, "97");
+  assert.equal(await screen.textContent("#wall-alarms"), `1 alarm: ${NAME}`);
+
   await page.close();
   await gateway("kill");
   await see(screen, "#wall-trouble", "No connection to the gateway");
   await seeTile(screen, "=Meter in Hall", "Last known");
   await inspectBoth(screen, "gone");
   await gateway("start");
-  await seeTile(screen, NAME, "Alarm, seen");
+  await seeTile(screen, `${NAME} temperature`, "Alarm, seen");
   assert.ok(await screen.isHidden("#wall-trouble"));
 
   const again = await open(browser, "phone", "ada");
