@@ -183,9 +183,9 @@ def leave_ports_to_the_servers():
     """
 
 
-def forward_to_rabbitmq():
-    """RabbitMQ's commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
-    install, declare, password, start, publish, count = commands("forward-to-rabbitmq")
+def set_up_rabbitmq():
+    """The server is prepared while other guides go on. Its commands run with the `/usr` of Debian 13 that scripts/setup unpacks."""
+    install, declare, *_ = commands("forward-to-rabbitmq")
     usr = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "gatewayd/trixie/usr")
     for name in ["rabbitmq-server", "rabbitmqctl"]:
         stand_in(name, f"""HOME=/var/lib/rabbitmq RABBITMQ_LOG_BASE=/run exec unshare -m sh -c \\
@@ -195,7 +195,15 @@ def forward_to_rabbitmq():
     Path("etc/rabbitmq/rabbitmq.conf").write_text("listeners.tcp = none\n")
     return f"""
         mkdir /var/lib/rabbitmq
-        ({install}{declare})
+        ({install}{declare}) &
+        preparation=$!
+    """
+
+
+def forward_to_rabbitmq():
+    *_, password, start, publish, count = commands("forward-to-rabbitmq")
+    return f"""
+        wait $preparation
         cp /etc/rabbitmq/server.pem /etc/gateway/rabbit.pem
         {password}{saved("forward-to-rabbitmq")}{start}{publish}
         until gatewayd uplink ls | grep -q '^cloud.*confirmed 1'; do sleep 0.05; done
@@ -262,12 +270,13 @@ def test_the_guides_work_one_after_the_other_on_one_gateway(machine):
         move_from_mosquitto(),
         typed("let-devices-in"),
         move_from_rabbitmq("/etc/mosquitto/passwd"),
+        leave_ports_to_the_servers(),
+        set_up_rabbitmq(),
         typed("alarms"),
         notify(),
         typed("keep-ten-years"),
         typed("grafana"),
         move_from_influxdb(),
-        leave_ports_to_the_servers(),
         forward_to_rabbitmq(),
         metered_line(),
         typed("read-a-modbus-meter"),
