@@ -264,7 +264,19 @@ impl Gateway {
     pub fn receive(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) {
         self.refresh_rates(now);
         self.insight.counters.bytes_received += bytes.len() as u64;
-        let Some(endpoint) = self.connections.get_mut(id) else { return };
+        let Some(endpoint) = self.connections.get(id) else { return };
+        let missing_bytes = endpoint.needed.saturating_sub(endpoint.input.len());
+        if endpoint.input.is_empty() || !(1..bytes.len()).contains(&missing_bytes) {
+            return self.handle_or_keep(now, id, bytes);
+        }
+        // Only the end of the kept packet is copied. The packets behind it are decoded in place.
+        let (end_of_packet, behind) = bytes.split_at(missing_bytes);
+        self.handle_or_keep(now, id, end_of_packet);
+        self.handle_or_keep(now, id, behind);
+    }
+
+    fn handle_or_keep(&mut self, now: Now, id: ConnectionId, bytes: &[u8]) {
+        let Some(endpoint) = self.connections.live(id) else { return };
         if endpoint.pause == Pause::None && endpoint.input.is_empty() {
             let taken = self.handle_input(now, id, bytes);
             self.keep_input(now, id, bytes.get(taken..).unwrap_or_default());
