@@ -169,7 +169,7 @@ const fn check_size(bytes: usize, bytes_max: usize) -> Result<(), ProtocolError>
 #[inline]
 fn read_length(input: &[u8], error: ProtocolError) -> Result<Option<(usize, usize)>, ProtocolError> {
     let mut length = 0;
-    for (at, byte) in input.iter().enumerate().skip(1) {
+    for (at, byte) in (1..).zip(input.get(1..).unwrap_or_default()) {
         match byte {
             b'0'..=b'9' if at <= DIGITS_MAX => length = length * 10 + usize::from(byte - b'0'),
             b'\r' if at > 1 => {

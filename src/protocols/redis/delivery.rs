@@ -27,30 +27,49 @@ impl Connection {
     /// Sends the copies of a message, or lets them wait while the output is full.
     #[inline]
     pub fn deliver(&mut self, context: &mut Context<'_>, held: &Rc<Held>) -> Delivered {
-        let channel = held.message.address.as_bytes();
-        let is_subscribed = self.subscriptions.names(Kind::Channel).contains(channel);
-        let mut patterns = std::mem::take(&mut context.shared.matching);
-        let matched = self.match_patterns(context, channel, &mut patterns);
-        let wanted = usize::from(is_subscribed) + patterns.len();
-        let mut delivered = Delivered { copies: 0, end: None };
-        if matched.is_err() {
-            context.broker.note_output_full(context.now, held, &self.peer.client_identifier);
-            delivered.end = Some(End::CostlyPatterns);
-        } else if wanted > 0 && self.may_see(context, held) {
-            if is_subscribed {
-                self.send_or_queue(context, held, None);
-            }
-            for pattern in &patterns {
-                self.send_or_queue(context, held, Some(pattern));
-            }
-            delivered = Delivered { copies: wanted, end: self.check_lag(context) };
+        if self.subscriptions.names(Kind::Pattern).is_empty() {
+            self.send_copies(context, held, &[])
+        } else {
+            self.deliver_with_patterns(context, held)
         }
+    }
+
+    fn deliver_with_patterns(&mut self, context: &mut Context<'_>, held: &Rc<Held>) -> Delivered {
+        let mut patterns = std::mem::take(&mut context.shared.matching);
+        let matched = self.match_patterns(context, held.message.address.as_bytes(), &mut patterns);
+        let delivered = if matched.is_ok() {
+            self.send_copies(context, held, &patterns)
+        } else {
+            context.broker.note_output_full(context.now, held, &self.peer.client_identifier);
+            Delivered { copies: 0, end: Some(End::CostlyPatterns) }
+        };
         patterns.clear();
         context.shared.matching = patterns;
         delivered
     }
 
+    /// Sends a copy for the channel, if it is subscribed to, and one for each of `patterns`.
     #[inline]
+    fn send_copies(
+        &mut self,
+        context: &mut Context<'_>,
+        held: &Rc<Held>,
+        patterns: &[Rc<[u8]>],
+    ) -> Delivered {
+        let is_subscribed = self.subscriptions.names(Kind::Channel).contains(held.message.address.as_bytes());
+        let copies = usize::from(is_subscribed) + patterns.len();
+        if copies == 0 || !self.may_see(context, held) {
+            return Delivered { copies: 0, end: None };
+        }
+        if is_subscribed {
+            self.send_or_queue(context, held, None);
+        }
+        for pattern in patterns {
+            self.send_or_queue(context, held, Some(pattern));
+        }
+        Delivered { copies, end: self.check_lag(context) }
+    }
+
     fn match_patterns(
         &self,
         context: &mut Context<'_>,
@@ -58,9 +77,6 @@ impl Connection {
         matching: &mut Vec<Rc<[u8]>>,
     ) -> Result<(), TooCostly> {
         let patterns = self.subscriptions.names(Kind::Pattern);
-        if patterns.is_empty() {
-            return Ok(());
-        }
         let mut matcher = Matcher::default();
         let matched = patterns.iter().try_for_each(|pattern| {
             if matcher.matches(pattern, channel)? {
@@ -142,6 +158,7 @@ impl Connection {
     }
 
     /// The bytes that wait behind the output.
+    #[inline]
     #[must_use]
     pub const fn lag_bytes(&self) -> u64 {
         self.lag.bytes()
