@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use gatewayd_series::captions::{Captions, DEFAULT_FIELD, SeriesCaption, unit_sign, with_decimals};
-use gatewayd_series::{Origin, Path, Value};
+use gatewayd_series::captions::{Captions, SeriesCaption, with_decimals};
+use gatewayd_series::{Origin, Value};
 
 use crate::Rules;
 use crate::plan::Plan;
@@ -24,13 +24,9 @@ impl Rules {
 pub(crate) struct Wording(SeriesCaption);
 
 impl Wording {
-    /// `reading` is the JSON that the alarm shows. Its member `unit`, as SenML has it, is that of its value.
-    pub fn of(plan: &Plan, origin: &Origin, reading: &str) -> Self {
+    pub fn of(plan: &Plan, origin: &Origin, sent_units: impl Iterator<Item = (String, String)>) -> Self {
         let mut caption = plan.captions.of(origin);
-        let sent =
-            Path::name("unit").text_in(reading).and_then(|json| serde_json::from_str::<String>(json).ok());
-        let unit = sent.and_then(|sent| unit_sign(&sent));
-        caption.add_sent_units(unit.map(|unit| (DEFAULT_FIELD.to_owned(), unit)).into_iter());
+        caption.add_sent_units(sent_units);
         Self(caption)
     }
 

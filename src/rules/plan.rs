@@ -14,7 +14,7 @@ use gatewayd_config::table::entries;
 use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::document::Payload;
-use gatewayd_series::{Condition, FieldRef, Item, Origin, Value};
+use gatewayd_series::{Condition, FieldRef, Item, Origin, Value, sparkplug};
 
 use crate::tagging::{Tag, Tagging};
 
@@ -96,6 +96,17 @@ impl Plan {
         let condition = self.settings.condition.as_ref();
         self.takes_topic(&origin.topic)
             && condition.is_none_or(|condition| condition.value.decide(origin) != Some(false))
+    }
+
+    /// For a series of Sparkplug births, the series of data whose alarm they share. Births have an alarm of their own
+    /// in a rule that expects them, or does not take the data.
+    pub fn data_of_births(&self, origin: &Origin) -> Option<Origin> {
+        sparkplug::data_of(origin).filter(|data| {
+            self.kind == RuleKind::Alarm
+                && self.takes_series(data)
+                && self.tagging.is_sparkplug(&data.topic)
+                && !self.expected.contains_key(&origin.topic)
+        })
     }
 
     /// Whether another rule has passed the readings of this topic on.

@@ -121,6 +121,8 @@ impl Rule {
     /// Judges one reading of the rule's collection. `subscribed` is set for a retained value that a
     /// bridge may have brought again.
     pub fn read(&mut self, around: &mut Surroundings<'_>, item: &Item<'_>, subscribed: Option<Mono>) {
+        let data = self.plan.data_of_births(item.origin);
+        let item = &Item { origin: data.as_ref().unwrap_or(item.origin), ..*item };
         if !self.plan.takes_topic(&item.origin.topic) {
             return;
         }
@@ -137,7 +139,7 @@ impl Rule {
         match machine {
             Machine::Filter => drop(step.pass_on(item)),
             Machine::Deadband(deadband) => deadband.read(&mut step, item, subscribed.is_some()),
-            Machine::Alarms(alarms) => was_usable = alarms.read(&mut step, item, subscribed),
+            Machine::Alarms(alarms) => was_usable = alarms.read(&mut step, item, subscribed, data.is_some()),
             Machine::Summaries(summaries) => summaries.read(&mut step, item),
         }
         if !self.missing_fields.was_found {

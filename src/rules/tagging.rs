@@ -48,6 +48,11 @@ impl Tagging {
         Origin { topic: topic.into(), tags: self.route_of(topic).map(|(_, tags)| tags).unwrap_or_default() }
     }
 
+    /// Whether a route reads this topic as Sparkplug.
+    pub fn is_sparkplug(&self, topic: &str) -> bool {
+        self.route_of(topic).is_some_and(|(route, _)| route.format == PayloadFormat::SparkplugB)
+    }
+
     /// Whether a reading on this topic may take the place of an earlier one.
     pub fn may_replace(&self, topic: &str) -> bool {
         self.route_of(topic).is_none_or(|(route, _)| route.replace)

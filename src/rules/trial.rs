@@ -174,7 +174,11 @@ impl Trial {
             Query { collection, since: Some(span.start), until: Some(span.end), allowed, ..Query::default() };
         let snapshot =
             source.snapshot(&query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
-        let is_taken = |member: &&Member| member.origin().is_none_or(|origin| self.plan.takes_series(origin));
+        let is_taken = |member: &&Member| {
+            member.origin().is_none_or(|origin| {
+                self.plan.takes_series(origin) || self.plan.data_of_births(origin).is_some()
+            })
+        };
         let members: Vec<&Member> = snapshot.members().iter().filter(is_taken).collect();
         let mut outputs = Vec::new();
         let mut is_wanted = true;

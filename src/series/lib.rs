@@ -53,5 +53,6 @@ pub use terms::name::check_collection_name;
 pub use terms::origin::{DATABASE_TOPICS, MEASUREMENT_TAG, Origin};
 pub use terms::path::{Path, elements, members};
 pub use terms::reading::{Item, StreamPage, StreamReading};
+pub use terms::sparkplug;
 pub use terms::time::{ExactTime, Margins};
 pub use terms::value::{Field, Value};

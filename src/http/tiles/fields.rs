@@ -102,6 +102,11 @@ pub(super) fn ranked_keys(entry: &Entry, recent: &Recent) -> Vec<String> {
     ranked.into_iter().take(LISTED_MAX).map(|(_, key)| key.to_owned()).collect()
 }
 
+/// The keys of the fields that are named like counters.
+pub(super) fn counter_keys(recent: &Recent) -> Vec<String> {
+    recent.fields.values.keys().filter(|key| ends_in(COUNTER_WORDS, &words_of(key))).cloned().collect()
+}
+
 /// The captions of a series, with the units that its device has sent.
 #[must_use]
 pub fn caption_with_sent_units(entry: &Entry, recent: &Recent) -> SeriesCaption {
@@ -124,7 +129,7 @@ fn value_of(caption: &SeriesCaption, recent: &Recent, key: &str) -> Option<TileV
     let field = caption.field(key);
     let seems_counter = || match &field.unit {
         Some(unit) => COUNTER_UNITS.contains(&unit.as_str()),
-        None => ends_in(COUNTER_WORDS, &words_of(key)),
+        None => recent.counter_keys.iter().any(|counter| counter == key),
     };
     let counter = matches!(value, Value::Number(_)) && field.counter.unwrap_or_else(seems_counter);
     let value = match value {

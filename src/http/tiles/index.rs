@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use gatewayd_series::captions::{Captions, SeriesCaption};
-use gatewayd_series::{Allowed, Extent, LastFields, Member, Origin, Query, QueryError, Source};
+use gatewayd_series::{Allowed, Extent, LastFields, Member, Origin, Query, QueryError, Source, sparkplug};
 use sha2::{Digest, Sha256};
 
 /// A series is stale when it has missed so many readings, and has been silent for a minute.
@@ -51,6 +51,8 @@ pub struct Entry {
     pub earlier: Vec<Self>,
     /// The series of a Sparkplug node's births, which have its units.
     pub birth: Option<Origin>,
+    /// For the births of a node that has sent no data yet, the series of that data, which has its alarms.
+    pub awaited_data: Option<Origin>,
 }
 
 impl Entry {
@@ -71,6 +73,7 @@ impl Entry {
             is_replaced: false,
             earlier: Vec::new(),
             birth: None,
+            awaited_data: None,
         };
         let pace = paces.get(&entry.id).copied();
         let last_ms = pace.filter(|_| extent.last > *now_ms).map_or(extent.last, |pace| pace.newest_ms);
@@ -116,6 +119,11 @@ impl Entry {
         (&self.collection, &self.origin)
     }
 
+    /// Its own place, and that of the data which it stands for.
+    pub fn places(&self) -> impl Iterator<Item = (&str, &Origin)> {
+        std::iter::once(&self.origin).chain(&self.awaited_data).map(|origin| (&*self.collection, origin))
+    }
+
     /// Whether this series has stopped, and the other has begun later and goes on.
     fn is_followed_by(&self, other: &Self) -> bool {
         let (own, other) = (self.extent, other.extent);
@@ -147,6 +155,10 @@ pub struct Index {
     pub entries: Vec<Arc<Entry>>,
     /// Positions in `entries`, by collection and origin.
     by_place: Vec<usize>,
+    /// The same for the entries with [`Entry::awaited_data`], by that origin.
+    by_awaited_data: Vec<usize>,
+    /// The same for all entries, by id.
+    by_id: Vec<usize>,
 }
 
 impl Index {
@@ -168,28 +180,42 @@ impl Index {
         });
         let mut by_place: Vec<usize> = (0..entries.len()).collect();
         by_place.sort_by_key(|at| entries[*at].place());
-        Ok(Self { entries, by_place })
+        let mut by_awaited_data = by_place.clone();
+        by_awaited_data.retain(|at| entries[*at].awaited_data.is_some());
+        by_awaited_data.sort_by_key(|at| entries[*at].places().last());
+        let mut by_id = by_place.clone();
+        by_id.sort_unstable_by_key(|at| entries[*at].id.as_str());
+        Ok(Self { entries, by_place, by_awaited_data, by_id })
     }
 
     /// The position of a series in [`Index::entries`].
     #[must_use]
     pub fn position(&self, collection: &str, origin: &Origin) -> Option<usize> {
         let found = self.by_place.binary_search_by(|at| self.entries[*at].place().cmp(&(collection, origin)));
-        found.ok().map(|at| self.by_place[at])
+        found.ok().map(|at| self.by_place[at]).or_else(|| {
+            let found = self
+                .by_awaited_data
+                .binary_search_by(|at| self.entries[*at].places().last().cmp(&Some((collection, origin))));
+            found.ok().map(|at| self.by_awaited_data[at])
+        })
     }
 
     /// The readable tiles that an id or else a name stands for. The id of a replaced series that has no tile leads to
     /// its successor.
     #[must_use]
     pub fn find(&self, id_or_name: &str, allowed: Option<&Allowed>) -> Vec<&Arc<Entry>> {
+        let found = self.by_id.binary_search_by(|at| self.entries[*at].id.as_str().cmp(id_or_name));
+        let with_id = found.ok().map(|at| &self.entries[self.by_id[at]]);
+        if let Some(entry) = with_id.filter(|entry| entry.is_readable(allowed)) {
+            return vec![entry];
+        }
         let with = |has: &dyn Fn(&Entry) -> bool| -> Vec<&Arc<Entry>> {
             self.entries.iter().filter(|entry| has(entry) && entry.is_readable(allowed)).collect()
         };
-        let ways: [&dyn Fn(&Entry) -> bool; 3] = [
-            &|entry| entry.id == id_or_name,
-            &|entry| entry.earlier.iter().any(|one| one.id == id_or_name),
-            &|entry| entry.title == id_or_name && !entry.is_replaced,
-        ];
+        let ways: [&dyn Fn(&Entry) -> bool; 2] =
+            [&|entry| entry.earlier.iter().any(|one| one.id == id_or_name), &|entry| {
+                entry.title == id_or_name && !entry.is_replaced
+            }];
         ways.into_iter().map(with).find(|found| !found.is_empty()).unwrap_or_default()
     }
 }
@@ -212,18 +238,15 @@ fn give_titles(entries: &mut [Entry]) {
 /// A Sparkplug node has one series of births and one of data. The tile of the data stands for both.
 fn join_births(entries: &mut [Entry]) {
     for at in 0..entries.len() {
-        let Some(birth) = birth_of(&entries[at].origin) else { continue };
-        let place = (&*entries[at].collection, &birth);
-        let Ok(birth_at) = entries.binary_search_by(|entry| entry.place().cmp(&place)) else { continue };
-        entries[birth_at].is_hidden = true;
-        entries[at].birth = Some(birth);
+        let Some(data) = sparkplug::data_of(&entries[at].origin) else { continue };
+        let place = (&*entries[at].collection, &data);
+        let Ok(data_at) = entries.binary_search_by(|entry| entry.place().cmp(&place)) else {
+            entries[at].awaited_data = Some(data);
+            continue;
+        };
+        entries[at].is_hidden = true;
+        entries[data_at].birth = Some(entries[at].origin.clone());
     }
-}
-
-fn birth_of(data: &Origin) -> Option<Origin> {
-    let (group, rest) = data.topic.strip_prefix("spBv1.0/")?.split_once('/')?;
-    let (kind, node) = rest.split_once("DATA/").filter(|(kind, _)| matches!(*kind, "N" | "D"))?;
-    Some(Origin { topic: format!("spBv1.0/{group}/{kind}BIRTH/{node}").into(), tags: data.tags.clone() })
 }
 
 /// Moves each series that has stopped into the one that was given its name. Two that report keep a tile each,

@@ -40,8 +40,10 @@ impl TileFilter<'_> {
     #[must_use]
     pub fn takes(&self, entry: &Entry) -> bool {
         let is_wanted = |one: &Entry| {
-            self.topics.is_none_or(|filter| matches_text(filter, &one.origin.topic))
-                && has_tags(&one.origin, &self.tags)
+            one.places().any(|(_, origin)| {
+                self.topics.is_none_or(|filter| matches_text(filter, &origin.topic))
+                    && has_tags(origin, &self.tags)
+            })
         };
         (self.with_hidden || !entry.is_hidden)
             && self.collection.is_none_or(|collection| *entry.collection == *collection)

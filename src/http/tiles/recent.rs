@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_series::captions::{field_key, unit_sign};
+use gatewayd_series::captions::field_key;
 use gatewayd_series::document::Payload;
 use gatewayd_series::{
-    Aggregate, Allowed, FieldRef, Function, LastFields, Member, Origin, Path, Query, QueryError, Scan,
-    Source, Value, members,
+    Aggregate, Allowed, FieldRef, Function, LastFields, Member, Origin, Query, QueryError, Scan, Source,
+    Value, sparkplug,
 };
 
-use super::fields::{chosen_value, ranked_keys};
+use super::fields::{chosen_value, counter_keys, ranked_keys};
 use super::index::{Entry, Pace};
 
 pub const LINE_STEP_MS: i64 = 1_800_000;
@@ -62,6 +62,8 @@ pub struct Recent {
     pub(super) order: Vec<String>,
     /// The `main` of the caption when they were ordered.
     ordered_for: Option<String>,
+    /// The fields that are named like counters.
+    pub(super) counter_keys: Vec<String>,
     /// The fields that have been searched for.
     searched: Vec<String>,
     /// Of a Sparkplug node: the time of its last birth, and the units that it names.
@@ -175,11 +177,7 @@ impl Recent {
                 return false;
             }
             let Payload::Object(json) = Payload::of(item.payload) else { return false };
-            let units = Path::name("_units").text_in(json).and_then(members).into_iter().flatten();
-            let signs = units.filter_map(|(name, unit)| {
-                Some((field_key(&name), unit_sign(&serde_json::from_str::<String>(unit).ok()?)?))
-            });
-            self.birth_units = signs.collect();
+            self.birth_units = sparkplug::units_in(json).collect();
             self.fields.note_beside(item, &self.searched);
             false
         })
@@ -273,6 +271,7 @@ pub fn refresh(
             let own_and_birth = [member_of(&one.entry.origin), one.entry.birth.as_ref().and_then(member_of)];
             recent.read_values(&mut scan, own_and_birth, one, now.wall.0.cast_signed())?;
             recent.order = ranked_keys(&one.entry, recent);
+            recent.counter_keys = counter_keys(recent);
             recent.ordered_for = one.entry.caption.main().map(str::to_owned);
             recent.read_at = Some(now.mono);
         }

@@ -135,12 +135,12 @@ pub(super) fn alarmed(core: &Core, index: &Index) -> Alarmed {
 pub(super) fn gravest_alarms(core: &Core, wanted: &[Wanted]) -> Vec<Option<TileAlarm>> {
     let gateway = core.gateway();
     let mut open: BTreeMap<(&str, &Origin), Vec<OpenAlarm<'_>>> =
-        wanted.iter().map(|one| (one.entry.place(), Vec::new())).collect();
+        wanted.iter().flat_map(|one| one.entry.places()).map(|place| (place, Vec::new())).collect();
     for alarm in gateway.rules().alarms_by_series() {
         open.entry((alarm.collection, alarm.origin)).and_modify(|alarms| alarms.push(alarm));
     }
     let gravest = |one: &Wanted| {
-        let alarms = &open[&one.entry.place()];
+        let alarms: Vec<OpenAlarm<'_>> = one.entry.places().flat_map(|place| open[&place].clone()).collect();
         let documents = alarms.iter().map(|alarm| (alarm.is_raised, alarm.document()));
         let (_, alarm) =
             documents.min_by_key(|(is_raised, alarm)| (!is_raised, alarm.acknowledged_by.is_some()))?;
@@ -153,7 +153,8 @@ async fn alarms(state: &HttpState, call: &Call, allowed: Option<&Allowed>) -> Re
     let core = state.core();
     let span = span_of(core, call, ["since", "until"])?;
     let entry = only(state.tiles.index(core).await?.find(call.name(), allowed), call.name())?;
-    let origins: Vec<&Origin> = entry.succession(allowed).map(|one| &one.origin).collect();
+    let origins: Vec<&Origin> =
+        entry.succession(allowed).flat_map(Entry::places).map(|(_, origin)| origin).collect();
     let gateway = core.gateway();
     Ok(ok(&gateway.rules().alarms_of(gateway.broker(), &entry.collection, &origins, &span)))
 }

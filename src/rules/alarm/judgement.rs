@@ -65,7 +65,13 @@ impl Verdict {
 impl Alarms {
     /// Judges a reading, and says whether it was usable. `subscribed` is set for a retained value, if a bridge
     /// has just subscribed to it.
-    pub fn read(&mut self, step: &mut Step<'_>, item: &Item<'_>, subscribed: Option<Mono>) -> bool {
+    pub fn read(
+        &mut self,
+        step: &mut Step<'_>,
+        item: &Item<'_>,
+        subscribed: Option<Mono>,
+        is_birth: bool,
+    ) -> bool {
         let plan = step.plan;
         let Some(index) = self.table.find(item.origin).or_else(|| self.add(step, item.origin, Some(item)))
         else {
@@ -75,9 +81,16 @@ impl Alarms {
         let part = plan.settings.silent.map(|_| Part::of(step, item));
         let is_repeat = part
             .is_some_and(|part| watch.last_message.get_or_insert_default().is_repeated_by(part, subscribed));
-        if is_repeat || !watch.newest.advance(item, step.moment) {
+        let newest = watch.newest;
+        let is_late = is_repeat || !watch.newest.advance(item, step.moment);
+        if is_birth {
+            // A node hands in what it has buffered after its birth, and none of that is late.
+            watch.newest = newest;
+        }
+        let has_birth_news = is_birth && watch.units.note_birth(plan, item);
+        if is_late {
             step.counters.late += 1;
-            if plan.joins_fields && watch.known.note_unknown(plan, item) {
+            if plan.joins_fields && watch.known.note_unknown(plan, item) || has_birth_news {
                 self.table.touch(index);
             }
             return false;
@@ -96,7 +109,8 @@ impl Alarms {
         let needs_values = plan.joins_fields || verdict.is_some() && !is_quiet;
         let has_news =
             if needs_values { watch.known.note(plan, item) } else { is_quiet && watch.known.clear() };
-        if has_news {
+        let has_other_unit = needs_values && watch.units.note(plan, item);
+        if has_news || has_birth_news || has_other_unit {
             self.table.touch(index);
         }
         match verdict {

@@ -63,7 +63,7 @@ impl Watch {
             None if self.told.reminders > 0 => format!("still {name}"),
             None => name.to_owned(),
         };
-        let wording = Wording::of(plan, origin, &self.reading);
+        let wording = Wording::of(plan, origin, self.units.iter());
         let device =
             wording.device(plan, origin).unwrap_or_else(|| device(origin, plan.tagging.own_tags(origin)));
         sentence(&plan.name, &device, &format!("{state}: {}", self.reason(plan, &wording)))

@@ -15,7 +15,7 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `watch`, `known` | the state of one series, and the last values of its fields |
+//! | `watch`, `known`, `units` | the state of one series, and the last values and the units of its fields |
 //! | `judgement` | what a reading does to a series |
 //! | `last_message` | which readings repeat a retained value |
 //! | `timers` | the order in which series are due |
@@ -31,6 +31,7 @@ mod message;
 mod mutes;
 mod review;
 mod timers;
+mod units;
 mod watch;
 
 use std::collections::BTreeMap;

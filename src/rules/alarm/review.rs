@@ -79,7 +79,11 @@ impl Alarms {
             Some(saved) => saved != checksum,
             None => false,
         };
-        let current = plan.tagging.current(origin);
+        let data = plan.data_of_births(origin);
+        if let Some(data) = &data {
+            watch.tagging_checksum = Some(plan.tagging.checksum(&data.topic));
+        }
+        let current = data.unwrap_or_else(|| plan.tagging.current(origin));
         let is_taken = self.table.find(&current).is_some_and(|other| other != index);
         if is_obsolete || is_taken || !plan.takes_series(&current) {
             return None;

@@ -6,6 +6,7 @@ use gatewayd_series::Item;
 use super::known::Known;
 use super::last_message::LastMessage;
 use super::timers::Starts;
+use super::units::SentUnits;
 use crate::memo::{put_option, put_signed, read_option, read_signed};
 use crate::newest::Newest;
 use crate::step::Moment;
@@ -202,6 +203,7 @@ pub(crate) struct Watch {
     /// The same for the reading that may clear it.
     pub(super) clearing_reading: Box<str>,
     pub(super) known: Known,
+    pub(super) units: SentUnits,
     pub(super) told: Told,
     pub(super) acknowledgement: Option<Box<Acknowledgement>>,
     /// Is kept if the rule has `silent`.
@@ -252,6 +254,7 @@ impl Watch {
             put_option(out, checksum.map(u64::from), put_integer);
         }
         self.known.put(out);
+        self.units.put(out);
     }
 
     fn read_second_part(&mut self, reader: &mut Reader<'_>) -> Option<()> {
@@ -280,6 +283,7 @@ impl Watch {
         self.raise_checksum = read_option(reader, Reader::integer32)?;
         self.tagging_checksum = read_option(reader, Reader::integer32)?;
         self.known = Known::read(reader)?;
+        self.units = SentUnits::read(reader)?;
         Some(())
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use gatewayd_base::text::shortened;
 
 use crate::query::snapshot::Member;
-use crate::query::{Query, QueryError, Scan};
+use crate::query::{Query, QueryError, Scan, uploads};
 use crate::storage::registry::Extent;
 use crate::terms::captions::field_key;
 use crate::terms::document::Payload;
@@ -40,7 +40,8 @@ pub struct LastFields {
     pub failed: BTreeSet<String>,
     /// The time of the newest reading; `None` if there is none.
     pub newest_ms: Option<i64>,
-    /// The gap that nine in ten of its last reports do not exceed; `None` while they are a single burst.
+    /// The gap that nine in ten of its last reports do not exceed, or the time between a logger's uploads.
+    /// `None` while they are a single burst.
     pub interval_ms: Option<i64>,
     /// The time of the newest reading when that was measured.
     interval_of_ms: i64,
@@ -88,14 +89,21 @@ impl LastFields {
             before.failed.into_iter().for_each(|key| self.add_failed(key));
             let first_ms = member.extent().first;
             let kept = before.values.into_iter().filter(|(_, (_, time_ms))| *time_ms >= first_ms);
-            kept.for_each(|(key, value)| self.add(key, value, wanted));
+            for (key, value) in kept {
+                // A value from beside may be newer than the newest reading.
+                if value.1 <= present_ms {
+                    self.add_if_newer(key, value, wanted);
+                } else {
+                    self.add(key, value, wanted);
+                }
+            }
         }
         if is_whole {
             self.whole_since_ms = if since.is_some() { before.whole_since_ms } else { i64::MIN };
         }
         let age_ms_max = if before.interval_ms.is_some() { INTERVAL_AGE_MS_MAX } else { 0 };
         (self.interval_ms, self.interval_of_ms) = if newest_ms.abs_diff(before.interval_of_ms) > age_ms_max {
-            (interval_ms(scan, member, &query)?, newest_ms)
+            (interval_ms(scan, member, &query)?.max(uploads::interval_ms(scan, member, &query)?), newest_ms)
         } else {
             (before.interval_ms, before.interval_of_ms)
         };
@@ -143,10 +151,14 @@ impl LastFields {
         let mut beside = Self::default();
         beside.note(item, wanted);
         for (key, value) in beside.values {
-            match self.values.get_mut(&key) {
-                Some(known) if known.1 < item.time => *known = value,
-                _ => self.add(key, value, wanted),
-            }
+            self.add_if_newer(key, value, wanted);
+        }
+    }
+
+    fn add_if_newer(&mut self, key: String, value: (Value, i64), wanted: &[String]) {
+        match self.values.get_mut(&key) {
+            Some(known) if known.1 < value.1 => *known = value,
+            _ => self.add(key, value, wanted),
         }
     }
 

@@ -22,6 +22,7 @@ pub(crate) mod snapshot;
 pub(crate) mod split;
 pub(crate) mod steps;
 pub(crate) mod stream;
+mod uploads;
 pub(crate) mod walk;
 pub(crate) mod window;
 

@@ -8,6 +8,7 @@ use gatewayd_base::text::{is_invisible, replace_controls, shortened};
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{Caption, FieldCaption};
 
+use crate::terms::document::unescape;
 use crate::terms::origin::{MEASUREMENT_TAG, Origin};
 use crate::terms::path::Path;
 
@@ -94,6 +95,12 @@ pub fn unit_sign(sent: &str) -> Option<String> {
         other => other,
     };
     parse_unit(sign).ok()
+}
+
+/// The [`unit_sign`] of a JSON string.
+#[must_use]
+pub fn unit_sign_in(json: &str) -> Option<String> {
+    unit_sign(&unescape(json.strip_prefix('"')?.strip_suffix('"')?.as_bytes()))
 }
 
 /// A number with so many digits after the decimal sign. What rounds to zero has no minus.
@@ -239,7 +246,10 @@ impl SeriesCaption {
     pub fn add_sent_units(&mut self, units: impl Iterator<Item = (String, String)>) {
         let fields =
             units.map(|(key, unit)| (key, FieldCaption { unit: Some(unit), ..FieldCaption::default() }));
-        self.layers.push(Arc::new(Caption { fields: fields.collect(), ..Caption::default() }));
+        let fields: BTreeMap<_, _> = fields.collect();
+        if !fields.is_empty() {
+            self.layers.push(Arc::new(Caption { fields, ..Caption::default() }));
+        }
     }
 
     fn naming(&self) -> Option<&Caption> {

@@ -8,5 +8,6 @@ pub(crate) mod origin;
 pub(crate) mod path;
 pub(crate) mod reading;
 pub(crate) mod signature;
+pub mod sparkplug;
 pub(crate) mod time;
 pub(crate) mod value;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use gatewayd_documents::{Caption, Display, FieldCaption};
 use gatewayd_gateway::{DisplayChoice, NotKept, ServiceContext, Services};
-use gatewayd_series::Origin;
+use gatewayd_series::{LastFields, Origin, Query, Scan, Source};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
 
-use super::Site;
+use super::{MINUTE, Site};
 
 const RULE: &str = "[rule.warm]\nraise = 'value > -15'\n";
 const DECLARED: &str = "[caption.all]\ntopic = 'sensors/+room/temp'\nname = 'Room {room}'\ngroup = 'Cellar'\n\
@@ -59,6 +59,35 @@ fn a_sentence_rounds_no_value_onto_its_limit_and_keeps_the_name_to_the_end() {
     assert_eq!(site.published()[0].1["text"], text);
     site.reload(DECLARED);
     assert_eq!(site.published()[0].1["text"], "Alarm warm for Room a in Cellar is no longer watched");
+}
+
+#[test]
+fn a_sentence_has_the_sent_unit_of_a_reading_that_is_too_long_to_be_shown() {
+    let mut site = Site::new(RULE);
+    site.publish("sensors/a/temp", &format!(r#"{{"value": 3, "unit": "Cel", "note": "{:300}"}}"#, ""));
+    let text = "Alarm warm for sensors/a/temp is raised: value is 3 °C (limit: value > -15)";
+    assert_eq!(site.published()[0].1["text"], text);
+    site.power_off(0);
+    assert_eq!(site.open_alarms()[0].text, text);
+}
+
+#[test]
+fn the_interval_of_a_logger_is_that_of_its_uploads() {
+    let mut site = Site::new("");
+    // Each step is the minutes that pass, whose readings then arrive together, and the interval in minutes.
+    for (minutes, expected) in [(10, 1), (10, 10), (10, 10), (1, 1), (1, 1), (20, 1)] {
+        site.world.pass(MINUTE * minutes);
+        let now_ms = site.now_ms();
+        for age in (0..i64::from(minutes)).rev() {
+            site.publish("timed/a", &format!(r#"{{"value": 1, "ts": {}}}"#, now_ms - age * 60_000));
+        }
+        let source: &mut dyn Source = &mut site.world.workers.series_store();
+        let snapshot =
+            source.snapshot(&Query { collection: "readings".into(), ..Query::default() }).unwrap().unwrap();
+        let mut fields = LastFields::default();
+        fields.refresh(&mut Scan::new(&snapshot, source), &snapshot.members()[0], &[], now_ms).unwrap();
+        assert_eq!(fields.interval_ms.unwrap() / 60_000, expected, "after {minutes} minutes");
+    }
 }
 
 #[test]

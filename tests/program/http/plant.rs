@@ -92,6 +92,36 @@ fn without_any_caption_a_tile_has_the_main_value_and_the_unit_that_was_sent() {
 }
 
 #[test]
+fn births_and_data_of_a_node_have_one_alarm_and_one_tile_with_the_unit_of_the_birth() {
+    let settings = "[ingest.plc]\ntopics = 'spBv1.0/g/+kind/#'\nformat = 'sparkplug-b'\n\
+        [rule.fast]\ncollection = 'plc'\nraise = 'flow > 5'\nsilent = '1h'\n";
+    let mut daemon = Daemon::started("tiles-births", settings);
+    let send = |daemon: &Daemon, kind: &str, flow: f32, unit: &str, changes: usize| {
+        Client::new(daemon).publish(&format!("spBv1.0/g/{kind}/n"), sparkplug_metric("flow", flow, unit));
+        let history = || get(daemon, "/api/v1/alarms/history").json();
+        wait_until("the alarm has changed", || history().as_array().unwrap().len() == changes);
+        history()[0]["text"].clone()
+    };
+    let sentence = |state: &str| format!("Alarm fast for spBv1.0/g/NDATA/n is {state} (limit: flow > 5)");
+    assert_eq!(send(&daemon, "NBIRTH", 7.5, "m3/h", 1), sentence("raised: flow is 7.5 m³/h"));
+    let in_alarm = get(&daemon, "/api/v1/tiles?state=alarm&topic=spBv1.0/g/NDATA/n").json();
+    assert_eq!(in_alarm["tiles"][0]["alarm"]["state"], "raised", "the tile of the birth stands in");
+    daemon.terminate();
+    daemon.start_listening();
+    assert_eq!(send(&daemon, "NDATA", 1.5, "", 2), sentence("ok: flow is 1.5 m³/h"));
+    assert_eq!(send(&daemon, "NBIRTH", 8.5, "l/s", 3), sentence("raised: flow is 8.5 l/s"));
+    assert_eq!(
+        get(&daemon, "/api/v1/rules").json()[0]["series"],
+        1,
+        "births cannot fall silent by themselves"
+    );
+    assert_eq!(tiles(&daemon, 1)[0]["main"]["value"], 8.5);
+    // A chosen field has the values read again.
+    verb(&daemon, "caption set --topic spBv1.0/g/NDATA/n --main flow");
+    assert_eq!(tiles(&daemon, 1)[0]["main"]["value"], 8.5, "older data does not come back");
+}
+
+#[test]
 fn the_main_value_is_no_setting_and_a_code_keeps_its_digits() {
     let daemon = Daemon::started("tiles-main", "");
     let cases = [
