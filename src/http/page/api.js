@@ -13,6 +13,7 @@ const ROWS_MAX = 1000;
 
 /** @type {Api.Caller} */
 let caller = { user: null, role: null };
+let knowsCaller = false;
 
 /** @type {Record<string, {properties: Record<string, {description: string}>}>} */
 let schemas = {};
@@ -83,18 +84,25 @@ export async function download(address, name) {
   save(await answer.blob(), name);
 }
 
-/** Asks the gateway who the user is and what its documents mean, unless both are known. */
-export async function loadCallerAndSchemas() {
-  if (schemas.Status) return;
+/** Asks for the status, and who the user is unless that is known. @returns {Promise<Api.Status>} */
+export async function loadStatus() {
+  if (knowsCaller) return get(["status"]);
   // This finds out whether a login is needed, and leaves the header Authorization to a proxy that has passwords of its own.
   if (token() === null) await send("POST", ["login"]).catch(error => needsLogin(error) && Promise.reject(error));
-  const [user, description] = await Promise.all([get(["caller"]), get(["openapi.json"])]);
+  const [user, state] = await Promise.all([get(["caller"]), get(["status"])]);
   caller = user;
-  schemas = description.components.schemas;
+  knowsCaller = true;
+  return state;
 }
 
-/** Makes the next `loadCallerAndSchemas` ask again. */
-export function forgetSchemas() {
+/** Asks what the gateway's documents mean, unless that is known. The answer is larger than the whole page. */
+export async function loadSchemas() {
+  if (!schemas.Status) schemas = (await get(["openapi.json"])).components.schemas;
+}
+
+/** Makes `loadStatus` and `loadSchemas` ask for all again. */
+export function forgetCallerAndSchemas() {
+  knowsCaller = false;
   schemas = {};
 }
 

@@ -1,5 +1,6 @@
 // Dialogs that show one thing in detail. While one is open, it is refreshed instead of the view behind it.
 
+import { loadSchemas } from "./api.js";
 import { button, element, notify, reason, typedById, update } from "./dom.js";
 
 /** @type {Details[]} */
@@ -50,6 +51,7 @@ export async function showDetails(state) {
   const opened = dialogs.find(details => details.isOpen);
   if (!opened) return false;
   try {
+    await loadSchemas();
     await opened.show(state);
   } catch (error) {
     notify(reason(error), "bad");

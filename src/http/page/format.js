@@ -15,8 +15,8 @@ export function setGatewayTime(nowMs) {
   skewMs = nowMs - Date.now();
 }
 
-/** @param {number} value */
-export const count = value => value.toLocaleString("en");
+/** Whole numbers do without the browser's locale data, whose first use would delay the first page. @param {number} value */
+export const count = value => (Number.isSafeInteger(value) ? String(value).replaceAll(/\B(?=(?:\d{3})+$)/gu, ",") : value.toLocaleString("en"));
 
 /** @param {number} value @param {string} noun */
 export const counted = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;

@@ -1,7 +1,7 @@
 // The frame: header, navigation, and the one loop that refreshes the open view.
 
 import { showAlarmHistory, showAlarms, showMutes, showRules } from "./alarms.js";
-import { callerLabel, forgetSchemas, get, loadCallerAndSchemas, needsLogin, Refusal } from "./api.js";
+import { callerLabel, forgetCallerAndSchemas, loadSchemas, loadStatus, needsLogin, Refusal } from "./api.js";
 import { showCaptions } from "./captions.js";
 import { closeDetails, showDetails } from "./details.js";
 import { showDisplays } from "./displays.js";
@@ -114,12 +114,12 @@ function showFrame({ id, version, uptime_s: uptime, healthy, lost, problems, ala
 }
 
 async function refreshOnce() {
-  await loadCallerAndSchemas();
+  const state = await loadStatus();
   byId("caller").textContent = callerLabel();
-  /** @type {Api.Status} */
-  const state = await get(["status"]);
   setGatewayTime(state.clock.now_ms);
   showFrame(state);
+  // Tiles explain no member of a document.
+  if (view.id !== "plant") await loadSchemas();
   if (!(await showDetails(state))) await view.show(state);
   byId("connection").textContent = "live";
   byId("main").classList.remove("outdated");
@@ -128,7 +128,7 @@ async function refreshOnce() {
 /** @param {unknown} error */
 function showFailure(error) {
   // The gateway may come back as another version, or with another role for this user.
-  forgetSchemas();
+  forgetCallerAndSchemas();
   const state = needsLogin(error) ? "not logged in" : error instanceof Refusal && error.status === 403 ? "not allowed" : "no answer";
   if (!needsLogin(error)) return showOutdated(state, reason(error));
   byId("connection").textContent = state;
