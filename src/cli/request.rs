@@ -87,6 +87,17 @@ impl ApiRequest {
         self.zone.clone().or_else(|| zone::named(&self.parameter("zone")?).ok())
     }
 
+    /// Whether its times are those of readings, which tables show in local time even in a pipe.
+    pub(crate) fn is_about_readings(&self) -> bool {
+        use Operation::{Collection, Collections, DeleteReadings, QueryCollection, TailCollection};
+
+        let operation = self.call().map(|call| call.route.operation);
+        matches!(
+            operation,
+            Some(Collection | Collections | DeleteReadings | QueryCollection | TailCollection)
+        )
+    }
+
     /// Whether the answer is rendered as a whole, in words.
     pub(crate) const fn prints_text(&self) -> bool {
         matches!(self.layout, Layout::Text(_) | Layout::TextInZone(_))

@@ -254,12 +254,15 @@ pub(super) const SHELLS: [&str; 3] = ["bash", "zsh", "fish"];
 /// The options for the ends of a span of time, each with the name that the routes of replays have for it.
 pub(super) const SPAN_ENDS: [[&str; 2]; 2] = [["since", "from"], ["until", "to"]];
 
-const ZONE: Argument =
-    option("zone", Kind::Zone, "Show times in this zone, such as Europe/Berlin or UTC [default: local]");
+const ZONE: Argument = option(
+    "zone",
+    Kind::Zone,
+    "Show times in this zone, such as Europe/Berlin or UTC [default: local on a terminal]",
+);
 const ZONE_OF_SPAN: Argument = option(
     "zone",
     Kind::Zone,
-    "Zone of times, such as Europe/Berlin [default: read as UTC, shown in local time]",
+    "Zone of times, such as Europe/Berlin [default: read as UTC, shown in local time on a terminal]",
 );
 const JSON: Argument = option("json", Kind::Flag, "Print JSON");
 pub(super) const COLLECTION: Argument = word("COLLECTION", "Name of the collection");

@@ -60,7 +60,7 @@ impl Target {
                         !check || keeps_data(status)
                     }
                 };
-                self.status(*json, &zone_to_show(zone.clone()), passes, io)
+                self.status(*json, &zone.clone().unwrap_or_else(zone_of_output), passes, io)
             }
             Command::Doctor { config, json, no_payloads } => {
                 let examples = if *no_payloads { Examples::Withheld } else { Examples::Shown };
@@ -198,7 +198,8 @@ impl Target {
             Ok(request) => request,
             Err(why) => return writeln!(io.err, "{why}").map(|()| Exit::Failed),
         };
-        let zone = zone_to_show(request.asked_zone());
+        let default_zone = if request.is_about_readings() { local_zone } else { zone_of_output };
+        let zone = request.asked_zone().unwrap_or_else(default_zone);
         if !cli::selection::print_notes(request, now, &zone, &get, io)? {
             return Ok(Exit::Failed);
         }
@@ -284,9 +285,14 @@ impl Target {
     }
 }
 
-/// The zone in which times are shown: that of `--zone`, else that of the variable `TZ`, else the system's.
-fn zone_to_show(asked: Option<TimeZone>) -> TimeZone {
-    asked.unwrap_or_else(|| zone::of_variable(env::var_os("TZ").as_deref().and_then(OsStr::to_str)))
+/// The zone of the variable `TZ`, or else the system's.
+fn local_zone() -> TimeZone {
+    zone::of_variable(env::var_os("TZ").as_deref().and_then(OsStr::to_str))
+}
+
+/// Local time for a terminal. Scripts that read a table rely on UTC.
+fn zone_of_output() -> TimeZone {
+    if io::stdout().is_terminal() { local_zone() } else { TimeZone::UTC }
 }
 
 fn path(operation: Operation) -> &'static str {

@@ -259,3 +259,22 @@ fn support_for_a_wrong_file_tells_nothing_of_another_gateway() {
         assert_eq!(out.contains("running gateway: none answers"), is_other, "{out}");
     }
 }
+
+#[test]
+fn a_script_gets_times_in_utc_except_in_tables_of_readings() {
+    let daemon = Daemon::started("piped-times", "");
+    publish(&daemon, "topic=sensors/a&retain=true", "1");
+    wait_until("the reading", || text_of(&daemon, "query readings").contains("sensors/a"));
+    for (verb, is_local) in [
+        ("status", false),
+        ("retained ls", false),
+        ("trace sensors/a", false),
+        ("storage usage", true),
+        ("query readings --format table", true),
+    ] {
+        let mut command = Command::new(crate::daemon::program());
+        command.args(verb.split(' ')).arg("--config").arg(daemon.config()).env("TZ", "Asia/Tokyo");
+        let text = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        assert_eq!((text.contains("+09:00"), text.contains('Z')), (is_local, !is_local), "{verb}: {text}");
+    }
+}
