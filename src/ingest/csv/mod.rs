@@ -317,6 +317,10 @@ impl<'t> Table<'t> {
         object.into_string()
     }
 
+    pub const fn is_comma_separated(&self) -> bool {
+        self.separator == ','
+    }
+
     /// Whether a column of a file becomes a tag, which keeps its text: `+49` and `1.001` are names there.
     fn is_tag(&self, name: &str) -> bool {
         let mut tags = self.route.tag_fields.iter().filter_map(Path::single);

@@ -144,6 +144,7 @@ impl<'p> Pass<'p> {
             None if self.first_signs.is_some() => table.study(),
             None => {}
         }
+        self.rows.may_have_decimal_commas = !table.is_comma_separated();
         while let Some((line, row)) = table.next_row_of_file(&mut self.remarks) {
             match row {
                 FileRow::Object(json) => {

@@ -64,6 +64,8 @@ pub(super) struct Rows<'o> {
     question: Option<String>,
     /// All times are days, while a field that is not read seems to have the time of day.
     time_apart: Doubt,
+    /// An export that has decimal commas has another separator.
+    pub may_have_decimal_commas: bool,
     /// All times have lost their last digits.
     rounding: Doubt,
     /// The options with the zone that the name of a time field gives, if one does.
@@ -81,6 +83,7 @@ impl<'o> Rows<'o> {
             has_exported_times: false,
             question: None,
             time_apart: Doubt::default(),
+            may_have_decimal_commas: false,
             rounding: Doubt::default(),
             zoned: zoned(options, &options.time),
             missing_tags: None,
@@ -149,7 +152,7 @@ impl<'o> Rows<'o> {
             {
                 continue;
             }
-            match is_export.then(|| unexported(value, is_from_more)).flatten() {
+            match is_export.then(|| unexported(value, is_from_more, self.may_have_decimal_commas)).flatten() {
                 Some(json) => object.raw(name, &json),
                 None => object.raw(name, value),
             }
@@ -331,14 +334,17 @@ fn bare(json: &str, encoding: Option<&str>) -> Result<Bytes, String> {
 
 /// The JSON of a value that an export of CSV has turned into a text: an array, a text that it guards against
 /// spreadsheets, or any value of the column `_more`.
-fn unexported(json: &str, is_from_more: bool) -> Option<String> {
+fn unexported(json: &str, is_from_more: bool, may_have_decimal_commas: bool) -> Option<String> {
     let text = json.starts_with('"').then(|| text_of(json))?;
     if let Some(formula) =
         text.strip_prefix('\'').filter(|rest| rest.starts_with(['=', '+', '-', '@', '\t', '\r']))
     {
         return Some(gatewayd_documents::json::quoted(formula));
     }
-    if is_from_more && let Some(number) = crate::json::number_with_comma(&text, Decimal::Comma) {
+    if is_from_more
+        && may_have_decimal_commas
+        && let Some(number) = crate::json::number_with_comma(&text, Decimal::Comma)
+    {
         return Some(number);
     }
     ((is_from_more || text.starts_with('[') || text == "null") && check(&text).is_ok()).then_some(text)

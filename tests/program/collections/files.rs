@@ -256,3 +256,10 @@ fn a_tag_keeps_the_text_of_its_cell() {
         assert_eq!(readings[0].origin.tag("id"), Some(id));
     }
 }
+
+#[test]
+fn a_text_with_a_comma_stays_a_text_in_an_export_that_commas_separate() {
+    let file = "_received_at,_topic,_more\n1776931200000,a,\"{\"\"zones\"\": \"\"1,2\"\"}\"\n";
+    let found = format!("{:?}", imported(file, &options()).unwrap().0);
+    assert!(found.contains("1,2"), "{found}");
+}
