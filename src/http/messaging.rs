@@ -88,7 +88,8 @@ pub(super) static ROUTES: &[Route] = &[
     json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts"),
     Route {
         access: Access::Operator,
-        parameters: &[SINCE, UNTIL],..json::<Vec<documents::Denial>>(
+        parameters: &[SINCE, UNTIL],
+        ..json::<Vec<documents::Denial>>(
             Operation::Denials,
             "/api/v1/denials",
             "denials",

@@ -58,11 +58,11 @@ pub(super) fn of_reading(json: &str, route: &Route, faults: &mut Faults) -> Opti
             )
         }),
         Ok(_) if joined.is_none() && date::is_day_alone(first) => match found.get(1) {
-Some(other) if other.len() < UNIX_DIGITS_MIN && !looks_like_one(other) && !matches!(other.as_str(), "" | "null") => {
-faults.note("time_apart", json, || format!("the reading is filed at midnight: to read {other} as its time of day, set time_format"));
-}
-_ => note_time_apart(json, route, faults),
-},
+            Some(other) if may_be_time_of_day(other) => faults.note("time_apart", json, || {
+                format!("the reading is filed at midnight: to read {other} as its time of day, set time_format")
+            }),
+            _ => note_time_apart(json, route, faults),
+        },
         Ok(_) => {}
         Err(Unread::Ambiguous) => faults.note("ambiguous_time", json, || {
             format!(
@@ -75,6 +75,11 @@ _ => note_time_apart(json, route, faults),
         }),
     }
     moment.ok()
+}
+
+/// Whether the text of a second time field is neither empty nor a whole time by itself.
+fn may_be_time_of_day(text: &str) -> bool {
+    text.len() < UNIX_DIGITS_MIN && !looks_like_one(text) && !matches!(text, "" | "null")
 }
 
 /// The nanoseconds after the millisecond of a reading's time.
