@@ -60,6 +60,11 @@ impl Parcel {
         if self.packed.is_none() {
             if !config.batches_span_topics() && !config.gzips {
                 let each: Vec<_> = self.items.iter().map(|item| item.outgoing(context)).collect();
+                if each.len() > 1
+                    && link.batch_bytes(&each).is_some_and(|bytes| bytes as u64 > config.batch.bytes)
+                {
+                    return None;
+                }
                 if let Some(offer) = link.offer_batch(now, token, &each, wire) {
                     return Some(offer);
                 }

@@ -60,6 +60,12 @@ pub trait Link: fmt::Debug {
         None
     }
 
+    /// The bytes that [`Link::offer_batch`] would send now. `None` if it would send nothing.
+    #[doc(hidden)]
+    fn batch_bytes(&self, _: &[Outgoing<'_>]) -> Option<usize> {
+        None
+    }
+
     /// Answers a [`LinkEvent::Command`]. Commands are answered in the order in which they came.
     fn settle(&mut self, now: Now, command: Token, verdict: Verdict, wire: &mut Wire);
 

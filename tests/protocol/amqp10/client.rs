@@ -183,7 +183,7 @@ fn a_command_of_iot_hub_has_a_topic_and_lives_until_its_expiry_time() {
     for (to, expires_at_ms, expected) in [
         (device, 0, Some(("devicebound", None))),
         (device, now_ms + 2000, Some(("devicebound", Some(2000)))),
-        (device, now_ms, None),
+        (device, now_ms, Some(("devicebound", Some(0)))),
         ("orders", 0, Some(("command", None))),
     ] {
         let downlink = Downlink { queue: "devicebound".into(), ..Downlink::default() };

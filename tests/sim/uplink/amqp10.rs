@@ -1,4 +1,4 @@
-//! The AMQP 1.0 side of the model of the far end: a broker with one link on which it receives.
+//! The AMQP 1.0 side of the model of the far end: a broker with one link on which it receives, and one for commands.
 
 use gatewayd_codec::amqp10::{
     self as codec, Attach, Begin, Decoded, DeliveryState, Detach, Disposition, End, Error, Field, Flow, Open,
@@ -11,6 +11,8 @@ use super::cloud::{Answer, Arrival, Cloud, text_of};
 const FRAME_BYTES: u32 = 4096;
 const WINDOW: u32 = 1 << 30;
 const CREDIT: u32 = 512;
+const COMMANDS_HANDLE: u32 = 9;
+const AZURE_BATCH_FORMAT: u32 = 0x8001_3700;
 
 /// The far end of one connection.
 #[derive(Default)]
@@ -75,6 +77,12 @@ impl Broker {
             (Performative::Begin(begin), _) => {
                 send(output, &Begin { remote_channel: Some(0), incoming_window: WINDOW, ..begin });
             }
+            (Performative::Attach(attach), _) if attach.role == Role::Receiver => {
+                send(output, &Attach { role: Role::Sender, handle: COMMANDS_HANDLE, ..attach });
+            }
+            (Performative::Disposition(Disposition { state: Some(DeliveryState::Rejected(_)), .. }), _) => {
+                cloud.verdicts.push("reject");
+            }
             (Performative::Attach(attach), _) => {
                 send(output, &Attach { role: Role::Receiver, initial_delivery_count: None, ..attach });
                 self.grant(attach.handle, output);
@@ -83,7 +91,9 @@ impl Broker {
                 self.frames += 1;
                 self.bytes.extend(payload);
                 if !transfer.more {
-                    let answer = cloud.take(arrival(&std::mem::take(&mut self.bytes), connection));
+                    let read =
+                        if transfer.message_format == Some(AZURE_BATCH_FORMAT) { batch } else { arrival };
+                    let answer = cloud.take(read(&std::mem::take(&mut self.bytes), connection));
                     self.answer(&transfer, answer, output);
                 }
             }
@@ -149,4 +159,23 @@ fn arrival(bytes: &[u8], connection: u64) -> Arrival {
     let headers =
         sections.application_properties.entries().map(|(name, value)| (text(name), text(value))).collect();
     Arrival { connection, key: text(subject), id: text(message_id), headers, body: text_of(sections.payload) }
+}
+
+/// The body has one character for each byte of the batch.
+fn batch(bytes: &[u8], connection: u64) -> Arrival {
+    Arrival {
+        connection,
+        body: bytes.iter().map(|byte| char::from(byte & 0x7f)).collect(),
+        ..Arrival::default()
+    }
+}
+
+/// The frame that delivers a command.
+pub fn command(delivery_id: u32, message: &[u8]) -> Vec<u8> {
+    let transfer =
+        Transfer { handle: COMMANDS_HANDLE, delivery_id: Some(delivery_id), ..Transfer::default() };
+    let mut frame = Vec::new();
+    codec::put_transfer_head(&mut frame, 0, &transfer, message.len(), usize::MAX);
+    frame.extend(message);
+    frame
 }

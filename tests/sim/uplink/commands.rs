@@ -1,10 +1,12 @@
 //! The down-link: which commands reach an actuator, and when the cloud hears of it.
 
+use gatewayd_codec::amqp10::{Field, Properties, Value, descriptor, put_descriptor};
 use gatewayd_codec::amqp091::BasicProperties;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_uplink::Order;
 
-use super::site::{AMQP, MQTT5, MQTT311, Site};
+use super::amqp10;
+use super::site::{AMQP, AMQP10, MQTT5, MQTT311, Site};
 
 const ACL: &str = "topic read cmd/#\nuser uplink.cloud\ntopic write cmd/valve/#\ntopic write cmd/nobody\n";
 const ACTUATOR: &str = "CONNECT client=valve clean=0";
@@ -237,4 +239,23 @@ fn a_command_with_an_empty_routing_key_gets_a_topic() {
     site.session().deliver("", "open", None, None);
     site.pass(1);
     assert_eq!(site.cloud.verdicts, ["ack"]);
+}
+
+#[test]
+fn a_command_of_amqp_1_0_that_is_expired_too_large_or_malformed_is_counted() {
+    let mut site = Site::online(AMQP10, "downlink.queue = 'q'\n[limits]\nmessage_bytes_max = '1KiB'");
+    let message = |absolute_expiry_time, body: &[u8]| {
+        let mut message = Vec::new();
+        Properties { absolute_expiry_time, ..Properties::default() }.write(&mut message);
+        put_descriptor(&mut message, descriptor::DATA);
+        Value::Binary(body).put(&mut message);
+        message
+    };
+    let expired = message(Value::Timestamp(site.world.now.wall.0.cast_signed()), b"open");
+    for (id, bytes) in (0..).zip([expired, message(Value::Null, &[7; 2000]), vec![0xff]]) {
+        site.session().output.extend(amqp10::command(id, &bytes));
+    }
+    site.pass(1);
+    assert_eq!(site.cloud.verdicts, ["reject"; 3]);
+    assert_eq!(site.status().commands, [("expired".into(), 1), ("invalid".into(), 2)].into());
 }

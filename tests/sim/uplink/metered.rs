@@ -204,3 +204,15 @@ fn a_spool_that_fills_up_does_not_wait_for_the_hour() {
     }
     assert_eq!((site.status().confirmed, site.status().connections), (50, 6));
 }
+
+#[test]
+fn a_batch_in_the_format_of_azure_keeps_to_batch_bytes() {
+    let table = "[uplink.cloud]\nurl = 'amqp://cloud.servicebus.windows.net/q'\nauth = 'anonymous'\n";
+    let mut site = Site::offline(table, "batch = { messages = 50, bytes = '2KiB' }");
+    site.publish(0..100);
+    site.go_online();
+    site.pass(5);
+    let sizes: Vec<_> = site.cloud.bodies().into_iter().map(str::len).collect();
+    assert!(sizes.len() < 30 && sizes.iter().all(|bytes| *bytes <= 2048), "{sizes:?}");
+    assert_eq!((site.status().confirmed, site.status().repeated), (100, 0));
+}

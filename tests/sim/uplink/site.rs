@@ -149,7 +149,8 @@ impl Site {
     }
 
     fn connect(&mut self, dial: Dial, host: String) {
-        let is_found = self.is_online && host.ends_with("cloud.test");
+        let is_found =
+            self.is_online && (host.ends_with("cloud.test") || host.starts_with("cloud.servicebus."));
         self.attempts.push(host);
         self.line = is_found.then(|| (dial, Session::new(self.attempts.len() as u64)));
         self.tell(

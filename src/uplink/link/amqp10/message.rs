@@ -144,7 +144,12 @@ fn is_device_bound(to: Value<'_>) -> bool {
         .is_some_and(|level| level.eq_ignore_ascii_case(DEVICE_BOUND))
 }
 
-/// Decodes a delivery from the far end. Returns `None` for a message that is malformed or past its expiry time.
+/// Stands for a delivery that is malformed or too large. Without an address a command is rejected as invalid.
+pub(super) fn invalid_command(token: Token) -> Command {
+    Command { token, message: Message::default(), id: None, sent_at: None, waited: false }
+}
+
+/// Decodes a delivery from the far end. Returns `None` for a message that is malformed.
 pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Option<Command> {
     let sections = Sections::decode(bytes).ok()?;
     let properties = Properties::from_list(sections.properties).unwrap_or_default();
@@ -169,9 +174,9 @@ pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Opt
         Value::Timestamp(ms @ 1..) => Some(ms.cast_unsigned().saturating_sub(now.wall.0)),
         _ => None,
     };
-    if until_expiry_ms == Some(0) {
-        return None;
-    }
+    // The frozen `Command` has no expiry time. One that has waited since 1970 is rejected as expired.
+    let (sent_at, waited) =
+        if until_expiry_ms == Some(0) { (Some(Wall(0)), true) } else { (sent_at, waited) };
     let message = Message {
         assurance: Assurance::AtLeastOnce,
         properties: Container::of(&sections).to_stored().into(),

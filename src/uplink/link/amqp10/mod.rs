@@ -268,16 +268,10 @@ impl Amqp10Link {
     fn handle_command(&mut self, now: Now, incoming: Incoming, wire: &mut Wire) {
         let unsettled = (!incoming.is_settled).then_some(incoming.id);
         let waited = !self.session.link(Purpose::Commands).has_drained;
-        match incoming
-            .bytes
-            .and_then(|bytes| message::command(now, Token(incoming.id.into()), &bytes, waited))
-        {
-            Some(command) => {
-                self.commands.push_back(unsettled);
-                wire.tell(LinkEvent::Command(Box::new(command)));
-            }
-            None => send_verdict(wire, unsettled, Verdict::Reject),
-        }
+        let token = Token(incoming.id.into());
+        let command = incoming.bytes.and_then(|bytes| message::command(now, token, &bytes, waited));
+        self.commands.push_back(unsettled);
+        wire.tell(LinkEvent::Command(Box::new(command.unwrap_or_else(|| message::invalid_command(token)))));
     }
 
     fn handle_token_response(
@@ -488,6 +482,11 @@ impl Link for Amqp10Link {
         let encode = |plan: &Plan, container_of| message::encode_batch(plan, container_of, batch);
         (self.plan.far_end != FarEnd::Broker)
             .then(|| self.send_message(now, token, message::BATCH_FORMAT, wire, encode))
+    }
+
+    fn batch_bytes(&self, batch: &[Outgoing<'_>]) -> Option<usize> {
+        let would_send = self.plan.far_end != FarEnd::Broker && self.session.may_send(Purpose::Messages);
+        would_send.then(|| message::encode_batch(&self.plan, self.container_of, batch).len())
     }
 
     fn settle(&mut self, _: Now, _: Token, verdict: Verdict, wire: &mut Wire) {
