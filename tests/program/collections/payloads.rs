@@ -222,3 +222,13 @@ fn each_keeps_the_values_beside_a_nested_list() {
         r#"1000 {"v":1,"id":7,"a":{"ts":1764000001,"b":{"unit":"C"}}}"#
     );
 }
+
+#[test]
+fn each_leaves_the_elements_of_a_nested_list_alone_if_the_route_reads_nothing_beside_it() {
+    let route = Route { each: Path::parse("a.list"), time: Vec::new(), ..route(PayloadFormat::Json) };
+    for element in ["5", "[1,2]", r#"{"v":1}"#] {
+        let payload = format!(r#"{{"a":{{"sequence":7,"list":[{element}]}}}}"#);
+        let reading = decoded(&route, &message(payload.as_bytes()));
+        assert_eq!(reading.rsplit(' ').next(), Some(element));
+    }
+}
