@@ -193,8 +193,8 @@ fn check_templates(uplink: &mut Uplink, config: &Config, report: &mut Report<'_>
         match references(template).map(|names| names.into_iter().find(|name| !known.contains(&name.as_str())))
         {
             Ok(None) => {}
-            // The value of a header may be a key, so no part of it is repeated.
-            _ if key == "headers" => {
+            // A user name or the value of a header may be a key, so no part of it is repeated.
+            _ if matches!(key, "headers" | "user") => {
                 let known = known.join("}, {");
                 report.refuse(
                     key,

@@ -23,6 +23,9 @@ const SCHEMES: [(&str, bool, u16); 8] = [
 /// Stands for the part of a URL that may hold a secret.
 const HIDDEN: &str = "...";
 
+/// The paths at which brokers take WebSockets. Any other may be a secret.
+const WEBSOCKET_PATHS: [&str; 4] = ["", "mqtt", "ws", "$iothub/websocket"];
+
 /// Bytes that neither `Debug` nor `Display` shows.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Password(pub Vec<u8>);
@@ -214,8 +217,13 @@ impl fmt::Display for Url {
         match self.path.split_once('?') {
             _ if self.path.is_empty() => Ok(()),
             _ if self.is_http() => write!(f, "/{HIDDEN}"),
-            Some((path, _)) if self.is_websocket() => write!(f, "/{path}?{HIDDEN}"),
-            None if self.is_websocket() => write!(f, "/{}", self.path),
+            Some((path, _)) if self.is_websocket() && WEBSOCKET_PATHS.contains(&path) => {
+                write!(f, "/{path}?{HIDDEN}")
+            }
+            None if self.is_websocket() && WEBSOCKET_PATHS.contains(&&*self.path) => {
+                write!(f, "/{}", self.path)
+            }
+            _ if self.is_websocket() => write!(f, "/{HIDDEN}"),
             _ => write!(f, "/{}", percent::encoded(&self.path)),
         }
     }
@@ -250,7 +258,8 @@ mod tests {
             ("mqtts://[::1]/", "mqtts://[::1]:8883", None),
             ("https://hooks.example/a@s3/b?key=s3", "https://hooks.example:443/...", None),
             ("http://gw:s3@db:8086?p=s3", "http://gw@db:8086/...", Some("s3")),
-            ("wss://b.example/a/mqtt?signature=s3", "wss://b.example:443/a/mqtt?...", None),
+            ("wss://b.example/mqtt?signature=s3", "wss://b.example:443/mqtt?...", None),
+            ("wss://b.example/s3/mqtt", "wss://b.example:443/...", None),
         ] {
             let url = Url::parse(text).unwrap();
             assert_eq!(url.to_string(), shown);

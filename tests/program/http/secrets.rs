@@ -1,4 +1,4 @@
-//! A marker is planted in every setting of an uplink and in every payload, and all output is searched for it.
+//! A marker is planted in every key of the configuration and in every payload, and all output is searched for it.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -7,6 +7,7 @@ use std::net::{SocketAddr, TcpListener};
 use gateway_bench::packet::ConnectOptions;
 use gatewayd_config::reference::harmless_settings;
 use gatewayd_config::{Files, SiteConfig, schemas};
+use gatewayd_test_support::setup::parse_config;
 
 use crate::daemon::{Daemon, free_address, wait_until};
 use crate::support::http::Request;
@@ -15,46 +16,108 @@ use crate::support::verbs::{printed, run};
 
 const MARKER: &str = "hunter2";
 
+/// A key may be shown if what it takes begins with one of these.
+const SHOWN_FORMS: [&str; 7] =
+    ["a path", "a name", "a topic", "a field", "a condition", "a time zone", "a unit"];
+
+/// The other keys that may be shown, by section.
+const SHOWN_KEYS: [(&str, &str); 12] = [
+    ("gateway", "id labels virtual_hosts"),
+    ("listener", "bind mode group origins"),
+    ("auth", "admins operators viewers"),
+    ("queue", "dead_letter dead_letter_key arguments bind"),
+    ("exchange", "arguments bind"),
+    ("ingest", "tags topic_regex columns time_format"),
+    ("rule", "fields deadband"),
+    ("presence", "clients"),
+    (
+        "uplink",
+        "batch_topic loss_topic exchange routing_key address content_type content_encoding session_id \
+         downlink.queue downlink.topic_prefix",
+    ),
+    ("bridge", "batch_topic loss_topic state_topic client_id alpn"),
+    ("caption", "tags units decimals field_names"),
+    ("bus", "url line"),
+];
+
+/// The keys that a table needs besides the one that is tried, in each way in which it is tried.
+fn other_keys(header: &str) -> &'static [&'static str] {
+    match header {
+        "[listener.NAME]" => &["kind = 'http'\nbind = 'unix:/a'"],
+        "[queue.NAME]" => &["declare = true"],
+        "[ingest.NAME]" => &["topics = 'a'"],
+        "[rule.NAME]" => &["raise = 'a > 1'"],
+        "[caption.NAME]" => &["topic = 'a'"],
+        "[bus.NAME]" => &["url = 'tcp://localhost'"],
+        "[poll.NAME]" => &["bus = 'b'\nunits = 1\nfields.NAME.holding = 1\n[bus.b]\nurl = 'tcp://localhost'"],
+        "[uplink.NAME]" => &[
+            "url = 'http://localhost'",
+            "url = 'amqp://a@localhost'\nprotocol = 'amqp10'\nproxy = 'http://a@localhost'\ndownlink.queue = 'q'",
+        ],
+        "[bridge.NAME]" => &["url = 'mqtts://a@localhost'\ntopics = 'a'\nproxy = 'http://a@localhost'"],
+        _ => &[""],
+    }
+}
+
+/// Right and wrong values that have the marker.
+fn marked_values(takes: &str) -> Vec<String> {
+    let shapes = ["'M'", "'{M}'", "{ key = 'M' }", "{ key = ['M'] }", "{ key = '{M:M}' }"];
+    let urls = [
+        "'http://M:M@localhost'",
+        "'http://localhost/M?M'",
+        "'ws://M@localhost/M'",
+        "'amqp://M:M@localhost'",
+    ];
+    let urls = urls.into_iter().filter(|_| takes.contains("URL"));
+    shapes.into_iter().chain(urls).map(|value| value.replace('M', MARKER)).collect()
+}
+
+/// What `support` passes on of a configuration, or of its mistakes.
+fn passed_on(text: &str) -> Result<String, String> {
+    parse_config(text).map(|config| format!("{}{config:?}", harmless_settings(&config.show_effective())))
+}
+
 #[test]
-fn only_names_of_an_uplink_are_passed_on_and_no_message_repeats_the_rest() {
-    let daemon = Daemon::new("marked-keys", "");
-    let url = format!("'http://{MARKER}:{MARKER}@localhost/{MARKER}?key={MARKER}'");
-    let values =
-        [format!("'{MARKER}'"), format!("{{ key = '{MARKER}' }}"), format!("{{ key = ['{MARKER}'] }}")];
-    let uplink = schemas().into_iter().find(|schema| schema.header() == "[uplink.NAME]").unwrap();
-    let mut shown = Vec::new();
-    for key in uplink.keys() {
-        let takes = |word| key.form.takes.contains(word);
-        if !["text", "table", "URL"].into_iter().any(takes) || !key.form.keys.is_empty() {
-            continue;
-        }
-        let has_marker = |scheme: &str, value: &String| {
-            let others =
-                [format!("url = '{scheme}://a@localhost'"), "proxy = 'http://a@localhost'".to_owned()];
-            let others: Vec<_> =
-                others.into_iter().filter(|line| line.split(' ').next() != Some(key.name)).collect();
-            fs::write(daemon.config(), format!("[uplink.a]\n{}\n{} = {value}", others.join("\n"), key.name))
-                .unwrap();
-            let output = match SiteConfig::load(Some(&daemon.config()), &Files { state_path: daemon.state() })
-            {
-                Ok(config) => format!("{}{config:?}", harmless_settings(&config.show_effective())),
-                Err(errors) => format!("{errors:?}"),
+fn no_key_is_passed_on_or_repeated_in_a_message_unless_it_is_listed() {
+    let mut faults = Vec::new();
+    for schema in schemas() {
+        let header = schema.header();
+        let listed = SHOWN_KEYS.iter().filter(|(section, _)| *section == schema.name);
+        let listed: Vec<_> = listed.flat_map(|(_, keys)| keys.split(' ')).collect();
+        let rows = schema.manual();
+        for (key, entry) in &rows {
+            let takes = entry.form.takes.trim_start_matches("a list, each ");
+            let is_any = |forms: &[&str]| forms.iter().any(|form| takes.starts_with(form));
+            let has_own_keys = rows.iter().any(|(other, _)| other.starts_with(&format!("{key}.")));
+            if has_own_keys || listed.contains(&key.as_str()) || is_any(&SHOWN_FORMS) {
+                continue;
+            }
+            let outputs_of = |value: &str| {
+                let output_with = |others: &&str| {
+                    let others: Vec<_> =
+                        others.lines().filter(|line| line.split(' ').next() != Some(key.as_str())).collect();
+                    passed_on(&format!("{header}\n{key} = {value}\n{}", others.join("\n")))
+                };
+                other_keys(&header).iter().map(output_with).collect::<Vec<_>>()
             };
-            output.contains(MARKER)
-        };
-        if values
-            .iter()
-            .chain(takes("URL").then_some(&url))
-            .any(|value| has_marker("http", value) || has_marker("amqp", value))
-        {
-            shown.push(key.name);
+            // A number, a flag or a choice takes no text, and its message repeats the mistake.
+            if takes.starts_with(|c: char| c.is_ascii_digit())
+                || is_any(&["\"", "true", "a number", "a rate"])
+            {
+                let is_taken = outputs_of(&format!("'{MARKER}'")).iter().any(Result::is_ok);
+                faults.extend(is_taken.then(|| format!("{header} {key} takes text")));
+                continue;
+            }
+            let outputs: Vec<_> = marked_values(takes).iter().flat_map(|value| outputs_of(value)).collect();
+            let mut lines = outputs.iter().flat_map(|(Ok(text) | Err(text))| text.lines());
+            if let Some(line) = lines.find(|line| line.contains(MARKER)) {
+                faults.push(format!("{header} {key} ({takes}) is shown: {line:.100}"));
+            } else if outputs.iter().all(Result::is_err) {
+                faults.push(format!("{header} {key} ({takes}) has taken no marker"));
+            }
         }
     }
-    assert!(shown.contains(&"routing_key"), "names are passed on: {shown:?}");
-    let names =
-        "batch_topic loss_topic exchange routing_key address content_type content_encoding session_id";
-    shown.retain(|key| !names.split(' ').any(|name| name == *key));
-    assert!(shown.is_empty(), "{shown:?}");
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
 #[test]
@@ -106,6 +169,7 @@ fn no_secret_and_no_payload_reaches_the_log_the_file_for_support_or_a_role_witho
     let down = free_address();
     settings += &format!("[uplink.amqp]\nurl = 'amqp://gw:{MARKER}a@{down}'\n");
     settings += &format!("[bridge.mqtt]\nurl = 'mqtt://{MARKER}b@{down}'\ntopics = 'sensors/#'\n");
+    settings += &format!("[bridge.ws]\nurl = 'ws://{down}/{MARKER}j'\ntopics = 'sensors/#'\n");
     let statuses = [400, 401, 429, 500];
     for status in statuses {
         let url = format!("http://{}/{MARKER}c?key={MARKER}d", repeating_server(status));

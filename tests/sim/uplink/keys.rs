@@ -12,7 +12,7 @@ fn mistakes_name_their_key_and_keep_the_password_to_themselves() {
         (bare, "url = 'mqtt://cloud.test'", "belongs in [bridge.NAME]"),
         (AMQP, "insecure = true\npassword = 's3cret'", "a password needs a user"),
         (AMQP, "routing_key = '{room}'", "{room} is unknown"),
-        (AMQP, "user = '{topic}'", "{topic} is unknown"),
+        (AMQP, "user = '{topic}'", "user: a value has a brace that is no placeholder"),
         (AMQP, "bytes_max = '1GiB'", "more than storage.backlog_bytes_max"),
         (AMQP, "source = '#'\ndownlink.queue = 'q'", "matches the down-link's own commands"),
         (AMQP, "source = 'a/#/b'", "is no topic filter"),
