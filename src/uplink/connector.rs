@@ -60,6 +60,8 @@ pub(super) struct Connector {
     /// Under `connect_interval`, when the uplink stops taking messages from its spool and disconnects.
     pub rests_at: Option<Mono>,
     url_index: usize,
+    /// The highest index to which the uplink has turned since it last rested.
+    url_index_max: usize,
     /// When the present URL is left for the first one. It outlasts connections that are closed as idle.
     fallback_until: Option<Mono>,
     redirect: Option<Url>,
@@ -111,6 +113,15 @@ impl Connector {
     /// The URL in use, or the next to be tried.
     pub fn url<'a>(&'a self, config: &'a Uplink) -> Option<&'a Url> {
         self.redirect.as_ref().or_else(|| config.urls.get(self.url_index))
+    }
+
+    pub const fn url_index(&self) -> usize {
+        self.url_index
+    }
+
+    /// True when there is a next URL, and the uplink has not turned to it since it last rested.
+    pub const fn has_untried_url(&self, config: &Uplink) -> bool {
+        self.url_index >= self.url_index_max && self.url_index + 1 < config.urls.len()
     }
 
     /// The connection, once messages may be sent.
@@ -178,8 +189,8 @@ impl Connector {
         }
     }
 
-    /// Notes that the link has become ready.
-    pub fn became_ready(&mut self, now: Mono, config: &Uplink, shared: &mut Shared) {
+    /// Notes that the link has become ready. A later URL is kept at least until `stays_until`.
+    pub fn became_ready(&mut self, now: Mono, stays_until: Mono, config: &Uplink, shared: &mut Shared) {
         let url = self.url(config).cloned();
         let Some(connection) = &mut self.connection else { return };
         connection.reach(now, Step::Transfer);
@@ -197,8 +208,9 @@ impl Connector {
         } else {
             self.inbound_failure = None;
             self.inbound_failures = 0;
-            self.fallback_until =
-                self.fallback_until.or_else(|| (self.url_index > 0).then(|| now + FALLBACK_FOR));
+            self.fallback_until = self
+                .fallback_until
+                .or_else(|| (self.url_index > 0).then(|| stays_until.max(now + FALLBACK_FOR)));
             connection.leave_at = self.fallback_until;
         }
     }
@@ -247,6 +259,10 @@ impl Connector {
         self.redirect = None;
         self.fallback_until = None;
         self.url_index = (self.url_index + 1) % config.urls.len();
+        if self.url_index > self.url_index_max {
+            self.url_index_max = self.url_index;
+            self.rests_at = None;
+        }
         self.url_index > 0
     }
 

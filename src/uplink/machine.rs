@@ -195,8 +195,16 @@ impl Machine {
 
     /// Leaves a URL that answers and takes nothing. The pause is kept for when all URLs have had their turn.
     fn poll_url(&mut self, context: &mut UplinkContext<'_>) {
-        if !std::mem::take(&mut self.sender.wants_other_url) || context.config.urls.len() < 2 {
-            return;
+        if std::mem::take(&mut self.sender.wants_other_url) && context.config.urls.len() > 1 {
+            self.turn_to_next_url(context);
+        }
+    }
+
+    fn turn_to_next_url(&mut self, context: &mut UplinkContext<'_>) {
+        self.sender.keep_pause(self.connector.url_index());
+        // The connection would end before the next try of a deferred message.
+        if context.config.connect_interval.is_some() && self.connector.has_untried_url(context.config) {
+            self.sender.objections.retry_oldest();
         }
         if self.connector.turn_to_next_url(context.config, context.shared) {
             self.sender.end_pause(context.now.mono);
@@ -298,8 +306,18 @@ impl Machine {
         }
         let has_sent_all = sends && self.sender.is_empty() || waiting == 0;
         if self.is_due_or_wake(now, self.connector.rests_at) && has_sent_all && !self.receiver.owes() {
-            self.rest(context, now + interval);
+            if waiting > 0 && self.is_fruitless() && self.connector.has_untried_url(config) {
+                self.turn_to_next_url(context);
+            } else {
+                self.rest(context, now + interval);
+            }
         }
+    }
+
+    /// True when the far end has paused or objected, and has confirmed nothing on this connection.
+    fn is_fruitless(&self) -> bool {
+        let has_confirmed = self.connector.connection.as_ref().is_some_and(|open| open.has_confirmed);
+        !has_confirmed && (self.sender.throttle.is_some() || self.sender.objections.blocked_at().is_some())
     }
 
     /// From when on the uplink needs a connection.
@@ -359,7 +377,9 @@ impl Machine {
                 LinkEvent::LoggedIn if connection.step == Step::Login => connection.reach(now, Step::Target),
                 LinkEvent::Ready if !connection.is_ready() => {
                     let sends = !connection.is_receive_only;
-                    self.connector.became_ready(now, context.config, context.shared);
+                    let stays_until = self.sender.first_url_busy_until();
+                    self.connector.became_ready(now, stays_until, context.config, context.shared);
+                    self.sender.resume_pause(now, self.connector.url_index());
                     // Over HTTP no message ends a connection, and one is made just for a deferred message.
                     if context.config.protocol != Protocol::Http {
                         self.sender.objections.connected(now);

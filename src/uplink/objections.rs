@@ -334,6 +334,14 @@ impl Objections {
         }
     }
 
+    /// Has the oldest deferred parcel tried at once, and the others when that is confirmed. No key stays barred.
+    pub fn retry_oldest(&mut self) {
+        self.hang_ups.clear();
+        self.untimed.append(&mut self.timed);
+        let oldest = self.untimed.iter().filter_map(|parcel| parcel.first_objected).min();
+        self.retry_below = self.retry_below.max(oldest.map(|number| number + 1));
+    }
+
     /// Has every deferred parcel tried at once, and bars no key any more.
     pub fn flush(&mut self) {
         self.untimed.append(&mut self.timed);

@@ -24,6 +24,8 @@ const FAILED_RUN_MIN: u32 = 8;
 const FAILED_RUN_MAX: u32 = 64;
 /// After this many pauses in a row whose length the far end has not named, the next URL is tried.
 const PAUSES_PER_URL: u32 = 2;
+/// The next URL is also tried when the far end names a pause that makes those in a row longer than this.
+const NAMED_PAUSES_MAX: Duration = Duration::from_secs(60);
 
 impl Sender {
     /// Acts on the far end's answer to the parcel that was sent with `token`. `is_last` says that the far end
@@ -197,14 +199,20 @@ impl Sender {
             Some(_) => return,
         };
         self.failures.since_pause = 0;
-        self.wants_other_url = delay.is_none() && repeats >= PAUSES_PER_URL;
+        let now = context.now.mono;
+        let since = self.throttle.as_ref().map_or(now, |throttle| throttle.since);
+        self.wants_other_url = match delay {
+            None => repeats >= PAUSES_PER_URL,
+            Some(delay) => !delay.is_zero() && now.since(since) + delay > NAMED_PAUSES_MAX,
+        };
+        let is_named = delay.is_some();
         let delay = match delay {
             Some(delay) => delay,
             None => backoff_pause(context.config.backoff, repeats, &mut context.shared.random),
         };
-        let until = context.now.mono + delay;
+        let until = now + delay;
         let reason = Reason::new(reason, context.config, parcel.payloads());
-        self.throttle = Some(Throttle { reason, repeats, until });
+        self.throttle = Some(Throttle { reason, repeats, since, until, is_named });
     }
 
     /// Stages the halves of a batch that the far end did not take, so that only the bad messages are parked.

@@ -65,12 +65,16 @@ pub(super) struct Tally {
 
 /// A pause that the far end has asked for. It is kept until a parcel sent after the pause is confirmed, so
 /// that repeated requests make the pauses longer.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Throttle {
     pub reason: Reason,
     /// The number of pauses in a row before this one.
     repeats: u32,
+    /// When the first of those began.
+    since: Mono,
     until: Mono,
+    /// The far end has named its length.
+    is_named: bool,
 }
 
 /// The connections in a row that have ended with messages in flight.
@@ -109,6 +113,8 @@ pub(super) struct Sender {
     pub wants_other_url: bool,
     /// When objections last called for another URL.
     url_left_at: Mono,
+    /// The pause that each URL had named when it was left, by the index of the URL.
+    named_pauses: BTreeMap<usize, Throttle>,
     /// The earlier lines of a bridge's `topics`.
     pub former_topics: Vec<BridgeTopic>,
     pace: Pace,
@@ -245,6 +251,25 @@ impl Sender {
         is_own && protocols.path_of(message).is_some_and(|path| path.rsplit(',').next() == Some(gateway_id))
     }
 
+    /// Remembers the pause of a URL that is being left, if the far end has named it.
+    pub fn keep_pause(&mut self, url_index: usize) {
+        if let Some(throttle) = self.throttle.as_ref().filter(|throttle| throttle.is_named) {
+            self.named_pauses.insert(url_index, throttle.clone());
+        }
+    }
+
+    /// Goes on with the pause of a URL to which the uplink has come back early.
+    pub fn resume_pause(&mut self, now: Mono, url_index: usize) {
+        if let Some(throttle) = self.named_pauses.get(&url_index).filter(|throttle| now < throttle.until) {
+            self.throttle = Some(throttle.clone());
+        }
+    }
+
+    /// The end of the last pause for which the first URL was left.
+    pub fn first_url_busy_until(&self) -> Mono {
+        self.named_pauses.get(&0).map_or(Mono::ZERO, |throttle| throttle.until)
+    }
+
     /// Ends the present pause, because the next parcel goes to another URL.
     pub const fn end_pause(&mut self, now: Mono) {
         if let Some(throttle) = &mut self.throttle {
@@ -271,6 +296,7 @@ impl Sender {
         self.reset_watchdog(now);
         self.stage_gathered();
         self.objections.flush();
+        self.named_pauses.clear();
         self.throttle = None;
     }
 

@@ -1,5 +1,7 @@
 //! The uplink over HTTP: what a request holds, and what each class of status does.
 
+use std::time::Duration;
+
 use super::cloud::Answer;
 use super::site::{HTTP, Site, WEBSOCKET};
 
@@ -156,7 +158,7 @@ fn lines_have_the_tags_and_the_time_of_their_route_and_a_repeat_is_the_same() {
     site.publish_to("log", [r#"{"ts":1772000000}"#]);
     site.publish_to("other", ["{}", "on"]);
     site.go_online();
-    site.world.pass(std::time::Duration::from_secs(2));
+    site.world.pass(Duration::from_secs(2));
     site.round();
     site.carry_up(usize::MAX);
     site.cut_line();
@@ -181,7 +183,7 @@ fn a_websocket_at_the_wrong_path_is_named() {
     assert!(
         site.status().reason.unwrap().starts_with("login: asked for a WebSocket, the far end answers 404")
     );
-    assert_eq!(site.status().url, "ws://cloud.test:80/other?...");
+    assert_eq!(site.status().url, "ws://cloud.test:80/...");
 }
 
 #[test]
@@ -207,4 +209,37 @@ fn a_message_whose_headers_are_too_large_is_at_fault_itself() {
     site.publish(["short"]);
     site.settle();
     assert_eq!(site.cloud.bodies(), ["short", "long"]);
+}
+
+/// The seconds at which a first URL that always answers with `Retry-After` is asked, while a message comes each minute.
+fn requests_to_busy_url(site: &mut Site, pause_s: u64, minutes: u64) -> Vec<u64> {
+    let response = format!("HTTP/1.1 503 Later\r\nRetry-After: {pause_s}\r\nContent-Length: 0\r\n\r\n");
+    let mut requests = Vec::new();
+    for second in (0..60 * minutes).step_by(10) {
+        site.publish((second % 60 == 0).then_some(second));
+        loop {
+            let is_busy = site.attempts.last().unwrap().starts_with("busy");
+            site.cloud.response = is_busy.then(|| response.clone());
+            let has_request = site.carry_up(usize::MAX);
+            requests.extend((has_request && is_busy).then_some(second));
+            assert!(requests.len() < 200, "the requests have no pause");
+            if !site.carry_down(usize::MAX) {
+                break;
+            }
+        }
+        site.world.pass(Duration::from_secs(10));
+    }
+    requests
+}
+
+#[test]
+fn a_first_url_that_always_names_a_pause_is_left_and_never_asked_early() {
+    for (pause_s, second, confirmed) in [(10, "cloud", 19), (900, "cloud", 19), (900, "gone", 0)] {
+        let table = format!("[uplink.cloud]\nurl = ['http://busy.cloud.test/', 'http://{second}.test/']\n");
+        let mut site = Site::online(&table, "");
+        let requests = requests_to_busy_url(&mut site, pause_s, 19);
+        assert_eq!(site.status().confirmed, confirmed, "{pause_s} {requests:?}");
+        assert!(requests.windows(2).all(|pair| pair[0] + pause_s <= pair[1]), "{requests:?}");
+        assert!(requests.last() > Some(&600), "the first URL is tried again: {requests:?}");
+    }
 }

@@ -311,3 +311,33 @@ fn after_a_long_failure_of_all_urls_one_message_is_tried_within_the_longest_paus
     let bodies = site.cloud.bodies();
     assert!(bodies.len() == 4 && bodies[1..].is_sorted(), "{bodies:?}");
 }
+
+#[test]
+fn under_connect_interval_the_second_url_gets_in_each_interval_what_the_first_does_not_take() {
+    let pauses = [(AMQP, Answer::Busy), (HTTP, Answer::Busy), (HTTP, Answer::Fail)];
+    let mut failed = Vec::new();
+    for (table, answer) in WAYS.into_iter().chain(pauses) {
+        let mut site = site_of_two_urls(&format!("{table}connect_interval = '1h'\n"));
+        for hour in 0..2 {
+            site.publish(3 * hour..3 * hour + 3);
+            pass_with_first_url(&mut site, answer, 120, Duration::from_secs(5));
+            failed.extend((arrived(&site) != 3 * hour + 3).then_some((table, answer, hour)));
+            site.world.pass(Duration::from_secs(3600));
+        }
+    }
+    assert_eq!(failed, []);
+}
+
+#[test]
+fn under_connect_interval_urls_that_all_object_get_few_connections() {
+    for second in ["cloud.test", "gone.test"] {
+        let table = format!("[uplink.cloud]\nurl = ['amqp://a.cloud.test', 'amqp://{second}']\n");
+        let mut site = site(&table, "connect_interval = '1h'", Answer::Return);
+        site.publish_to("sensors/bad", 0..3);
+        site.attempts.clear();
+        site.go_online();
+        site.pass(5 * 3600 - 1);
+        assert!(site.attempts.len() <= 15, "{:?}", site.attempts);
+        assert_eq!(site.status().waiting_messages, 3);
+    }
+}
