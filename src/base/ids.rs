@@ -47,6 +47,13 @@ impl RowKey {
     pub const fn batch(self) -> BatchNumber {
         BatchNumber(self.0 >> 16)
     }
+
+    /// The row's index in its batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn index(self) -> u16 {
+        (self.0 & 0xffff) as u16
+    }
 }
 
 /// A chunk of rows that left the window: 1, 2, 3 ... in the order in which they were made, for the life of

@@ -23,10 +23,11 @@ pub(super) mod redb_page;
 pub(super) mod sizes;
 pub(super) mod space;
 
+use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
-use redb::{Builder, Database, ReadableDatabase, Table, TableDefinition};
+use redb::{Builder, Database, ReadableDatabase, ReadableTable, Table, TableDefinition};
 use redb_page::tree_pages;
 
 use super::counters::Counted;
@@ -48,8 +49,11 @@ const TABLE: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("log");
 const MARKER_KEY: u64 = 0;
 const MARKER_MAGIC: [u8; 4] = *b"GWLM";
 
-/// Memory that redb may use for its cache, bytes.
+/// Memory that redb may use for its cache, bytes. With less, it writes the pages of a large apply twice.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
+
+/// Keys that are at most so far apart are removed in one pass. The rows of a few queues alternate, and die apart.
+const NEAR_KEYS_MAX: u64 = 8;
 
 /// The open row log.
 #[derive(Debug)]
@@ -349,7 +353,10 @@ impl Log {
             let transaction = self.database()?.begin_write().map_err(redb_error)?;
             {
                 let mut table = transaction.open_table(TABLE).map_err(redb_error)?;
-                marker.charged = change(&mut table, deletes, puts, marker.charged)?;
+                let removed = remove(&mut table, deletes)?;
+                let replaced = insert(&mut table, puts)?;
+                let added: u64 = puts.iter().map(|(_, piece)| charge(piece)).sum();
+                marker.charged = marker.charged.saturating_sub(removed + replaced) + added;
                 table.insert(MARKER_KEY, marker.to_bytes().as_slice()).map_err(redb_error)?;
             }
             transaction.commit().map_err(redb_error)
@@ -452,24 +459,40 @@ fn read_marker(database: &Database) -> Result<Option<Result<Marker, u8>>, StoreE
     Ok(value.and_then(|value| Marker::read(value.value())))
 }
 
-/// Removes and inserts, and returns what the table's rows are charged afterwards.
-fn change(
-    table: &mut Table<'_, u64, &'static [u8]>,
-    deletes: &[RowKey],
-    puts: &[(RowKey, &[u8])],
-    mut charged: u64,
-) -> Result<u64, StoreError> {
-    for key in deletes {
-        if let Some(old) = table.remove(key.0).map_err(redb_error)? {
-            charged = charged.saturating_sub(charge(old.value()));
+/// Removes pieces, and returns what they were charged. Near keys go as a range, which changes each leaf once.
+fn remove(table: &mut Table<'_, u64, &'static [u8]>, keys: &[RowKey]) -> Result<u64, StoreError> {
+    let mut charged = 0;
+    for run in keys.chunk_by(|key, next| key < next && next.0 - key.0 <= NEAR_KEYS_MAX) {
+        if let [first, .., last] = run {
+            let keeps = |key, piece: &[u8]| {
+                let is_removed = run.binary_search(&RowKey(key)).is_ok();
+                charged += if is_removed { charge(piece) } else { 0 };
+                !is_removed
+            };
+            table.retain_in(first.0..=last.0, keeps).map_err(redb_error)?;
+        } else if let Some(old) = table.remove(run[0].0).map_err(redb_error)? {
+            charged += charge(old.value());
         }
     }
-    for (key, piece) in puts {
-        charged += charge(piece);
+    Ok(charged)
+}
+
+/// Inserts pieces with ascending keys, and returns what those that they replace were charged. Pieces behind the end
+/// of the table, as nearly all are, go through a cursor, which builds each leaf once.
+fn insert(table: &mut Table<'_, u64, &'static [u8]>, pieces: &[(RowKey, &[u8])]) -> Result<u64, StoreError> {
+    let last_key = table.last().map_err(redb_error)?.map(|(key, _)| RowKey(key.value()));
+    let (within, behind) = pieces.split_at(pieces.partition_point(|(key, _)| Some(*key) <= last_key));
+    let mut charged = 0;
+    for (key, piece) in within {
         if let Some(old) = table.insert(key.0, *piece).map_err(redb_error)? {
-            charged = charged.saturating_sub(charge(old.value()));
+            charged += charge(old.value());
         }
     }
+    let mut end = table.upper_bound_mut(Bound::<u64>::Unbounded).map_err(redb_error)?;
+    for (key, piece) in behind {
+        end.insert_before(key.0, *piece).map_err(redb_error)?;
+    }
+    end.close().map_err(redb_error)?;
     Ok(charged)
 }
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use gatewayd_base::ids::RowKey;
+use gatewayd_base::ids::{BatchNumber, RowKey};
 
 use crate::batch::RowSpan;
 use crate::row::{Piece, charge, fragments};
@@ -19,29 +19,53 @@ pub(crate) const DELETES_MAX: usize = 65_536;
 /// Additions and removals that wait to be applied to the row log.
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
-    rows: BTreeMap<RowKey, Bytes>,
+    batches: BTreeMap<BatchNumber, BatchPieces>,
     deletes: BTreeMap<RowKey, u16>,
     charged: u64,
     min_live_key: Option<RowKey>,
+}
+
+/// The pieces that are left of one batch. Its keys have no gaps, so each piece stands at the index of its key.
+#[derive(Debug, Default)]
+struct BatchPieces {
+    by_index: Vec<Option<Bytes>>,
+    count: usize,
 }
 
 impl Overlay {
     /// Adds an encoded piece.
     pub(crate) fn insert(&mut self, key: RowKey, piece: Bytes) {
         self.charged += charge(&piece);
-        if let Some(old) = self.rows.insert(key, piece) {
-            self.charged -= charge(&old);
+        let batch = self.batches.entry(key.batch()).or_default();
+        let index = usize::from(key.index());
+        if batch.by_index.len() <= index {
+            batch.by_index.resize(index + 1, None);
         }
+        match batch.by_index[index].replace(piece) {
+            Some(old) => self.charged -= charge(&old),
+            None => batch.count += 1,
+        }
+    }
+
+    /// Removes a piece. False when it is not here.
+    fn remove(&mut self, key: RowKey) -> bool {
+        let Some(batch) = self.batches.get_mut(&key.batch()) else { return false };
+        let Some(piece) = batch.by_index.get_mut(usize::from(key.index())).and_then(Option::take) else {
+            return false;
+        };
+        self.charged -= charge(&piece);
+        batch.count -= 1;
+        if batch.count == 0 {
+            self.batches.remove(&key.batch());
+        }
+        true
     }
 
     /// Removes a row here, or notes that it is to be removed from the row log.
     pub(crate) fn delete(&mut self, span: RowSpan) {
         let mut found = false;
         for key in keys_of(span) {
-            if let Some(piece) = self.rows.remove(&key) {
-                self.charged -= charge(&piece);
-                found = true;
-            }
+            found |= self.remove(key);
         }
         if !found {
             let pieces = self.deletes.entry(span.key).or_default();
@@ -51,12 +75,10 @@ impl Overlay {
 
     /// Drops pieces whose row is not whole; returns how many.
     pub(crate) fn drop_fragments(&mut self) -> usize {
-        let parts = self.rows.iter().filter_map(|(&key, bytes)| Some((key, Piece::read(bytes)?.part)));
+        let parts = self.rows().filter_map(|(key, bytes)| Some((key, Piece::read(bytes)?.part)));
         let fragments = fragments(parts);
         for key in &fragments {
-            if let Some(piece) = self.rows.remove(key) {
-                self.charged -= charge(&piece);
-            }
+            self.remove(*key);
         }
         fragments.len()
     }
@@ -76,7 +98,11 @@ impl Overlay {
 
     /// Pieces to add from this key on, ascending.
     pub(crate) fn rows_from(&self, from: RowKey) -> impl Iterator<Item = (RowKey, &[u8])> {
-        self.rows.range(from..).map(|(key, piece)| (*key, piece.as_ref()))
+        let pieces = self.batches.range(from.batch()..).flat_map(|(number, batch)| {
+            let keys = (0..=u16::MAX).map(|index| RowKey::new(*number, index));
+            keys.zip(&batch.by_index).filter_map(|(key, piece)| Some((key, piece.as_deref()?)))
+        });
+        pieces.skip_while(move |(key, _)| *key < from)
     }
 
     /// Rows to remove from the row log, ascending.
@@ -97,7 +123,7 @@ impl Overlay {
 
     /// The encoded piece at `key`.
     pub(crate) fn piece(&self, key: RowKey) -> Option<&Bytes> {
-        self.rows.get(&key)
+        self.batches.get(&key.batch())?.by_index.get(usize::from(key.index()))?.as_ref()
     }
 
     /// Number of deletes that wait.
@@ -111,7 +137,7 @@ impl Overlay {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.deletes.is_empty()
+        self.batches.is_empty() && self.deletes.is_empty()
     }
 }
 
