@@ -1,7 +1,8 @@
 //! A `SELECT` that names its series by tags takes only those from the store, and not the thousands beside them.
 //!
 //! Whether a name is a tag depends on all series of a measurement. So the store is also asked for the series that have
-//! any other name of the statement as a tag, and the answer is the one that all series would give.
+//! any other name of the statement as a tag, and the answer is the one that all series would give. For a wildcard
+//! it adds examples of each schema.
 
 use std::collections::BTreeSet;
 
@@ -18,17 +19,18 @@ pub(super) struct Narrowing<'s> {
     /// The names that the condition demands a text of, with these texts.
     demanded: Vec<(&'s str, &'s str)>,
     others: BTreeSet<&'s str>,
+    has_wildcard: bool,
 }
 
 impl<'s> Narrowing<'s> {
-    /// `None` if the statement demands no text, or has a wildcard, which stands for the keys of all series.
+    /// `None` if the statement demands no text.
     pub fn of(select: &'s Select) -> Option<Self> {
-        let mut narrowing = Self { select, demanded: Vec::new(), others: BTreeSet::new() };
-        narrowing.add_demands(select.scope.condition.as_ref()?)?;
-        select.columns.iter().try_for_each(|(column, _)| narrowing.add_names(column))?;
+        let has_wildcard = select.tags.iter().any(|names| !matches!(names, Names::One(_)));
+        let mut narrowing = Self { select, demanded: Vec::new(), others: BTreeSet::new(), has_wildcard };
+        narrowing.add_demands(select.scope.condition.as_ref()?);
+        select.columns.iter().for_each(|(column, _)| narrowing.add_names(column));
         narrowing.others.retain(|name| narrowing.demanded.iter().all(|(demanded, _)| demanded != name));
-        let has_plain_groups = select.tags.iter().all(|names| matches!(names, Names::One(_)));
-        (has_plain_groups && !narrowing.demanded.is_empty()).then_some(narrowing)
+        (!narrowing.demanded.is_empty()).then_some(narrowing)
     }
 
     /// The condition for the snapshot.
@@ -41,7 +43,8 @@ impl<'s> Narrowing<'s> {
         let demands = self.demanded.iter().map(|(name, text)| compare(name, Operator::Equal, text));
         let mut any = vec![Node::All(demands.collect())];
         any.extend(self.others.iter().map(|name| compare(name, Operator::Unequal, "")));
-        Condition::of(Node::Any(any), field_refs)
+        let condition = Condition::of(Node::Any(any), field_refs);
+        if self.has_wildcard { condition.with_examples() } else { condition }
     }
 
     /// True if the snapshot shows that the demanded names are tags, and leaves no name to be looked for among fields.
@@ -53,9 +56,9 @@ impl<'s> Narrowing<'s> {
         keys.unknown.is_empty() && self.demanded.iter().all(|(name, _)| keys.tags.contains(*name))
     }
 
-    fn add_demands(&mut self, condition: &'s Expression) -> Option<()> {
+    fn add_demands(&mut self, condition: &'s Expression) {
         if let Expression::All(parts) = condition {
-            return parts.iter().try_for_each(|part| self.add_demands(part));
+            return parts.iter().for_each(|part| self.add_demands(part));
         }
         if let Expression::Compare(left, Operator::Equal, right) = condition
             && let (Expression::Key(Names::One(name), None | Some(Cast::Tag)), Expression::Text(text)) =
@@ -64,30 +67,28 @@ impl<'s> Narrowing<'s> {
             && !text.is_empty()
         {
             self.demanded.push((name, text));
-            return Some(());
+            return;
         }
-        self.add_names(condition)
+        self.add_names(condition);
     }
 
-    /// `None` for a wildcard.
-    fn add_names(&mut self, expression: &'s Expression) -> Option<()> {
+    fn add_names(&mut self, expression: &'s Expression) {
         match expression {
             Expression::Key(Names::One(name), _) => _ = self.others.insert(name),
-            Expression::Key(..) => return None,
+            Expression::Key(..) => self.has_wildcard = true,
             Expression::Call(_, parts) | Expression::All(parts) | Expression::Any(parts) => {
-                parts.iter().try_for_each(|part| self.add_names(part))?;
+                parts.iter().for_each(|part| self.add_names(part));
             }
             Expression::Arithmetic(left, _, right) | Expression::Compare(left, _, right) => {
-                self.add_names(left)?;
-                self.add_names(right)?;
+                self.add_names(left);
+                self.add_names(right);
             }
-            Expression::Matches(left, ..) => self.add_names(left)?,
+            Expression::Matches(left, ..) => self.add_names(left),
             Expression::Integer(_)
             | Expression::Number(_)
             | Expression::Duration(_)
             | Expression::Text(_)
             | Expression::Truth(_) => {}
         }
-        Some(())
     }
 }

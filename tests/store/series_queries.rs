@@ -235,7 +235,7 @@ fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
         let mut point =
             reading(NOW + host, format!("s/{host}"), format!(r#"{{"v":{host},"odd":1,"mode":"on"}}"#));
         point.origin.tags = vec![("host".into(), format!("h{host}").into())];
-        point.origin.tags.extend((host == 9).then(|| ("odd".into(), "x".into())));
+        point.origin.tags.extend((host == 99).then(|| ("odd".into(), "x".into())));
         point.origin.tags.push(("site".into(), format!("n{}", host % 2).into()));
         store.push(point);
     }
@@ -251,33 +251,54 @@ fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
         ("v FROM readings WHERE host = 'h7' AND mode = 'on'", 200, ",7]"),
         ("v FROM readings WHERE host = 'h7' AND mode != 'off'", 201, ",7]"),
         ("v FROM readings WHERE host = 'h7' OR host = 'h8'", 200, ",8]"),
-        ("* FROM readings WHERE host = 'h7'", 200, ",7]"),
-        ("v FROM readings WHERE host = 'h7' GROUP BY *", 200, r#""odd":"""#),
+        ("* FROM readings WHERE host = 'h7'", 65, ",7]"),
+        ("v FROM readings WHERE host = 'h7' GROUP BY *", 65, r#""odd":"""#),
     ] {
-        let request = gatewayd_influx::Request {
-            text: format!("SELECT {rest}"),
-            parameters: None,
-            database: Some("readings".to_owned()),
-            epoch_ns: None,
-            pretty: false,
-            now_ms: NOW + 1000,
-            allowed: None,
-            zone: |_| None,
-        };
-        let answer = |source: &mut dyn Source| {
-            let mut text = Vec::new();
-            gatewayd_influx::answer(&request, source, &mut |piece| {
-                text.extend(piece);
-                true
-            })
-            .unwrap();
-            String::from_utf8(text).unwrap()
-        };
-        let mut whole = Whole(&store, 0);
-        let expected = answer(&mut whole);
-        assert_eq!((answer(&mut &store), whole.1), (expected.clone(), series), "{rest}");
-        assert!(expected.contains(shown), "{rest}: {expected}");
+        check_narrowing(&store, rest, series, shown);
     }
+}
+
+#[test]
+fn a_wildcard_has_the_fields_that_other_series_were_last_written_with() {
+    let mut store = open(&SimDisk::new(1), None);
+    let point = |host: i64, payload: &str| {
+        let mut point = reading(NOW, "influx/readings/power".to_owned(), payload.to_owned());
+        point.origin.tags =
+            vec![("_measurement".into(), "power".into()), ("host".into(), format!("h{host}").into())];
+        point
+    };
+    (0..200).for_each(|host| store.push(point(host, r#"{"v":1}"#)));
+    let rest = "* FROM power WHERE host = 'h100'";
+    check_narrowing(&store, rest, 65, r#"["time","host","v"]"#);
+    store.push(point(150, r#"{"v":1,"w":2}"#));
+    check_narrowing(&store, rest, 66, r#"["time","host","v","w"]"#);
+}
+
+/// `SELECT rest` takes so many series, answers as it would from all, and has `shown` in its answer.
+fn check_narrowing(store: &SeriesStore, rest: &str, series: usize, shown: &str) {
+    let request = gatewayd_influx::Request {
+        text: format!("SELECT {rest}"),
+        parameters: None,
+        database: Some("readings".to_owned()),
+        epoch_ns: None,
+        pretty: false,
+        now_ms: NOW + 1000,
+        allowed: None,
+        zone: |_| None,
+    };
+    let answer = |source: &mut dyn Source| {
+        let mut text = Vec::new();
+        gatewayd_influx::answer(&request, source, &mut |piece| {
+            text.extend(piece);
+            true
+        })
+        .unwrap();
+        String::from_utf8(text).unwrap()
+    };
+    let mut whole = Whole(store, 0);
+    let expected = answer(&mut whole);
+    assert_eq!((answer(&mut { store }), whole.1), (expected.clone(), series), "{rest}");
+    assert!(expected.contains(shown), "{rest}: {expected}");
 }
 
 #[test]

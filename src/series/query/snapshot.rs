@@ -15,7 +15,8 @@ use crate::encoding::chunk::Row;
 use crate::query::condition::TagFilter;
 use crate::query::{Query, QueryError, Scan};
 use crate::storage::database::{ReadView, SeriesFile};
-use crate::storage::registry::{Series, SeriesId};
+use crate::storage::registry::{Registered, Series, SeriesId};
+use crate::storage::schemas::Examples;
 use crate::storage::store::SeriesStore;
 use crate::storage::tail::Pending;
 use crate::terms::origin::Origin;
@@ -217,25 +218,48 @@ impl SeriesStore {
             return Ok(None);
         }
         let file = self.file_state().ok_or(StoreError::NotOpen)?;
-        let filter = TagFilter::of(query.condition.as_ref());
-        let members = self.registry().iter_shared(|tags| filter.admits(tags)).filter_map(|(id, series)| {
-            if !query.all_collections && series.collection != query.collection {
-                return None;
-            }
-            let tail = self.shared_tail(id, offset);
-            let wanted = (tail.is_some()
-                || series.extent.offset_bound() > offset
-                || series.staged.offsets.1 >= offset)
-                && series.origin.as_ref().is_none_or(|origin| query.takes(origin));
-            wanted.then(|| Member { id, series: Arc::clone(series), tail })
-        });
         let with_retention = |name: Box<str>| {
             let retention_ms = self.rules(&name).retention_ms;
             (name, retention_ms)
         };
         let collections = collections.into_iter().map(with_retention).collect();
-        let mut members: Vec<Member> = members.collect();
+        Ok(Some(Snapshot { file, members: self.members_from(query, offset), collections }))
+    }
+
+    fn members_from(&self, query: &Query, offset: u64) -> Vec<Member> {
+        let filter = TagFilter::of(query.condition.as_ref());
+        let wants_examples = query.condition.as_ref().is_some_and(|condition| condition.wants_examples);
+        let mut examples = Examples::default();
+        let mut members = Vec::new();
+        let origins = query.origins.as_ref().filter(|_| !wants_examples);
+        let named = origins.and_then(|origins| self.registry().with_origins(origins.iter()));
+        let candidates: &mut dyn Iterator<Item = (SeriesId, &Registered)> = match named {
+            Some(named) => &mut named.into_iter(),
+            None => &mut self.registry().registered(),
+        };
+        for (id, Registered { series, tags, schema }) in candidates {
+            let may_match = filter.admits(*tags);
+            let may_be_example = wants_examples && examples.may_take(schema);
+            let is_candidate = (may_match || may_be_example)
+                && (query.all_collections || series.collection == query.collection);
+            if !is_candidate {
+                continue;
+            }
+            let tail = self.shared_tail(id, offset);
+            if tail.is_none() && series.extent.offset_bound() <= offset && series.staged.offsets.1 < offset {
+                continue;
+            }
+            let origin = series.origin.as_ref();
+            let member = Member { id, series: Arc::clone(series), tail };
+            let is_allowed =
+                || query.allowed.as_ref().zip(origin).is_none_or(|(allowed, of)| allowed.takes(&of.topic));
+            let is_example =
+                may_be_example && is_allowed() && examples.offer(series, member.recent_payload(), schema);
+            if is_example || (may_match && origin.is_none_or(|origin| query.takes(origin))) {
+                members.push(member);
+            }
+        }
         members.shrink_to_fit();
-        Ok(Some(Snapshot { file, members, collections }))
+        members
     }
 }

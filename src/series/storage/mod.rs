@@ -18,6 +18,7 @@ pub(crate) mod registry;
 pub(crate) mod repeats;
 pub(crate) mod retention;
 pub(crate) mod revisions;
+pub(crate) mod schemas;
 pub(crate) mod staging;
 pub(crate) mod store;
 pub(crate) mod tail;

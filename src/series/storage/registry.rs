@@ -13,6 +13,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use crate::encoding::chunk::Row;
 use crate::encoding::staged::Staged;
 use crate::storage::offsets::OFFSET_FIRST;
+use crate::storage::schemas::{NotedSchema, SchemaHasher};
 use crate::terms::origin::Origin;
 use crate::terms::signature::Signature;
 
@@ -169,11 +170,20 @@ struct Totals {
     shared: Option<SeriesId>,
 }
 
+/// A series, and what a search can tell of it without following a pointer.
+#[derive(Debug)]
+pub(crate) struct Registered {
+    /// A snapshot shares it until it changes.
+    pub series: Arc<Series>,
+    pub tags: Signature,
+    pub schema: NotedSchema,
+}
+
 /// All series, by number and by origin.
 #[derive(Debug)]
 pub(crate) struct Registry {
-    /// A snapshot shares a series until that changes.
-    series: BTreeMap<SeriesId, (Arc<Series>, Signature)>,
+    series: BTreeMap<SeriesId, Registered>,
+    schemas: SchemaHasher,
     /// The keys are in the stored form, so that a look-up compares one piece of memory and not every tag.
     by_name: Map<Box<[u8]>, SeriesId>,
     /// The key of the last look-up.
@@ -188,6 +198,7 @@ impl Registry {
     pub fn new(seed: u64) -> Self {
         Self {
             series: BTreeMap::new(),
+            schemas: SchemaHasher::default(),
             by_name: hash_map::map(seed),
             name: Vec::new(),
             totals: BTreeMap::new(),
@@ -207,8 +218,9 @@ impl Registry {
         if origin.is_none() {
             totals.shared.get_or_insert(id);
         }
-        let signature = Signature::of_series(origin.as_ref());
-        self.series.insert(id, (Arc::new(Series::new(collection, origin)), signature));
+        let tags = Signature::of_series(origin.as_ref());
+        let series = Arc::new(Series::new(collection, origin));
+        self.series.insert(id, Registered { series, tags, schema: NotedSchema::default() });
     }
 
     /// Keeps new series from getting this number, or a lower one.
@@ -244,25 +256,55 @@ impl Registry {
         self.by_name.get(&self.name[..]).copied()
     }
 
+    /// The series of all collections that may have readings of these origins, by number. `None` where a pass over all
+    /// series is quicker, or where two have one name.
+    pub fn with_origins<'o>(
+        &self,
+        origins: impl ExactSizeIterator<Item = &'o Origin>,
+    ) -> Option<BTreeMap<SeriesId, &Registered>> {
+        if origins.len().saturating_mul(self.totals.len()) > self.len() || self.by_name.len() != self.len() {
+            return None;
+        }
+        let mut found = BTreeMap::new();
+        let mut name = Vec::new();
+        for origin in origins.map(Some).chain([None]) {
+            for collection in self.collections() {
+                name.clear();
+                put_name(&mut name, collection, origin);
+                found.extend(self.by_name.get(&name[..]).and_then(|id| Some((*id, self.series.get(id)?))));
+            }
+        }
+        Some(found)
+    }
+
     fn set_name(&mut self, collection: &str, origin: Option<&Origin>) {
         self.name.clear();
         put_name(&mut self.name, collection, origin);
     }
 
     pub fn get(&self, id: SeriesId) -> Option<&Series> {
-        self.series.get(&id).map(|(series, _)| series.as_ref())
+        self.series.get(&id).map(|known| &*known.series)
     }
 
     pub fn get_mut(&mut self, id: SeriesId) -> Option<&mut Series> {
-        self.series.get_mut(&id).map(|(series, _)| Arc::make_mut(series))
+        self.series.get_mut(&id).map(|known| Arc::make_mut(&mut known.series))
     }
 
     pub fn shared(&self, id: SeriesId) -> Option<Arc<Series>> {
-        self.series.get(&id).map(|(series, _)| Arc::clone(series))
+        self.series.get(&id).map(|known| Arc::clone(&known.series))
+    }
+
+    /// Keeps a noted schema up to date with the last payload of its series, or forgets it if that is not known.
+    pub fn update_schema(&mut self, id: SeriesId, collection: &str, origin: &Origin, payload: Option<&[u8]>) {
+        if let Some(known) = self.series.get(&id).filter(|known| known.schema.get().is_some()) {
+            known.schema.set(self.schemas.hash(collection, origin, payload));
+        }
     }
 
     pub fn set_state(&mut self, id: SeriesId, state: SeriesState) {
-        let Some(series) = self.series.get_mut(&id).map(|(series, _)| Arc::make_mut(series)) else { return };
+        let Some(known) = self.series.get_mut(&id) else { return };
+        known.schema.set(None);
+        let series = Arc::make_mut(&mut known.series);
         if let Some(totals) = self.totals.get_mut(&series.collection) {
             totals.bytes =
                 totals.bytes.saturating_sub(series.extent.bytes).saturating_add(state.extent.bytes);
@@ -274,7 +316,7 @@ impl Registry {
 
     /// Forgets a series that holds nothing.
     pub fn remove(&mut self, id: SeriesId) {
-        if let Some((series, _)) = self.series.remove(&id) {
+        if let Some(Registered { series, .. }) = self.series.remove(&id) {
             if let Some(totals) = self.totals.get_mut(&series.collection) {
                 totals.series = totals.series.saturating_sub(1);
                 totals.bytes = totals.bytes.saturating_sub(series.extent.bytes);
@@ -289,15 +331,12 @@ impl Registry {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (SeriesId, &Series)> {
-        self.series.iter().map(|(id, (series, _))| (*id, series.as_ref()))
+        self.series.iter().map(|(id, known)| (*id, &*known.series))
     }
 
-    /// As [`Registry::iter`], for a snapshot of the series whose tags `admits` accepts.
-    pub fn iter_shared(
-        &self,
-        admits: impl Fn(Signature) -> bool,
-    ) -> impl Iterator<Item = (SeriesId, &Arc<Series>)> {
-        self.series.iter().filter(move |(_, (_, tags))| admits(*tags)).map(|(id, (series, _))| (*id, series))
+    /// As [`Registry::iter`], for a search.
+    pub fn registered(&self) -> impl Iterator<Item = (SeriesId, &Registered)> {
+        self.series.iter().map(|(id, known)| (*id, known))
     }
 
     /// The bytes of each collection's chunks.

@@ -201,6 +201,10 @@ impl SeriesStore {
         if has_revised && let Some(offsets) = self.offsets.get_mut(&*reading.collection) {
             offsets.recent = None;
         }
+        if reading.origin.is_written() {
+            let payload = new.as_ref().map(|row| &*row.payload);
+            self.registry.update_schema(id, &reading.collection, &reading.origin, payload);
+        }
         let Some(mut row) = new else { return };
         let offsets = match self.offsets.get_mut(&*reading.collection) {
             Some(offsets) => offsets,

@@ -31,6 +31,8 @@ pub struct Condition {
     root: Node,
     field_refs: Vec<FieldRef>,
     texts: Texts,
+    /// See [`Condition::with_examples`].
+    pub(crate) wants_examples: bool,
 }
 
 /// What a text such as `"840"` is where a number is needed.
@@ -106,13 +108,21 @@ impl Condition {
     /// A condition that another parser has read.
     #[must_use]
     pub const fn of(root: Node, field_refs: Vec<FieldRef>) -> Self {
-        Self { root, field_refs, texts: Texts::AreNoNumbers }
+        Self { root, field_refs, texts: Texts::AreNoNumbers, wants_examples: false }
     }
 
     /// The same condition, but a text that holds a number counts as that number, as it does for aggregates.
     #[must_use]
     pub const fn with_numbers_in_texts(mut self) -> Self {
         self.texts = Texts::MayBeNumbers;
+        self
+    }
+
+    /// The same condition, but its snapshot also has enough other series to show all names of tags and fields.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_examples(mut self) -> Self {
+        self.wants_examples = true;
         self
     }
 

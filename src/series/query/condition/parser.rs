@@ -49,7 +49,7 @@ impl Condition {
         let mut parser = Parser::new(text)?;
         let term = parser.any()?;
         let root = parser.test(term)?;
-        Ok(Self { root, field_refs: parser.finish()?, texts: Texts::AsWritten })
+        Ok(Self { texts: Texts::AsWritten, ..Self::of(root, parser.finish()?) })
     }
 }
 
