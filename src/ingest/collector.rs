@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use gatewayd_base::hash_map::fingerprint;
 use gatewayd_series::{ESTIMATED_ELSEWHERE, EstimatedBy, Origin, Reading, SeriesStore, Twins};
 
 use super::binary::Layouts;
@@ -70,7 +71,8 @@ pub struct Collector {
     records: Vec<Record>,
     /// At most one for each route, by its position.
     warnings: BTreeMap<usize, String>,
-    origins: BTreeMap<(Arc<str>, Box<str>), Routed>,
+    /// With their collections, by the fingerprint of collection and topic. Topics begin alike and are slow to order.
+    origins: BTreeMap<u64, (Arc<str>, Routed)>,
     births: Births,
     /// Bytes of the origins.
     origins_bytes: usize,
@@ -238,19 +240,22 @@ impl Collector {
     }
 
     fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Routed {
-        let key = (Arc::clone(collection), topic.into());
-        if let Some(origin) = self.origins.get(&key) {
-            return origin.clone();
+        let key = fingerprint((collection, topic));
+        if let Some((its_collection, routed @ (origin, _))) = self.origins.get(&key)
+            && its_collection == collection
+            && *origin.topic == *topic
+        {
+            return routed.clone();
         }
         let (origin, route) = origin_of(&self.routes, collection, topic);
-        if origin.is_long() {
+        if origin.is_long() || self.origins.contains_key(&key) {
             return (origin, route);
         }
         if self.origins.len() >= TOPICS_MAX || self.origins_bytes + origin.bytes() > TOPICS_BYTES_MAX {
             self.forget_origins();
         }
         self.origins_bytes += origin.bytes();
-        self.origins.insert(key, (origin.clone(), route));
+        self.origins.insert(key, (Arc::clone(collection), (origin.clone(), route)));
         (origin, route)
     }
 
@@ -327,7 +332,7 @@ mod tests {
                 if n % 7 != 0 {
                     continue;
                 }
-                let bytes: usize = collector.origins.values().map(|(origin, _)| origin.bytes()).sum();
+                let bytes: usize = collector.origins.values().map(|(_, (origin, _))| origin.bytes()).sum();
                 assert_eq!(bytes, collector.origins_bytes);
                 most = most.max(bytes);
                 assert!(collector.origins.len() <= TOPICS_MAX);

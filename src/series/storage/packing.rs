@@ -157,7 +157,8 @@ impl<'s> Change<'s> {
             self.revise_chunks(rows, id, &mut all)?;
         }
         while let Some(&(_, estimated)) = all.first() {
-            let alike = all.extract_if(.., |(_, start)| *start == estimated);
+            let others = all.extract_if(.., |(_, start)| *start != estimated).collect();
+            let alike = std::mem::replace(&mut all, others).into_iter();
             self.merge(rows, id, alike.map(|(row, _)| row).collect(), estimated)?;
         }
         let extent = self.extent_mut(id);

@@ -37,6 +37,8 @@ pub(crate) struct Recent {
     stored_end: u64,
     /// The reader has asked for a page since the last flush.
     was_read: bool,
+    /// Some reading has come with an estimated time.
+    has_estimates: bool,
     readings: VecDeque<RecentReading>,
     bytes: usize,
 }
@@ -45,6 +47,7 @@ impl Recent {
     /// Adds a reading. False when there are too many, so that all must be dropped.
     pub fn push(&mut self, recent: RecentReading) -> bool {
         self.bytes += bytes_of(&recent.reading);
+        self.has_estimates |= recent.estimated_by.is_some();
         self.readings.push_back(recent);
         self.bytes <= BYTES_MAX
     }
@@ -64,6 +67,7 @@ impl SeriesStore {
                 transaction,
                 stored_end: from,
                 was_read: true,
+                has_estimates: false,
                 readings: VecDeque::new(),
                 bytes: 0,
             });
@@ -129,6 +133,6 @@ impl SeriesStore {
         let mut estimates = recent.readings.iter().filter_map(|recent| recent.estimated_by);
         self.is_open()
             && recent.readings.get(first_unstored).is_none_or(is_held)
-            && estimates.all(|start| self.starts.shift(start).is_none())
+            && (!recent.has_estimates || estimates.all(|start| self.starts.shift(start).is_none()))
     }
 }

@@ -395,28 +395,20 @@ fn scaled_value(mantissa: i64, places: u8) -> f64 {
 
 /// Appends `mantissa` with a point before its last `places` digits.
 pub(crate) fn write_decimal(mantissa: i64, places: u8, out: &mut Vec<u8>) {
-    let mut digits = [b'0'; 24];
-    let mut value = mantissa.unsigned_abs();
-    let mut at = digits.len();
-    let least = usize::from(places) + 1;
-    while value > 0 || digits.len() - at < least {
-        at -= 1;
-        if let Some(digit) = digits.get_mut(at) {
-            *digit = b'0' + u8::try_from(value % 10).unwrap_or(0);
-        }
-        value /= 10;
-        if at == 0 {
-            break;
-        }
-    }
     if mantissa < 0 {
         out.push(b'-');
     }
-    let digits = digits.get(at..).unwrap_or_default();
-    let (whole, fraction) = digits.split_at(digits.len() - usize::from(places).min(digits.len()));
-    out.extend_from_slice(whole);
-    if places > 0 {
-        out.push(b'.');
-        out.extend_from_slice(fraction);
+    let start = out.len();
+    let mut value = mantissa.unsigned_abs();
+    for place in 0..=u8::MAX {
+        if place == places && places > 0 {
+            out.push(b'.');
+        }
+        out.push(b'0' + (value % 10) as u8);
+        value /= 10;
+        if value == 0 && place >= places {
+            break;
+        }
     }
+    out[start..].reverse();
 }

@@ -49,7 +49,11 @@ impl Condition {
         item: &Item<'f>,
         earlier: &dyn Fn(&FieldRef) -> Option<Field<'f>>,
     ) -> Option<bool> {
-        let value = |at: usize| self.field_refs[at].field(item).or_else(|| earlier(&self.field_refs[at]));
+        let find = |at: usize| self.field_refs[at].field(item).or_else(|| earlier(&self.field_refs[at]));
+        // A comparison asks twice, and each search parses the payload. Few conditions have more fields than this.
+        let found: [std::cell::OnceCell<_>; 4] = Default::default();
+        let value =
+            |at: usize| found.get(at).map_or_else(|| find(at), |cell| cell.get_or_init(|| find(at)).clone());
         self.root.three_valued(&|leaf| {
             let is_unknown = match leaf {
                 Node::Exists(at) => return Some(self.field_refs[*at].field(item).is_some()),
