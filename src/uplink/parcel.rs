@@ -117,6 +117,8 @@ pub(super) fn find_key(topic: &str, config: &Uplink, former: &[BridgeTopic]) -> 
     } else if config.protocol.is_mqtt() {
         let mut entries = config.topics.iter().chain(former);
         entries.find_map(|entry| entry.to_remote(topic)).unwrap_or_else(|| topic.to_owned())
+    } else if config.routing_key == TOPIC_PLACEHOLDER {
+        swap_separators(topic)
     } else {
         config.routing_key.replace(TOPIC_PLACEHOLDER, &swap_separators(topic))
     }

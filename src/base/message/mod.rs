@@ -32,14 +32,12 @@ pub enum Assurance {
 /// loss.
 #[must_use]
 pub fn swap_separators(text: &str) -> String {
-    let swapped = text.chars().map(|character| match character {
-        '/' => '.',
-        '.' => '/',
+    let swapped = text.bytes().map(|byte| match byte {
+        b'/' => b'.',
+        b'.' => b'/',
         other => other,
     });
-    let mut out = String::with_capacity(text.len());
-    out.extend(swapped);
-    out
+    String::from_utf8(swapped.collect()).expect("only ASCII has changed")
 }
 
 /// True for an address that is the gateway's own, `$SYS` or below: only its figures are published there.

@@ -169,7 +169,7 @@ pub fn put_message(out: &mut Vec<u8>, message: &Message) {
         put_integer(out, time_to_live_ms);
     }
     if let Some(annotations) = &message.annotations {
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(annotations.charge());
         annotations.put(&mut bytes);
         put_bytes(out, &bytes);
     }

@@ -283,6 +283,9 @@ pub struct FieldTableBuilder {
 }
 
 impl FieldTableBuilder {
+    /// Room that the first entry makes, so that the headers of a message take one allocation.
+    const USUAL_BYTES: usize = 128;
+
     #[must_use]
     pub const fn new() -> Self {
         Self { entries: Vec::new() }
@@ -291,6 +294,9 @@ impl FieldTableBuilder {
     /// Appends an entry.
     pub fn push(&mut self, name: &str, value: FieldValue<'_>) -> Result<(), EncodeError> {
         let start = self.entries.len();
+        if start == 0 {
+            self.entries.reserve(Self::USUAL_BYTES);
+        }
         let mut writer = Writer::new(&mut self.entries);
         let written = writer.short_string(name.as_bytes()).and_then(|()| value.write(&mut writer));
         if written.is_err() {
