@@ -68,7 +68,7 @@ pub struct Connection {
     pub(super) heartbeat_s: u16,
     channels: BTreeMap<u16, Box<Channel>>,
     last_sent: Mono,
-    /// The last delivery ends within so many bytes of the output.
+    /// At most so many bytes of the output are deliveries.
     delivery_bytes: usize,
     /// The socket failed during a commit; the connection ends with that.
     is_peer_gone: bool,
@@ -191,8 +191,9 @@ impl Connection {
     /// is gone.
     pub fn deliver(&mut self, delivery: &Delivery, properties: &[u8]) -> bool {
         let Some(channel) = self.channels.get_mut(&channel_of(delivery.consumer)) else { return false };
+        let bytes_before = self.transport.peer.output.len();
         let is_sent = channel.deliver(&mut self.transport, delivery, properties);
-        self.delivery_bytes = self.transport.peer.output.len();
+        self.delivery_bytes += self.transport.peer.output.len() - bytes_before;
         is_sent
     }
 

@@ -34,6 +34,31 @@ fn a_consumer_of_a_long_queue_on_a_slow_line_is_heard() {
 }
 
 #[test]
+fn small_deliveries_make_no_room_for_more_unread_replies() {
+    let mut bench = Bench::new();
+    let (id, publisher) = (bench.open(), bench.open());
+    declare(&mut bench, id, "q", false);
+    declare(&mut bench, id, "large", false);
+    let consume = basic::Consume {
+        queue: "q",
+        consumer_tag: "c",
+        no_local: false,
+        no_ack: true,
+        exclusive: false,
+        no_wait: true,
+        arguments: FieldTable::EMPTY,
+    };
+    bench.send(id, 1, &consume);
+    for _ in 0..3 {
+        assert!(bench.gateway.wants_read(id));
+        bench.publish(publisher, "large", &vec![0; 100_000], false);
+        bench.send(id, 1, &basic::Get { queue: "large", no_ack: true });
+        bench.publish(publisher, "q", b"1", false);
+    }
+    assert!(!bench.gateway.wants_read(id));
+}
+
+#[test]
 fn what_a_lost_connection_gives_back_goes_to_none_of_its_own_consumers() {
     let mut bench = Bench::new();
     let (id, other) = (bench.open(), bench.open());
