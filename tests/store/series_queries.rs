@@ -237,7 +237,7 @@ fn a_statement_that_names_its_series_reads_few_and_answers_as_from_all() {
         point.origin.tags = vec![("host".into(), format!("h{host}").into())];
         point.origin.tags.extend((host == 99).then(|| ("odd".into(), "x".into())));
         point.origin.tags.push(("site".into(), format!("n{}", host % 2).into()));
-        store.push(point);
+        (0..16).for_each(|_| store.push(point.clone()));
     }
     for (rest, series, shown) in [
         ("v FROM readings WHERE host = 'h7'", 1, ",7]"),
@@ -267,11 +267,14 @@ fn a_wildcard_has_the_fields_that_other_series_were_last_written_with() {
             vec![("_measurement".into(), "power".into()), ("host".into(), format!("h{host}").into())];
         point
     };
-    (0..200).for_each(|host| store.push(point(host, r#"{"v":1}"#)));
-    let rest = "* FROM power WHERE host = 'h100'";
-    check_narrowing(&store, rest, 65, r#"["time","host","v"]"#);
-    store.push(point(150, r#"{"v":1,"w":2}"#));
-    check_narrowing(&store, rest, 66, r#"["time","host","v","w"]"#);
+    (0..1100).for_each(|host| store.push(point(host, r#"{"v":1}"#)));
+    let rest = "* FROM power WHERE host = 'h1050'";
+    check_narrowing(&store, rest, 1025, r#"["time","host","v"]"#);
+    store.push(point(1070, r#"{"v":1,"w":2}"#));
+    check_narrowing(&store, rest, 1026, r#"["time","host","v","w"]"#);
+    store.push(point(90, r#"{"e":1}"#));
+    store.push(point(90, r#"{"v":1}"#));
+    check_narrowing(&store, rest, 1024, r#"["time","e","host","v","w"]"#);
 }
 
 /// `SELECT rest` takes so many series, answers as it would from all, and has `shown` in its answer.
@@ -292,8 +295,8 @@ fn check_narrowing(store: &SeriesStore, rest: &str, series: usize, shown: &str) 
             text.extend(piece);
             true
         })
-        .unwrap();
-        String::from_utf8(text).unwrap()
+        .expect("it is answered");
+        String::from_utf8(text).expect("it is JSON")
     };
     let mut whole = Whole(store, 0);
     let expected = answer(&mut whole);

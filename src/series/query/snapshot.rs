@@ -253,8 +253,9 @@ impl SeriesStore {
             let member = Member { id, series: Arc::clone(series), tail };
             let is_allowed =
                 || query.allowed.as_ref().zip(origin).is_none_or(|(allowed, of)| allowed.takes(&of.topic));
-            let is_example =
-                may_be_example && is_allowed() && examples.offer(series, member.recent_payload(), schema);
+            let is_example = may_be_example
+                && is_allowed()
+                && examples.offer(series, member.readings(), member.recent_payload(), schema);
             if is_example || (may_match && origin.is_none_or(|origin| query.takes(origin))) {
                 members.push(member);
             }

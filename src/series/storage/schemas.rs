@@ -14,8 +14,11 @@ use crate::storage::registry::Series;
 use crate::terms::document::{WHOLE, split};
 use crate::terms::origin::{MEASUREMENT_TAG, Origin};
 
-/// So many series stand for their schema. One would show the names, but small series also show their earlier fields.
-const EXAMPLES_MAX: usize = 64;
+/// The examples of a schema have so many readings. One would show the names, but small series also show their
+/// earlier fields.
+const READINGS_WANTED: u64 = 1024;
+/// So many readings of one series count, so that a large one does not displace the small ones behind it.
+const COUNTED_READINGS_MAX: u64 = 16;
 
 /// The hash of a schema.
 pub(crate) type Schema = NonZeroU64;
@@ -62,24 +65,31 @@ impl SchemaHasher {
 /// Chooses the first series of each schema for a snapshot, and all that have none.
 #[derive(Default)]
 pub(crate) struct Examples {
-    counts: BTreeMap<Schema, usize>,
+    counts: BTreeMap<Schema, u64>,
     hasher: SchemaHasher,
 }
 
 impl Examples {
     /// False for a series that need not be offered.
     pub fn may_take(&self, noted: &NotedSchema) -> bool {
-        noted.get().and_then(|schema| self.counts.get(&schema)).is_none_or(|count| *count < EXAMPLES_MAX)
+        noted.get().and_then(|schema| self.counts.get(&schema)).is_none_or(|count| *count < READINGS_WANTED)
     }
 
-    /// Notes the schema of a series with this last payload. True if the series is taken.
-    pub fn offer(&mut self, series: &Series, payload: Option<&[u8]>, noted: &NotedSchema) -> bool {
+    /// Notes the schema of a series with so many readings and this last payload. True if the series is taken.
+    pub fn offer(
+        &mut self,
+        series: &Series,
+        readings: u64,
+        payload: Option<&[u8]>,
+        noted: &NotedSchema,
+    ) -> bool {
         let schema =
             series.origin.as_ref().and_then(|origin| self.hasher.hash(&series.collection, origin, payload));
         noted.set(schema);
         let Some(schema) = schema else { return true };
         let count = self.counts.entry(schema).or_default();
-        *count += 1;
-        *count <= EXAMPLES_MAX
+        let is_taken = *count < READINGS_WANTED;
+        *count += readings.min(COUNTED_READINGS_MAX);
+        is_taken
     }
 }
