@@ -17,7 +17,15 @@ use gatewayd_config::{Config, Files, SiteConfig, default_state_path, state_paths
 /// Between two screens of `status --watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The allocator of the static C library is slow, and never returns small blocks to the system (decision 59).
+#[cfg(target_env = "musl")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
+    // mimalloc does a delayed purge only within a later allocation, so a quiet gateway would keep its peak.
+    #[cfg(target_env = "musl")]
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let (command, remote) = cli::read_command(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };
