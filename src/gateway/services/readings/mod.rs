@@ -31,8 +31,8 @@ use crate::{GatewayPolicy, SiteSettings};
 const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 /// So many readings pay for the pages of a flush. Fewer wait for the ration of small flushes.
 const READINGS_WORTHWHILE: u64 = 1024;
-/// Readings are flushed earlier when this many wait.
-const WAITING_MAX: u32 = 16_384;
+/// Readings are flushed earlier when this many wait. Each takes nearly 1 KiB of memory until then.
+const WAITING_MAX: u32 = 8192;
 /// Readings are also flushed earlier when this many bytes wait.
 const WAITING_BYTES_MAX: u64 = 2 << 20;
 /// The same for a collection whose messages are split, since their readings take many times their size.
@@ -320,7 +320,9 @@ impl Readings {
             return;
         }
         self.lost_seen = lost;
-        requests.extend(std::mem::take(&mut self.delivered));
+        // Thousands of readings stay where they are, and the rare request before them moves.
+        let earlier = std::mem::replace(requests, std::mem::take(&mut self.delivered));
+        requests.splice(..0, earlier);
         // All collections are checked, since one whose new reading was dropped at once has no delivery.
         for index in context.broker.collections().map(|(index, _)| index).collect::<Vec<_>>() {
             self.forget_dropped(context.broker, index, requests);
