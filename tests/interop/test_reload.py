@@ -16,7 +16,8 @@ def test_a_reload_reaches_connected_clients_on_every_way(gateway):
     ann, bob, eve = (subscribers(WAYS, user=name) for name in ["ann", "bob", "eve"])
     boiler = subscribers(SECURE, certificate="boiler")
     narrow = f"topic read open/#, {QUEUES}"
-    gateway.users("root", "ann", bob="new").rules(root="topic #", ann=narrow, boiler=narrow, bob="topic #", eve="topic #")
+    wide = f"topic #, {QUEUES}"
+    gateway.users("root", "ann", bob="new").rules(root="topic #", ann=narrow, boiler=narrow, bob=wide, eve=wide)
     gateway.reload()
     same(living(bob), [], "another password")
     same(living(eve), [], "removed")
