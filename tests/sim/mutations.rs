@@ -67,7 +67,7 @@ mutations! {
     forgetting_an_owed_release_is_found => ForgetOwedRelease by 1 with "was never released"
     releasing_before_the_receipt_is_kept_is_found => ReleaseBeforeKept by 24 with "twice with QoS 2"
     delivering_once_before_the_identifier_is_kept_is_found => DeliverBeforeKept by 6 with "twice with QoS 2"
-    dropping_the_newest_is_found => DropNewest by 144 with "to its bound, though only"
+    dropping_the_newest_is_found => DropNewest by 221 with "to its bound, though only"
     recovering_beyond_the_bounds_is_found => RecoverBeyondBounds by 38 with "above its bounds"
     settling_by_content_is_found => SettleByContent by 1 with LOST
     a_reply_that_overtakes_is_found => ReplyOvertakes by 1 with "was next"
@@ -76,15 +76,15 @@ mutations! {
     forgetting_what_may_have_been_sent_is_found => ForgetSentMarks by 36 with "again without DUP"
     forgetting_that_a_value_was_replaced_is_found => ForgetReplacedValues by 6 with "came back, there were"
     forgetting_a_chunk_is_found => ForgetChunk by 56 with "came back as"
-    adopting_a_chunk_unseen_is_found => AdoptUnseen by 85 with "a taker settles once"
-    requeueing_behind_what_waits_is_found => RequeueBehind by 92 with "came while"
+    adopting_a_chunk_unseen_is_found => AdoptUnseen by 137 with "a taker settles once"
+    requeueing_behind_what_waits_is_found => RequeueBehind by 138 with "came while"
     ignoring_credit_is_found => IgnoreCredit by 2 with "without link credit"
     link_credit_that_comes_back_by_settling_is_found => CreditBySettling by 18 with "without link credit"
     confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept by 37 with LOST
-    forgetting_queues_in_the_gate_is_found => ForgetQueuesInGate by 45 with "never reached queue"
+    forgetting_queues_in_the_gate_is_found => ForgetQueuesInGate by 82 with "never reached queue"
     forgetting_that_a_message_came_back_is_found => ForgetReturned by 18 with "came again and does not say so"
     delivering_to_two_consumers_is_found => DeliverTwice by 15 with "came again and does not say so"
     keeping_what_has_expired_is_found => KeepExpired by 151 with "before it could be handed over"
-    forgetting_that_messages_were_purged_is_found => ForgetPurge by 172 with "came back as"
+    forgetting_that_messages_were_purged_is_found => ForgetPurge by 51 with "it was purged"
     telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 259 with "said to be empty"
 }
