@@ -337,7 +337,7 @@ mod tests {
             assert!(utc(text).unwrap().for_deletion().is_err(), "{text}");
         }
         let refused = "|-|3600|24.12|2026-12-24 10:00 +010|2026-12-24 10:00 +01:99|2026-12-24 02:00 +01:00 pm|\
-            01/02/2026|24.12.26|1M|1y|1798106400s|2026-02-29|2026-12-24T25:00|10:00|now 1h|\
+            01/02/2026|24.12.26|1M|1mo|1798106400s|2026-02-29|2026-12-24T25:00|10:00|now 1h|\
                        2026-12-24 10:00 CET|2026-12-24T10:00[Europe/Berlin]|é";
         for text in refused.split('|') {
             assert!(utc(text).is_err_and(|why| why.contains("write ")), "{text}");
