@@ -23,9 +23,9 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // mimalloc does a delayed purge only within a later allocation, so a quiet gateway would keep its peak.
+    // A free page stays for a moment, so that the next round finds it again. `net::heap` purges what is left.
     #[cfg(target_env = "musl")]
-    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 20);
     let (command, remote) = cli::read_command(env::args_os());
     let is_root = rustix::process::geteuid().is_root();
     let files = Files { state_path: default_state_path(is_root, &|name| env::var_os(name)) };

@@ -24,6 +24,7 @@ pub mod demo;
 mod file_stamp;
 mod guard;
 mod health;
+mod heap;
 mod http;
 mod identity;
 mod import;

@@ -21,6 +21,7 @@ use super::core::Core;
 use super::guard::events;
 use super::guard::passwords::Passwords;
 use super::health::RoundReviews;
+use super::heap::Purges;
 use super::http::followers::Followers;
 use super::loss_log::LossLog;
 use super::modbus::BusDriver;
@@ -87,12 +88,17 @@ impl Rounds {
         let timer = sleep_until(Instant::now() + Duration::from_secs(3600));
         tokio::pin!(timer);
         let mut armed = None;
+        let mut purges = Purges::default();
         loop {
             let next = core.gateway().poll_timeout();
             if next == Some(AT_ONCE) {
                 self.do_due_work().await;
                 continue;
             }
+            if cfg!(target_env = "musl") {
+                purges.after_round(core.now().mono);
+            }
+            let next = next.into_iter().chain(purges.deadline()).min();
             if next != armed
                 && let Some(at) = next
             {
