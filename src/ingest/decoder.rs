@@ -294,7 +294,9 @@ impl<'d> Decoder<'d> {
             .into_iter()
             .flatten()
             .find(|(_, value)| holds(value, list))
-            .filter(|(_, holder)| self.route.is_some_and(|route| reads_from(route, &json, holder)))
+            .filter(|(_, holder)| {
+                self.route.is_some_and(|route| reads_from(route, self.layout, &json, holder))
+            })
             .and_then(|(_, holder)| beside_list(holder, list));
         let without_list =
             |(name, value)| Some((name, if holds(value, list) { beside.as_deref()? } else { value }));
@@ -607,11 +609,13 @@ fn holds(json: &str, part: &str) -> bool {
     json.as_bytes().as_ptr_range().contains(&part.as_ptr())
 }
 
-/// Whether the route takes a time or a tag from inside a member of `json`. Other routes leave the values beside a
-/// nested list out, since these would rename a bare element and make a repeated one differ.
-fn reads_from(route: &Route, json: &str, member: &str) -> bool {
-    let mut found = route.time.iter().chain(&route.tag_fields).filter_map(|path| path.text_in(json));
-    found.any(|value| holds(member, value))
+/// Whether the route may read a value inside a member of `json`. Other routes leave the values beside a nested
+/// list out, since these would rename a bare element and make a repeated one differ.
+fn reads_from(route: &Route, layout: Option<&Layout>, json: &str, member: &str) -> bool {
+    let bytes_from = layout.and_then(|layout| layout.bytes_from.as_ref());
+    let paths = route.time.iter().chain(&route.tag_fields).chain(bytes_from);
+    let has_condition = layout.is_some_and(|layout| layout.decode_if.is_some());
+    has_condition || paths.filter_map(|path| path.text_in(json)).any(|value| holds(member, value))
 }
 
 /// The numbers, texts and booleans that stand beside a list in the objects around it. Arrays and other objects are

@@ -221,3 +221,11 @@ fn queries_rules_and_the_trial_agree_on_the_fields_also_after_a_kill_and_a_reloa
     let usage = printed(&daemon, &["storage", "usage", "--collection", "lora", "--json"]);
     assert!(usage.contains("t needs 2 bytes, and there are 1"), "{usage}");
 }
+
+#[test]
+fn a_condition_sees_the_values_beside_a_nested_list() {
+    let keys =
+        format!("{FIELDS}\nencoding = 'hex'\neach = 'a.list'\nbytes_from = 'd'\ndecode_if = 'a.port = 2'");
+    let reading = read(&keys, br#"{"a":{"port":2,"list":[{"d":"00e72a"}]}}"#);
+    assert!(reading.ends_with(r#""h":42,"t":23.1}"#), "{reading}");
+}
