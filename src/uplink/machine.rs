@@ -195,6 +195,9 @@ impl Machine {
 
     /// Leaves a URL that answers and takes nothing. The pause is kept for when all URLs have had their turn.
     fn poll_url(&mut self, context: &mut UplinkContext<'_>) {
+        let leaves_at = self.sender.throttle.as_ref().and_then(|throttle| throttle.leaves_at);
+        let leaves_at = leaves_at.filter(|_| context.config.connect_interval.is_none());
+        self.sender.wants_other_url |= self.is_due_or_wake(context.now.mono, leaves_at);
         if std::mem::take(&mut self.sender.wants_other_url) && context.config.urls.len() > 1 {
             self.turn_to_next_url(context);
         }

@@ -25,7 +25,7 @@ const FAILED_RUN_MAX: u32 = 64;
 /// After this many pauses in a row whose length the far end has not named, the next URL is tried.
 const PAUSES_PER_URL: u32 = 2;
 /// The next URL is also tried when the far end names a pause that makes those in a row longer than this.
-const NAMED_PAUSES_MAX: Duration = Duration::from_secs(60);
+pub(super) const NAMED_PAUSES_MAX: Duration = Duration::from_secs(60);
 
 impl Sender {
     /// Acts on the far end's answer to the parcel that was sent with `token`. `is_last` says that the far end
@@ -212,7 +212,7 @@ impl Sender {
         };
         let until = now + delay;
         let reason = Reason::new(reason, context.config, parcel.payloads());
-        self.throttle = Some(Throttle { reason, repeats, since, until, is_named });
+        self.throttle = Some(Throttle { reason, repeats, since, until, is_named, leaves_at: None });
     }
 
     /// Stages the halves of a batch that the far end did not take, so that only the bad messages are parked.

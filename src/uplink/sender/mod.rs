@@ -75,6 +75,8 @@ pub(super) struct Throttle {
     until: Mono,
     /// The far end has named its length.
     is_named: bool,
+    /// When the other URLs are tried again, if the uplink has come back to this pause from them.
+    pub leaves_at: Option<Mono>,
 }
 
 /// The connections in a row that have ended with messages in flight.
@@ -253,7 +255,8 @@ impl Sender {
 
     /// Remembers the pause of a URL that is being left, if the far end has named it.
     pub fn keep_pause(&mut self, url_index: usize) {
-        if let Some(throttle) = self.throttle.as_ref().filter(|throttle| throttle.is_named) {
+        if let Some(throttle) = self.throttle.as_mut().filter(|throttle| throttle.is_named) {
+            throttle.leaves_at = None;
             self.named_pauses.insert(url_index, throttle.clone());
         }
     }
@@ -261,7 +264,8 @@ impl Sender {
     /// Goes on with the pause of a URL to which the uplink has come back early.
     pub fn resume_pause(&mut self, now: Mono, url_index: usize) {
         if let Some(throttle) = self.named_pauses.get(&url_index).filter(|throttle| now < throttle.until) {
-            self.throttle = Some(throttle.clone());
+            let leaves_at = Some(now + answers::NAMED_PAUSES_MAX).filter(|at| *at < throttle.until);
+            self.throttle = Some(Throttle { leaves_at, ..throttle.clone() });
         }
     }
 

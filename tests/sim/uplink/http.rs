@@ -241,5 +241,7 @@ fn a_first_url_that_always_names_a_pause_is_left_and_never_asked_early() {
         assert_eq!(site.status().confirmed, confirmed, "{pause_s} {requests:?}");
         assert!(requests.windows(2).all(|pair| pair[0] + pause_s <= pair[1]), "{requests:?}");
         assert!(requests.last() > Some(&600), "the first URL is tried again: {requests:?}");
+        let tries = site.attempts.iter().filter(|host| *host == "gone.test").count();
+        assert!(second != "gone" || (6..40).contains(&tries), "{tries} tries of the second URL");
     }
 }
