@@ -12,6 +12,7 @@ pub mod message;
 pub mod output;
 pub mod percent;
 pub mod random;
+pub mod short_list;
 pub mod text;
 pub mod time;
 pub mod topic;

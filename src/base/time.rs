@@ -36,6 +36,14 @@ impl Now {
     }
 }
 
+/// The earliest of some deadlines. Each round asks for it several times, and `flatten().min()` is much slower.
+#[must_use]
+#[inline(always)]
+pub fn earliest(deadlines: &[Option<Mono>]) -> Option<Mono> {
+    let first = deadlines.iter().fold(u64::MAX, |first, at| first.min(at.map_or(u64::MAX, |at| at.0)));
+    deadlines.iter().any(Option::is_some).then_some(Mono(first))
+}
+
 impl Mono {
     /// This moment, rounded down to a half second. The gateway meets a connection's deadline of that form
     /// exactly, and any other up to a second late.

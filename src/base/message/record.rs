@@ -9,6 +9,7 @@ use super::{Annotations, Assurance, Message};
 use crate::time::Wall;
 
 /// Appends an unsigned LEB128 integer.
+#[inline]
 pub fn put_integer(out: &mut Vec<u8>, mut value: u64) {
     loop {
         let low = (value & 0x7f) as u8;
@@ -25,6 +26,19 @@ pub fn put_integer(out: &mut Vec<u8>, mut value: u64) {
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_integer(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
+}
+
+/// [`put_bytes`] of what `write` appends. Less than 128 bytes are written in place.
+fn put_with_length(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    let length_at = out.len();
+    out.push(0);
+    write(out);
+    if let Ok(length @ ..0x80) = u8::try_from(out.len() - length_at - 1) {
+        out[length_at] = length;
+    } else {
+        let written = out.split_off(length_at);
+        put_bytes(out, &written[1..]);
+    }
 }
 
 /// Reads a record from front to back; every method answers `None` at the first byte that does not fit.
@@ -169,9 +183,7 @@ pub fn put_message(out: &mut Vec<u8>, message: &Message) {
         put_integer(out, time_to_live_ms);
     }
     if let Some(annotations) = &message.annotations {
-        let mut bytes = Vec::with_capacity(annotations.charge());
-        annotations.put(&mut bytes);
-        put_bytes(out, &bytes);
+        put_with_length(out, |out| annotations.put(out));
     }
     out.extend_from_slice(&message.body);
 }
@@ -227,6 +239,17 @@ mod tests {
                 assert_eq!(reader.integer(), Some(value));
                 assert!(reader.is_empty());
             }
+        }
+    }
+
+    #[test]
+    fn bytes_that_are_written_in_place_have_the_usual_form() {
+        for length in [0, 1, 127, 128, 255, 256, 20_000] {
+            let bytes = vec![7; length];
+            let (mut found, mut expected) = (vec![1], vec![1]);
+            put_with_length(&mut found, |out| out.extend_from_slice(&bytes));
+            put_bytes(&mut expected, &bytes);
+            assert_eq!(found, expected);
         }
     }
 
