@@ -109,10 +109,7 @@ impl BatchBuilder {
 
     /// The batch, ready to be appended.
     #[must_use]
-    pub fn finish(mut self) -> Batch {
-        // The rows wait in memory until they are in the row log; room that was only reserved would wait with
-        // them.
-        self.rows.shrink_to_fit();
+    pub fn finish(self) -> Batch {
         let mut rest = Bytes::from(self.rows);
         let mut begun = 0;
         let cut = |(key, end): (RowKey, usize)| {

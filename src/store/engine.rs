@@ -189,6 +189,12 @@ impl Store {
     /// See [`StoreError`]. After [`StoreError::NoRoom`] the store is as before; after another error the batch
     /// may or may not be there, and [`Store::reopen`] tells.
     pub fn append(&mut self, batch: Batch) -> Result<Persisted, StoreError> {
+        self.append_borrowed(&batch)
+    }
+
+    /// [`Store::append`] for a caller that keeps the batch, to submit it again after an error.
+    #[doc(hidden)]
+    pub fn append_borrowed(&mut self, batch: &Batch) -> Result<Persisted, StoreError> {
         let number = batch.number;
         let bytes = self.counters.bytes();
         let syncs = self.counters.syncs();
@@ -199,15 +205,12 @@ impl Store {
             return Err(StoreError::OutOfOrder { expected: self.last.next(), found: number });
         }
         if number > self.last {
-            let deletes = self.copying.is_some().then(|| batch.deletes.clone());
             let is_appended = self.with_files(|files, boot| files.append(batch, boot))?;
             if !is_appended {
                 return Err(StoreError::NoRoom);
             }
             self.last = number;
-            if let Some(deletes) = deletes {
-                self.update_copy(|copying| copying.take_removed(&deletes));
-            }
+            self.update_copy(|copying| copying.take_removed(&batch.deletes));
         }
         Ok(Persisted {
             number,
@@ -447,8 +450,8 @@ impl Files {
     }
 
     /// Makes a batch durable. False when it was refused: its rows do not fit, and nothing was written.
-    fn append(&mut self, batch: Batch, boot: u32) -> Result<bool, StoreError> {
-        let pages = pages_of(record::payload_bytes_max(&batch));
+    fn append(&mut self, batch: &Batch, boot: u32) -> Result<bool, StoreError> {
+        let pages = pages_of(record::payload_bytes_max(batch));
         let charged = batch.charged();
         if self.should_apply(pages, charged) {
             self.apply(boot)?;
@@ -462,19 +465,19 @@ impl Files {
         if too_long || !self.fits_log(charged) {
             return self.append_directly(batch, boot);
         }
-        record::write(&batch, &mut self.journal.writer);
+        record::write(batch, &mut self.journal.writer);
         self.journal.append(batch.number)?;
         self.last = batch.number;
-        self.take(batch);
+        self.overlay.take(batch);
         Ok(true)
     }
 
     /// Takes a batch into the row log in one transaction, past the journal: it is too long for that, or fits
     /// only with what its own deletes give back, which the transaction finds out.
-    fn append_directly(&mut self, batch: Batch, boot: u32) -> Result<bool, StoreError> {
+    fn append_directly(&mut self, batch: &Batch, boot: u32) -> Result<bool, StoreError> {
         self.apply(boot)?;
         let last = std::mem::replace(&mut self.last, batch.number);
-        self.take(batch);
+        self.overlay.take(batch);
         match self.apply_in(ApplyMode::Whole, boot, ApplyCause::Routine) {
             Err(StoreError::Full(_)) if self.log.wants_reopen() => {
                 self.log.reopen()?;
@@ -497,16 +500,6 @@ impl Files {
     /// True when rows that are charged so much fit the row log beside what waits.
     fn fits_log(&self, charged: u64) -> bool {
         charged == 0 || self.log.space().holds_easily(self.overlay.charged() + charged)
-    }
-
-    fn take(&mut self, batch: Batch) {
-        for (key, piece) in batch.pieces {
-            self.overlay.insert(key, piece);
-        }
-        for span in batch.deletes {
-            self.overlay.delete(span);
-        }
-        self.overlay.set_min_live_key(batch.min_live_key);
     }
 
     fn abandon(self) {

@@ -141,7 +141,7 @@ impl StoreWorker {
     /// Appends a batch if that takes one write and one sync. With `None` the batch has to go to
     /// [`Self::handle`], which also deals with a failure.
     pub fn append_at_once(&mut self, batch: &Batch) -> Option<Persisted> {
-        if self.store.append_is_one_write(batch) { self.store.append(batch.clone()).ok() } else { None }
+        if self.store.append_is_one_write(batch) { self.store.append_borrowed(batch).ok() } else { None }
     }
 
     /// Lends the store for other work, such as a backup, and recovers if that has closed it.
@@ -200,7 +200,7 @@ impl StoreWorker {
     }
 
     fn append(&mut self, batch: Batch) {
-        match self.store.append(batch.clone()) {
+        match self.store.append_borrowed(&batch) {
             Ok(persisted) => {
                 self.refusals = 0;
                 self.answers.push_back(StoreAnswer::Persisted(persisted));

@@ -5,19 +5,14 @@
 use gatewayd_base::ids::ChunkNumber;
 use redb::{ReadableTable, Table};
 
-use super::chunk::{self, BacklogChange, BacklogChanged};
-use super::{
-    BACKLOG, Backlog, CHUNKS, ENVELOPE_BYTES, MARKER_KEY, Marker, NewChunk, SUMMARIES, envelope, part_key,
-};
+use super::chunk::{self, BacklogChange, BacklogChanged, NewChunk};
+use super::{BACKLOG, Backlog, CHUNKS, ENVELOPE_BYTES, MARKER_KEY, Marker, SUMMARIES, envelope, part_key};
 use crate::error::StoreError;
 use crate::fields::{u16_at, u64_at};
 use crate::log::{guarded, redb_error};
 
 /// Room that a commit takes beside its chunks.
 pub(super) const MARGIN_BYTES: u64 = 256 * 1024;
-
-/// A new chunk and its encoded parts.
-type Encoded<'a> = (&'a NewChunk, Vec<Vec<u8>>);
 
 /// The chunks that were added, with their charges.
 type Added = Vec<(ChunkNumber, u64)>;
@@ -30,12 +25,7 @@ impl Backlog {
         change: &BacklogChange,
     ) -> Result<BacklogChanged, StoreError> {
         let written = self.counters.bytes();
-        // A chunk with more parts than there are numbers for does not encode. Its rows stay in the window.
-        let add: Vec<Encoded<'_>> = add
-            .iter()
-            .filter_map(|new| Some((new, chunk::encode(new.number, &new.summary, &new.pieces)?)))
-            .collect();
-        let (added, lacking_bytes) = self.commit_what_fits(&add, change)?;
+        let (added, lacking_bytes) = self.commit_what_fits(add, change)?;
         let compacting = if lacking_bytes == 0 { self.compact_further(&added) } else { false };
         let bytes_written = self.counters.bytes() - written;
         Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting })
@@ -45,10 +35,10 @@ impl Backlog {
     /// are lacking.
     fn commit_what_fits(
         &mut self,
-        add: &[Encoded<'_>],
+        add: &[NewChunk],
         change: &BacklogChange,
     ) -> Result<(Added, u64), StoreError> {
-        let bytes: u64 = add.iter().flat_map(|(_, parts)| parts).map(|part| part.len() as u64).sum();
+        let bytes: u64 = add.iter().flat_map(|new| &new.parts).map(|part| part.len() as u64).sum();
         let needed = if add.is_empty() { 0 } else { 2 * bytes + MARGIN_BYTES };
         if needed <= self.room_bytes()? {
             match self.commit(add, change) {
@@ -63,7 +53,7 @@ impl Backlog {
             0 => match self.commit(add, &BacklogChange::default()) {
                 Err(StoreError::Full(_)) => {
                     // A commit that fails may count all the same.
-                    let remove = add.iter().map(|(new, _)| new.number).collect();
+                    let remove = add.iter().map(|new| new.number).collect();
                     self.commit(&[], &BacklogChange { remove, ..BacklogChange::default() })?;
                     Ok((Added::new(), needed))
                 }
@@ -84,7 +74,7 @@ impl Backlog {
         self.allocated_bytes().saturating_sub(self.charged_bytes + self.charged_bytes / 16)
     }
 
-    fn commit(&mut self, add: &[Encoded<'_>], change: &BacklogChange) -> Result<Added, StoreError> {
+    fn commit(&mut self, add: &[NewChunk], change: &BacklogChange) -> Result<Added, StoreError> {
         let tidies = !change.remove.is_empty() || !change.restate.is_empty();
         if add.is_empty() && (!tidies || self.database.is_none() && self.disk.open(BACKLOG, false)?.is_none())
         {
@@ -128,7 +118,7 @@ struct ChangedTables {
 }
 
 impl Tables<'_> {
-    fn change(mut self, add: &[Encoded<'_>], change: &BacklogChange) -> redb::Result<ChangedTables> {
+    fn change(mut self, add: &[NewChunk], change: &BacklogChange) -> redb::Result<ChangedTables> {
         for number in &change.remove {
             self.remove(*number)?;
         }
@@ -137,7 +127,7 @@ impl Tables<'_> {
                 self.summaries.insert(number.0, envelope(parts, charge, summary).as_slice())?;
             }
         }
-        let added = add.iter().map(|encoded| self.add(encoded)).collect::<redb::Result<_>>()?;
+        let added = add.iter().map(|new| self.add(new)).collect::<redb::Result<_>>()?;
         self.summaries.insert(MARKER_KEY, self.marker.to_bytes().as_slice())?;
         Ok(ChangedTables { added, marker: self.marker, charged_bytes: self.charged_bytes })
     }
@@ -156,11 +146,11 @@ impl Tables<'_> {
         (0..parts).try_for_each(|index| self.chunks.remove(part_key(number, index)).map(drop))
     }
 
-    fn add(&mut self, (new, parts): &Encoded<'_>) -> redb::Result<(ChunkNumber, u64)> {
+    fn add(&mut self, new: &NewChunk) -> redb::Result<(ChunkNumber, u64)> {
         self.remove(new.number)?;
         let mut charge = chunk::charge(ENVELOPE_BYTES + new.summary.len());
         let mut count = 0;
-        for part in parts {
+        for part in &new.parts {
             charge += chunk::charge(part.len());
             self.chunks.insert(part_key(new.number, count), part.as_slice())?;
             count += 1;

@@ -22,7 +22,6 @@
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
-use bytes::Bytes;
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 
 use crate::batch::RowSpan;
@@ -126,6 +125,26 @@ pub struct ChunkRows {
     pub damaged: bool,
 }
 
+/// A chunk ready to be written.
+#[derive(Debug)]
+pub(crate) struct NewChunk {
+    pub(super) number: ChunkNumber,
+    pub(super) summary: Vec<u8>,
+    /// The encoded parts.
+    pub(super) parts: Vec<Vec<u8>>,
+    /// The highest key in them.
+    pub(super) last: RowKey,
+}
+
+impl NewChunk {
+    /// The planned chunk of these pieces. `None` when it has more parts than there are numbers for, so that its
+    /// rows stay where they are.
+    pub(super) fn of(plan: &ChunkPlan, pieces: &[impl AsRef<[u8]>], last: RowKey) -> Option<Self> {
+        let parts = encode(plan.number, &plan.summary, pieces)?;
+        Some(Self { number: plan.number, summary: plan.summary.clone(), parts, last })
+    }
+}
+
 /// A part, read in place.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PartView<'a> {
@@ -184,35 +203,46 @@ impl<'a> PartView<'a> {
 }
 
 /// The parts of a chunk of these encoded pieces. `None` when there are too many.
-pub(crate) fn encode(number: ChunkNumber, summary: &[u8], pieces: &[Bytes]) -> Option<Vec<Vec<u8>>> {
-    let mut payloads = Vec::new();
-    let mut payload = Vec::new();
-    payload.extend_from_slice(&u32::try_from(summary.len()).ok()?.to_le_bytes());
-    payload.extend_from_slice(summary);
-    for piece in pieces {
-        let len = payload.len().saturating_add(piece.len());
-        if len.saturating_add(PART_HEADER_BYTES) > PART_BYTES_MAX && !payload.is_empty() {
-            payloads.push(std::mem::take(&mut payload));
+pub(crate) fn encode(
+    number: ChunkNumber,
+    summary: &[u8],
+    pieces: &[impl AsRef<[u8]>],
+) -> Option<Vec<Vec<u8>>> {
+    let mut bytes_left: usize = pieces.iter().map(|piece| piece.as_ref().len()).sum();
+    let mut parts = Vec::new();
+    let mut part = begin_part(bytes_left.saturating_add(summary.len()).saturating_add(4));
+    part.extend_from_slice(&u32::try_from(summary.len()).ok()?.to_le_bytes());
+    part.extend_from_slice(summary);
+    for piece in pieces.iter().map(AsRef::as_ref) {
+        if part.len().saturating_add(piece.len()) > PART_BYTES_MAX {
+            parts.push(std::mem::replace(&mut part, begin_part(bytes_left)));
         }
-        payload.extend_from_slice(piece);
+        part.extend_from_slice(piece);
+        bytes_left = bytes_left.saturating_sub(piece.len());
     }
-    payloads.push(payload);
-    let parts = u16::try_from(payloads.len()).ok()?;
-    let mut encoded = Vec::with_capacity(payloads.len());
-    for (index, payload) in (0..parts).zip(payloads) {
-        let mut part = Vec::with_capacity(PART_HEADER_BYTES.saturating_add(payload.len()));
-        part.extend_from_slice(&MAGIC);
-        part.extend_from_slice(&[PART_VERSION, 0]);
-        part.extend_from_slice(&index.to_le_bytes());
-        part.extend_from_slice(&parts.to_le_bytes());
-        part.extend_from_slice(&[0, 0]);
-        part.extend_from_slice(&number.0.to_le_bytes());
-        part.extend_from_slice(&u32::try_from(payload.len()).ok()?.to_le_bytes());
-        part.extend_from_slice(&crc(&part, &payload).to_le_bytes());
-        part.extend_from_slice(&payload);
-        encoded.push(part);
+    parts.push(part);
+    let count = u16::try_from(parts.len()).ok()?;
+    for (index, part) in (0..count).zip(&mut parts) {
+        let (blank, payload) = part.split_at_mut_checked(PART_HEADER_BYTES)?;
+        let mut header = Vec::with_capacity(PART_HEADER_BYTES);
+        header.extend_from_slice(&MAGIC);
+        header.extend_from_slice(&[PART_VERSION, 0]);
+        header.extend_from_slice(&index.to_le_bytes());
+        header.extend_from_slice(&count.to_le_bytes());
+        header.extend_from_slice(&[0, 0]);
+        header.extend_from_slice(&number.0.to_le_bytes());
+        header.extend_from_slice(&u32::try_from(payload.len()).ok()?.to_le_bytes());
+        header.extend_from_slice(&crc(&header, payload).to_le_bytes());
+        blank.copy_from_slice(&header);
     }
-    Some(encoded)
+    Some(parts)
+}
+
+/// A blank header, with room for as much of the remaining payload as a part takes.
+fn begin_part(payload_bytes: usize) -> Vec<u8> {
+    let mut part = Vec::with_capacity(PART_HEADER_BYTES.saturating_add(payload_bytes).min(PART_BYTES_MAX));
+    part.extend_from_slice(&[0; PART_HEADER_BYTES]);
+    part
 }
 
 /// Takes rows out of a chunk's parts until there are enough.
@@ -235,6 +265,7 @@ impl RowReader {
             let (assembled, broken) = self.assembler.push(&piece);
             self.found.damaged |= broken.is_some();
             let (span, kind, body) = match assembled {
+                Assembled::Single(span, ..) if span.key < self.read.from => continue,
                 Assembled::Single(span, kind, body) => (span, kind, body.to_vec()),
                 Assembled::Whole(span, kind, body) => (span, kind, body),
                 Assembled::Nothing => continue,
@@ -299,8 +330,8 @@ mod tests {
     use super::*;
     use crate::row;
 
-    fn pieces(count: u64, len: usize) -> Vec<Bytes> {
-        (1..=count).map(|key| row::encode(1, RowKey(key * 3), 0, 1, &vec![7; len]).into()).collect()
+    fn pieces(count: u64, len: usize) -> Vec<Vec<u8>> {
+        (1..=count).map(|key| row::encode(1, RowKey(key * 3), 0, 1, &vec![7; len])).collect()
     }
 
     fn read(parts: &[Vec<u8>], from: u64, bytes_max: usize) -> ChunkRows {

@@ -1,11 +1,10 @@
 //! Rows on their way between the window and the backlog: copied there as they are, read back, and what a
 //! start found there.
 
-use bytes::Bytes;
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, RowKey};
 
-use super::chunk::{BacklogChange, BacklogChanged, ChunkPlan, ChunkRead, ChunkRows};
-use super::{Backlog, NewChunk, StoredChunk};
+use super::chunk::{BacklogChange, BacklogChanged, ChunkPlan, ChunkRead, ChunkRows, NewChunk};
+use super::{Backlog, StoredChunk};
 use crate::engine::{Files, Store};
 use crate::error::{OpenError, StoreError};
 use crate::log::overlay::keys_of;
@@ -58,25 +57,21 @@ impl Files {
     /// Reads the rows of a plan from the window. `None` when one is not there or does not verify.
     fn copy(&self, plan: &ChunkPlan) -> Result<Option<NewChunk>, StoreError> {
         let keys: Vec<RowKey> = plan.rows.iter().flat_map(|span| keys_of(*span)).collect();
-        let mut pieces: Vec<Option<Bytes>> =
-            keys.iter().map(|key| self.overlay.piece(*key).cloned()).collect();
+        let mut pieces: Vec<Option<&[u8]>> = keys.iter().map(|key| self.overlay.piece(*key)).collect();
         let applied: Vec<RowKey> =
             keys.iter().zip(&pieces).filter(|(_, piece)| piece.is_none()).map(|(key, _)| *key).collect();
         if plan.rows.iter().any(|span| self.overlay.is_deleted(span.key)) {
             return Ok(None);
         }
-        if !applied.is_empty() {
-            let mut found = self.log.pieces(&applied)?.into_iter();
-            for piece in pieces.iter_mut().filter(|piece| piece.is_none()) {
-                *piece = found.next().flatten().map(Bytes::from);
-            }
+        let found = if applied.is_empty() { Vec::new() } else { self.log.pieces(&applied)? };
+        for (piece, found) in pieces.iter_mut().filter(|piece| piece.is_none()).zip(&found) {
+            *piece = found.as_deref();
         }
         let Some(pieces) = pieces.into_iter().collect::<Option<Vec<_>>>() else { return Ok(None) };
         let whole =
             keys.iter().zip(&pieces).all(|(key, piece)| Piece::read(piece).is_some_and(|p| p.key == *key));
         let last = keys.last().copied().unwrap_or_default();
-        let new = NewChunk { number: plan.number, summary: plan.summary.clone(), pieces, last };
-        Ok(whole.then_some(new))
+        Ok(if whole { NewChunk::of(plan, &pieces, last) } else { None })
     }
 }
 

@@ -1,13 +1,19 @@
 //! Reads the rows of several chunks for a new chunk that is to replace them.
 
-use bytes::Bytes;
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use redb::ReadOnlyTable;
 
-use super::chunk::{ChunkPlan, PartView};
-use super::{Backlog, CHUNKS, NewChunk, part_key};
+use super::chunk::{ChunkPlan, NewChunk, PartView};
+use super::{Backlog, CHUNKS, part_key};
 use crate::error::StoreError;
 use crate::log::redb_error;
+
+/// The encoded pieces that were read so far, and the key of the last.
+#[derive(Default)]
+struct MergedRows {
+    pieces: Vec<Vec<u8>>,
+    last: RowKey,
+}
 
 impl Backlog {
     /// The chunk that holds all rows of `sources`. `None` when a part of them is not there or does not verify.
@@ -18,15 +24,14 @@ impl Backlog {
     ) -> Result<Option<NewChunk>, StoreError> {
         let merged = self.read(|transaction| {
             let table = transaction.open_table(CHUNKS).map_err(redb_error)?;
-            let summary = plan.summary.clone();
-            let mut new = NewChunk { number: plan.number, summary, pieces: Vec::new(), last: RowKey(0) };
+            let mut rows = MergedRows::default();
             for source in sources {
-                let is_whole = append(&mut new, &table, source)?;
+                let is_whole = append(&mut rows, &table, source)?;
                 if !is_whole {
                     return Ok(None);
                 }
             }
-            Ok(Some(new))
+            Ok(NewChunk::of(plan, &rows.pieces, rows.last))
         });
         match merged {
             // The loss is counted when a queue needs the rows. The rest of the change can be made.
@@ -38,7 +43,7 @@ impl Backlog {
 
 /// Appends the rows of a chunk. False when it lacks a part, or its keys are not above those before.
 fn append(
-    new: &mut NewChunk,
+    rows: &mut MergedRows,
     table: &ReadOnlyTable<u64, &'static [u8]>,
     source: ChunkNumber,
 ) -> Result<bool, StoreError> {
@@ -49,11 +54,11 @@ fn append(
         let part = PartView::read(value.value()).filter(|part| part.number == source && part.index == index);
         let Some(part) = part else { return Ok(false) };
         for (piece, bytes) in part.encoded_pieces() {
-            if piece.key <= new.last {
+            if piece.key <= rows.last {
                 return Ok(false);
             }
-            new.last = piece.key;
-            new.pieces.push(Bytes::copy_from_slice(bytes));
+            rows.last = piece.key;
+            rows.pieces.push(bytes.to_vec());
         }
         parts = part.parts;
         index += 1;

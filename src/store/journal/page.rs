@@ -130,7 +130,6 @@ impl RecordPage {
 pub(crate) struct RecordWriter {
     pages: Vec<u8>,
     payload_len: usize,
-    crc: crc32fast::Hasher,
 }
 
 /// A writer that grew past this gives its memory back: one large batch should not cost it for good.
@@ -142,12 +141,10 @@ impl RecordWriter {
         self.pages.clear();
         self.pages.shrink_to(KEEP_BYTES);
         self.payload_len = 0;
-        self.crc = crc32fast::Hasher::new();
     }
 
     /// Appends payload.
     pub(crate) fn push(&mut self, mut bytes: &[u8]) {
-        self.crc.update(bytes);
         self.payload_len = self.payload_len.saturating_add(bytes.len());
         while !bytes.is_empty() {
             let in_page = self.pages.len().checked_rem(PAGE_BYTES).unwrap_or(0);
@@ -166,7 +163,11 @@ impl RecordWriter {
     /// describe.
     pub(crate) fn finish(&mut self, number: BatchNumber) -> Option<&[u8]> {
         let payload_len = u32::try_from(self.payload_len).ok()?;
-        let payload_crc = self.crc.clone().finalize();
+        let mut crc = crc32fast::Hasher::new();
+        for page in self.pages.chunks(PAGE_BYTES) {
+            crc.update(page.get(RECORD_HEADER_BYTES..)?);
+        }
+        let payload_crc = crc.finalize();
         self.pages.resize(self.pages.len().next_multiple_of(PAGE_BYTES), 0);
         let pages = u32::try_from(self.pages.len().checked_div(PAGE_BYTES)?).ok()?;
         let mut left = self.payload_len;

@@ -41,7 +41,8 @@ pub(crate) fn payload_bytes_max(batch: &Batch) -> usize {
 
 fn deletes(batch: &Batch) -> Vec<u8> {
     let mut spans = batch.deletes.clone();
-    spans.sort_unstable_by_key(|span| (span.key, Reverse(span.pieces)));
+    // The rows of each queue die in order, and a stable sort only merges such runs.
+    spans.sort_by_key(|span| (span.key, Reverse(span.pieces)));
     // A distance cannot be negative, so a delete within a row that is deleted already is left out.
     spans.dedup_by(|span, kept| span.key.0 < kept.key.0.saturating_add(u64::from(kept.pieces)));
     let mut out = Vec::with_capacity(spans.len().saturating_mul(3).saturating_add(20));

@@ -7,10 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use gatewayd_base::ids::{BatchNumber, RowKey};
 
-use crate::batch::RowSpan;
+use crate::batch::{Batch, RowSpan};
 use crate::row::{Piece, charge, fragments};
 
 /// Deletes of applied rows that wait at most; more of them call for an apply, so that memory stays bounded.
@@ -28,32 +27,72 @@ pub(crate) struct Overlay {
 /// The pieces that are left of one batch. Its keys have no gaps, so each piece stands at the index of its key.
 #[derive(Debug, Default)]
 struct BatchPieces {
-    by_index: Vec<Option<Bytes>>,
+    by_index: Vec<Option<Extent>>,
+    /// The pieces, one after the other. Those that were removed are still among them.
+    bytes: Vec<u8>,
     count: usize,
 }
 
-impl Overlay {
-    /// Adds an encoded piece.
-    pub(crate) fn insert(&mut self, key: RowKey, piece: Bytes) {
-        self.charged += charge(&piece);
-        let batch = self.batches.entry(key.batch()).or_default();
+/// Where a piece lies among the bytes of its batch. It has the charge too, so that a removal does not read the piece.
+#[derive(Clone, Copy, Debug)]
+struct Extent {
+    start: u32,
+    len: u32,
+    charge: u16,
+}
+
+impl BatchPieces {
+    /// Adds a piece, and brings the overlay's sum of charges up to date.
+    fn insert(&mut self, key: RowKey, piece: &[u8], charged: &mut u64) {
+        let narrow = |bytes| u32::try_from(bytes).expect("a batch has at most 65 536 pieces of a page each");
+        let charge = u16::try_from(charge(piece)).expect("a piece is charged at most a page");
+        let extent = Extent { start: narrow(self.bytes.len()), len: narrow(piece.len()), charge };
+        self.bytes.extend_from_slice(piece);
+        *charged += u64::from(charge);
         let index = usize::from(key.index());
-        if batch.by_index.len() <= index {
-            batch.by_index.resize(index + 1, None);
+        if self.by_index.len() <= index {
+            self.by_index.resize(index + 1, None);
         }
-        match batch.by_index[index].replace(piece) {
-            Some(old) => self.charged -= charge(&old),
-            None => batch.count += 1,
+        match self.by_index[index].replace(extent) {
+            Some(old) => *charged -= u64::from(old.charge),
+            None => self.count += 1,
         }
+    }
+
+    fn piece(&self, extent: Extent) -> &[u8] {
+        &self.bytes[extent.start as usize..][..extent.len as usize]
+    }
+}
+
+impl Overlay {
+    /// Takes the additions and removals of a batch.
+    pub(crate) fn take(&mut self, batch: &Batch) {
+        for pieces in batch.pieces.chunk_by(|(one, _), (next, _)| one.batch() == next.batch()) {
+            let kept = self.batches.entry(pieces[0].0.batch()).or_default();
+            kept.by_index.reserve_exact(pieces.len());
+            kept.bytes.reserve_exact(pieces.iter().map(|(_, piece)| piece.len()).sum());
+            for (key, piece) in pieces {
+                kept.insert(*key, piece, &mut self.charged);
+            }
+        }
+        for span in &batch.deletes {
+            self.delete(*span);
+        }
+        self.set_min_live_key(batch.min_live_key);
+    }
+
+    /// Adds an encoded piece.
+    pub(crate) fn insert(&mut self, key: RowKey, piece: impl AsRef<[u8]>) {
+        self.batches.entry(key.batch()).or_default().insert(key, piece.as_ref(), &mut self.charged);
     }
 
     /// Removes a piece. False when it is not here.
     fn remove(&mut self, key: RowKey) -> bool {
         let Some(batch) = self.batches.get_mut(&key.batch()) else { return false };
-        let Some(piece) = batch.by_index.get_mut(usize::from(key.index())).and_then(Option::take) else {
+        let Some(extent) = batch.by_index.get_mut(usize::from(key.index())).and_then(Option::take) else {
             return false;
         };
-        self.charged -= charge(&piece);
+        self.charged -= u64::from(extent.charge);
         batch.count -= 1;
         if batch.count == 0 {
             self.batches.remove(&key.batch());
@@ -100,7 +139,7 @@ impl Overlay {
     pub(crate) fn rows_from(&self, from: RowKey) -> impl Iterator<Item = (RowKey, &[u8])> {
         let pieces = self.batches.range(from.batch()..).flat_map(|(number, batch)| {
             let keys = (0..=u16::MAX).map(|index| RowKey::new(*number, index));
-            keys.zip(&batch.by_index).filter_map(|(key, piece)| Some((key, piece.as_deref()?)))
+            keys.zip(&batch.by_index).filter_map(|(key, extent)| Some((key, batch.piece((*extent)?))))
         });
         pieces.skip_while(move |(key, _)| *key < from)
     }
@@ -122,8 +161,9 @@ impl Overlay {
     }
 
     /// The encoded piece at `key`.
-    pub(crate) fn piece(&self, key: RowKey) -> Option<&Bytes> {
-        self.batches.get(&key.batch())?.by_index.get(usize::from(key.index()))?.as_ref()
+    pub(crate) fn piece(&self, key: RowKey) -> Option<&[u8]> {
+        let batch = self.batches.get(&key.batch())?;
+        batch.by_index.get(usize::from(key.index()))?.map(|extent| batch.piece(extent))
     }
 
     /// Number of deletes that wait.

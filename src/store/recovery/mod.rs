@@ -15,7 +15,6 @@ pub mod shadow;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use gatewayd_base::ids::{BatchNumber, RowKey};
 
 use super::counters::{Counted, Counters};
@@ -562,7 +561,7 @@ fn take_record(payload: &[u8], overlay: &mut Overlay) -> bool {
         return false;
     };
     for (piece, bytes) in content.pieces() {
-        overlay.insert(piece.key, Bytes::copy_from_slice(bytes));
+        overlay.insert(piece.key, bytes);
     }
     for span in &content.deletes {
         overlay.delete(*span);
@@ -578,7 +577,7 @@ fn salvage_rows(mut bytes: &[u8], number: BatchNumber, overlay: &mut Overlay) ->
         match Piece::read(bytes).filter(|piece| piece.key.batch() == number) {
             Some(piece) => {
                 let (row, rest) = bytes.split_at_checked(piece.len).unwrap_or((bytes, &[]));
-                overlay.insert(piece.key, Bytes::copy_from_slice(row));
+                overlay.insert(piece.key, row);
                 rows += 1;
                 bytes = rest;
             }
@@ -594,7 +593,7 @@ fn fill(log: &mut Log, salvage: &Salvage, damaged: &dyn File, marker: Marker) ->
     let lowest = marker.min_live_key.unwrap_or(RowKey(1));
     let mut step = Overlay::default();
     salvage.for_each(damaged, lowest, |key, piece| {
-        step.insert(key, piece.into());
+        step.insert(key, piece);
         if step.charged() < STEP_BYTES {
             return Ok(());
         }
