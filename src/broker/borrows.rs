@@ -88,7 +88,13 @@ impl Broker {
 
     #[inline]
     pub(super) fn gauges(&self) -> Gauges<'_> {
-        Gauges { backlog: &self.backlog, ledger: &self.ledger, policy: &self.policy, memory: &self.memory }
+        Gauges {
+            backlog: &self.backlog,
+            ledger: &self.ledger,
+            queues: &self.queues,
+            policy: &self.policy,
+            memory: &self.memory,
+        }
     }
 
     pub(super) fn in_sessions<T>(&mut self, now: Now, act: impl FnOnce(&mut SessionContext<'_>) -> T) -> T {

@@ -410,7 +410,7 @@ fn offer_rejecting(
     let policy = context.policy;
     let memory = context.memory;
     let crowding = if kind == QueueKind::Named {
-        table.crowding(by.queue, held.message.charge() as u64, policy, memory.get())
+        table.crowding(by.queue, held.charge() as u64, policy, memory.get())
     } else {
         Crowding::None
     };

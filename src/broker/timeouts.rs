@@ -3,7 +3,7 @@
 
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::{Mono, Now, earliest};
 
 use super::Broker;
 use super::context::event::Event;
@@ -18,7 +18,7 @@ impl Broker {
     /// happens.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Mono> {
-        let all = [
+        earliest(&[
             self.ledger.deadline(),
             self.sessions.expiry_at,
             self.agenda.deadline(),
@@ -27,8 +27,7 @@ impl Broker {
             self.timekeeping_deadline(),
             self.gauges().backlog_deadline(),
             (!self.sessions.replays.is_empty() || self.may_sweep()).then_some(Mono::ZERO),
-        ];
-        all.into_iter().flatten().min()
+        ])
     }
 
     /// Time passed: sessions may expire, wills and messages come due.

@@ -33,7 +33,7 @@ const RETRY: Duration = Duration::from_secs(10);
 const RETRY_SOON: Duration = Duration::from_millis(20);
 /// Pause between the steps of a compaction.
 const COMPACTION_PACE: Duration = Duration::from_millis(100);
-/// Bytes of rows that one change moves. While it moves each of them is in memory about four times.
+/// Bytes of rows that one change moves. While it moves each of them is in memory about three times.
 const CHANGE_BYTES_MAX: u64 = 1 << 20;
 /// Old rows that take this much memory are worth a change, or else this part of `memory_max`. Fewer wait for
 /// the ration of small changes.
@@ -191,7 +191,7 @@ impl BacklogContext<'_> {
 fn plan_of(MovingChunk { chunk, rows, .. }: &MovingChunk) -> ChunkPlan {
     let summary = chunk.summary();
     if chunk.sources.is_empty() {
-        ChunkPlan { number: chunk.number, summary, rows: rows.iter().map(|held| held.span.get()).collect() }
+        ChunkPlan { number: chunk.number, summary, rows: rows.iter().map(|held| held.span()).collect() }
     } else {
         ChunkPlan::merging(chunk.number, summary, chunk.sources.iter().map(|source| source.number))
     }

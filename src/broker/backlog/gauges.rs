@@ -2,14 +2,20 @@
 
 use std::cell::Cell;
 
-use gatewayd_base::time::Mono;
+use gatewayd_base::time::{Mono, earliest};
 
 use crate::context::chunks::Backlog;
 use crate::ledger::Ledger;
+use crate::queue::table::Queues;
 use crate::terms::policy::Policy;
 
 /// Live bytes of the window from which rows start to move, however large the window is: they take memory too.
 const HOT_BYTES_MAX: u64 = 1 << 20;
+/// Readings never move, and leave with the next flush. Up to this many bytes of them do not count as hot, or a busy
+/// collection would drive the rows of all queues to the backlog as they come.
+const READINGS_BYTES_MAX: u64 = 4 << 20;
+/// The bytes that the row of a reading is charged beside its message, at least.
+const READING_OVERHEAD_BYTES: u64 = 80;
 /// So many chunks that wait to be removed are worth a change of their own.
 pub(super) const PENDING_CLEANUPS_MAX: usize = 32;
 
@@ -29,6 +35,7 @@ pub(crate) enum Bound {
 pub(crate) struct Gauges<'a> {
     pub backlog: &'a Backlog,
     pub ledger: &'a Ledger,
+    pub queues: &'a Queues,
     pub policy: &'a Policy,
     pub memory: &'a Cell<u64>,
 }
@@ -56,7 +63,7 @@ impl Gauges<'_> {
         } else {
             None
         };
-        [reads, changes].into_iter().flatten().min()
+        earliest(&[reads, changes])
     }
 
     /// Publishers of durable messages are to wait until rows have moved.
@@ -77,7 +84,7 @@ impl Gauges<'_> {
     pub fn is_pressed(&self) -> bool {
         let live = self.ledger.live_bytes();
         let grown = self.backlog.live_bytes_when_stuck.is_none_or(|then| live > then + then / 8);
-        grown && live > HOT_BYTES_MAX.min(self.policy.flash_quota_bytes / 2)
+        grown && (live > self.policy.flash_quota_bytes / 2 || self.is_hotter_than(HOT_BYTES_MAX))
     }
 
     /// One sentence for each resource that is short, for `status`.
@@ -116,7 +123,19 @@ impl Gauges<'_> {
     }
 
     fn is_urgent(&self) -> bool {
-        let live = self.ledger.live_bytes();
-        !self.backlog.refused && live > (HOT_BYTES_MAX / 2 * 3).min(self.policy.flash_quota_bytes / 4 * 3)
+        let fills_window = self.ledger.live_bytes() > self.policy.flash_quota_bytes / 4 * 3;
+        !self.backlog.refused && (fills_window || self.is_hotter_than(HOT_BYTES_MAX / 2 * 3))
+    }
+
+    /// True when the live rows have more than `bytes`. Readings count only while messages take much of the memory.
+    fn is_hotter_than(&self, bytes: u64) -> bool {
+        let excess = self.ledger.live_bytes().saturating_sub(bytes);
+        excess > 0 && (self.memory.get() > self.policy.memory_max / 2 || excess > self.readings_bytes())
+    }
+
+    fn readings_bytes(&self) -> u64 {
+        let collections = self.queues.collections.values().filter_map(|index| self.queues.get(*index));
+        let bytes = collections.map(|queue| queue.bytes + u64::from(queue.messages) * READING_OVERHEAD_BYTES);
+        bytes.sum::<u64>().min(READINGS_BYTES_MAX)
     }
 }

@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, RowKey};
 use gatewayd_base::time::{Mono, Now};
+use gatewayd_store::PIECE_HEADER_BYTES;
 use gatewayd_store::chunk::CHUNK_BYTES;
 
 use super::BacklogContext;
+use super::room::TAKER_BYTES;
 use crate::context::chunks::MovingChunk;
 use crate::ledger::held::{Held, Stage, Taker};
 use crate::ledger::rows;
@@ -164,7 +166,7 @@ fn groups<'c>(claims: &'c [Claim<'c>]) -> BTreeMap<Group, Vec<Candidate<'c>>> {
     let mut groups: BTreeMap<Group, Vec<Candidate<'c>>> = BTreeMap::new();
     let mut group = Group::default();
     for claims in claims.chunk_by(|one, other| one.key == other.key) {
-        let candidate = Candidate { claims, bytes: row_bytes(&claims[0].entry.held) };
+        let candidate = Candidate { claims, bytes: written_bytes(&claims[0].entry.held) };
         candidate.write_group(&mut group);
         match groups.get_mut(&group) {
             Some(candidates) => candidates.push(candidate),
@@ -177,7 +179,8 @@ fn groups<'c>(claims: &'c [Claim<'c>]) -> BTreeMap<Group, Vec<Candidate<'c>>> {
 /// How many of the first rows make one chunk; at least one. A stream's chunk has consecutive offsets, and times
 /// of one kind, so that its summary tells its age.
 fn chunk_len(rows: &[Candidate<'_>]) -> usize {
-    let mut filled = 0;
+    // The summary names the takers. That of a very wide fan-out may make a second part.
+    let mut filled = (rows[0].claims.len() as u64 * TAKER_BYTES).min(CHUNK_BYTES as u64 / 8);
     let fits = |row: &&Candidate<'_>| {
         filled += row.bytes;
         filled <= CHUNK_BYTES as u64
@@ -200,7 +203,7 @@ fn moving_of(now: Now, group: &Group, rows: &[Candidate<'_>]) -> Option<MovingCh
         first: first.held().key(),
         last: last.held().key(),
         messages: u32::try_from(rows.len()).unwrap_or(u32::MAX),
-        bytes: messages().map(|message| message.charge() as u64).sum(),
+        bytes: rows.iter().map(|row| row.held().charge() as u64).sum(),
         priority: group.priority,
         first_received_at: first.held().message.received_at,
         last_received_at: last.held().message.received_at,
@@ -261,10 +264,20 @@ pub(super) fn lasting(time_to_live_ms: Option<u64>) -> u32 {
     time_to_live_ms.map_or(0, |ms| 1 + ms.max(1).ilog2())
 }
 
+/// The bytes that a row takes of a chunk: exactly, if its length is known. A chunk that is more than half full takes
+/// as much flash as a full one.
+fn written_bytes(held: &Held) -> u64 {
+    match held.row_len.get() {
+        0 => row_bytes(held),
+        len => u64::from(len) + u64::from(held.span().pieces) * PIECE_HEADER_BYTES as u64,
+    }
+}
+
 /// The bytes that a row takes of a chunk, roughly.
 fn row_bytes(held: &Held) -> u64 {
-    let bytes = rows::message_bytes(&held.message);
-    (bytes + 20 * (1 + bytes / gatewayd_base::limits::ROW_BYTES_MAX)).saturating_sub(SLACK_BYTES) as u64
+    let bytes = rows::held_bytes(held);
+    (bytes + PIECE_HEADER_BYTES * (1 + bytes / gatewayd_base::limits::ROW_BYTES_MAX))
+        .saturating_sub(SLACK_BYTES) as u64
 }
 
 /// The bytes of a chunk's rows, roughly.

@@ -17,7 +17,7 @@ use crate::terms::queue::{Overflow, QueueIndex};
 const PLANNED_CHUNK_BYTES: u64 = CHUNK_BYTES as u64 + 512;
 /// The bytes of a chunk's header and two summaries without their takers, and those that a taker adds, roughly.
 const SUMMARIES_BYTES: u64 = 192;
-const TAKER_BYTES: u64 = 8;
+pub(super) const TAKER_BYTES: u64 = 8;
 /// The store charges a value at most this many times its length.
 const CHARGE_FACTOR_MAX: u64 = 4;
 

@@ -60,7 +60,7 @@ impl Ledger {
     }
 
     /// True when the window holds live messages.
-    pub const fn has_live_messages(&self) -> bool {
-        self.live_messages > 0
+    pub fn has_live_messages(&self) -> bool {
+        !self.live.is_empty()
     }
 }

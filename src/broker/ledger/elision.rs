@@ -19,7 +19,7 @@ impl Ledger {
 
     /// Takes a pending message off the account: its last taker has settled it.
     pub(super) fn needs_no_flash(&mut self, held: &Held) {
-        let charge = held.message.charge();
+        let charge = held.charge();
         self.settled_pending += 1;
         self.settled_pending_bytes += charge;
         self.pending_bytes = self.pending_bytes.saturating_sub(charge);
@@ -32,7 +32,7 @@ impl Ledger {
 
     /// Puts a settled pending message back on the account: it has a taker again.
     pub(super) fn needs_flash_again(&mut self, held: &Held) {
-        let charge = held.message.charge();
+        let charge = held.charge();
         self.settled_pending = self.settled_pending.saturating_sub(1);
         self.settled_pending_bytes = self.settled_pending_bytes.saturating_sub(charge);
         self.pending_bytes += charge;
@@ -42,12 +42,12 @@ impl Ledger {
     /// Counts the pending messages and their bytes anew.
     pub(super) fn count_pending(&mut self) {
         let needed = self.pending.iter().filter(|held| !held.is_settled());
-        let charges = needed.map(|held| held.message.charge());
+        let charges = needed.map(|held| held.charge());
         self.pending_bytes = charges.clone().sum();
         self.pending_rows = charges.map(rows_of).sum();
         let settled = self.pending.iter().filter(|held| held.is_settled());
         self.settled_pending = settled.clone().count();
-        self.settled_pending_bytes = settled.map(|held| held.message.charge()).sum();
+        self.settled_pending_bytes = settled.map(|held| held.charge()).sum();
     }
 
     fn sweep(&mut self) {
@@ -58,7 +58,7 @@ impl Ledger {
         let before = self.pending.len();
         self.pending.retain(|held| {
             if held.is_settled() {
-                held.takers.borrow_mut().clear();
+                held.takers.take();
                 held.stage.set(Stage::Memory);
             }
             held.stage.get() == Stage::Pending

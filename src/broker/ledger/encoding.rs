@@ -2,9 +2,8 @@
 //!
 //! Rows for which a batch has no keys left wait for the next batch. `rows` defines the bytes of each row.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::limits;
@@ -18,14 +17,21 @@ use super::{Ledger, Mention, PENDING_ROWS_MAX, rows, rows_of};
 
 /// Takers that one piece of a taker set's row has room for, at least.
 const TAKERS_IN_A_ROW: usize = limits::ROW_BYTES_MAX / 16;
+/// The bytes that a row usually takes beside its message's charge, and the rows of a batch beside its messages.
+const ROW_OVERHEAD_BYTES: usize = 40;
+const OTHER_ROWS: usize = 8;
+/// A snapshot also names former retained values whose rows are deleted, since salvage may find those again. Beyond
+/// this many it names only live rows.
+const UNRETAINED_KEYS_MAX: usize = 1024;
 
 impl Ledger {
     pub(super) fn write_messages(&mut self, builder: &mut BatchBuilder) {
-        let mut sets: BTreeMap<Vec<Taker>, Rc<TakerSet>> = BTreeMap::new();
+        let mut sets: BTreeMap<Vec<Taker>, TakerSet> = BTreeMap::new();
         let mut row = Vec::new();
         let later = self.pending.split_off(self.fitting());
-        let needed = || self.pending.iter().filter(|held| !held.is_settled());
-        builder.reserve(needed().count(), needed().map(|held| rows::message_bytes(&held.message)).sum());
+        let rows = self.pending.len().saturating_sub(self.settled_pending);
+        let bytes = if later.is_empty() { self.pending_bytes } else { 0 };
+        builder.reserve(rows + OTHER_ROWS, bytes + (rows + OTHER_ROWS) * ROW_OVERHEAD_BYTES);
         for held in std::mem::replace(&mut self.pending, later) {
             if let Some(span) = self.replaced.pop_front().filter(|span| span.pieces > 0) {
                 builder.delete(span);
@@ -37,31 +43,30 @@ impl Ledger {
                 continue;
             }
             takers.sort_unstable();
-            let set = match sets.get(&takers) {
-                Some(set) => Rc::clone(set),
+            let set = match sets.get_mut(&*takers) {
+                Some(set) => set,
                 None => {
                     row.clear();
                     rows::put_taker_set(&mut row, &takers);
                     let span = push(builder, RowKind::TakerSet, &row);
                     let bytes = stored_bytes(row.len());
                     self.live_bytes += bytes;
-                    let set = Rc::new(TakerSet { span, bytes, messages: Cell::new(0) });
-                    sets.insert(takers, Rc::clone(&set));
-                    set
+                    sets.entry(takers.into_vec()).or_insert(TakerSet { span, bytes, messages: 0 })
                 }
             };
             row.clear();
             rows::put_message_row(&mut row, set.span.key, &held.message);
             let span = push(builder, RowKind::Message, &row);
             // `release` takes off the same figure when the row dies, whatever the row's exact length.
-            self.live_bytes += stored_bytes(rows::message_bytes(&held.message));
-            set.messages.set(set.messages.get() + 1);
-            held.set.replace(Some(set));
-            held.span.set(span);
+            self.live_bytes += stored_bytes(rows::held_bytes(&held));
+            set.messages += 1;
+            held.set.set(set.span.key);
+            held.set_span(span);
+            held.row_len.set(u16::try_from(row.len()).unwrap_or(0));
             held.stage.set(Stage::Written);
-            self.live_messages += 1;
-            self.live.push_back(Rc::downgrade(&held));
+            self.live.insert(span.key);
         }
+        self.sets.extend(sets.into_values().map(|set| (set.span.key, set)));
     }
 
     pub(super) fn write_joined(&mut self, builder: &mut BatchBuilder) {
@@ -99,7 +104,7 @@ impl Ledger {
         }
         let unretained = written_keys(&std::mem::take(&mut self.unretained));
         if !unretained.is_empty() {
-            self.unretained_keys.extend(&unretained);
+            self.unretained_keys.extend(unretained.iter().copied());
             rows::put_settled(&mut row, RETAINED, &Settled::Keys(unretained));
         }
         for (index, number) in std::mem::take(&mut self.parts) {
@@ -125,8 +130,7 @@ impl Ledger {
         }
         self.unretained_keys.extend(written_keys(&std::mem::take(&mut self.unretained)));
         self.parts.clear();
-        self.forget_dead_rows();
-        let oldest = self.live.front().and_then(Weak::upgrade).map(|held| held.key());
+        let oldest = self.live.iter().next();
         let mut row = Vec::new();
         for index in view.durable_queues() {
             let Some(queue) = view.queue(index) else { continue };
@@ -135,13 +139,12 @@ impl Ledger {
         for (queue, number) in view.done_with_chunks() {
             rows::put_settled(&mut row, queue, &Settled::nothing_of(number));
         }
-        if let Some(oldest) = oldest {
-            self.unretained_keys = self.unretained_keys.split_off(&oldest);
-        } else {
-            self.unretained_keys.clear();
+        self.unretained_keys.keep_from(oldest.unwrap_or(RowKey(u64::MAX)));
+        if self.unretained_keys.count() > UNRETAINED_KEYS_MAX {
+            self.unretained_keys.intersect(&self.live);
         }
         if !self.unretained_keys.is_empty() {
-            let keys = self.unretained_keys.iter().copied().collect();
+            let keys = self.unretained_keys.iter().collect();
             rows::put_settled(&mut row, RETAINED, &Settled::Keys(keys));
         }
         if !row.is_empty() {
@@ -189,7 +192,7 @@ impl Ledger {
                 return true;
             }
             let first = bytes == 0;
-            let charge = held.message.charge();
+            let charge = held.charge();
             rows += rows_of(charge) + held.takers.borrow().len() / TAKERS_IN_A_ROW;
             bytes += charge;
             let is_within_bounds = rows <= PENDING_ROWS_MAX && bytes <= bytes_max;

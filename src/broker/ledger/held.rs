@@ -9,6 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use gatewayd_base::ids::{ChunkNumber, QueueId, RowKey};
 use gatewayd_base::message::Message;
+use gatewayd_base::short_list::ShortList;
 use gatewayd_store::batch::RowSpan;
 
 use super::summary::Chunk;
@@ -40,6 +41,9 @@ pub(crate) const RETAINED: QueueId = QueueId(0);
 /// overhead, roughly.
 pub(crate) const HELD_BYTES: u64 = size_of::<(Held, [usize; 8])>() as u64;
 
+// With the counts of its `Rc` a message fills four cache lines. The allocator's next size is five.
+const _: () = assert!(size_of::<(Held, [usize; 2])>() <= 256);
+
 /// How far a message has come on its way to flash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Stage {
@@ -60,7 +64,7 @@ pub(crate) struct TakerSet {
     /// Bytes that its row is charged on flash.
     pub bytes: u64,
     /// Live messages that refer to it.
-    pub messages: Cell<u32>,
+    pub messages: u32,
 }
 
 /// Other forms of a message's properties.
@@ -81,9 +85,16 @@ pub struct Held {
     /// Durable takers that have not settled.
     pub(crate) owed: Cell<u32>,
     /// The takers to write; emptied when the batch closes.
-    pub(crate) takers: RefCell<Vec<Taker>>,
-    pub(crate) span: Cell<RowSpan>,
-    pub(crate) set: RefCell<Option<Rc<TakerSet>>>,
+    pub(crate) takers: RefCell<ShortList<Taker>>,
+    /// [`Message::charge`], which would read the annotations each time.
+    charge: u32,
+    /// The members of its [`RowSpan`], which take less room apart.
+    key: Cell<RowKey>,
+    pieces: Cell<u16>,
+    /// The length of its row's body. It is 0 for a row of more than 64 KiB, and for one of an earlier run.
+    pub(crate) row_len: Cell<u16>,
+    /// The key of its taker set; 0 when it has none.
+    pub(crate) set: Cell<RowKey>,
     /// A taker lost the message to a bound, or ended. The publisher's acknowledgement then waits for the
     /// batch with the receipt, even when no taker is left.
     pub(crate) dropped: Cell<bool>,
@@ -102,7 +113,24 @@ impl Held {
     /// The key of its row; 0 when it has none.
     #[must_use]
     pub fn key(&self) -> RowKey {
-        self.span.get().key
+        self.key.get()
+    }
+
+    /// Where its row lies.
+    pub(crate) fn span(&self) -> RowSpan {
+        RowSpan { key: self.key.get(), pieces: self.pieces.get() }
+    }
+
+    pub(crate) fn set_span(&self, span: RowSpan) {
+        self.key.set(span.key);
+        self.pieces.set(span.pieces);
+    }
+
+    /// The message's [`Message::charge`].
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn charge(&self) -> usize {
+        self.charge as usize
     }
 
     /// The message's properties in the form of a protocol; `form` is its first byte of
@@ -148,27 +176,35 @@ impl Held {
     pub(crate) fn shown_by(self: &Rc<Self>, queue: QueueIndex) -> Rc<Self> {
         let Some(properties) = self.amended(queue) else { return Rc::clone(self) };
         let shown = Self::new(Message { properties, ..self.message.clone() }, &self.memory);
-        shown.span.set(self.span.get());
+        shown.set_span(self.span());
         shown
     }
 
     /// Holds a message and adds it to `memory`, the count of bytes that all messages take.
     pub(crate) fn new(message: Message, memory: &Rc<Cell<u64>>) -> Rc<Self> {
-        memory.set(memory.get() + memory_bytes(&message));
+        Self::in_chunk(message, memory, None)
+    }
+
+    fn in_chunk(message: Message, memory: &Rc<Cell<u64>>, chunk: Option<Rc<Chunk>>) -> Rc<Self> {
+        let charge = u32::try_from(message.charge()).unwrap_or(u32::MAX);
+        memory.set(memory.get() + memory_bytes(charge));
         Rc::new(Self {
             message,
             memory: Rc::clone(memory),
             stage: Cell::new(Stage::Memory),
             owed: Cell::new(0),
-            takers: RefCell::new(Vec::new()),
-            span: Cell::new(RowSpan::default()),
-            set: RefCell::new(None),
+            takers: RefCell::default(),
+            charge,
+            key: Cell::default(),
+            pieces: Cell::new(0),
+            row_len: Cell::new(0),
+            set: Cell::default(),
             dropped: Cell::new(false),
             is_never_acknowledged: Cell::new(false),
             is_refusal_a_loss: Cell::new(false),
             waiter: Cell::new(None),
             converted: OnceCell::new(),
-            chunk: None,
+            chunk,
         })
     }
 
@@ -179,22 +215,11 @@ impl Held {
         span: RowSpan,
         chunk: &Rc<Chunk>,
     ) -> Rc<Self> {
-        memory.set(memory.get() + memory_bytes(&message));
-        Rc::new(Self {
-            message,
-            memory: Rc::clone(memory),
-            stage: Cell::new(Stage::Cold),
-            owed: Cell::new(1),
-            takers: RefCell::new(Vec::new()),
-            span: Cell::new(span),
-            set: RefCell::new(None),
-            dropped: Cell::new(false),
-            is_never_acknowledged: Cell::new(false),
-            is_refusal_a_loss: Cell::new(false),
-            waiter: Cell::new(None),
-            converted: OnceCell::new(),
-            chunk: Some(Rc::clone(chunk)),
-        })
+        let held = Self::in_chunk(message, memory, Some(Rc::clone(chunk)));
+        held.stage.set(Stage::Cold);
+        held.owed.set(1);
+        held.set_span(span);
+        held
     }
 
     /// The chunk that its row lies in.
@@ -211,9 +236,9 @@ impl Held {
     pub(crate) fn forget_span(&self) {
         self.stage.set(Stage::Memory);
         self.owed.set(0);
-        self.takers.borrow_mut().clear();
-        self.span.set(RowSpan::default());
-        self.set.replace(None);
+        self.takers.take();
+        self.set_span(RowSpan::default());
+        self.set.take();
     }
 
     /// True when no durable taker needs it any more.
@@ -236,7 +261,7 @@ impl Drop for Held {
                 .map(converted_bytes)
                 .sum()
         });
-        self.memory.set(self.memory.get().saturating_sub(memory_bytes(&self.message) + forms));
+        self.memory.set(self.memory.get().saturating_sub(memory_bytes(self.charge) + forms));
     }
 }
 
@@ -244,6 +269,6 @@ const fn converted_bytes(properties_bytes: usize) -> u64 {
     (properties_bytes + size_of::<Converted>()) as u64
 }
 
-fn memory_bytes(message: &Message) -> u64 {
-    message.charge() as u64 + HELD_BYTES
+fn memory_bytes(charge: u32) -> u64 {
+    u64::from(charge) + HELD_BYTES
 }

@@ -10,28 +10,31 @@ mod elision;
 mod encoding;
 pub(crate) mod gate;
 pub(crate) mod held;
+mod key_set;
 pub(crate) mod ration;
 pub(crate) mod rows;
 mod start;
 pub(crate) mod summary;
 pub(crate) mod view;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::hash_map;
 use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
 use gatewayd_base::limits;
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::{Mono, Now, earliest};
 use gatewayd_store::batch::{Batch, BatchBuilder, Persisted, RowSpan};
 use gatewayd_store::stored_bytes;
 
 use super::mutation::{Mutation, is_injected};
 use super::terms::queue::QueueIndex;
 use budget::FlashBudget;
-use held::{Held, Stage, Taker};
+use held::{Held, Stage, Taker, TakerSet};
+use key_set::KeySet;
 use ration::Ration;
 use rows::{RecordKey, WindowChange};
 use view::LedgerView;
@@ -53,8 +56,6 @@ const SMALL_CHANGES: Ration = Ration::new(Duration::from_secs(3600), 32);
 const LAZY_OTHER: Duration = Duration::from_secs(1);
 /// Rows that may wait in one batch: keys have 16 bits, and a large body takes several.
 const PENDING_ROWS_MAX: usize = 40_000;
-/// A list of live rows that is longer than this is also searched for dead ones in its middle.
-const LIVE_PRUNED_FROM: usize = 1024;
 
 /// When the open batch must close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -140,9 +141,10 @@ pub(crate) struct Ledger {
     /// Dead rows take room that is needed: publishers wait for the checkpoint that deletes them.
     awaits_checkpoint: bool,
 
-    /// Live message rows in key order; dead ones are dropped from the front. The takers own the bodies.
-    live: VecDeque<Weak<Held>>,
-    live_messages: usize,
+    /// The keys of the live message rows.
+    live: KeySet,
+    /// The taker sets of those rows, by their own keys.
+    sets: BTreeMap<RowKey, TakerSet>,
     live_bytes: u64,
     dead: Vec<RowSpan>,
     dead_bytes: u64,
@@ -151,8 +153,8 @@ pub(crate) struct Ledger {
     /// Settlement, join and window rows written since the last checkpoint.
     deltas: Vec<(RowSpan, u64)>,
     records: Map<RecordKey, (RowSpan, u64)>,
-    /// Keys of live rows that ceased to be last known values.
-    unretained_keys: BTreeSet<RowKey>,
+    /// Keys of rows that ceased to be last known values: all live ones, and some dead ones.
+    unretained_keys: KeySet,
     /// One change is spread over several batches, because it is written again after a file was lost or needs
     /// more keys than one batch has. Nothing counts as persisted before the last of them.
     spread: bool,
@@ -194,15 +196,15 @@ impl Ledger {
             commits_since_checkpoint: 0,
             moved: false,
             awaits_checkpoint: false,
-            live: VecDeque::new(),
-            live_messages: 0,
+            live: KeySet::default(),
+            sets: BTreeMap::new(),
             live_bytes: 0,
             dead: Vec::new(),
             dead_bytes: 0,
             overhead_bytes: 0,
             deltas: Vec::new(),
             records: hash_map::map(seed),
-            unretained_keys: BTreeSet::new(),
+            unretained_keys: KeySet::default(),
             spread: false,
             spread_bytes_max: limits::BATCH_BYTES_SOFT,
             replaced: VecDeque::new(),
@@ -229,7 +231,7 @@ impl Ledger {
     pub fn add_taker(&mut self, held: &Rc<Held>, queue: QueueId, flags: u8) {
         if held.stage.get() == Stage::Memory {
             held.stage.set(Stage::Pending);
-            let charge = held.message.charge();
+            let charge = held.charge();
             self.pending_bytes += charge;
             self.pending_rows += rows_of(charge);
             self.pending.push(Rc::clone(held));
@@ -403,7 +405,7 @@ impl Ledger {
         let by = if self.urgent || self.is_congested() {
             Some(Mono::ZERO)
         } else {
-            [self.elide_until, self.lazy_until, self.settle_until].into_iter().flatten().min()
+            earliest(&[self.elide_until, self.lazy_until, self.settle_until])
         };
         by.map(|at| at.max(self.budget.next_commit_at()))
     }
@@ -554,43 +556,32 @@ impl Ledger {
             return false;
         }
         if held.stage.get() == Stage::Written {
-            self.mark_dead(held.span.get(), stored_bytes(rows::message_bytes(&held.message)));
-            if let Some(set) = held.set.take() {
-                set.messages.set(set.messages.get() - 1);
-                if set.messages.get() == 0 {
-                    self.mark_dead(set.span, set.bytes);
-                }
-            }
-            self.live_messages -= 1;
-            self.forget_dead_rows();
+            self.mark_dead(held.span(), stored_bytes(rows::held_bytes(held)));
+            self.live.remove(held.key());
+            self.leave_set(held.set.take());
         } else if held.stage.get() == Stage::Pending {
             self.needs_no_flash(held);
         }
         held.waiter.get().is_some()
     }
 
-    fn forget_dead_rows(&mut self) {
-        while self.live.front().is_some_and(is_dead) {
-            self.live.pop_front();
-        }
-        // One old live message at the front must not keep the allocations of all later dead ones.
-        if self.live.len() > LIVE_PRUNED_FROM && self.live.len() > 2 * self.live_messages {
-            self.live.retain(|held| !is_dead(held));
+    /// Takes a dead message off the taker set at `key`, which dies with its last one.
+    fn leave_set(&mut self, key: RowKey) {
+        let Entry::Occupied(mut set) = self.sets.entry(key) else { return };
+        set.get_mut().messages -= 1;
+        if set.get().messages == 0 {
+            let TakerSet { span, bytes, .. } = set.remove();
+            self.mark_dead(span, bytes);
         }
     }
 
     /// The lowest key that is still needed. Rows below it that salvage finds in a damaged file are stale.
     fn oldest_live_key(&self) -> RowKey {
-        let set_of = |held: Rc<Held>| held.set.borrow().as_ref().map(|set| set.span.key);
-        let message = self.live.front().and_then(Weak::upgrade).and_then(set_of);
+        let messages = self.sets.keys().next().copied().into_iter().chain(self.live.iter().next());
         let records = self.records.values().map(|(span, _)| span.key);
         let deltas = self.deltas.first().map(|(span, _)| span.key);
-        records.chain(message).chain(deltas).min().unwrap_or_else(|| RowKey::new(self.open, 0))
+        records.chain(messages).chain(deltas).min().unwrap_or_else(|| RowKey::new(self.open, 0))
     }
-}
-
-fn is_dead(held: &Weak<Held>) -> bool {
-    held.upgrade().is_none_or(|held| held.is_settled())
 }
 
 /// Rows that a message may need: its pieces, and a taker set of its own.

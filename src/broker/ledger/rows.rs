@@ -114,8 +114,17 @@ pub(crate) fn read_message_row(body: &[u8]) -> Option<(RowKey, Message)> {
 
 /// Upper bound of a message row's bytes: what the message is charged on flash.
 pub(crate) fn message_bytes(message: &Message) -> usize {
+    message.charge() + uncharged_bytes(message)
+}
+
+/// [`message_bytes`] of a message whose charge is known.
+pub(crate) fn held_bytes(held: &Held) -> usize {
+    held.charge() + uncharged_bytes(&held.message)
+}
+
+fn uncharged_bytes(message: &Message) -> usize {
     // Two keys, flags, lengths; priority and time to live.
-    message.charge() + message.exchange.as_ref().map_or(0, |name| name.len()) + 48
+    message.exchange.as_ref().map_or(0, |name| name.len()) + 48
 }
 
 // Taker set: count, then for each queue, ascending: difference of ids (integer), flags (byte).

@@ -1,26 +1,29 @@
 //! Enters the rows that recovery found into the ledger.
 
-use std::rc::Rc;
-
 use gatewayd_base::ids::RowKey;
 use gatewayd_store::batch::RowSpan;
 use gatewayd_store::stored_bytes;
 
 use super::{CHECKPOINT_COMMITS, Ledger};
-use crate::ledger::held::Held;
+use crate::ledger::held::{Held, TakerSet};
 use crate::ledger::rows::{self, RecordKey};
 
 impl Ledger {
     /// Enters a live message row whose takers are already counted.
-    pub fn recovered_message(&mut self, held: &Rc<Held>) {
-        self.live_bytes += stored_bytes(rows::message_bytes(&held.message));
-        self.live_messages += 1;
-        self.live.push_back(Rc::downgrade(held));
+    pub fn recovered_message(&mut self, held: &Held) {
+        self.live_bytes += stored_bytes(rows::held_bytes(held));
+        self.live.insert(held.key());
     }
 
-    /// Enters a taker set that a live message refers to.
-    pub const fn recovered_set(&mut self, bytes: u64) {
-        self.live_bytes += bytes;
+    /// Enters the taker set that a live message refers to.
+    pub fn recovered_set(&mut self, held: &Held, span: RowSpan, bytes: usize) {
+        let set = self.sets.entry(span.key).or_insert_with(|| {
+            let bytes = stored_bytes(bytes);
+            self.live_bytes += bytes;
+            TakerSet { span, bytes, messages: 0 }
+        });
+        set.messages += 1;
+        held.set.set(span.key);
     }
 
     /// Enters a row that is no longer needed.

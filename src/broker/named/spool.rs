@@ -216,7 +216,7 @@ impl NamedContext<'_> {
     }
 
     /// Offers the spool at `head` a routed message that matched one of its filters.
-    #[cold]
+    #[inline(never)]
     pub fn offer_spool(&mut self, head: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
         let spool = SpoolIndex(head);
         let Spool { plan: Some(plan), muted: false, .. } = self.queues.spool(spool) else { return None };
@@ -265,7 +265,7 @@ impl NamedContext<'_> {
             && rejects
             && !self.queues.spool_has_room(
                 spool,
-                held.message.charge() as u64,
+                held.charge() as u64,
                 self.context.policy,
                 self.context.memory.get(),
             );

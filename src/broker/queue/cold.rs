@@ -182,6 +182,9 @@ impl Region {
 
     /// Adds an entry in its place between the chunks.
     pub fn insert_kept(&mut self, position: RegionPosition, entry: Entry) {
+        if self.kept.back().is_none_or(|(last, _)| *last <= position) {
+            return self.kept.push_back((position, entry));
+        }
         let at = self.kept.partition_point(|(other, _)| *other <= position);
         self.kept.insert(at, (position, entry));
     }

@@ -68,7 +68,7 @@ impl Queue {
             && let Some(open) = cold.open.get_mut(&chunk.number)
         {
             open.messages = open.messages.saturating_sub(1);
-            open.bytes = open.bytes.saturating_sub(held.message.charge() as u64);
+            open.bytes = open.bytes.saturating_sub(held.charge() as u64);
             if open.messages == 0 {
                 cold.open.remove(&chunk.number);
             }

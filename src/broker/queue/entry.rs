@@ -124,7 +124,7 @@ impl Entry {
     }
 
     pub fn charge(&self) -> u64 {
-        self.held.message.charge() as u64
+        self.held.charge() as u64
     }
 
     /// True when its row is in a chunk of the backlog.

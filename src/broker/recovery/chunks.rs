@@ -250,7 +250,7 @@ impl ColdRows {
             };
             let held = Held::cold(message, memory, *span, &part.chunk);
             part.messages = part.messages.saturating_sub(1);
-            part.bytes = part.bytes.saturating_sub(held.message.charge() as u64);
+            part.bytes = part.bytes.saturating_sub(held.charge() as u64);
             entries.push(Entry { identifier, ..cold_returns::entry_of(queue, part, held) });
         }
         survivors.extend(part.survivors.iter().filter(|key| **key > last));

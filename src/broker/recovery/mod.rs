@@ -18,12 +18,11 @@ use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::SystemClock;
 use gatewayd_store::batch::RowSpan;
-use gatewayd_store::stored_bytes;
 
 use super::Broker;
 use super::context::chunks::Adopted;
 use super::ledger::held::{
-    Held, RETAINED, Stage, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED, Taker, TakerSet,
+    Held, RETAINED, Stage, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED, Taker,
 };
 use super::ledger::rows;
 use super::ledger::rows::{RecordKey, RowKind, Settled, StoredChange};
@@ -335,12 +334,13 @@ impl Recovered {
         }
         let mut entries: BTreeMap<QueueId, Vec<Entry>> = BTreeMap::new();
         let mut newest: BTreeMap<Box<str>, Rc<Held>> = BTreeMap::new();
-        let mut sets: BTreeMap<RowKey, Rc<TakerSet>> = BTreeMap::new();
+        let mut live_sets = BTreeSet::new();
+        let mut replaced = Vec::new();
         // The rows are given up one by one, so that a full window is not in memory twice.
         for (key, MessageRow { span, set, message }) in std::mem::take(&mut self.messages) {
             let held = Held::new(message, &broker.memory);
             held.stage.set(Stage::Written);
-            held.span.set(span);
+            held.set_span(span);
             let mut claims = BTreeMap::new();
             let mut retained = false;
             let takers = self.sets.get(&set).map(|set| set.takers.as_slice()).unwrap_or_default();
@@ -363,45 +363,38 @@ impl Recovered {
             }
             if retained {
                 held.owed.set(held.owed.get() + 1);
-                newest.insert(held.message.address.clone(), Rc::clone(&held));
+                replaced.extend(newest.insert(held.message.address.clone(), Rc::clone(&held)));
             }
-            self.account(broker, &held, set, &mut sets);
+            self.account(broker, &held, set, &mut live_sets);
         }
         for (address, held) in newest {
             debug_assert_eq!(*address, *held.message.address);
             broker.retained.set(&held, expiry(now.mono, held.message.time_to_live_ms));
+        }
+        // Salvage finds former values without the settlements that ended them.
+        for old in replaced {
+            broker.ledger.unretain(now.mono, &old);
         }
         self.recover_marks(broker);
         for (queue, entries) in entries {
             self.fill(broker, now, queue, entries);
         }
         for (key, TakerSetRow { span, bytes, .. }) in &self.sets {
-            if !sets.contains_key(key) {
+            if !live_sets.contains(key) {
                 broker.ledger.recovered_dead(*span, *bytes);
             }
         }
     }
 
     /// Puts a message row on the ledger: live, dead, or live until a newer value takes its place.
-    fn account(
-        &self,
-        broker: &mut Broker,
-        held: &Rc<Held>,
-        set: RowKey,
-        sets: &mut BTreeMap<RowKey, Rc<TakerSet>>,
-    ) {
+    fn account(&self, broker: &mut Broker, held: &Rc<Held>, set: RowKey, live_sets: &mut BTreeSet<RowKey>) {
         if held.is_settled() {
-            broker.ledger.recovered_dead(held.span.get(), rows::message_bytes(&held.message));
+            broker.ledger.recovered_dead(held.span(), rows::held_bytes(held));
             return;
         }
         if let Some(TakerSetRow { span, bytes, .. }) = self.sets.get(&set) {
-            let set = sets.entry(set).or_insert_with(|| {
-                let bytes = stored_bytes(*bytes);
-                broker.ledger.recovered_set(bytes);
-                Rc::new(TakerSet { span: *span, bytes, messages: std::cell::Cell::new(0) })
-            });
-            set.messages.set(set.messages.get() + 1);
-            held.set.replace(Some(Rc::clone(set)));
+            live_sets.insert(set);
+            broker.ledger.recovered_set(held, *span, *bytes);
         }
         broker.ledger.recovered_message(held);
         if self.settled.get(&RETAINED).is_some_and(|s| s.keys.contains(&held.key())) {

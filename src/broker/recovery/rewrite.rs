@@ -35,10 +35,8 @@ impl Broker {
         let Salvaged { last, rows, damage } = salvaged;
         self.ledger.begin_anew(last, rows);
         let written = claims.range(..(UNWRITTEN, 0)).filter_map(|(_, claims)| claims.first());
-        self.ledger.replace_rows(
-            written.map(|claim| claim.held.span.get()).collect(),
-            self.policy.flash_quota_bytes,
-        );
+        self.ledger
+            .replace_rows(written.map(|claim| claim.held.span()).collect(), self.policy.flash_quota_bytes);
         for claim in claims.values().flatten() {
             claim.held.forget_span();
         }

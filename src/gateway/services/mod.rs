@@ -12,7 +12,7 @@ pub(crate) mod rules;
 pub(crate) mod uplinks;
 pub(crate) mod workers;
 
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::{Mono, Now, earliest};
 use gatewayd_broker::{self as broker, Broker, Delivery, Gate};
 use gatewayd_documents::Problem;
 use gatewayd_modbus::Buses;
@@ -102,7 +102,7 @@ macro_rules! services {
             }
 
             pub(crate) fn poll_timeout(&self, broker: &Broker) -> Option<Mono> {
-                [$(Service::poll_timeout(&self.$name, broker),)*].into_iter().flatten().min()
+                earliest(&[$(Service::poll_timeout(&self.$name, broker),)*])
             }
 
             pub(crate) fn handle_timeout(&mut self, context: &mut ServiceContext<'_>) {
