@@ -326,7 +326,7 @@ pub(super) fn moved(message: &Message) -> Message {
 
 /// The alarms in a parcel.
 pub(super) fn of_parcel(parcel: &Parcel) -> Vec<Message> {
-    let alarms = parcel.items.iter().filter(|item| is_alarm(&item.held.message) && !item.is_replayed());
+    let alarms = parcel.items.iter().filter(|item| item.is_alarm);
     alarms.map(|item| item.held.message.clone()).collect()
 }
 
@@ -339,7 +339,7 @@ fn may_be_parked(parked_topics: &BTreeSet<u32>, topic: &str) -> bool {
 }
 
 /// True for a change of an alarm, and for the deletion of a retained message, which may end one.
-fn is_alarm(message: &Message) -> bool {
+pub(super) fn is_alarm(message: &Message) -> bool {
     let has_state = || message.body.windows(8).any(|bytes| bytes == b"\"state\":");
     is_deletion(message) || BEGINNINGS.iter().any(|start| message.body.starts_with(start)) && has_state()
 }

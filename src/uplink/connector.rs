@@ -16,6 +16,7 @@ use gatewayd_base::time::Mono;
 use gatewayd_config::uplink::{Backoff, Uplink, Url};
 
 use super::link::{Failure, FailureKind, Link, Step, Wire};
+use super::packing::Buffers;
 use super::{Dial, Reason, Shared, UplinkContext, UplinkOutput};
 
 /// Time for each step of connecting.
@@ -79,6 +80,7 @@ pub(super) struct Connection {
     pub step_began: Mono,
     pub link: Box<dyn Link>,
     pub wire: Wire,
+    pub buffers: Buffers,
     /// Received bytes that do not make a whole frame yet.
     pub input: Vec<u8>,
     /// Since when the far end has not been reading, and the reason that it gave.
@@ -165,6 +167,7 @@ impl Connector {
             step_began: now,
             link,
             wire: Wire::default(),
+            buffers: Buffers::default(),
             input: Vec::new(),
             blocked: None,
             has_sent: false,

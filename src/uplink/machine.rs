@@ -281,7 +281,7 @@ impl Machine {
         let now = context.now.mono;
         let Some(connection) = self.connector.ready() else { return };
         let Connection { leave_at, is_receive_only, .. } = *connection;
-        let owes_nothing = self.sender.in_flight() == 0 && !self.receiver.owes();
+        let owes_nothing = !self.sender.has_in_flight() && !self.receiver.owes();
         if is_receive_only {
             if self.is_due_or_wake(now, Some(self.connector.not_before)) && owes_nothing {
                 self.connector.disconnect(context.shared);
@@ -338,7 +338,7 @@ impl Machine {
         let config = context.config;
         let closes_when_idle = !config.idle_close.is_zero() && config.connect_interval.is_none();
         match &self.connector.connection {
-            Some(_) if self.saved.paused && self.sender.in_flight() == 0 => self.close(context),
+            Some(_) if self.saved.paused && !self.sender.has_in_flight() => self.close(context),
             Some(connection) if connection.is_ready() && closes_when_idle => {
                 let has_work = self.work_at(context).is_some_and(|at| at <= now) || !self.sender.is_empty();
                 let idle_since = if has_work { None } else { connection.idle_since.or(Some(now)) };

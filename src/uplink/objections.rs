@@ -138,7 +138,7 @@ impl Objections {
 
     /// Notes that the far end has answered a parcel and kept the connection.
     pub fn answered(&mut self, parcel: &Parcel) {
-        self.hang_ups.remove(&parcel.key);
+        self.hang_ups.remove(parcel.key());
     }
 
     /// Takes a confirmed parcel as a witness. A loss receipt is none: it has a topic of its own, which may be
@@ -148,7 +148,7 @@ impl Objections {
             return;
         }
         self.witness = self.witness.max(parcel.number);
-        self.doubted.remove(&parcel.key);
+        self.doubted.remove(parcel.key());
         self.fruitless_since = None;
         self.probes = 0;
         if !self.untimed.is_empty() && (parcel.objections > 0 || can_park(context, self.unparked)) {
@@ -159,7 +159,7 @@ impl Objections {
     /// Notes that a parcel has ended a connection. True when that is news, so that the next connection can be
     /// expected to get further.
     pub fn hung_up(&mut self, now: Mono, parcel: &Parcel) -> bool {
-        if self.hang_ups.len() >= KEYS_MAX && !self.hang_ups.contains_key(&parcel.key) {
+        if self.hang_ups.len() >= KEYS_MAX && !self.hang_ups.contains_key(parcel.key()) {
             return false;
         }
         let first = HangUps {
@@ -169,7 +169,7 @@ impl Objections {
             first_witness: self.witness,
             barred_until: None,
         };
-        let known = self.hang_ups.entry(parcel.key.clone()).or_insert(first);
+        let known = self.hang_ups.entry(parcel.key().to_owned()).or_insert(first);
         let tag = Some(parcel.first().tag);
         let is_new_message = known.last_tag != tag;
         known.last_tag = tag;
@@ -185,12 +185,12 @@ impl Objections {
 
     /// True when the last message with the parcel's key ended a connection.
     pub fn suspects(&self, parcel: &Parcel) -> bool {
-        self.hang_ups.contains_key(&parcel.key)
+        self.hang_ups.contains_key(parcel.key())
     }
 
     /// True when a message should travel alone, since it would probably cost its batch an objection.
     pub fn isolates(&self, parcel: &Parcel) -> bool {
-        self.suspects(parcel) || self.doubted.contains(&parcel.key)
+        self.suspects(parcel) || self.doubted.contains(parcel.key())
     }
 
     /// True when the parcel is not worth a connection. A batch always is.
@@ -198,7 +198,7 @@ impl Objections {
         if parcel.items.len() != 1 {
             return false;
         }
-        let Some(known) = self.hang_ups.get(&parcel.key) else { return false };
+        let Some(known) = self.hang_ups.get(parcel.key()) else { return false };
         let awaits_trial = match known.barred_until {
             Some(until) => now < until.max(self.trial_at),
             // The first witness may mean that a setting was mended, so the key gets a trial at once.
@@ -214,7 +214,7 @@ impl Objections {
             self.fruitless_since.get_or_insert(now);
         }
         if context.config.batches_span_topics() && self.doubted.len() < KEYS_MAX {
-            self.doubted.insert(parcel.key.clone());
+            self.doubted.insert(parcel.key().to_owned());
         }
         parcel.is_half = false;
         let has_witness = parcel.first_objected.is_some_and(|number| number < self.witness);
@@ -285,7 +285,7 @@ impl Objections {
             return;
         }
         context.settle(parcel.tags(), Settlement::Accept);
-        for item in &parcel.items {
+        for item in parcel.items.iter() {
             context.broker.set_aside(context.now, context.spool, item.held.message.clone());
         }
     }
@@ -366,7 +366,7 @@ pub(super) fn can_park(context: &UplinkContext<'_>, load: Load) -> bool {
 /// Moves the messages of a parcel from the spool to the uplink's parking queue.
 pub(super) fn park(context: &mut UplinkContext<'_>, parcel: &Parcel) {
     let queue = context.config.parking_queue();
-    for item in &parcel.items {
+    for item in parcel.items.iter() {
         context.broker.park(context.now, &queue, item.held.message.clone());
     }
     context.settle(parcel.tags(), Settlement::Accept);

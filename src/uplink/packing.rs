@@ -32,6 +32,23 @@ pub(super) struct Packed {
     is_empty: bool,
 }
 
+/// The empty buffers that one [`Outgoing`] leaves to the next.
+#[derive(Debug, Default)]
+pub(super) struct Buffers {
+    id: String,
+    headers: Headers<'static>,
+}
+
+type Headers<'a> = Vec<(&'a str, HeaderValue<'a>)>;
+
+impl Buffers {
+    fn left_by(Outgoing { mut id, headers, .. }: Outgoing<'_>) -> Self {
+        id.clear();
+        // Collecting keeps the allocation and ends the borrows, which clearing would not.
+        Self { id, headers: headers.into_iter().map_while(|_| None).collect() }
+    }
+}
+
 impl Parcel {
     /// Offers the parcel to the link. With batching on, a lone message is a batch of one, so that consumers
     /// see one format, unless `batch_form` allows both. `None` when the batch is to be cut: it has turned out
@@ -42,7 +59,7 @@ impl Parcel {
         token: Token,
         to: &mut Connection,
     ) -> Option<Offer> {
-        let Connection { link, wire, .. } = to;
+        let Connection { link, wire, buffers, .. } = to;
         let UplinkContext { now, config, .. } = *context;
         let is_plain = config.batch.messages == 1 || self.first().is_receipt() || self.goes_singly;
         if is_plain && config.body == Body::Payload {
@@ -50,12 +67,14 @@ impl Parcel {
             if let Some(message) = &shaped {
                 self.note_body(&message.body);
             }
-            let mut outgoing = self.first().outgoing(context);
+            let mut outgoing = self.first().outgoing_in(std::mem::take(buffers), context);
             if let Some(message) = &shaped {
                 outgoing.message = message;
                 outgoing.content_type = config.content_type.is_none().then_some("application/json");
             }
-            return Some(link.offer(now, token, &outgoing, wire));
+            let offer = link.offer(now, token, &outgoing, wire);
+            *buffers = Buffers::left_by(outgoing);
+            return Some(offer);
         }
         if self.packed.is_none() {
             if !config.batches_span_topics() && !config.gzips {
@@ -84,10 +103,11 @@ impl Parcel {
             return None;
         }
         let first = self.first();
-        let mut headers = first.common_headers(config, context.shared);
+        let mut headers = Vec::new();
+        first.add_common_headers(&mut headers, config, context.shared);
         headers.extend(config.gzips.then(|| (CONTENT_ENCODING, HeaderValue::Text("gzip".into()))));
         let key =
-            config.batch_topic.as_deref().map_or(Cow::Borrowed(&*self.key), |topic| key_of(topic, config));
+            config.batch_topic.as_deref().map_or_else(|| self.key().into(), |topic| key_of(topic, config));
         let batch = Outgoing {
             message: &packed.message,
             key: &key,
@@ -151,12 +171,12 @@ impl Item {
     /// `GATEWAY/UPLINK/SERIAL`. The serial of a replayed reading starts with its collection, in place of the
     /// uplink.
     fn id(&self, config: &Uplink, shared: &Shared) -> String {
-        let gateway = shared.gateway_id.as_str();
-        if self.is_replayed() {
-            [gateway, self.serial()].join("/")
-        } else {
-            [gateway, &config.name, self.serial()].join("/")
-        }
+        self.id_parts(config, shared).concat()
+    }
+
+    fn id_parts<'a>(&'a self, config: &'a Uplink, shared: &'a Shared) -> [&'a str; 5] {
+        let (uplink, separator) = if self.is_replayed() { ("", "") } else { (config.name.as_str(), "/") };
+        [&shared.gateway_id, "/", uplink, separator, self.serial()]
     }
 
     /// True for a message that would not arrive as the same one without its line. HTTP has no request for a
@@ -171,10 +191,17 @@ impl Item {
     }
 
     fn outgoing<'a>(&'a self, context: &'a UplinkContext<'_>) -> Outgoing<'a> {
+        self.outgoing_in(Buffers::default(), context)
+    }
+
+    fn outgoing_in<'a>(&'a self, buffers: Buffers, context: &'a UplinkContext<'_>) -> Outgoing<'a> {
         let UplinkContext { now, config, .. } = *context;
         let shared = &*context.shared;
         let message = &self.held.message;
-        let mut headers = self.common_headers(config, shared);
+        let Buffers { mut id, mut headers } = buffers;
+        id.reserve(ID_BYTES_MAX);
+        id.extend(self.id_parts(config, shared));
+        self.add_common_headers(&mut headers, config, shared);
         if config.gateway_headers {
             let arrival = shared.protocols.arrival(message);
             headers.push(("x-topic", HeaderValue::Text(Cow::Borrowed(&message.address))));
@@ -189,7 +216,7 @@ impl Item {
         Outgoing {
             message,
             key: &self.key,
-            id: short_id(self.id(config, shared)),
+            id: short_id(id),
             headers,
             content_type: self.is_receipt().then_some("application/json"),
             time_to_live_ms: message.time_to_live_ms.map(|ms| ms.saturating_sub(age_ms).max(1)),
@@ -197,9 +224,8 @@ impl Item {
         }
     }
 
-    /// The headers that single messages and batches have in common.
-    fn common_headers<'a>(&self, config: &'a Uplink, shared: &'a Shared) -> Vec<(&'a str, HeaderValue<'a>)> {
-        let mut headers = Vec::with_capacity(4 + config.headers.len());
+    /// Adds the headers that single messages and batches have in common.
+    fn add_common_headers<'a>(&self, headers: &mut Headers<'a>, config: &'a Uplink, shared: &'a Shared) {
         if config.gateway_headers {
             let own = shared.gateway_id.as_str();
             let earlier = shared.protocols.path_of(&self.held.message);
@@ -211,7 +237,6 @@ impl Item {
         );
         headers.extend(self.is_receipt().then_some(("x-loss", HeaderValue::Flag(true))));
         headers.extend(self.is_replayed().then_some(("x-replayed", HeaderValue::Flag(true))));
-        headers
     }
 
     /// Under `batch_topic` a line has the topic that the message would have had alone, since the batch's own

@@ -4,10 +4,12 @@ use std::rc::Rc;
 
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::swap_separators;
+use gatewayd_base::short_list::ShortList;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, Got, Held, QueueIndex};
 use gatewayd_config::uplink::{BridgeTopic, Protocol, TOPIC_PLACEHOLDER, Uplink};
 
+use super::alarms::is_alarm;
 use super::packing::Packed;
 
 /// Marks a loss receipt as [`Message::exchange`]. No client can publish to an exchange of this name.
@@ -27,14 +29,16 @@ pub(super) struct Item {
     pub redelivered: bool,
     /// The routing key, or the remote topic of a bridge. The sender fills it in.
     pub key: String,
+    /// The message tells of an alarm. [`Parcel::of`] fills it in, so that an answer need not read the body.
+    pub is_alarm: bool,
 }
 
 /// One message, or a batch of messages, that the far end answers as one. It is never empty.
 #[derive(Debug)]
 pub(super) struct Parcel {
-    pub items: Vec<Item>,
-    /// The key of its messages. It is empty for several messages in a batch that spans topics.
-    pub key: String,
+    pub items: ShortList<Item>,
+    /// The messages were gathered whatever their keys are.
+    pub spans_topics: bool,
     pub bytes: u64,
     /// When the parcel was begun, sent or returned, whichever came last.
     pub since: Mono,
@@ -65,16 +69,16 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub const fn of(parcel: &Parcel) -> Self {
+    pub fn of(parcel: &Parcel) -> Self {
         Self { messages: parcel.items.len(), bytes: parcel.bytes }
     }
 
-    pub const fn add(&mut self, parcel: &Parcel) {
+    pub fn add(&mut self, parcel: &Parcel) {
         self.messages += parcel.items.len();
         self.bytes += parcel.bytes;
     }
 
-    pub const fn remove(&mut self, parcel: &Parcel) {
+    pub fn remove(&mut self, parcel: &Parcel) {
         self.messages -= parcel.items.len();
         self.bytes -= parcel.bytes;
     }
@@ -89,11 +93,11 @@ impl Item {
         let settled = false;
         let Got { number: tag, held, redelivered, .. } = broker.get(now, queue, settled)?;
         broker.count_sent(Interface::Uplink);
-        Some(Self { queue, tag, held, redelivered, key: String::new() })
+        Some(Self { queue, tag, held, redelivered, key: String::new(), is_alarm: false })
     }
 
     pub fn bytes(&self) -> u64 {
-        self.held.message.charge() as u64
+        self.held.charge() as u64
     }
 
     pub fn is_receipt(&self) -> bool {
@@ -130,11 +134,12 @@ impl Parcel {
         self.items.iter().map(|item| &item.held.message.body[..]).chain([&self.made_body[..]])
     }
 
-    pub fn of(item: Item, now: Mono) -> Self {
+    pub fn of(mut item: Item, now: Mono) -> Self {
+        item.is_alarm = is_alarm(&item.held.message) && !item.is_replayed();
         Self {
             bytes: item.bytes(),
-            key: item.key.clone(),
-            items: vec![item],
+            spans_topics: false,
+            items: ShortList::One(item),
             since: now,
             number: 0,
             objections: 0,
@@ -151,6 +156,11 @@ impl Parcel {
         &self.items[0]
     }
 
+    /// The key of its messages. It is empty for several messages in a batch that spans topics.
+    pub fn key(&self) -> &str {
+        if self.spans_topics && self.items.len() > 1 { "" } else { &self.first().key }
+    }
+
     /// The deliveries to settle.
     pub fn tags(&self) -> impl Iterator<Item = (QueueIndex, u64)> {
         self.items.iter().map(|item| (item.queue, item.tag))
@@ -160,23 +170,22 @@ impl Parcel {
     pub fn into_singles(mut self) -> Vec<Self> {
         let items = std::mem::take(&mut self.items);
         let single = |item: Item| Self {
-            key: item.key.clone(),
             bytes: item.bytes(),
-            items: vec![item],
+            items: ShortList::One(item),
             packed: None,
             made_body: Vec::new(),
             ..self
         };
-        items.into_iter().map(single).collect()
+        items.into_vec().into_iter().map(single).collect()
     }
 
     /// Cuts a batch in two. The halves inherit the objections to it.
-    pub fn into_halves(mut self) -> [Self; 2] {
-        let back = self.items.split_off(self.items.len() / 2);
-        [self.items, back].map(|items| Self {
-            key: if let [only] = &items[..] { only.key.clone() } else { self.key.clone() },
+    pub fn into_halves(self) -> [Self; 2] {
+        let mut front = self.items.into_vec();
+        let back = front.split_off(front.len() / 2);
+        [front, back].map(|items| Self {
             bytes: items.iter().map(Item::bytes).sum(),
-            items,
+            items: ShortList::Any(items),
             is_half: true,
             packed: None,
             made_body: Vec::new(),

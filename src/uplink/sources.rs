@@ -32,7 +32,7 @@ impl Sources {
     }
 
     pub fn arrived(&mut self, Delivery { queue, tag, held, redelivered, .. }: Delivery) {
-        self.arrivals.push_back(Item { queue, tag, held, redelivered, key: String::new() });
+        self.arrivals.push_back(Item { queue, tag, held, redelivered, key: String::new(), is_alarm: false });
         self.has_arrivals = true;
     }
 

@@ -305,6 +305,12 @@ impl FieldTableBuilder {
         written
     }
 
+    /// Removes the entries, and keeps their room for the next table.
+    #[doc(hidden)]
+    pub fn clear(&mut self) {
+        self.entries.clear();
+    }
+
     /// The table built so far.
     #[must_use]
     pub fn table(&self) -> FieldTable<'_> {

@@ -150,6 +150,7 @@ impl<'o> Writer<'o> {
         Self { out, bits_used: 0 }
     }
 
+    #[inline]
     pub(super) fn bytes(&mut self, bytes: &[u8]) {
         self.bits_used = 0;
         self.out.extend_from_slice(bytes);

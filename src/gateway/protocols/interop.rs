@@ -43,11 +43,22 @@ pub(super) const TIMESTAMP_HEADER: &str = "timestamp_in_ms";
 /// The longest name of a header field in AMQP.
 pub(super) const HEADER_NAME_BYTES_MAX: usize = 128;
 
+/// The properties of a message of MQTT 3 in AMQP 0-9-1: the flag of the delivery mode, and its value.
+const ONLY_TRANSIENT: &[u8] = &[0x10, 0, 1];
+const ONLY_PERSISTENT: &[u8] = &[0x10, 0, 2];
+
 /// The encoded flags and properties of AMQP's class basic for a message of any protocol. A message of AMQP
 /// 0-9-1 keeps its own byte for byte, unless it became a dead letter.
 pub(crate) fn amqp091_properties(message: &Message) -> Cow<'_, [u8]> {
     let own = match message.properties.split_first() {
         Some((&PROPERTIES_AMQP091, properties)) => Cow::Borrowed(properties),
+        None if message.time_to_live_ms.is_none() => {
+            Cow::Borrowed(if message.assurance == Assurance::AtMostOnce {
+                ONLY_TRANSIENT
+            } else {
+                ONLY_PERSISTENT
+            })
+        }
         _ => Cow::Owned(match Container::read(&message.properties) {
             Some(container) => containers::to_amqp091(&container, message),
             None => to_amqp091(message),

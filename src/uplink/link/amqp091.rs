@@ -5,7 +5,7 @@
 //! [`Outcome::Unroutable`].
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_AMQP091, swap_separators};
@@ -58,7 +58,11 @@ pub struct Amqp091Link {
     /// False while the far end has stopped publishes with `channel.flow`.
     flowing: bool,
     published: u64,
-    unconfirmed: BTreeMap<u64, Unconfirmed>,
+    /// The publishes that wait, in the order of their tags.
+    unconfirmed: VecDeque<Unconfirmed>,
+    /// The headers and the encoded properties of the last publish, whose room the next one uses.
+    headers: FieldTableBuilder,
+    properties: Vec<u8>,
     content: Option<Content>,
     /// Commands that were in the queue when the link opened and have not come yet.
     commands_waiting: u32,
@@ -67,6 +71,7 @@ pub struct Amqp091Link {
 /// A publish that waits for its confirm.
 #[derive(Debug)]
 struct Unconfirmed {
+    tag: u64,
     token: Token,
     fingerprint: u32,
     body_bytes: usize,
@@ -111,7 +116,9 @@ impl Amqp091Link {
             last_sent: Mono::ZERO,
             flowing: true,
             published: 0,
-            unconfirmed: BTreeMap::new(),
+            unconfirmed: VecDeque::new(),
+            headers: FieldTableBuilder::new(),
+            properties: Vec::new(),
             content: None,
             commands_waiting: 0,
         }
@@ -246,7 +253,7 @@ impl Amqp091Link {
 
     /// A message above the far end's limit closes the channel. The largest one in flight is surely above it.
     fn refuse_largest_if_too_large(&self, text: &str, wire: &mut Wire) {
-        let largest = self.unconfirmed.values().max_by_key(|sent| sent.body_bytes);
+        let largest = self.unconfirmed.iter().max_by_key(|sent| sent.body_bytes);
         if let Some(largest) = largest
             && text.contains("size")
             && text.contains("larger than")
@@ -341,7 +348,9 @@ impl Amqp091Link {
             (true, 0) => 0..=u64::MAX,
             (true, _) => 0..=tag,
         };
-        for (_, sent) in self.unconfirmed.extract_if(tags, |_, _| true) {
+        let first = self.unconfirmed.partition_point(|sent| sent.tag < *tags.start());
+        let count = self.unconfirmed.range(first..).take_while(|sent| tags.contains(&sent.tag)).count();
+        for sent in self.unconfirmed.drain(first..first + count) {
             let outcome = sent.returned.map_or_else(|| outcome.clone(), Outcome::Unroutable);
             wire.tell(LinkEvent::Answered(sent.token, outcome));
         }
@@ -415,19 +424,19 @@ impl Amqp091Link {
     /// Marks every publish that the return may mean: one too many is a duplicate, one too few would be a
     /// loss.
     fn mark_returned(&mut self, fingerprint: u32, why: &str) {
-        let known = self.unconfirmed.values().any(|sent| sent.fingerprint == fingerprint);
-        for sent in self.unconfirmed.values_mut().filter(|sent| !known || sent.fingerprint == fingerprint) {
+        let known = self.unconfirmed.iter().any(|sent| sent.fingerprint == fingerprint);
+        for sent in self.unconfirmed.iter_mut().filter(|sent| !known || sent.fingerprint == fingerprint) {
             sent.returned = Some(why.to_owned());
         }
     }
 
     /// Appends the frames of a publish and returns its fingerprint.
-    fn encode_publish(&self, outgoing: &Outgoing<'_>, out: &mut Vec<u8>) -> Result<u32, EncodeError> {
+    fn encode_publish(&mut self, outgoing: &Outgoing<'_>, out: &mut Vec<u8>) -> Result<u32, EncodeError> {
         let converted = (self.convert)(outgoing.message);
         let own = BasicProperties::decode(&converted).unwrap_or_default();
         let (kept_id, displaced_id) =
             if self.uplink.keeps_publisher_id { (own.message_id, None) } else { (None, own.message_id) };
-        let headers = headers(outgoing, own.headers, displaced_id)?;
+        write_headers(&mut self.headers, outgoing, own.headers, displaced_id)?;
         let expiration = outgoing.time_to_live_ms.map(|ms| ms.min(u32::MAX.into()).to_string());
         let properties = BasicProperties {
             content_type: choose(
@@ -440,7 +449,7 @@ impl Amqp091Link {
                 own.content_encoding,
                 self.uplink.content_encoding.as_deref(),
             )?,
-            headers: Some(headers.table()),
+            headers: Some(self.headers.table()),
             delivery_mode: Some(DELIVERY_MODE_PERSISTENT),
             expiration: expiration.as_deref().map(short).transpose()?,
             message_id: Some(kept_id.map_or_else(|| short(&outgoing.id), Ok)?),
@@ -451,8 +460,8 @@ impl Amqp091Link {
             reply_to: own.reply_to.filter(|to| !to.as_bytes().starts_with(b"amq.rabbitmq.reply-to")),
             ..own
         };
-        let mut encoded = Vec::with_capacity(256);
-        codec::encode_properties(&mut encoded, &properties)?;
+        self.properties.clear();
+        codec::encode_properties(&mut self.properties, &properties)?;
         let exchange = short(&self.uplink.exchange)?;
         let routing_key = short(outgoing.key)?;
         codec::encode_method(
@@ -460,7 +469,13 @@ impl Amqp091Link {
             CHANNEL,
             &basic::Publish { exchange, routing_key, mandatory: true, immediate: false },
         )?;
-        codec::encode_content(out, CHANNEL, &encoded, &outgoing.message.body, self.frame_bytes_max as usize)?;
+        codec::encode_content(
+            out,
+            CHANNEL,
+            &self.properties,
+            &outgoing.message.body,
+            self.frame_bytes_max as usize,
+        )?;
         Ok(fingerprint(outgoing.key.as_bytes(), &properties))
     }
 }
@@ -504,9 +519,17 @@ impl Link for Amqp091Link {
             self.last_sent = now.mono;
             self.published += 1;
             let body_bytes = outgoing.message.body.len();
-            self.unconfirmed
-                .insert(self.published, Unconfirmed { token, fingerprint, body_bytes, returned: None });
+            self.unconfirmed.push_back(Unconfirmed {
+                tag: self.published,
+                token,
+                fingerprint,
+                body_bytes,
+                returned: None,
+            });
         } else {
+            // Only what fits a frame is worth keeping.
+            self.headers = FieldTableBuilder::new();
+            self.properties = Vec::new();
             let why = "the routing key is longer than 255 bytes, or the headers do not fit a frame";
             wire.tell(LinkEvent::Answered(token, Outcome::Refused(why.to_owned())));
         }
@@ -544,13 +567,15 @@ impl Link for Amqp091Link {
     }
 }
 
-/// The publisher's headers and the gateway's. `CC` and `BCC` were meant for this broker and stay behind.
-fn headers(
+/// Makes `table` the publisher's headers and the gateway's. `CC` and `BCC` were meant for this broker and stay
+/// behind.
+fn write_headers(
+    table: &mut FieldTableBuilder,
     outgoing: &Outgoing<'_>,
     own: Option<FieldTable<'_>>,
     displaced_id: Option<ShortString<'_>>,
-) -> Result<FieldTableBuilder, EncodeError> {
-    let mut table = FieldTableBuilder::new();
+) -> Result<(), EncodeError> {
+    table.clear();
     let stays =
         |name: &&str| !["CC", "BCC"].contains(name) && outgoing.headers.iter().all(|(ours, _)| ours != name);
     for (name, value) in own.into_iter().flat_map(FieldTable::iter) {
@@ -571,7 +596,7 @@ fn headers(
         };
         table.push(name, value)?;
     }
-    Ok(table)
+    Ok(())
 }
 
 /// The value of a property: the gateway's, or else the publisher's, or else the configured one.

@@ -38,11 +38,12 @@ impl Sender {
         is_last: bool,
     ) {
         let now = context.now.mono;
-        let is_oldest = self.sent.keys().next() == Some(&token);
+        let Some(position) = self.position_of(token) else { return };
+        let is_oldest = position == 0;
         if is_oldest {
             self.reset_watchdog(now);
         }
-        let Some(parcel) = self.sent.remove(&token) else { return };
+        let Some(parcel) = self.sent.remove(position) else { return };
         let outcome = line_protocol::review(context, &parcel, outcome);
         self.window.remove(&parcel);
         self.singles_left = self.singles_left.saturating_sub(parcel.items.len());
@@ -83,6 +84,15 @@ impl Sender {
         }
     }
 
+    /// Where the parcel with this token stands among those in flight. Most answers are for the oldest.
+    fn position_of(&self, token: Token) -> Option<usize> {
+        let token_of = |parcel: &Parcel| Token(parcel.number - 1);
+        if token_of(self.sent.front()?) == token {
+            return Some(0);
+        }
+        self.sent.binary_search_by_key(&token, token_of).ok()
+    }
+
     /// A failure that passes soon leaves the order alone. One that lasts is an objection, so that other messages
     /// get their turn. While these fail too, they are sent in short runs with pauses between.
     fn note_failure(&mut self, context: &mut UplinkContext<'_>, parcel: Parcel, reason: &str) {
@@ -110,11 +120,11 @@ impl Sender {
     }
 
     pub fn payloads_in_flight(&self) -> impl Iterator<Item = &[u8]> {
-        self.sent.values().flat_map(Parcel::payloads)
+        self.sent.iter().flat_map(Parcel::payloads)
     }
 
     fn note_refusal(&mut self, context: &UplinkContext<'_>, reason: &str, parcel: &Parcel) {
-        let key = if parcel.key.is_empty() { "a batch" } else { &parcel.key };
+        let key = if parcel.key().is_empty() { "a batch" } else { parcel.key() };
         self.tally.last_refusal = Some(Reason::new(reason, context.config, parcel.payloads()).about(key));
     }
 
@@ -269,18 +279,20 @@ impl Sender {
     fn seek_cause(&mut self, context: &mut UplinkContext<'_>, failure: &Failure) {
         let in_flight = self.in_flight();
         let is_only = self.sent.len() == 1;
-        let Some(oldest) = self.sent.first_entry() else { return };
-        let serial = oldest.get().first().serial();
+        let Some(oldest) = self.sent.front() else { return };
+        let serial = oldest.first().serial();
         if self.cuts.serial != serial {
             serial.clone_into(&mut self.cuts.serial);
             self.cuts.at_message = 0;
         }
         self.cuts.at_message = self.cuts.at_message.saturating_add(1);
-        let is_expected = oldest.get().is_alone || self.objections.suspects(oldest.get());
+        let is_expected = oldest.is_alone || self.objections.suspects(oldest);
         let is_certain =
             failure.kind == FailureKind::Denied || is_expected || self.cuts.at_message >= CUTS_MAX;
-        if is_certain && is_only {
-            let parcel = oldest.remove();
+        if is_certain
+            && is_only
+            && let Some(parcel) = self.sent.pop_front()
+        {
             self.window.remove(&parcel);
             self.singles_left = self.singles_left.saturating_sub(in_flight);
             if in_flight == 1 {
@@ -297,7 +309,7 @@ impl Sender {
     pub fn disconnected(&mut self, context: &mut UplinkContext<'_>) {
         self.has_waited |= !self.gathering.is_empty();
         let (mut halves, sent): (Vec<_>, _) =
-            std::mem::take(&mut self.sent).into_values().partition(|parcel| parcel.is_half);
+            std::mem::take(&mut self.sent).into_iter().partition(|parcel| parcel.is_half);
         let (staged_halves, staged): (Vec<_>, Vec<_>) =
             self.staged.drain(..).partition(|parcel| parcel.is_half);
         halves.extend(staged_halves);

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::Message;
-use gatewayd_base::time::Mono;
+use gatewayd_base::time::{Mono, earliest};
 use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{QueueIndex, Settlement};
 use gatewayd_config::uplink::{Body, BridgeTopic, Drain, Protocol, Uplink};
@@ -129,8 +129,8 @@ pub(super) struct Sender {
     has_waited: bool,
     /// Parcels that are ready for the link, in the order in which they leave.
     staged: VecDeque<Parcel>,
-    /// Parcels that wait for the far end's answer. Tokens grow, so the first parcel is the oldest.
-    sent: BTreeMap<Token, Parcel>,
+    /// Parcels that wait for the far end's answer, the oldest first. A parcel's token is its number less 1.
+    sent: VecDeque<Parcel>,
     /// The messages and bytes in `gathering`, `staged` and `sent`.
     window: Load,
     /// Confirmed messages whose settlements may not be on flash yet, the oldest batch first.
@@ -174,7 +174,12 @@ impl Throttle {
 impl Sender {
     /// The number of messages that were sent and have no answer yet.
     pub fn in_flight(&self) -> usize {
-        self.sent.values().map(|parcel| parcel.items.len()).sum()
+        self.sent.iter().map(|parcel| parcel.items.len()).sum()
+    }
+
+    /// True while a parcel waits for its answer.
+    pub fn has_in_flight(&self) -> bool {
+        !self.sent.is_empty()
     }
 
     /// True when no message is gathered, staged or in flight.
@@ -196,7 +201,7 @@ impl Sender {
 
     /// When [`Sender::send`] has something to do without any input.
     pub fn poll_timeout(&self, now: Mono) -> Option<Mono> {
-        [self.gather_until, self.objections.poll_timeout(now), self.resume_at].into_iter().flatten().min()
+        earliest(&[self.gather_until, self.objections.poll_timeout(now), self.resume_at])
     }
 
     /// When the link counts as stalled. Only the oldest parcel matters: answers to later ones do not make up
@@ -205,7 +210,7 @@ impl Sender {
         if is_injected(Mutation::NoWatchdog) {
             return None;
         }
-        let oldest = self.sent.values().next().or_else(|| self.waiting_for_credit())?;
+        let oldest = self.sent.front().or_else(|| self.waiting_for_credit())?;
         let doublings = self.cuts.at_message.min(CUTS_MAX);
         let transfer_time = Duration::from_millis((oldest.bytes << doublings) / SLOWEST_BYTES_PER_MS);
         Some(self.progress_at + self.patience(config) + transfer_time)
@@ -288,9 +293,9 @@ impl Sender {
 
     /// Spools the alarms whose present state is due to be sent again.
     pub fn restate_alarms(&mut self, context: &mut UplinkContext<'_>) {
-        let parcels = || self.gathering.values().chain(&self.staged).chain(self.sent.values());
+        let parcels = || self.gathering.values().chain(&self.staged).chain(&self.sent);
         let is_under_way = |topic: &str| {
-            parcels().flat_map(|parcel| &parcel.items).any(|item| *item.held.message.address == *topic)
+            parcels().flat_map(|parcel| parcel.items.iter()).any(|item| *item.held.message.address == *topic)
         };
         self.alarms.poll(context, is_under_way);
     }
@@ -353,7 +358,7 @@ impl Sender {
 
     /// True when the next parcel must not be in flight together with those that are.
     fn awaits_answer(&self) -> bool {
-        let Some(oldest) = self.sent.values().next() else { return false };
+        let Some(oldest) = self.sent.front() else { return false };
         let is_alone = |parcel: &Parcel| parcel.is_alone || self.objections.suspects(parcel);
         self.singles_left > 0 || is_alone(oldest) || self.staged.front().is_some_and(is_alone)
     }
@@ -461,13 +466,13 @@ impl Sender {
             return;
         }
 
-        let key = if context.config.batches_span_topics() { String::new() } else { parcel.key.clone() };
+        parcel.spans_topics = context.config.batches_span_topics();
+        let key = if parcel.spans_topics { String::new() } else { parcel.key().to_owned() };
         let group = (parcel.first().queue, key);
         match self.gathering.remove(&group) {
             Some(mut open) if open.bytes + parcel.bytes <= batch.bytes => {
-                open.key.clone_from(&group.1);
                 open.bytes += parcel.bytes;
-                open.items.append(&mut parcel.items);
+                open.items.append(parcel.items);
                 parcel = open;
             }
             Some(full) => self.staged.push_back(full),
@@ -533,7 +538,7 @@ impl Sender {
         if is_injected(Mutation::SettleBeforeConfirm) {
             context.settle(parcel.tags(), Settlement::Accept);
         }
-        for item in &mut parcel.items {
+        for item in parcel.items.iter_mut() {
             self.tally.repeated += u64::from(item.redelivered);
             item.redelivered = true;
             if context.config.protocol.is_mqtt()
@@ -549,7 +554,7 @@ impl Sender {
         parcel.packed = None;
         parcel.since = now;
         parcel.number = self.next_token + 1;
-        self.sent.insert(Token(self.next_token), parcel);
+        self.sent.push_back(parcel);
         self.next_token += 1;
     }
 
