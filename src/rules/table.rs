@@ -1,7 +1,7 @@
 //! The state that one rule keeps for each series, and which of it has changed since it was last saved.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::message::record::Reader;
@@ -31,7 +31,10 @@ pub(crate) trait Row: Sized {
 /// Rows by the index of their memo, and by their series.
 #[derive(Debug)]
 pub(crate) struct Table<R> {
-    rows: BTreeMap<u32, (Origin, R)>,
+    /// A reading looks its row up several times. Rows are large, so the spare room of the map holds only pointers.
+    rows: Map<u32, Box<(Origin, R)>>,
+    /// The indexes of the rows, for walks in order.
+    ordered: BTreeSet<u32>,
     /// The keys are origins in their stored form, so that a look-up compares one piece of memory and not every tag.
     indexes: Map<Box<[u8]>, u32>,
     /// The buffer for the key of a look-up.
@@ -44,7 +47,8 @@ pub(crate) struct Table<R> {
 impl<R: Row> Table<R> {
     pub fn new(seed: u64) -> Self {
         Self {
-            rows: BTreeMap::new(),
+            rows: hash_map::map(seed),
+            ordered: BTreeSet::new(),
             indexes: hash_map::map(seed),
             key: RefCell::default(),
             unsaved: BTreeSet::new(),
@@ -70,7 +74,7 @@ impl<R: Row> Table<R> {
         let mut content = Vec::new();
         for index in std::mem::take(&mut self.unsaved) {
             content.clear();
-            if let Some((origin, row)) = self.rows.get(&index) {
+            if let Some((origin, row)) = self.get(index) {
                 content.push(R::KIND);
                 put_origin(&mut content, origin);
                 row.put(&mut content);
@@ -95,12 +99,14 @@ impl<R: Row> Table<R> {
     }
 
     pub fn get(&self, index: u32) -> Option<(&Origin, &R)> {
-        self.rows.get(&index).map(|(origin, row)| (origin, row))
+        let (origin, row) = &**self.rows.get(&index)?;
+        Some((origin, row))
     }
 
     /// A change is saved only after [`Table::touch`].
     pub fn get_mut(&mut self, index: u32) -> Option<(&Origin, &mut R)> {
-        self.rows.get_mut(&index).map(|(origin, row)| (&*origin, row))
+        let (origin, row) = &mut **self.rows.get_mut(&index)?;
+        Some((origin, row))
     }
 
     pub fn touch(&mut self, index: u32) {
@@ -109,7 +115,9 @@ impl<R: Row> Table<R> {
 
     /// The rows from an index on.
     pub fn rows_from(&self, first: u32) -> impl Iterator<Item = (u32, &Origin, &R)> {
-        self.rows.range(first..).map(|(index, (origin, row))| (*index, origin, row))
+        self.ordered
+            .range(first..)
+            .filter_map(|index| self.get(*index).map(|(origin, row)| (*index, origin, row)))
     }
 
     /// The indexes of the rows that `is_wanted` accepts.
@@ -130,7 +138,8 @@ impl<R: Row> Table<R> {
     }
 
     pub fn remove(&mut self, index: u32) -> Option<(Origin, R)> {
-        let (origin, row) = self.rows.remove(&index)?;
+        let (origin, row) = *self.rows.remove(&index)?;
+        self.ordered.remove(&index);
         self.indexes.remove(&key_of(&origin));
         self.touch(index);
         Some((origin, row))
@@ -145,7 +154,8 @@ impl<R: Row> Table<R> {
 
     fn place(&mut self, index: u32, origin: Origin, row: R) {
         self.indexes.insert(key_of(&origin), index);
-        self.rows.insert(index, (origin, row));
+        self.rows.insert(index, Box::new((origin, row)));
+        self.ordered.insert(index);
     }
 }
 

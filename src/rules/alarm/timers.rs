@@ -7,6 +7,9 @@ use gatewayd_base::units::DAY;
 use super::watch::{Phase, State, Watch};
 use crate::plan::{Plan, millis};
 
+/// The timer of idleness starts at the next multiple of this, so that frequent readings seldom move it.
+const IDLE_STEP_MS: i64 = 10_000;
+
 /// The timers that may fire.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Timers {
@@ -56,7 +59,10 @@ impl Timer {
                 Some(watch.heard.listened_ms)
             }
             (Self::Remind, _) if needs_reminder => Some(watch.told.listened_ms),
-            (Self::Idle, Phase::Normal) if !has_silent => Some(watch.heard.listened_ms),
+            (Self::Idle, Phase::Normal) if !has_silent => {
+                let heard_ms = watch.heard.listened_ms;
+                Some(heard_ms.saturating_add(heard_ms.wrapping_neg().rem_euclid(IDLE_STEP_MS)))
+            }
             _ => None,
         }
     }
@@ -70,7 +76,9 @@ impl Schedule {
     /// Makes the timers of a series those that its state calls for.
     pub fn update(&mut self, plan: &Plan, index: u32, watch: &mut Watch) {
         let starts = Timer::ALL.map(|timer| timer.start_ms(plan, watch));
-        self.replace(index, watch, starts);
+        if starts != watch.scheduled {
+            self.replace(index, watch, starts);
+        }
     }
 
     pub fn remove(&mut self, index: u32, watch: &mut Watch) {
