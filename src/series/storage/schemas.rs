@@ -66,13 +66,21 @@ impl SchemaHasher {
 #[derive(Default)]
 pub(crate) struct Examples {
     counts: BTreeMap<Schema, u64>,
+    /// The last schema that was found to have enough examples. The next series mostly has it too.
+    complete: Option<Schema>,
     hasher: SchemaHasher,
 }
 
 impl Examples {
     /// False for a series that need not be offered.
-    pub fn may_take(&self, noted: &NotedSchema) -> bool {
-        noted.get().and_then(|schema| self.counts.get(&schema)).is_none_or(|count| *count < READINGS_WANTED)
+    pub fn may_take(&mut self, noted: &NotedSchema) -> bool {
+        let Some(schema) = noted.get() else { return true };
+        let is_complete = self.complete == Some(schema)
+            || self.counts.get(&schema).is_some_and(|count| *count >= READINGS_WANTED);
+        if is_complete {
+            self.complete = Some(schema);
+        }
+        !is_complete
     }
 
     /// Notes the schema of a series with so many readings and this last payload. True if the series is taken.
