@@ -31,7 +31,6 @@ pub use tables::compact;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use redb::{Builder, Database, ReadableDatabase, TableDefinition};
 
@@ -58,8 +57,8 @@ const MARKER_KEY: u64 = 0;
 const MARKER_MAGIC: [u8; 4] = *b"GWBM";
 const ENVELOPE_BYTES: usize = 16;
 
-/// Memory that redb may use for its cache, bytes. Chunks are read once and in order.
-const CACHE_BYTES: usize = 1024 * 1024;
+/// Memory that redb may use for its cache, bytes. Pages of a change that do not fit half of it are written twice.
+const CACHE_BYTES: usize = 2 * 1024 * 1024;
 
 /// A chunk as a start finds it: the fields of its envelope, and its summary.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -68,17 +67,6 @@ pub struct StoredChunk {
     /// Bytes that it takes of the quota.
     pub charge: u64,
     pub summary: Vec<u8>,
-}
-
-/// A chunk ready to be written.
-#[derive(Debug)]
-pub(super) struct NewChunk {
-    pub(super) number: ChunkNumber,
-    pub(super) summary: Vec<u8>,
-    /// Encoded row pieces, keys ascending.
-    pub(super) pieces: Vec<Bytes>,
-    /// The highest key among them.
-    pub(super) last: RowKey,
 }
 
 /// The store's handle on `backlog.redb`, which may not exist yet.
@@ -142,10 +130,14 @@ impl Backlog {
             Ok(matches!(backlog.try_open(fresh)?, Opened::Good(..)))
         })?;
         let mut found = BacklogContents::default();
-        if disk.open(BACKLOG, false)?.is_none() {
+        let opened = if disk.open(rebuild::SALVAGED, false)?.is_some() {
+            Opened::Damaged(DamageCause::MendingCutOff, "an earlier salvage was cut off".into())
+        } else if disk.open(BACKLOG, false)?.is_some() {
+            backlog.try_open(BACKLOG)?
+        } else {
             return Ok((backlog, found));
-        }
-        let what = match backlog.try_open(BACKLOG)? {
+        };
+        let what = match opened {
             Opened::Good(database, marker, chunks) => {
                 backlog.take_into_use(database, marker, &chunks)?;
                 found.chunks = chunks;
@@ -163,9 +155,10 @@ impl Backlog {
             return Err(OpenError::Damaged { file: BACKLOG, what });
         }
         found.damage.push(format!("{BACKLOG} is damaged: {what}"));
-        let (kept, incomplete) = backlog.rebuild()?;
-        found.damage.push(format!("salvaged {kept} chunks from {BACKLOG}, {incomplete} of them not whole"));
-        if let Opened::Good(database, marker, chunks) = backlog.try_open(BACKLOG)? {
+        found.damage.extend(backlog.rebuild()?);
+        if disk.open(BACKLOG, false)?.is_some()
+            && let Opened::Good(database, marker, chunks) = backlog.try_open(BACKLOG)?
+        {
             backlog.take_into_use(database, marker, &chunks)?;
             found.chunks = chunks;
         }

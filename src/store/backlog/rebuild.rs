@@ -1,97 +1,280 @@
 //! Replaces a damaged `backlog.redb` by a new file that holds the chunks which `salvage` finds in it.
+//!
+//! The parts are copied in synced steps, from the end of the damaged file to its front. Where the disk has no room for
+//! both files, the damaged one is truncated behind the parts that remain. The new file is then the only place of the
+//! others, so a start that finds it continues with it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use redb::Database;
 
+use super::change::MARGIN_BYTES;
 use super::chunk::{self, PartView};
-use super::salvage::Salvage;
+use super::salvage::{ChunkSize, PartPlace, Salvage};
 use super::{
     BACKLOG, Backlog, CHUNKS, MARKER_KEY, Marker, Opened, SUMMARIES, envelope, open_error, part_key,
 };
-use crate::disk::{self, File};
-use crate::error::OpenError;
-use crate::folder::{replacement_of, set_aside};
-use crate::log::{guarded, redb_error};
+use crate::disk::{self, File, PAGE};
+use crate::error::{OpenError, StoreError};
+use crate::folder::set_aside;
+use crate::log::{drop_database, guarded, redb_error};
 
-/// Bytes of chunks that share one commit, and so its syncs.
+/// The name of the new file until it is complete.
+pub(super) const SALVAGED: &str = "backlog.redb.salvaged";
+
+/// Bytes of parts that share one commit, and so its syncs.
 const STEP_BYTES: u64 = 2 << 20;
+/// With less room than this, parts leave the damaged file before they are written, and a power cut loses them.
+const STEP_BYTES_MIN: u64 = 256 << 10;
 
-/// A chunk of which at least the first part is whole.
-struct SalvagedChunk {
-    number: ChunkNumber,
-    parts: Vec<(u16, Vec<u8>)>,
-    envelope: Vec<u8>,
-    charge: u64,
-    highest_key: RowKey,
-    is_whole: bool,
-}
-
-impl SalvagedChunk {
-    fn read(salvage: &Salvage, damaged: &dyn File, number: ChunkNumber) -> Option<Self> {
-        let parts = salvage.parts(damaged, number);
-        let first = PartView::read(&parts.first()?.1)?;
-        let charge = parts.iter().map(|(_, part)| chunk::charge(part.len())).sum();
-        let envelope = envelope(first.parts, charge, first.summary()?);
-        let last_pieces = parts.iter().filter_map(|(_, part)| PartView::read(part)?.pieces().last());
-        let highest_key = last_pieces.map(|piece| piece.key).max().unwrap_or_default();
-        let is_whole = parts.len() >= usize::from(first.parts);
-        Some(Self { number, parts, envelope, charge, highest_key, is_whole })
-    }
+/// One run from the damaged file to the new one.
+struct Rebuild<'a> {
+    backlog: &'a Backlog,
+    damaged: Arc<dyn File>,
+    /// The chunks whose first part is in either file.
+    sizes: BTreeMap<ChunkNumber, ChunkSize>,
+    highest: ChunkNumber,
+    /// The parts that remain in the damaged file, by offset.
+    unread: Vec<PartPlace>,
+    /// The parts that are read and not yet written.
+    pending: VecDeque<Vec<u8>>,
+    /// The damaged file gives its blocks to the new one.
+    is_truncating: bool,
+    target: Option<(Database, Marker)>,
 }
 
 impl Backlog {
-    /// Sets the damaged file aside and keeps the chunks that are found in it: how many, and how many of them
-    /// lack a part.
-    pub(super) fn rebuild(&self) -> Result<(u64, u64), OpenError> {
-        let fresh = replacement_of(BACKLOG);
-        let damaged = disk::create(&*self.disk, BACKLOG)?;
-        let salvage = Salvage::scan(&*damaged)?;
-        self.disk.remove(&fresh)?;
-        let marker = Marker { chunks: 0, highest: salvage.highest(), highest_key: RowKey(0) };
-        self.create_as(&fresh, marker).map_err(open_error)?;
-        let Opened::Good(database, mut marker, _) = self.try_open(&fresh)? else {
-            return Err(OpenError::Io(format!("{BACKLOG} is damaged as it is made")));
-        };
-        let read = |number| SalvagedChunk::read(&salvage, &*damaged, number);
-        let mut incomplete = 0;
-        let found = salvage.chunks().into_iter().filter_map(read);
-        let mut found = found.inspect(|chunk| incomplete += u64::from(!chunk.is_whole)).peekable();
-        while found.peek().is_some() {
-            guarded(|| write_step(&database, &mut found, &mut marker).map_err(redb_error))
-                .map_err(open_error)?;
+    /// Puts the chunks that are found in the damaged file in its place. Returns the sentences for the operator.
+    pub(super) fn rebuild(&self) -> Result<Vec<String>, OpenError> {
+        let mut rebuild = Rebuild::begin(self)?;
+        let mut copied = rebuild.copy();
+        if matches!(copied, Err(StoreError::Full(_))) && !rebuild.is_truncating {
+            // The free bytes of a file system do not show a quota.
+            rebuild.is_truncating = true;
+            copied = rebuild.copy();
         }
-        drop(found);
-        guarded(|| database.close().map_err(redb_error)).map_err(open_error)?;
-        set_aside(&*self.disk, BACKLOG)?;
-        self.disk.rename(&fresh, BACKLOG)?;
-        self.disk.sync_folder()?;
-        Ok((marker.chunks, incomplete))
+        match copied {
+            Ok(()) | Err(StoreError::Full(_)) => rebuild.finish(),
+            Err(error) => Err(open_error(error)),
+        }
     }
 }
 
-/// Commits the next chunks, and counts them in the marker.
-fn write_step(
-    database: &Database,
-    found: &mut impl Iterator<Item = SalvagedChunk>,
-    marker: &mut Marker,
-) -> Result<(), redb::Error> {
-    let mut transaction = database.begin_write()?;
-    transaction.set_quick_repair(true);
-    let mut chunks = transaction.open_table(CHUNKS)?;
-    let mut summaries = transaction.open_table(SUMMARIES)?;
-    let mut step_bytes = 0;
-    while step_bytes < STEP_BYTES
-        && let Some(chunk) = found.next()
-    {
-        for (index, part) in &chunk.parts {
-            chunks.insert(part_key(chunk.number, *index), part.as_slice())?;
-        }
-        summaries.insert(chunk.number.0, chunk.envelope.as_slice())?;
-        marker.chunks += 1;
-        marker.highest_key = marker.highest_key.max(chunk.highest_key);
-        step_bytes += chunk.charge;
+impl<'a> Rebuild<'a> {
+    fn begin(backlog: &'a Backlog) -> Result<Self, OpenError> {
+        let earlier = disk::create(&*backlog.disk, SALVAGED)?;
+        backlog.disk.sync_folder()?;
+        // After a failed sync the cache may show what the medium does not hold.
+        earlier.drop_cache()?;
+        let copied = Salvage::scan(&*earlier)?;
+        let damaged = disk::create(&*backlog.disk, BACKLOG)?;
+        let found = Salvage::scan(&*damaged)?;
+        let sizes = found.sizes_with(&copied);
+        let mut rebuild = Self {
+            backlog,
+            damaged,
+            unread: found.places_of(&sizes),
+            sizes,
+            highest: found.highest().max(copied.highest()),
+            pending: VecDeque::new(),
+            is_truncating: false,
+            target: None,
+        };
+        // Like a compaction, the copy may take half of the reserve.
+        let free_bytes = backlog.disk.free_bytes()?;
+        let usable_bytes = free_bytes - free_bytes.min(backlog.reserve_free) / 2;
+        rebuild.is_truncating = usable_bytes < rebuild.charged_bytes() + rebuild.margin_bytes();
+        Ok(rebuild)
     }
-    summaries.insert(MARKER_KEY, marker.to_bytes().as_slice())?;
-    drop((chunks, summaries));
-    Ok(transaction.commit()?)
+
+    fn charged_bytes(&self) -> u64 {
+        self.sizes.values().map(|size| size.charge).sum()
+    }
+
+    fn pending_bytes(&self) -> u64 {
+        self.pending.iter().map(|part| chunk::charge(part.len())).sum()
+    }
+
+    /// The room that a commit takes beside its parts. redb's map of free pages grows with the cap.
+    const fn margin_bytes(&self) -> u64 {
+        MARGIN_BYTES + self.backlog.cap / PAGE
+    }
+
+    /// The bytes of parts that the next step may write.
+    fn room_bytes(&self) -> Result<u64, StoreError> {
+        Ok(self.backlog.disk.free_bytes()?.saturating_sub(self.margin_bytes()).min(STEP_BYTES))
+    }
+
+    /// Copies all parts, or fails with `Full` at the first for which no room can be made.
+    fn copy(&mut self) -> Result<(), StoreError> {
+        loop {
+            if self.is_truncating {
+                self.make_room()?;
+            }
+            let count = self.read_step()?;
+            if count == 0 && self.parts_left() > 0 {
+                return Err(StoreError::Full(format!("no room for {SALVAGED}")));
+            }
+            match self.write(count) {
+                // redb may have shrunk: opened anew it has the whole file.
+                Err(StoreError::Full(_)) => self.write(count)?,
+                written => written?,
+            }
+            if self.parts_left() == 0 {
+                return Ok(());
+            }
+        }
+    }
+
+    fn parts_left(&self) -> usize {
+        self.unread.len() + self.pending.len()
+    }
+
+    /// Frees the blocks of the parts that are read, and reads further ones if that is not enough.
+    fn make_room(&mut self) -> Result<(), StoreError> {
+        self.truncate()?;
+        while self.room_bytes()? < STEP_BYTES_MIN
+            && self.pending_bytes() < STEP_BYTES + self.margin_bytes()
+            && !self.unread.is_empty()
+        {
+            self.read_up_to(self.pending_bytes() + STEP_BYTES_MIN);
+            self.truncate()?;
+        }
+        Ok(())
+    }
+
+    fn truncate(&self) -> Result<(), StoreError> {
+        let end = self.unread.last().map_or(0, |place| place.end().next_multiple_of(PAGE));
+        if end < self.damaged.len()? {
+            self.damaged.set_len(end)?;
+            self.damaged.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Reads parts while the pending ones stay within `bytes_max`.
+    fn read_up_to(&mut self, bytes_max: u64) {
+        let mut bytes = self.pending_bytes();
+        while let Some(place) = self.unread.pop_if(|place| bytes + place.charge() <= bytes_max) {
+            if let Some(part) = place.read(&*self.damaged) {
+                bytes += place.charge();
+                self.pending.push_back(part);
+            }
+        }
+    }
+
+    /// Reads the parts of the next step. Returns how many of the pending ones have room.
+    fn read_step(&mut self) -> Result<usize, StoreError> {
+        let room_bytes = self.room_bytes()?;
+        self.read_up_to(room_bytes);
+        let sums = self.pending.iter().scan(0, |bytes, part| {
+            *bytes += chunk::charge(part.len());
+            Some(*bytes)
+        });
+        Ok(sums.take_while(|bytes| *bytes <= room_bytes).count())
+    }
+
+    /// Commits the first `count` pending parts.
+    fn write(&mut self, count: usize) -> Result<(), StoreError> {
+        let (database, marker) = self.target.take().map_or_else(|| self.open_target(), Ok)?;
+        match guarded(|| self.commit(&database, marker, count).map_err(redb_error)) {
+            Ok(marker) => self.target = Some((database, marker)),
+            Err(error) => {
+                drop_database(database);
+                return Err(error);
+            }
+        }
+        self.pending.drain(..count);
+        Ok(())
+    }
+
+    /// Opens the new file as an earlier step or start has left it, or else makes it.
+    fn open_target(&self) -> Result<(Database, Marker), StoreError> {
+        if let Some(target) = self.reopen_target()? {
+            return Ok(target);
+        }
+        let file = disk::create(&*self.backlog.disk, SALVAGED)?;
+        file.set_len(0)?;
+        self.backlog.create_as(SALVAGED, Marker::default())?;
+        // The cap may have been lowered, and chunks that were removed may have come back.
+        let needed_bytes = (self.charged_bytes() / 3 * 4 + self.margin_bytes()).next_multiple_of(PAGE);
+        if self.charged_bytes() > self.backlog.quota_bytes() && needed_bytes > file.len()? {
+            file.set_len(needed_bytes)?;
+        }
+        self.reopen_target()?.ok_or_else(|| StoreError::Io(format!("{SALVAGED} is damaged as it is made")))
+    }
+
+    fn reopen_target(&self) -> Result<Option<(Database, Marker)>, OpenError> {
+        disk::create(&*self.backlog.disk, SALVAGED)?.drop_cache()?;
+        // A medium that cannot be read gets a second chance.
+        for _ in 0..2 {
+            if let Opened::Good(database, marker, _) = self.backlog.try_open(SALVAGED)? {
+                return Ok(Some((database, marker)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A chunk gets its summary with its first part, so each commit leaves a valid backlog.
+    fn commit(&self, database: &Database, mut marker: Marker, count: usize) -> Result<Marker, redb::Error> {
+        let mut transaction = database.begin_write()?;
+        transaction.set_quick_repair(true);
+        let mut chunks = transaction.open_table(CHUNKS)?;
+        let mut summaries = transaction.open_table(SUMMARIES)?;
+        for bytes in self.pending.range(..count).rev() {
+            let Some(part) = PartView::read(bytes) else { continue };
+            chunks.insert(part_key(part.number, part.index), bytes.as_slice())?;
+            marker.highest_key = part.pieces().map(|piece| piece.key).fold(marker.highest_key, RowKey::max);
+            if let Some((summary, size)) = part.summary().zip(self.sizes.get(&part.number)) {
+                let value = envelope(part.parts, size.charge, summary);
+                let is_new = summaries.insert(part.number.0, value.as_slice())?.is_none();
+                marker.chunks += u64::from(is_new);
+            }
+        }
+        marker.highest = marker.highest.max(self.highest);
+        summaries.insert(MARKER_KEY, marker.to_bytes().as_slice())?;
+        drop((chunks, summaries));
+        transaction.commit()?;
+        Ok(marker)
+    }
+
+    /// Puts the new file in place, if there was room for one. The damaged file stays unless it has given up all parts.
+    fn finish(mut self) -> Result<Vec<String>, OpenError> {
+        let disk = &*self.backlog.disk;
+        let mut findings = Vec::new();
+        if self.target.is_none() {
+            self.target = self.reopen_target()?;
+        }
+        if self.is_truncating && self.unread.is_empty() {
+            disk.remove(BACKLOG)?;
+            findings.push(format!("the disk had no room to keep the damaged {BACKLOG}"));
+        } else {
+            set_aside(disk, BACKLOG)?;
+        }
+        if let Some((database, Marker { chunks, .. })) = self.target.take() {
+            match guarded(|| database.close().map_err(redb_error)) {
+                Ok(()) | Err(StoreError::Full(_)) => disk.rename(SALVAGED, BACKLOG)?,
+                Err(error) => return Err(open_error(error)),
+            }
+            let incomplete = self.sizes.values().filter(|size| !size.is_whole).count();
+            findings.push(format!("salvaged {chunks} chunks from {BACKLOG}, {incomplete} of them not whole"));
+        } else {
+            disk.remove(SALVAGED)?;
+        }
+        disk.sync_folder()?;
+        if self.parts_left() > 0 {
+            findings.push(format!("{} parts of chunks did not fit a new {BACKLOG}", self.parts_left()));
+        }
+        Ok(findings)
+    }
+}
+
+impl Drop for Rebuild<'_> {
+    fn drop(&mut self) {
+        if let Some((database, _)) = self.target.take() {
+            drop_database(database);
+        }
+    }
 }

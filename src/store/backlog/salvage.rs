@@ -12,14 +12,47 @@ use std::io;
 
 use gatewayd_base::ids::ChunkNumber;
 
-use super::chunk::{PART_BYTES_MAX, PartView};
+use super::chunk::{self, PART_BYTES_MAX, PartView};
 use crate::disk::{File, PAGE, PAGE_BYTES};
 use crate::log::redb_page::{LeafEntry, Node};
 
-/// The parts found in a damaged file, each with its offset and length.
+/// The parts found in a damaged file, by chunk and index.
 #[derive(Debug, Default)]
 pub(crate) struct Salvage {
-    parts: BTreeMap<(ChunkNumber, u16), (u64, usize)>,
+    parts: BTreeMap<(ChunkNumber, u16), PartPlace>,
+}
+
+/// Where a part lies in the file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PartPlace {
+    offset: u64,
+    len: usize,
+    /// The number of parts that its chunk should have.
+    parts: u16,
+}
+
+/// How much was found of a chunk.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ChunkSize {
+    pub charge: u64,
+    pub is_whole: bool,
+}
+
+impl PartPlace {
+    pub const fn end(&self) -> u64 {
+        self.offset.saturating_add(self.len as u64)
+    }
+
+    pub fn charge(&self) -> u64 {
+        chunk::charge(self.len)
+    }
+
+    /// The part, if it can still be read.
+    pub fn read(&self, file: &dyn File) -> Option<Vec<u8>> {
+        let mut bytes = vec![0; self.len];
+        file.read(self.offset, &mut bytes).ok()?;
+        Some(bytes)
+    }
 }
 
 impl Salvage {
@@ -35,27 +68,30 @@ impl Salvage {
         Ok(salvage)
     }
 
-    /// Chunks of which a part was found, ascending.
-    pub(crate) fn chunks(&self) -> Vec<ChunkNumber> {
-        let mut numbers: Vec<_> = self.parts.keys().map(|(number, _)| *number).collect();
-        numbers.dedup();
-        numbers
+    /// The chunks whose first part is in this file or in the other one.
+    pub(super) fn sizes_with(&self, other: &Self) -> BTreeMap<ChunkNumber, ChunkSize> {
+        let all: BTreeMap<_, _> =
+            other.parts.iter().chain(&self.parts).map(|(key, place)| (*key, place)).collect();
+        let mut sizes = BTreeMap::new();
+        for ((number, _), first) in all.iter().filter(|((_, index), _)| *index == 0) {
+            let parts = all.range((*number, 0)..=(*number, u16::MAX));
+            let is_whole = parts.clone().count() >= usize::from(first.parts);
+            let charge = parts.map(|(_, place)| place.charge()).sum();
+            sizes.insert(*number, ChunkSize { charge, is_whole });
+        }
+        sizes
     }
 
     pub(crate) fn highest(&self) -> ChunkNumber {
         self.parts.last_key_value().map_or(ChunkNumber(0), |((number, _), _)| *number)
     }
 
-    /// The parts of a chunk that can still be read, with their indices.
-    pub(crate) fn parts(&self, file: &dyn File, number: ChunkNumber) -> Vec<(u16, Vec<u8>)> {
-        let mut parts = Vec::new();
-        for ((_, index), (at, len)) in self.parts.range((number, 0)..=(number, u16::MAX)) {
-            let mut bytes = vec![0; *len];
-            if file.read(*at, &mut bytes).is_ok() {
-                parts.push((*index, bytes));
-            }
-        }
-        parts
+    /// The places of the parts of these chunks, by offset.
+    pub(super) fn places_of(&self, chunks: &BTreeMap<ChunkNumber, ChunkSize>) -> Vec<PartPlace> {
+        let wanted = self.parts.iter().filter(|((number, _), _)| chunks.contains_key(number));
+        let mut places: Vec<_> = wanted.map(|(_, place)| *place).collect();
+        places.sort_unstable_by_key(|place| place.offset);
+        places
     }
 
     /// Looks for parts in a leaf at `at`; answers where the last one ends.
@@ -79,7 +115,8 @@ impl Salvage {
             let Some(part) = PartView::read(&bytes) else { continue };
             let expected = part.number.0.checked_shl(16).map(|key| key | u64::from(part.index));
             if expected == Some(key.0) {
-                self.parts.insert((part.number, part.index), (offset, size));
+                self.parts
+                    .insert((part.number, part.index), PartPlace { offset, len: size, parts: part.parts });
                 last = last.max(offset.saturating_add(size as u64));
             }
         }

@@ -171,7 +171,7 @@ impl File for ShadowFile {
             if !content.pages.contains_key(&page) {
                 let taken = |left: usize| left.checked_sub(1);
                 self.pages_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, taken).map_err(|_| {
-                    io::Error::new(io::ErrorKind::StorageFull, "too much to repair in memory")
+                    io::Error::new(io::ErrorKind::OutOfMemory, "too much to repair in memory")
                 })?;
                 let mut bytes = vec![0; PAGE_BYTES];
                 self.page(&content, page, &mut bytes)?;
