@@ -55,6 +55,9 @@ const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Keys that are at most so far apart are removed in one pass. The rows of a few queues alternate, and die apart.
 const NEAR_KEYS_MAX: u64 = 8;
 
+/// A cursor collects its pieces in a growing buffer, so it is closed after this many.
+const CURSOR_PIECES_MAX: usize = 2048;
+
 /// The open row log.
 #[derive(Debug)]
 pub(super) struct Log {
@@ -488,11 +491,13 @@ fn insert(table: &mut Table<'_, u64, &'static [u8]>, pieces: &[(RowKey, &[u8])])
             charged += charge(old.value());
         }
     }
-    let mut end = table.upper_bound_mut(Bound::<u64>::Unbounded).map_err(redb_error)?;
-    for (key, piece) in behind {
-        end.insert_before(key.0, *piece).map_err(redb_error)?;
+    for run in behind.chunks(CURSOR_PIECES_MAX) {
+        let mut end = table.upper_bound_mut(Bound::<u64>::Unbounded).map_err(redb_error)?;
+        for (key, piece) in run {
+            end.insert_before(key.0, *piece).map_err(redb_error)?;
+        }
+        end.close().map_err(redb_error)?;
     }
-    end.close().map_err(redb_error)?;
     Ok(charged)
 }
 

@@ -82,8 +82,8 @@ impl Overlay {
     }
 
     /// Adds an encoded piece.
-    pub(crate) fn insert(&mut self, key: RowKey, piece: impl AsRef<[u8]>) {
-        self.batches.entry(key.batch()).or_default().insert(key, piece.as_ref(), &mut self.charged);
+    pub(crate) fn insert(&mut self, key: RowKey, piece: &[u8]) {
+        self.batches.entry(key.batch()).or_default().insert(key, piece, &mut self.charged);
     }
 
     /// Removes a piece. False when it is not here.

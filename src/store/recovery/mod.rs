@@ -593,7 +593,7 @@ fn fill(log: &mut Log, salvage: &Salvage, damaged: &dyn File, marker: Marker) ->
     let lowest = marker.min_live_key.unwrap_or(RowKey(1));
     let mut step = Overlay::default();
     salvage.for_each(damaged, lowest, |key, piece| {
-        step.insert(key, piece);
+        step.insert(key, &piece);
         if step.charged() < STEP_BYTES {
             return Ok(());
         }
