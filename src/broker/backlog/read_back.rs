@@ -3,7 +3,6 @@
 //! Nothing waits here: a queue that runs low is put in line, one read at a time is asked for, and its
 //! consumers go on when the rows are there.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
@@ -16,7 +15,7 @@ use crate::ledger::held::{Held, TAKER_SHARED};
 use crate::ledger::rows;
 use crate::ledger::rows::RowKind;
 use crate::queue::Queue;
-use crate::queue::cold::{Behind, OpenChunk, Region};
+use crate::queue::cold::{Behind, Region};
 use crate::queue::cold_returns::{entry_of, identifier_of};
 use crate::queue::entry::Entry;
 use crate::terms::counters::LossReason;
@@ -139,12 +138,7 @@ impl BacklogContext<'_> {
         part.bytes = part.bytes.saturating_sub(bytes);
         let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
         cold.needed = false;
-        if count > 0 {
-            let open = OpenChunk { chunk: Rc::clone(&part.chunk), messages: 0, bytes: 0 };
-            let open = cold.open.entry(part.chunk.number).or_insert(open);
-            open.messages += count;
-            open.bytes += bytes;
-        }
+        cold.enter_open(&part.chunk, entries.iter().map(|(_, entry)| entry));
         if let Some(region) = cold.regions.get_mut(&level) {
             entries.into_iter().for_each(|(key, entry)| region.insert_kept((key, Behind::No), entry));
         }

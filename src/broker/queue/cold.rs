@@ -17,6 +17,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
+use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::Assurance;
 use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::time::{Mono, Wall};
@@ -24,7 +25,7 @@ use gatewayd_base::time::{Mono, Wall};
 use super::Queue;
 use super::entry::{Entry, make_room};
 use crate::context::receipt::LostRun;
-use crate::ledger::held::{TAKER_SHARED, Taker};
+use crate::ledger::held::{Held, TAKER_SHARED, Taker};
 use crate::ledger::rows::{ColdPart, Settled};
 use crate::ledger::summary::{Chunk, PART_MEMORY_BYTES};
 use crate::terms::queue::{NEVER, QueueKind};
@@ -121,7 +122,8 @@ impl PositionCursor {
 #[derive(Debug)]
 pub(crate) struct OpenChunk {
     pub chunk: Rc<Chunk>,
-    pub messages: u32,
+    /// The keys of those messages, ascending. Each settlement row lists them.
+    pub keys: VecDeque<RowKey>,
     pub bytes: u64,
 }
 
@@ -260,6 +262,36 @@ impl Cold {
             chunks.reserve_exact(1 + chunks.len() / 8);
         }
         chunks.insert(at, chunk);
+    }
+
+    /// Notes that these messages of a chunk are in memory now.
+    pub fn enter_open<'e>(&mut self, chunk: &Rc<Chunk>, entries: impl Iterator<Item = &'e Entry>) {
+        let mut entries = entries.peekable();
+        if entries.peek().is_none() {
+            return;
+        }
+        let open = OpenChunk { chunk: Rc::clone(chunk), keys: VecDeque::new(), bytes: 0 };
+        let open = self.open.entry(chunk.number).or_insert(open);
+        for entry in entries {
+            open.keys.push_back(entry.held.key());
+            open.bytes += entry.charge();
+        }
+        open.keys.make_contiguous().sort_unstable();
+    }
+
+    /// Notes that a message of a chunk is settled, or on flash only again.
+    pub fn leave_open(&mut self, number: ChunkNumber, held: &Held) {
+        let Some(open) = self.open.get_mut(&number) else { return };
+        let key = held.key();
+        let position = if open.keys.front() == Some(&key) { Ok(0) } else { open.keys.binary_search(&key) };
+        let Some(position) = position.ok().sure("an open chunk has the keys of its messages") else { return };
+        open.keys.remove(position);
+        open.bytes = open.bytes.saturating_sub(held.charge() as u64);
+        if open.keys.is_empty() {
+            self.open.remove(&number);
+        } else if open.keys.len() < open.keys.capacity() / 8 {
+            open.keys.shrink_to_fit();
+        }
     }
 
     /// Replaces the parts of chunks by parts of the chunks that they were merged into. None of them is begun.
@@ -557,17 +589,13 @@ impl Queue {
             part.survivors.extend(&to_come.survivors);
         }
         if let Some(open) = cold.open.get(&number) {
-            part.messages += u64::from(open.messages);
+            part.messages += open.keys.len() as u64;
             part.bytes += open.bytes;
+            part.survivors.extend(&open.keys);
             let of_chunk = |entry: &&Entry| entry.held.chunk_number() == Some(number);
-            // Stop once all are found: tails are long, and hold such an entry only if earlier rows moved
-            // after it was read back.
-            let in_memory = self.taken().chain(cold.entries()).filter(of_chunk).take(open.messages as usize);
-            let known = part.survivors.len();
-            part.survivors.extend(in_memory.map(|entry| entry.held.key()));
             debug_assert_eq!(
-                part.survivors.len() - known,
-                open.messages as usize,
+                self.taken().chain(cold.entries()).filter(of_chunk).take(open.keys.len()).count(),
+                open.keys.len(),
                 "{}: {number:?}",
                 self.name
             );
@@ -606,7 +634,7 @@ pub(crate) fn put_cold_record(cold: &Cold) -> Option<Vec<u8>> {
     let last = parts().chain(open()).map(|chunk| chunk.last_received_at.0).max()?;
     let in_memory = cold.open.values();
     let (messages, bytes) =
-        in_memory.fold((0, 0), |sum, open| (sum.0 + u64::from(open.messages), sum.1 + open.bytes));
+        in_memory.fold((0, 0), |sum, open| (sum.0 + open.keys.len() as u64, sum.1 + open.bytes));
     let mut out = Vec::new();
     for value in [messages + u64::from(cold.messages()), bytes + cold.bytes(), first, last] {
         put_integer(&mut out, value);

@@ -64,14 +64,8 @@ impl Queue {
     /// Settles a message that was read back from a chunk.
     pub fn settle_cold(&mut self, context: &mut QueueContext<'_>, held: &Held) {
         let Some(chunk) = held.chunk().sure("a cold message has its chunk") else { return };
-        if let Some(cold) = &mut self.cold
-            && let Some(open) = cold.open.get_mut(&chunk.number)
-        {
-            open.messages = open.messages.saturating_sub(1);
-            open.bytes = open.bytes.saturating_sub(held.charge() as u64);
-            if open.messages == 0 {
-                cold.open.remove(&chunk.number);
-            }
+        if let Some(cold) = &mut self.cold {
+            cold.leave_open(chunk.number, held);
         }
         self.part_changed(context, &chunk);
     }

@@ -139,13 +139,7 @@ fn unload_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl Fn
         part.bytes += entry.charge();
         part.expires_at = part.expires_at.min(entry.expires_at);
         cold.insert_chunk(level, part);
-        if let Some(open) = cold.open.get_mut(&chunk.number) {
-            open.messages = open.messages.saturating_sub(1);
-            open.bytes = open.bytes.saturating_sub(entry.charge());
-            if open.messages == 0 {
-                cold.open.remove(&chunk.number);
-            }
-        }
+        cold.leave_open(chunk.number, &entry.held);
     }
     if let Some(region) = cold.regions.get_mut(&level) {
         region.order = order;

@@ -24,7 +24,7 @@ use crate::ledger::rows::{ColdPart, RecordKey, RowKind, StoredChange};
 use crate::ledger::summary::Chunk;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::Queue;
-use crate::queue::cold::{Behind, ChunkRef, OpenChunk, read_cold_record};
+use crate::queue::cold::{Behind, ChunkRef, read_cold_record};
 use crate::queue::cold_returns;
 use crate::queue::entry::Entry;
 use crate::session::records::SessionRecord;
@@ -208,13 +208,8 @@ impl ColdRows {
         }
         let level = queue.level_of(chunk.priority);
         let under_way = self.take_under_way(&mut part, queue, &memory);
-        let count = u32::try_from(under_way.len()).unwrap_or(u32::MAX);
-        let bytes = under_way.iter().map(Entry::charge).sum();
         let cold = queue.cold.get_or_insert_default();
-        if count > 0 {
-            let open = OpenChunk { chunk: Rc::clone(chunk), messages: count, bytes };
-            cold.open.insert(chunk.number, open);
-        }
+        cold.enter_open(chunk, under_way.iter());
         if part.messages > 0 {
             cold.insert_chunk(level, part);
         }
@@ -265,7 +260,7 @@ impl ColdRows {
             let Some(index) = broker.queues.durable.get(id).copied() else { continue };
             let found = broker.queue(index).and_then(|queue| queue.cold.as_ref()).map_or(0, |cold| {
                 u64::from(cold.messages())
-                    + cold.open.values().map(|open| u64::from(open.messages)).sum::<u64>()
+                    + cold.open.values().map(|open| open.keys.len() as u64).sum::<u64>()
             });
             if expected.messages > found && (found == 0 || self.backlog_damaged) {
                 let messages = expected.messages - found;

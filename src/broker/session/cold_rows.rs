@@ -1,8 +1,6 @@
 //! Sifts a session's chunk of the backlog for messages that have expired, or that another member of a share
 //! can take.
 
-use std::rc::Rc;
-
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::DeathReason;
@@ -12,7 +10,7 @@ use super::SessionContext;
 use crate::ledger::held::Held;
 use crate::ledger::rows;
 use crate::ledger::rows::RowKind;
-use crate::queue::cold::{ChunkRef, OpenChunk};
+use crate::queue::cold::ChunkRef;
 use crate::queue::cold_returns::entry_of;
 use crate::queue::entry::Entry;
 use crate::terms::counters::LossReason;
@@ -92,12 +90,7 @@ impl SessionContext<'_> {
         };
         let Some(queue) = self.queues.live_mut(index) else { return };
         let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
-        if gone > 0 {
-            let open = OpenChunk { chunk: Rc::clone(&part.chunk), messages: 0, bytes: 0 };
-            let open = cold.open.entry(part.chunk.number).or_insert(open);
-            open.messages += u32::try_from(gone).unwrap_or(u32::MAX);
-            open.bytes += gone_bytes;
-        }
+        cold.enter_open(&part.chunk, expired.iter().chain(&lent));
         if part.messages > 0 {
             cold.insert_chunk(0, part);
         }
