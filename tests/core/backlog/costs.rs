@@ -1,0 +1,76 @@
+//! What waiting messages and former retained values cost on flash.
+
+use gatewayd_base::message::{Annotations, Assurance, Message};
+use gatewayd_broker::{CollectionPlan, Envelope, ExchangeIndex, QueueSettings};
+use gatewayd_store::StoreOptions;
+
+use super::world::{World, body, options};
+
+fn roomy_world() -> World {
+    let options = StoreOptions {
+        gateway_bytes_max: 16 << 20,
+        journal_bytes: 2 << 20,
+        backlog_bytes_max: 16 << 20,
+        ..options()
+    };
+    World::with(1, options, |_| {})
+}
+
+fn publish(world: &mut World, topic: &str, body: String, retain: bool) {
+    let message = Message { retain, ..world.message(topic, body, Assurance::AtLeastOnce) };
+    world.broker.publish(world.now, message, Envelope::default());
+}
+
+#[test]
+fn waiting_readings_drive_no_other_rows_to_the_backlog() {
+    let mut world = roomy_world();
+    let plan = CollectionPlan { name: "r".into(), filters: vec![("r".into(), true)], bounds: world.bounds };
+    world.broker.reconcile_collections(world.now, &[plan]);
+    world.declare("q", QueueSettings::default());
+    (0..8000).for_each(|number| publish(&mut world, "r", body(number, 150), false));
+    (0..1000).for_each(|number| world.send("q", body(number, 150)));
+    world.settle();
+    assert_eq!(world.moved, 0);
+    (0..6000).for_each(|number| world.send("q", body(number, 150)));
+    world.settle();
+    assert!(world.moved > 0);
+}
+
+#[test]
+fn short_messages_with_serial_numbers_fill_their_chunks_and_are_written_once() {
+    let mut world = roomy_world();
+    world.declare("q", QueueSettings::default());
+    for number in 0..6000 {
+        let serial = Some(format!("{number:016}").into());
+        let annotations = Some(Box::new(Annotations { serial, ..Annotations::default() }));
+        let message = Message { annotations, ..world.message("q", body(number, 50), Assurance::AtLeastOnce) };
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+    }
+    world.keep().unwrap();
+    let before = world.store.usage().bytes_written_total;
+    world.settle();
+    // A row has 104 bytes, and a chunk 64 KiB.
+    assert_eq!(world.moved, 10);
+    let written = world.store.usage().bytes_written_total - before;
+    assert!(written < 15 * 65_536, "{written} bytes");
+}
+
+#[test]
+fn replaced_values_are_forgotten_behind_one_that_never_changes() {
+    let mut world = roomy_world();
+    publish(&mut world, "name", "boiler".into(), true);
+    let mut largest_bytes = 0;
+    for number in 0..3000 {
+        publish(&mut world, "temperature", body(number, 0), true);
+        let batch = world.broker.close_batch_now().unwrap();
+        largest_bytes = largest_bytes.max(batch.pieces.iter().map(|(_, piece)| piece.len()).sum());
+        let persisted = world.store.append(batch).unwrap();
+        world.broker.persisted(world.now, persisted);
+    }
+    assert!(largest_bytes < 4000, "a batch of {largest_bytes} bytes");
+    publish(&mut world, "temperature", String::new(), true);
+    world.keep().unwrap();
+    world.restart();
+    assert!(world.broker.retained_value("name").is_some());
+    assert!(world.broker.retained_value("temperature").is_none());
+}
