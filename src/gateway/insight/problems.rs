@@ -222,7 +222,7 @@ const fn remedy(reason: LossReason) -> &'static str {
         LossReason::DeliveryLimit => "give the queue a dead-letter exchange",
         LossReason::PacketTooLarge => "raise the client's Maximum Packet Size",
         LossReason::Unrouted => {
-            "bind a queue to the dead-letter or delayed exchange, or break an uplink's loop"
+            "bind a queue to the dead-letter or delayed exchange, keep its routing keys within 255 bytes, or break an uplink's loop"
         }
         LossReason::Expired => "bring the uplink's far end back, or raise its age_max",
     }

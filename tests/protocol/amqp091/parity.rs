@@ -145,3 +145,22 @@ fn what_was_published_before_an_end_is_confirmed_before_it() {
         assert!(answered[0].contains("Basic(Ack(") && answered[1].contains(answer), "{answered:?}");
     }
 }
+
+#[test]
+fn a_dead_letter_key_that_can_reach_nobody_is_refused() {
+    for (exchange, bytes, answer) in [
+        ("amq.fanout", 255, "DeclareOk"),
+        ("amq.fanout", 256, "it has 256 bytes"),
+        ("amq.topic", 256, "DeclareOk"),
+    ] {
+        let mut bench = Bench::new();
+        let id = bench.open();
+        let key = vec![b'k'; bytes];
+        let arguments = [
+            ("x-dead-letter-exchange", FieldValue::LongString(exchange.as_bytes())),
+            ("x-dead-letter-routing-key", FieldValue::LongString(&key)),
+        ];
+        let answered = bench.declare_with(id, "q", &arguments);
+        assert!(answered[0].contains(answer), "{answered:?}");
+    }
+}
