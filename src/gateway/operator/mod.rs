@@ -6,6 +6,7 @@ pub(crate) mod peek;
 mod trace;
 
 use gatewayd_auth::Acl;
+use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{literal_beginning, matches_text};
 use gatewayd_broker::QueueKind;
@@ -27,21 +28,26 @@ impl Gateway {
     /// Ends the connections of a client identifier, or the connection of that number; returns how many.
     /// Sessions stay.
     pub fn kick(&mut self, now: Now, client: &str) -> usize {
-        let number: Option<u64> = client.parse().ok();
-        let meant = |id: u64, identifier: &str| match number {
-            Some(number) if number == id => true,
-            _ => identifier == client,
-        };
-        let ids: Vec<_> = self
-            .connections
-            .joined()
-            .filter(|(id, endpoint)| meant(id.0, endpoint.protocol.identity().client_identifier))
-            .map(|(id, _)| id)
-            .collect();
+        let (mut ids, numbered) = self.connections_called(client);
+        let other = numbered.filter(|id| !ids.contains(id));
+        ids.extend(other);
         for id in &ids {
             self.revoke(now, *id);
         }
         ids.len()
+    }
+
+    /// The connections that have this word as their client identifier, and the one that has it as its number.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn connections_called(&self, word: &str) -> (Vec<ConnectionId>, Option<ConnectionId>) {
+        let number: Option<u64> = word.parse().ok();
+        let numbered = self.connections.joined().map(|(id, _)| id).find(|id| Some(id.0) == number);
+        let named = self
+            .connections
+            .joined()
+            .filter(|(_, endpoint)| endpoint.protocol.identity().client_identifier == word);
+        (named.map(|(id, _)| id).collect(), numbered)
     }
 
     /// Ends a session with its connection, messages and subscriptions. Its losses need no more attention, so

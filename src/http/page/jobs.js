@@ -32,6 +32,6 @@ export async function removeSession(name) {
 /** @param {Api.Client} client */
 export async function kick({ client_identifier: name, peer, connection }) {
   if (!(await confirmed(`Disconnect ${name} at ${peer}? A persistent session stays, and the client may reconnect.`, "Kick"))) return;
-  await send("DELETE", ["clients", String(connection)]);
+  await send("DELETE", ["clients", String(connection)], { by: "connection" });
   notify(`Disconnected ${name || peer}.`);
 }

@@ -54,10 +54,23 @@ pub(super) fn unlock(core: &Core, call: &Call) -> Result<Response, ApiError> {
 }
 
 pub(super) fn disconnect_client(core: &Core, call: &Call) -> Result<Response, ApiError> {
-    match core.with_gateway(|gateway, now| gateway.kick(now, call.name())) {
-        0 => Err(ApiError::not_found("no client of this identifier is connected")),
-        ended => Ok(ok(&Kicked { ended })),
+    let (named, numbered) = core.gateway().connections_called(call.name());
+    let ids = match (call.parameter("by"), numbered) {
+        (Some("connection"), _) => Vec::from_iter(numbered),
+        (None, Some(id)) if named.is_empty() => vec![id],
+        (None, Some(id)) if !named.contains(&id) => {
+            return Err(ApiError::Conflict(format!(
+                "{} is one client's identifier and another's connection; add --by identifier or --by connection",
+                id.0
+            )));
+        }
+        _ => named,
+    };
+    if ids.is_empty() {
+        return Err(ApiError::not_found("no client of this identifier is connected"));
     }
+    core.with_gateway(|gateway, now| ids.iter().for_each(|id| gateway.revoke(now, *id)));
+    Ok(ok(&Kicked { ended: ids.len() }))
 }
 
 pub(super) async fn release(core: &Core, call: &Call) -> Result<Response, ApiError> {
