@@ -17,6 +17,8 @@ use crate::captions::Wording;
 use crate::plan::Plan;
 use crate::step::{Moment, Output};
 
+/// How the sentence of a forgotten alarm ends.
+const FORGOTTEN: &str = "no longer watched";
 /// A longer reading is shown in an alarm by the fields of its conditions alone.
 const READING_BYTES_MAX: usize = 256;
 /// A sentence shows so much of one value, and so much of the device, of all values and of the limit. It then
@@ -102,7 +104,7 @@ impl Watch {
             time_ms: now.wall_ms,
             estimated: !now.is_trusted,
             reading: serde_json::Value::Null,
-            text: sentence(rule, &device, "no longer watched"),
+            text: sentence(rule, &device, FORGOTTEN),
             ..self.document(rule, origin)
         });
         (self.change.sequence > 0).then(|| Output { change: forgotten.map(Box::new), ..self.empty_message() })
@@ -140,7 +142,17 @@ fn sentence(rule: &str, device: &str, state: &str) -> String {
 /// What the sentence of an alarm calls its series. A change that 0.4.0 has recorded has no sentence.
 pub(crate) fn device_in(alarm: &Alarm) -> String {
     let rest = alarm.text.strip_prefix(&format!("Alarm {} for ", alarm.rule));
-    rest.and_then(|rest| rest.split_once(" is ")).map_or("", |(device, _)| device).to_owned()
+    let rest = rest.unwrap_or_default();
+    // Both the name and the reason may contain " is ", so the name ends where the state follows.
+    let is_state = |words: &str| {
+        let behind = words.strip_prefix("still ").unwrap_or(words).strip_prefix(alarm.state.as_str());
+        words == FORGOTTEN
+            || behind
+                .is_some_and(|behind| behind.starts_with(": ") || behind.starts_with(", acknowledged by "))
+    };
+    let mut splits = rest.match_indices(" is").filter_map(|(at, _)| rest.split_at_checked(at));
+    let found = splits.find(|(_, behind)| behind.strip_prefix(" is ").is_some_and(is_state));
+    found.or_else(|| rest.split_once(" is ")).map_or("", |(device, _)| device).to_owned()
 }
 
 /// The topic of a series, with the tags that tell it from others.

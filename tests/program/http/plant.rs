@@ -145,7 +145,7 @@ fn the_main_value_is_no_setting_and_a_code_keeps_its_digits() {
 #[test]
 fn an_alarm_stays_on_a_full_wall_and_is_found_by_its_name_and_a_padded_tag() {
     let settings = "[ingest.readings]\ntag_fields = ['id']\n[rule.warm]\nraise = 'value > 100'\n\
-        [caption.all]\ntopic = 'sensors/+'\nname = 'Shelf'\ngroup = 'Hall'\n";
+        [caption.all]\ntopic = 'sensors/+'\nname = 'What is raised on the shelf'\ngroup = 'Hall'\n";
     let daemon = Daemon::started("tiles-full-wall", settings);
     let mut device = Client::new(&daemon);
     for at in 0..=101 {
@@ -167,7 +167,10 @@ fn an_alarm_stays_on_a_full_wall_and_is_found_by_its_name_and_a_padded_tag() {
     let bearer = format!("Authorization: Bearer {}", made["key"].as_str().unwrap());
     let wall = Request::get("/api/v1/wall").header(&bearer).send(&daemon).json();
     let last = &wall["tiles"][99];
-    assert_eq!(json!([wall["left_out"], last["name"], last["acknowledged"]]), json!([2, "Shelf 101", true]));
+    assert_eq!(
+        json!([wall["left_out"], last["name"], last["acknowledged"]]),
+        json!([2, "What is raised on the shelf 101", true])
+    );
 }
 
 #[test]
