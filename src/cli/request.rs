@@ -77,6 +77,20 @@ impl ApiRequest {
         Ok(Self { target: call.route.target(&names, &parameters), ..self.clone() })
     }
 
+    /// The gateway's refusal with the options' names for the ends of a span, where the route has other ones.
+    pub(crate) fn in_words_of_options(&self, refusal: &str) -> String {
+        let [[since, from], [until, to]] = SPAN_ENDS;
+        let has_aliases =
+            self.call().is_some_and(|call| call.route.parameters.iter().any(|one| one.name == from));
+        let beginnings = [
+            (format!("{from}:"), format!("{since}:")),
+            (format!("{to}:"), format!("{until}:")),
+            (format!("{from} must be before {to}"), format!("{since} must be before {until}")),
+        ];
+        let reworded = beginnings.into_iter().find_map(|(old, new)| Some(new + refusal.strip_prefix(&old)?));
+        reworded.filter(|_| has_aliases).unwrap_or_else(|| refusal.to_owned())
+    }
+
     /// The value of one of its parameters.
     pub(crate) fn parameter(&self, name: &str) -> Option<String> {
         self.call()?.parameter(name).map(str::to_owned)

@@ -52,6 +52,11 @@ pub(crate) fn print_notes(
     if !matches!(call.route.operation, QueryCollection | TailCollection | DeleteReadings) {
         return Ok(true);
     }
+    if let [(_, since), (_, until)] = bounds.as_slice()
+        && since.ms >= until.ms
+    {
+        writeln!(io.err, "note: --since is not before --until, so no reading is selected")?;
+    }
     if let Some(filter) = call.parameter("topic")
         && let Some(doubt) = doubt(filter)
         && query(&call, &["topic"], "limit", "1", get).is_none_or(|rows| rows.is_empty())

@@ -56,7 +56,10 @@ pub(super) static ROUTES: &[Route] = &[
             text("by", "Aggregate by topic, tag or field, between commas"),
             text("field", "Field that is aggregated [default: value, else payload]"),
             text("newest", "Only so many of the newest readings, newest first"),
-            text("zone", "Zone of windows and dates: Europe/Berlin, local [default: UTC]"),
+            text(
+                "zone",
+                "Zone of windows and dates: Europe/Berlin, local [default: UTC; tables show local time]",
+            ),
             text("timeout", "How long the query may work without output, up to 1h [default: 60s]"),
             text("separator", "Separator of CSV [default: ,]").of(Kind::OneOf(&[",", ";", "|", "tab"])),
             text("decimal", "Decimal sign of CSV [default: .]").of(Kind::OneOf(&[".", ","])),

@@ -233,6 +233,8 @@ impl Target {
                 printer.end()?;
                 self.failed(Ok((424, body)), io)
             }
+            Ok((400, body, _)) => writeln!(io.err, "{}", request.in_words_of_options(&refusal(400, &body)))
+                .map(|()| Exit::Failed),
             Err(error) if is_output_broken => Err(error),
             Err(error) if began => writeln!(io.err, "the answer broke off: {error}").map(|()| Exit::Failed),
             answer => self.failed(answer.map(|(status, body, _)| (status, body)), io),

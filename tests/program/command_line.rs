@@ -139,6 +139,10 @@ fn lists_of_events_take_a_span_and_all_times_follow_the_zone() {
     leave_session(&daemon, "away", "sensors/#");
     publish(&daemon, "topic=sensors/a&retain=true", r#"{"value": 9}"#);
     publish(&daemon, "topic=forbidden", "1");
+    for verb in ["query", "export", "delete"] {
+        let (code, _, notes) = run(&daemon, &[verb, "readings", "--since", "1h", "--until", "2h"]);
+        assert!(code == Some(0) && notes.contains("--since is not before --until"), "{verb}: {notes}");
+    }
     let events =
         [("alarm history", "time_ms"), ("client disconnects", "ended_at_ms"), ("denial ls", "last_at_ms")];
     for (verb, member) in events {

@@ -71,6 +71,10 @@ fn an_open_alarm_is_shown_everywhere_outlives_a_kill_and_can_be_forgotten() {
         ("rule forget warm --topic a/#/b", "topic:"),
         ("rule replay warm --from 1d", "rule test shows them"),
         ("rule test warm --since 1d --until 2d", "since must be before until"),
+        ("rule replay warm --since 1d --until 2d", "since must be before until"),
+        ("rule replay warm --since soon", "since: `soon`"),
+        ("replay readings --uplink a --until soon", "until: `soon`"),
+        ("replay readings --uplink a --since 1d --until 2d", "since must be before until"),
     ] {
         let (code, _, error) = run(&daemon, &words.split(' ').collect::<Vec<_>>());
         assert!(code != Some(0) && error.contains(advice), "{words}: {error}");
