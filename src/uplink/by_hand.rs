@@ -61,6 +61,18 @@ impl Uplinks {
         Ok(machine.status(context.now, context.broker, context.spool, context.config))
     }
 
+    /// Closes an HTTP connection that awaits no answer, as its server may at any time. The next message opens another.
+    #[doc(hidden)]
+    pub fn close_idle_http(&mut self, context: &mut Context<'_>, name: &str) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        let (machine, context) = &mut entry.machine_and_context(context, &mut self.shared);
+        let is_idle = machine.connector.ready().is_some_and(|connection| connection.link.may_be_closed());
+        if is_idle && context.config.protocol == Protocol::Http {
+            machine.lose_connection(context, "closed for a test");
+            machine.poll(context);
+        }
+    }
+
     /// A link for [`Uplinks::offer_test`]. That of a probe over AMQP 1.0 is attached to no routing key, so this one is
     /// an ordinary link without commands.
     #[doc(hidden)]

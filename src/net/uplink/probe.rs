@@ -1,5 +1,5 @@
 //! `uplink test`: makes a separate connection to each URL and reports each step. It sends a message only
-//! when asked to, and leaves the uplink's own connection alone.
+//! when asked to, and leaves the uplink's own connection alone unless that is an idle one of HTTP.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
-use tokio::task::spawn_local;
+use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::timeout;
 
 use super::connection::{close_gracefully, write_all};
@@ -21,6 +21,9 @@ use gatewayd_uplink::{Reason, Uplinks, advice};
 
 /// The time for all steps together. The command line waits a little longer for its answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// After this time without an outcome, the uplink's idle connection may be what holds up the server.
+const HELD_UP_AFTER: Duration = Duration::from_millis(500);
 
 const SEND_ADVICE: &str =
     "check the rights of the login, and that the far end wants this topic and this body";
@@ -59,7 +62,7 @@ pub(super) async fn test(
     };
     let mut all = UplinkTest { error: None, steps: Vec::new() };
     for probe in config.urls.iter().map(start).collect::<Vec<_>>() {
-        let one = probe.await.ok()?;
+        let one = outcome_of(probe, core, name).await?;
         all.error = all.error.or(one.error);
         all.steps.extend(one.steps);
     }
@@ -74,6 +77,18 @@ pub(super) async fn test(
         all.steps.push(UplinkTestStep { url, step, ok: false, took_ms: 0, detail: why });
     }
     Some(all)
+}
+
+/// Waits for a probe. A web server with one thread turns to it only when the uplink's own connection has ended.
+async fn outcome_of(mut probe: JoinHandle<UplinkTest>, core: &Core, name: &str) -> Option<UplinkTest> {
+    loop {
+        if let Ok(outcome) = timeout(HELD_UP_AFTER, &mut probe).await {
+            return outcome.ok();
+        }
+        core.with_gateway(|gateway, now| {
+            gateway.with_uplinks(now, |uplinks, context| uplinks.close_idle_http(context, name));
+        });
+    }
 }
 
 impl Probe {

@@ -212,3 +212,24 @@ fn each_recipe_shows_the_alarms_of_a_rule_of_the_gateway_and_of_a_test_in_words(
     }
     assert!(!told.contains("s3cret"), "{told}");
 }
+
+#[test]
+fn a_test_alarm_reaches_a_server_that_serves_one_connection_at_a_time() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/api.telegram.org/bot1:s3cret/sendMessage", listener.local_addr().unwrap());
+    let settings = format!(
+        "[uplink.chat]\nurl = '{url}'\nsource = 'alarms/#'\njson = {{ chat_id = 1, text = 'alarm' }}\n"
+    );
+    let edge = Daemon::started("uplink-one-thread", &settings);
+    let (idle, _) = listener.accept().unwrap();
+    let shown = Shown::default();
+    let noted = Arc::clone(&shown);
+    std::thread::spawn(move || {
+        for stream in std::iter::once(idle).chain(listener.incoming().flatten()) {
+            serve(&stream, &noted);
+        }
+    });
+    assert!(verb(&edge, "uplink test chat --send").unwrap().contains("a test alarm was taken"));
+    mqtt::publish(&edge, "alarms/a", "{}");
+    daemon::wait_until("the uplink sends again", || shown.lock().unwrap()["telegram"].len() == 2);
+}
