@@ -51,8 +51,8 @@ sections! {
         exchanges as "exchange": Vec<Exchange>;
         /// State on flash.
         storage as "storage": Storage;
-        /// Routes store messages as readings. The built-in route `readings` takes `sensors/#`; beside other
-        /// routes it needs the header `[ingest.readings]`.
+        /// Routes store messages as readings. Adding one switches off the built-in route for `sensors/#`,
+        /// unless you write `[ingest.readings]`.
         routes as "ingest": Vec<Route>;
         /// Collection limits. The oldest readings go first.
         collections as "collection": BTreeMap<String, Collection>;
@@ -60,7 +60,7 @@ sections! {
         rules as "rule": BTreeMap<String, Rule>;
         /// Publishes a message when a client connects or disconnects.
         presence as "presence": Presence;
-        /// Forwards messages to a remote AMQP broker through a durable spool.
+        /// Forwards messages to an AMQP broker or an HTTP server.
         uplinks as "uplink": BTreeMap<String, Uplink>;
         /// Routing between local protocols.
         crossing as "bridge": Crossing;
@@ -134,7 +134,7 @@ table! {
     pub struct Limits {
         /// Payload size. More closes the MQTT connection or AMQP channel; HTTP answers 413.
         message_bytes_max: u64 = 2 * MIB, MESSAGE_BYTES;
-        /// MQTT and AMQP connections.
+        /// MQTT, AMQP and Redis connections.
         connections_max: u32 = 4096, Count(1, 1_000_000);
         /// MQTT sessions; more are refused. Offline sessions never keep clean sessions out.
         sessions_max: u32 = 4096, Count(1, 1_000_000);
