@@ -52,10 +52,13 @@ impl Bench {
     }
 
     fn accepted_as(protocol: Protocol, allow_anonymous: bool, user: Option<&str>) -> Self {
-        let config = Config::default();
-        let broker = Broker::new(broker_policy(&config, 1 << 28, 0), 1, START, BatchNumber(0), 1);
+        Self::configured(&Config::default(), protocol, allow_anonymous, user)
+    }
+
+    fn configured(config: &Config, protocol: Protocol, allow_anonymous: bool, user: Option<&str>) -> Self {
+        let broker = Broker::new(broker_policy(config, 1 << 28, 0), 1, START, BatchNumber(0), 1);
         let mut gateway = Gateway::new(
-            GatewayPolicy::new(&config, "bench".into()),
+            GatewayPolicy::new(config, "bench".into()),
             None,
             None,
             broker,
@@ -456,4 +459,53 @@ fn with_waiting_reply(protocol: Protocol, reply: &Properties<'_>) -> Bench {
     assert_eq!(send(2, 2, true, &other_request), ["transfer"]);
     assert_eq!(send(2, 3, true, reply), NOTHING);
     bench
+}
+
+#[test]
+fn a_receiver_whose_output_is_full_of_deliveries_is_heard() {
+    let mut bench = Bench::sending();
+    bench.publish(0, 20, &[0; 100_000]);
+    bench.persist();
+    let receiving = [attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 20)].concat();
+    bench.gateway.receive(bench.now, bench.id, &receiving);
+    for _ in 0..10 {
+        bench.pass_ms(20_000);
+        assert!(bench.gateway.output(bench.id).unwrap().len() > gatewayd_base::limits::OUTPUT_BYTES_HIGH);
+        assert!(bench.gateway.wants_read(bench.id));
+        bench.gateway.receive(bench.now, bench.id, &HEARTBEAT);
+    }
+    assert_eq!(bench.hear(), [&["attach"][..], &["transfer"; 20]].concat());
+}
+
+/// Sends all of a message but its last, empty frame on a new connection. Returns the refusal, if there is one.
+fn begin_message(bench: &mut Bench, mebibytes: usize) -> Option<String> {
+    let accept = Accept { allow_anonymous: true, ..Accept::default() };
+    bench.id = bench.gateway.accept(START, Protocol::Amqp, accept).unwrap();
+    bench.say(&[opening(&Open::default()), attach("s", 0, Role::Sender, "/exchanges/amq.direct")].concat());
+    let head = Transfer { delivery_id: Some(0), more: true, ..Transfer::default() };
+    let message = section(descriptor::DATA, Value::Binary(&vec![0; mebibytes << 20]));
+    message.chunks(100_000).find_map(|part| bench.say(&transfer(&head, part)).pop())
+}
+
+#[test]
+fn unfinished_messages_of_all_connections_share_memory_max() {
+    let mut config = Config::default();
+    config.limits.message_bytes_max = 31 << 20;
+    config.limits.memory_max = 40 << 20;
+    let mut bench = Bench::configured(&config, Protocol::Amqp, true, None);
+    assert_eq!(begin_message(&mut bench, 25), None);
+    let first = bench.id;
+    assert_eq!(begin_message(&mut bench, 16).unwrap(), "detach amqp:resource-limit-exceeded");
+    bench.gateway.peer_closed(START, first);
+    assert_eq!(begin_message(&mut bench, 30), None);
+}
+
+#[test]
+fn a_message_may_be_as_large_as_message_bytes_max() {
+    let mut config = Config::default();
+    // AMQP 1.0 counts the head of the section too.
+    config.limits.message_bytes_max = (33 << 20) + 8;
+    let mut bench = Bench::configured(&config, Protocol::Amqp, true, None);
+    assert_eq!(begin_message(&mut bench, 33), None);
+    assert_eq!(bench.say(&transfer(&Transfer::default(), &[])), ["Released 0..0"]);
 }
