@@ -17,6 +17,7 @@ pub use self::compat::Settings;
 use self::synced::SyncedFiles;
 use crate::tls::{Certificates, ClientCertificates};
 use gatewayd_auth::{Acl, LineError, Users};
+use gatewayd_config::uplink::Uplink;
 use gatewayd_config::{Config, ConfigSource, Files, KeyLocations, OnCorrupt, Secret, SiteConfig, files};
 use gatewayd_store::{self as store, StoreOptions};
 
@@ -191,14 +192,7 @@ fn check_uplink_files(config: &SiteConfig, places: &KeyLocations, source: &dyn C
                 errors.push(format!("{}: cannot {error}", places.show(&format!("{}.{key}", uplink.path()))));
             }
         }
-        let read_file = |secret: &Secret| match secret {
-            Secret::File(path) => {
-                secret.resolve(&|_| source.read(path)).map(Some).map_err(|error| format!("cannot {error}"))
-            }
-            Secret::Credential(_) | Secret::Env(_) => Ok(None),
-        };
-        let mut webhook = config.webhooks.of(&uplink.name).clone();
-        if let Err((key, why)) = webhook.read_secrets(&mut uplink.clone(), &read_file) {
+        if let Err((key, why)) = with_urls_of_files(config, uplink, source) {
             errors.push(format!("{}: {why}", places.show(&format!("{}.{key}", uplink.path()))));
         }
         let Some(name) = &uplink.tls else { continue };
@@ -209,25 +203,49 @@ fn check_uplink_files(config: &SiteConfig, places: &KeyLocations, source: &dyn C
     errors
 }
 
+/// The uplink with the URLs that its files hold. Only the daemon has credentials and variables, so those stay unread.
+fn with_urls_of_files(
+    config: &SiteConfig,
+    uplink: &Uplink,
+    source: &dyn ConfigSource,
+) -> Result<Uplink, (&'static str, String)> {
+    let read_file = |secret: &Secret| match secret {
+        Secret::File(path) => {
+            secret.resolve(&|_| source.read(path)).map(Some).map_err(|error| format!("cannot {error}"))
+        }
+        Secret::Credential(_) | Secret::Env(_) => Ok(None),
+    };
+    let mut uplink = uplink.clone();
+    config.webhooks.of(&uplink.name).clone().read_secrets(&mut uplink, &read_file)?;
+    Ok(uplink)
+}
+
 /// A warning for each uplink that would check its far end against the system's roots, if the system has none.
-fn uplinks_without_roots(config: &Config, places: &KeyLocations, source: &dyn ConfigSource) -> Vec<String> {
+fn uplinks_without_roots(
+    config: &SiteConfig,
+    places: &KeyLocations,
+    source: &dyn ConfigSource,
+) -> Vec<String> {
     let has_own_roots = |name: &String| config.tls[name].ca.is_some();
     let uplinks: Vec<_> = config
         .all_uplinks()
-        .filter(|uplink| uplink.enabled && uplink.urls.iter().any(|url| url.tls))
-        .filter(|uplink| !uplink.tls.as_ref().is_some_and(has_own_roots))
+        .filter(|uplink| uplink.enabled && !uplink.tls.as_ref().is_some_and(has_own_roots))
+        .filter_map(|uplink| with_urls_of_files(config, uplink, source).ok())
+        .filter(|uplink| uplink.urls.iter().any(|url| url.tls))
         .collect();
     if uplinks.is_empty() || ClientCertificates::has_system_roots(source) {
         return Vec::new();
     }
-    let warning = |path: String| {
+    let warning = |uplink: &Uplink| {
+        let is_certain = uplink.urls.iter().any(|url| url.tls && url.place().is_none());
         format!(
-            "{}: cannot connect, because this system has no root certificates; install ca-certificates, or \
+            "{}: cannot connect{}, because this system has no root certificates; install ca-certificates, or \
              set ca in a [tls.*] table",
-            places.show(&format!("{path}.url"))
+            places.show(&format!("{}.url", uplink.path())),
+            if is_certain { "" } else { " if it begins with https://" }
         )
     };
-    uplinks.iter().map(|uplink| warning(uplink.path())).collect()
+    uplinks.iter().map(warning).collect()
 }
 
 /// Reads the password file and the ACL file, and keeps a digest of both.
@@ -260,13 +278,17 @@ mod tests {
 
     use super::*;
 
-    /// A system whose only file is this configuration, as in a container that is made from nothing.
+    /// A system whose only files are this configuration and two URLs, as in a container that is made from nothing.
     struct OnlyConfig(&'static str);
 
     impl ConfigSource for OnlyConfig {
         fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-            let is_config = path == Path::new("/etc/gateway.toml");
-            is_config.then(|| self.0.into()).ok_or_else(|| io::ErrorKind::NotFound.into())
+            match path.to_str() {
+                Some("/etc/gateway.toml") => Ok(self.0.into()),
+                Some("/plain.url") => Ok("http://localhost/hook".into()),
+                Some("/tls.url") => Ok("https://localhost/hook".into()),
+                _ => Err(io::ErrorKind::NotFound.into()),
+            }
         }
 
         fn list(&self, _folder: &Path) -> io::Result<Vec<PathBuf>> {
@@ -281,10 +303,14 @@ mod tests {
             ("[bridge.a]\nurl = 'mqtts://localhost'\ntopics = ['a/# out 1']", 1),
             ("[uplink.a]\nurl = 'amqp://localhost'", 0),
             ("[uplink.a]\nurl = 'amqps://localhost'\nenabled = false", 0),
+            ("[uplink.a]\nurl = { file = '/plain.url' }", 0),
+            ("[uplink.a]\nurl = { file = '/tls.url' }", 1),
+            ("[uplink.a]\nurl = { env = 'URL' }", 1),
         ] {
             let warnings = LoadedSettings::load(None, &OnlyConfig(text)).unwrap().warnings;
             let found = warnings.iter().filter(|warning| warning.contains("no root certificates"));
             assert_eq!(found.count(), count, "{text}: {warnings:?}");
+            assert_eq!(warnings.concat().contains("if it begins with"), text.contains("env"), "{warnings:?}");
         }
     }
 }
