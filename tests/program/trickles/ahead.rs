@@ -52,6 +52,11 @@ impl Ahead {
         let server = self.server.insert(Server::adopt(child));
         server.wait_listening(self.daemon.http(), 10 * PATIENCE).unwrap();
         crate::daemon::wait_until("the daemon answers", || get(&self.daemon, "/api/v1/status").status == 200);
+        let maps = std::fs::read_to_string(format!("/proc/{}/maps", self.pid())).unwrap();
+        assert!(
+            maps.contains("ahead.so"),
+            "{program} has not loaded ahead.so: it must be linked dynamically"
+        );
     }
 
     /// Moves the clocks. The daemon notices when something wakes it.
