@@ -1,4 +1,4 @@
-//! What waiting messages and former retained values cost on flash.
+//! What waiting messages and former retained values cost on flash, and what salvage makes of their rows.
 
 use gatewayd_base::message::{Annotations, Assurance, Message};
 use gatewayd_broker::{CollectionPlan, Envelope, ExchangeIndex, QueueSettings};
@@ -73,4 +73,39 @@ fn replaced_values_are_forgotten_behind_one_that_never_changes() {
     world.restart();
     assert!(world.broker.retained_value("name").is_some());
     assert!(world.broker.retained_value("temperature").is_none());
+}
+
+#[test]
+fn a_former_value_whose_settlement_is_lost_does_not_return_after_a_deletion() {
+    let mut world = roomy_world();
+    publish(&mut world, "mode", "former".into(), true);
+    world.keep().unwrap();
+    publish(&mut world, "mode", "last".into(), true);
+    let mut batch = world.broker.close_batch_now().unwrap();
+    // Only the taker set and the message are left.
+    batch.pieces.truncate(2);
+    world.store.append(batch).unwrap();
+    world.restart();
+    assert_eq!(world.broker.retained_value("mode").unwrap().message.body, "last");
+    publish(&mut world, "mode", String::new(), true);
+    world.keep().unwrap();
+    world.restart();
+    assert!(world.broker.retained_value("mode").is_none());
+}
+
+#[test]
+fn salvage_is_told_to_keep_a_taker_set_that_only_a_later_message_needs() {
+    let mut world = roomy_world();
+    let queue = world.declare("a", QueueSettings::default());
+    world.declare("b", QueueSettings::default());
+    world.send("a", body(1, 300_000));
+    world.send("b", body(2, 0));
+    world.send("a", body(3, 0));
+    let batch = world.broker.close_batch_now().unwrap();
+    let set_of_a = batch.pieces[0].0;
+    let persisted = world.store.append(batch).unwrap();
+    world.broker.persisted(world.now, persisted);
+    // The row of the first message is large enough for a checkpoint.
+    world.get(queue, true).unwrap();
+    assert_eq!(world.broker.close_batch_now().unwrap().min_live_key, Some(set_of_a));
 }
