@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
-use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::effort;
 
 fn options() -> StoreOptions {
@@ -157,12 +157,77 @@ fn life(seed: u64) -> u64 {
         cuts += u64::from(disk.power_is_off());
         disk = disk.reboot();
     }
+    end_in_damage(seed, disk, &mut random);
     cuts
 }
 
+/// With so many free bytes a salvage loses nothing, whatever interrupts it.
+const SAFE_FREE_BYTES: u64 = 1 << 20;
+
+/// An outage fills the backlog and the disk, and then the backlog is damaged. Cuts and faults meet the starts that follow.
+fn end_in_damage(seed: u64, mut disk: SimDisk, random: &mut Random) {
+    let (mut store, _) = Store::open(disk.disk(), options()).unwrap();
+    let mut numbers: Vec<_> = store.take_chunks().iter().map(|chunk| chunk.number).collect();
+    let row_bytes = 2_000 + random.below(100_000);
+    let mut builder = BatchBuilder::new(store.last_batch().next());
+    let row = builder.push(3, &vec![7; row_bytes as usize]).unwrap();
+    store.append(builder.finish()).unwrap();
+    let outage = change_of(row, 10_000..10_000 + 2_000_000 / row_bytes, 0..0);
+    numbers.extend(store.change_backlog(&outage).unwrap().added.iter().map(|(number, _)| number));
+    let chunks: Vec<_> =
+        numbers.iter().map(|number| (*number, read(&mut store, *number, usize::MAX))).collect();
+    store.close(None).unwrap();
+    disk.flip("backlog.redb", 0, 1);
+
+    let free_bytes =
+        [SAFE_FREE_BYTES, 0, SAFE_FREE_BYTES + random.below(8 << 20), random.below(SAFE_FREE_BYTES)]
+            [seed as usize % 4];
+    let capacity = disk.used_bytes() + free_bytes;
+    let interruptions = random.below(3);
+    for _ in 0..interruptions {
+        disk.set_capacity(capacity);
+        let at = disk.operations() + random.below(200);
+        match random.below(4) {
+            0 => disk.fail_at(at, Fault::Io),
+            1 => disk.fail_at(at, Fault::Full),
+            _ => disk.power_cut_at(at),
+        }
+        drop(Store::open(disk.disk(), options()));
+        disk = disk.reboot();
+    }
+    disk.set_capacity(capacity);
+    let (mut store, found) = Store::open(disk.disk(), options())
+        .unwrap_or_else(|error| panic!("seed {seed}: no start after damage: {error}"));
+    let kept: Vec<_> = store.take_chunks().iter().map(|chunk| chunk.number).collect();
+    let mut lost_bytes = 0;
+    for (number, rows) in chunks {
+        let fetched =
+            store.fetch_chunk(ChunkRead { number, from: RowKey(0), bytes_max: usize::MAX }).unwrap();
+        assert!(fetched.damaged || fetched.rows == rows, "seed {seed}: wrong rows without a word");
+        let lost = rows.iter().filter(|row| !kept.contains(&number) || !fetched.rows.contains(row));
+        lost_bytes += lost.map(|row| row.2.len() as u64).sum::<u64>();
+    }
+    // A few parts give way to the margin of a commit, and a first part takes its whole chunk along.
+    let lost_bytes_max = if free_bytes < SAFE_FREE_BYTES { 1_500_000 + interruptions * 500_000 } else { 0 };
+    assert!(
+        lost_bytes <= lost_bytes_max,
+        "seed {seed}: the salvage lost {lost_bytes} bytes with {free_bytes} free: {found:?}"
+    );
+    let is_told = found.backlog_damage.concat().contains("did not fit");
+    assert!(interruptions > 0 || lost_bytes == 0 || is_told, "seed {seed}: {found:?}");
+    drop(store);
+    let (mut store, found) = Store::open(disk.disk(), options()).unwrap();
+    assert!(
+        found.backlog_damage.is_empty() && store.take_chunks().len() == kept.len(),
+        "seed {seed}: {found:?}"
+    );
+}
+
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
 fn chunks_survive_power_cuts_at_any_operation() {
-    let lives = effort(10, 30);
+    let lives =
+        std::env::var("BACKLOG_SEEDS").map_or_else(|_| effort(10, 30), |count| count.parse().unwrap());
     let cuts: u64 = (0..lives).map(life).sum();
     println!("{cuts} power cuts");
     assert!(cuts > lives * 10 / 3);
@@ -317,7 +382,7 @@ fn a_compaction_returns_blocks_and_survives_a_cut_or_fault_at_any_point() {
         if at % 2 == 0 {
             disk.power_cut_at(disk.operations() + at);
         } else {
-            disk.fail_at(disk.operations() + at, gatewayd_test_support::disk::Fault::Io);
+            disk.fail_at(disk.operations() + at, Fault::Io);
         }
         let done: Vec<_> =
             changes.iter().map_while(|change| Some(store.change_backlog(change).ok()?.compacting)).collect();
@@ -377,4 +442,21 @@ fn the_syncs_of_a_salvage_follow_its_bytes_and_not_its_chunks() {
     assert!(syncs < 60, "{syncs} syncs");
     assert_eq!(store.take_chunks().len(), 800);
     assert!((1..801).all(|number| read(&mut store, ChunkNumber(number), usize::MAX)[0].2 == [7; 3_000]));
+}
+
+#[test]
+fn a_salvage_keeps_a_backlog_that_is_above_a_lowered_cap() {
+    let disk = SimDisk::new(1);
+    let (mut store, _) = Store::open(disk.disk(), options()).unwrap();
+    let mut builder = BatchBuilder::new(store.last_batch().next());
+    let row = builder.push(3, &vec![7; 60_000]).unwrap();
+    store.append(builder.finish()).unwrap();
+    store.change_backlog(&change_of(row, 1..81, 0..0)).unwrap();
+    store.close(None).unwrap();
+    disk.flip("backlog.redb", 0, 1);
+
+    let lowered = StoreOptions { backlog_bytes_max: 2 << 20, ..options() };
+    let (mut store, found) = Store::open(disk.disk(), lowered).unwrap();
+    assert_eq!(store.take_chunks().len(), 80, "{found:?}");
+    assert!(disk.exists("backlog.redb.damaged-1"), "the disk has room for both");
 }

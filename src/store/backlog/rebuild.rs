@@ -27,7 +27,7 @@ pub(super) const SALVAGED: &str = "backlog.redb.salvaged";
 /// Bytes of parts that share one commit, and so its syncs.
 const STEP_BYTES: u64 = 2 << 20;
 /// With less room than this, parts leave the damaged file before they are written, and a power cut loses them.
-const STEP_BYTES_MIN: u64 = 256 << 10;
+const STEP_BYTES_MIN: u64 = 128 << 10;
 
 /// One run from the damaged file to the new one.
 struct Rebuild<'a> {
@@ -50,8 +50,8 @@ impl Backlog {
     pub(super) fn rebuild(&self) -> Result<Vec<String>, OpenError> {
         let mut rebuild = Rebuild::begin(self)?;
         let mut copied = rebuild.copy();
-        if matches!(copied, Err(StoreError::Full(_))) && !rebuild.is_truncating {
-            // The free bytes of a file system do not show a quota.
+        if matches!(copied, Err(StoreError::Full(_))) {
+            // The free bytes of a file system do not show a quota, and a refusal may pass.
             rebuild.is_truncating = true;
             copied = rebuild.copy();
         }
@@ -104,7 +104,7 @@ impl<'a> Rebuild<'a> {
 
     /// The bytes of parts that the next step may write.
     fn room_bytes(&self) -> Result<u64, StoreError> {
-        Ok(self.backlog.disk.free_bytes()?.saturating_sub(self.margin_bytes()).min(STEP_BYTES))
+        Ok(self.backlog.disk.free_bytes()?.saturating_sub(self.margin_bytes()))
     }
 
     /// Copies all parts, or fails with `Full` at the first for which no room can be made.
@@ -168,7 +168,8 @@ impl<'a> Rebuild<'a> {
     /// Reads the parts of the next step. Returns how many of the pending ones have room.
     fn read_step(&mut self) -> Result<usize, StoreError> {
         let room_bytes = self.room_bytes()?;
-        self.read_up_to(room_bytes);
+        // A step that is cut off keeps its blocks, and the next start must find room beside them.
+        self.read_up_to((room_bytes / 2).clamp(STEP_BYTES_MIN, STEP_BYTES).min(room_bytes));
         let sums = self.pending.iter().scan(0, |bytes, part| {
             *bytes += chunk::charge(part.len());
             Some(*bytes)

@@ -549,3 +549,23 @@ fn a_damaged_window_makes_no_message_come_twice_nor_lost_from_the_backlog() {
     assert_eq!(all.len(), count, "none twice");
     assert!(all.is_sorted(), "in order");
 }
+
+#[test]
+fn what_a_salvage_has_no_room_for_is_counted_as_lost() {
+    let mut world = World::new(13);
+    world.declare("q", QueueSettings::default());
+    filled(&mut world, "q", 3_000);
+    world.settle();
+    // A reboot of the simulated disk would take the row log's reserved blocks.
+    let (disk, now, bounds, options) = (world.disk.clone(), world.now, world.bounds, world.options.clone());
+    drop(world);
+    disk.flip("backlog.redb", 0, 0x10);
+    disk.set_capacity(disk.used_bytes());
+    let mut world = World::start(disk, now, bounds, options).unwrap();
+    assert!(world.damage.concat().contains("did not fit"), "{:?}", world.damage);
+    world.disk.set_capacity(u64::MAX);
+    let queue = world.declare("q", QueueSettings::default());
+    let delivered = world.drain(queue).len() as u64;
+    let admitted: u64 = world.broker.loss_receipts().map(|receipt| receipt.messages).sum();
+    assert!(admitted > 0 && delivered + admitted == 3_000, "{delivered} delivered, {admitted} admitted");
+}
