@@ -4,6 +4,7 @@
 //! confirmed when a connection ended is published again on the next. It writes frames into `outgoing`, which
 //! the world carries.
 
+mod no_ack;
 mod requests;
 mod version10;
 
@@ -427,6 +428,10 @@ impl AmqpClient {
     }
 
     fn handle(&mut self, trace: &mut Trace, model: &mut Model, frame: Frame<'_>) -> Check {
+        if frame.channel == no_ack::CHANNEL {
+            self.handle_without_ack(model, frame);
+            return Ok(());
+        }
         let on_deaf_channel = frame.channel == CONSUMING && self.is_deaf();
         match frame.frame_type {
             FrameType::Heartbeat => Ok(()),
@@ -523,25 +528,6 @@ impl AmqpClient {
             method => return self.wrong(&format!("{method:?} on channel {channel}")),
         }
         Ok(())
-    }
-
-    fn begin(&mut self, step: u64, model: &mut Model) {
-        self.last_publish = 0;
-        self.channel += 1;
-        self.script.extend([Step::Open(PUBLISHING), Step::Select, Step::DeclareExchange]);
-        let mut queues: Vec<_> = (0..model.queues.len()).collect();
-        if self.profile.buries {
-            // Where dead letters go is there before anything can die.
-            queues.reverse();
-        }
-        for queue in queues {
-            self.script.push_back(Step::Declare(queue));
-            let bindings = self.profile.bindings.get(queue).map_or(0, Vec::len);
-            self.script.extend((0..bindings).map(|binding| Step::Bind(queue, binding)));
-        }
-        self.script.extend([Step::Open(CONSUMING), Step::Qos(self.profile.prefetch)]);
-        self.script.extend(self.profile.consumes.iter().map(|queue| Step::Consume(*queue)));
-        self.advance(step, model);
     }
 
     /// All of a delivery is there when its body is as long as its header says.

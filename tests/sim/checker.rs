@@ -132,6 +132,10 @@ pub fn at_rest(world: &World) -> Check {
                 missing.copies, queue.name, missing.pushed_by
             ));
         }
+        let unsettled = queue.never_settled(grave);
+        if admitted - missing.copies < unsettled.len() as u64 {
+            return Err(format!("queue {}: {unsettled:?} were given back and never came again", queue.name));
+        }
     }
     for client in 0..world.clients.len() {
         accounted_for(world, client)?;

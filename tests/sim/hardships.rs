@@ -24,6 +24,8 @@ pub struct Hardships {
     short_turns: bool,
     /// Starts at which the series store does not open, so that its worker stands by.
     standbys: bool,
+    /// Connections that break beside a consumer without acknowledgements. Every seed that is not pinned has them.
+    no_ack_consumers: bool,
 }
 
 impl Hardships {
@@ -36,7 +38,18 @@ impl Hardships {
         if many_sizes {
             plan.policy.memory_max = 40_000 + random.below(120_000);
         }
-        Self { random, many_sizes, wrong_years, scarce_descriptors, abandoned_queries, short_turns, standbys }
+        let is_pinned =
+            seed <= crate::mutations::SEEDS_MAX || crate::listed_seeds().any(|(listed, _)| listed == seed);
+        Self {
+            random,
+            many_sizes,
+            wrong_years,
+            scarce_descriptors,
+            abandoned_queries,
+            short_turns,
+            standbys,
+            no_ack_consumers: !is_pinned,
+        }
     }
 
     /// The size of the next body, where this run decides it.
@@ -71,6 +84,9 @@ impl World {
                 return self.machine.abandon_query(wanted);
             }
             7..12 if hardships.short_turns => self.machine.gateway.set_turn_work(hardships.random.below(8)),
+            chance @ 12..15 if hardships.no_ack_consumers && !self.amqp.is_empty() => {
+                return self.lose_no_ack_consumer(usize::try_from(chance).unwrap_or(0) % self.amqp.len());
+            }
             _ => {}
         }
         Ok(())

@@ -9,7 +9,7 @@ use crate::trace::show;
 use crate::{caught, world};
 
 /// Seeds within which a mistake must be found.
-const SEEDS_MAX: u64 = 1_000;
+pub(crate) const SEEDS_MAX: u64 = 1_000;
 
 // Words by which the findings of the checks are told apart.
 const LOST: &str = "acknowledged messages never reached";
@@ -30,8 +30,15 @@ pub(crate) fn seed_that_fails<T>(check: &str, likely: u64, run: impl Fn(u64) -> 
     panic!("none of {SEEDS_MAX} seeds failed with {check:?}");
 }
 
+/// The seed must hold without the mistake, or the finding may be another fault's. Only a long run takes that time.
 fn find(mistake: Option<Mistake>, check: &str, likely: u64) {
-    seed_that_fails(check, likely, |seed| world::run(seed, mistake, false));
+    let seed = seed_that_fails(check, likely, |seed| world::run(seed, mistake, false));
+    #[cfg(debug_assertions)]
+    mutation::inject(None);
+    if crate::number("SIM_SEEDS").is_some() {
+        world::run(seed, None, false)
+            .unwrap_or_else(|wrong| panic!("seed {seed} fails without the mistake: {wrong}"));
+    }
 }
 
 #[test]
@@ -41,7 +48,7 @@ fn acknowledging_before_the_batch_is_written_is_found() {
 
 #[test]
 fn ignoring_that_a_write_failed_is_found() {
-    find(Some(Mistake::IgnoreWriteErrors), "is damaged", 114);
+    find(Some(Mistake::IgnoreWriteErrors), "no misfortune touches series.redb", 114);
 }
 
 #[test]
@@ -56,7 +63,6 @@ macro_rules! mutations {
         fn $name() {
             mutation::inject(Some(Mutation::$mutation));
             find(None, $check, $likely);
-            mutation::inject(None);
         }
     )*};
 }
@@ -78,12 +84,12 @@ mutations! {
     forgetting_a_chunk_is_found => ForgetChunk by 56 with "came back as"
     adopting_a_chunk_unseen_is_found => AdoptUnseen by 137 with "a taker settles once"
     requeueing_behind_what_waits_is_found => RequeueBehind by 138 with "came while"
-    ignoring_credit_is_found => IgnoreCredit by 2 with "without link credit"
+    ignoring_credit_is_found => IgnoreCredit by 4 with "unsettled with a prefetch of"
     link_credit_that_comes_back_by_settling_is_found => CreditBySettling by 18 with "without link credit"
     confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept by 37 with LOST
     forgetting_queues_in_the_gate_is_found => ForgetQueuesInGate by 82 with "never reached queue"
     forgetting_that_a_message_came_back_is_found => ForgetReturned by 18 with "came again and does not say so"
-    delivering_to_two_consumers_is_found => DeliverTwice by 15 with "came again and does not say so"
+    delivering_to_two_consumers_is_found => DeliverTwice by 72 with "gets it while"
     keeping_what_has_expired_is_found => KeepExpired by 151 with "before it could be handed over"
     forgetting_that_messages_were_purged_is_found => ForgetPurge by 51 with "it was purged"
     telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 259 with "said to be empty"

@@ -1,7 +1,7 @@
 //! What must hold of a queue that AMQP clients share, told from outside: who was delivered what, and what
 //! became of it.
 //!
-//! * A message whose publisher has its acknowledgement reaches a consumer, or a receipt counts it.
+//! * A message whose publisher has its acknowledgement comes until a consumer is done with it, or a receipt counts it.
 //! * One consumer at a time holds it.
 //! * What may have been delivered before says so.
 //! * First deliveries keep the order of their publisher.
@@ -258,6 +258,21 @@ impl QueueState {
         if done {
             self.done.insert(number);
         }
+    }
+
+    /// A delivery reached a consumer that does not acknowledge.
+    pub fn delivered_settled(&mut self, number: MessageNumber) {
+        self.burying.delivered(number);
+        self.got.entry(number).or_default().deliveries += 1;
+        self.done.insert(number);
+        self.unordered = true;
+    }
+
+    /// Owed messages that were delivered, and then neither settled, delivered again nor buried in `grave`.
+    pub fn never_settled(&self, grave: Option<&Self>) -> BTreeSet<MessageNumber> {
+        let owed = self.due.iter().filter(|(_, due)| due.firm).map(|((number, _), _)| *number);
+        let open = owed.filter(|number| self.got.contains_key(number) && !self.done.contains(number));
+        open.filter(|number| grave.is_none_or(|grave| !grave.got.contains_key(number))).collect()
     }
 
     /// A link, or one channel of it, has ended: nobody there holds anything.

@@ -5,6 +5,8 @@
 //! any cut. A subscriber must get exactly its copies, in order, until its connection ends.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
+mod neighbours;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::IoSlice;
 use std::panic::catch_unwind;
@@ -24,6 +26,7 @@ use crate::machine::Machine;
 use crate::plan::Plan;
 use crate::trace::{Trace, show};
 use crate::{number, payload};
+use neighbours::{Judged, Neighbours};
 
 const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_791_700_000_000), wall_trusted: true };
 const SESSION: &str = "absent";
@@ -93,6 +96,7 @@ struct Outcome {
     copies: usize,
     cuts: usize,
     too_slow: usize,
+    neighbours: Judged,
 }
 
 struct Site {
@@ -102,6 +106,7 @@ struct Site {
     trace: Trace,
     now: Now,
     clients: Vec<Client>,
+    neighbours: Neighbours,
     /// The publisher and the channel of each message.
     messages: Vec<(usize, &'static str)>,
     acknowledged: BTreeSet<u32>,
@@ -120,7 +125,9 @@ impl Site {
         plan.policy.session_bounds.messages_max = 10_000;
         // Either a subscriber's own bound comes first, or that of all together.
         plan.policy.session_bounds.bytes_max = 256 << 10;
-        plan.policy.memory_max = if seed.is_multiple_of(2) { 1 << 27 } else { 1 << 20 };
+        plan.policy.queue_bounds = plan.policy.session_bounds;
+        let has_memory = seed.is_multiple_of(2);
+        plan.policy.memory_max = if has_memory { 1 << 27 } else { 1 << 20 };
         let mut site = Self {
             machine: Machine::start(&SimDisk::new(seed), &plan, &plan.policy, seed, START).unwrap(),
             plan,
@@ -128,6 +135,7 @@ impl Site {
             trace: Trace::new(number("SIM_TRACE").is_some()),
             now: START,
             clients: (0..CLIENTS).map(|_| Client::default()).collect(),
+            neighbours: Neighbours::new(seed, has_memory),
             messages: Vec::new(),
             acknowledged: BTreeSet::new(),
             outcome: Outcome::default(),
@@ -296,6 +304,11 @@ impl Site {
         self.machine.take_requests(self.now);
         while let Some(output) = self.machine.gateway.poll_output() {
             let Output::Close { connection, end } = output else { continue };
+            self.neighbours.judge_end(connection, end.name());
+            if self.machine.gateway.output(connection).is_none() {
+                // A refused neighbour has removed its connection.
+                continue;
+            }
             let explanation = self.machine.gateway.explanation_of_end(connection).unwrap_or_default();
             let is_too_slow = explanation.contains("slow");
             assert!(is_too_slow || end.is_by_peer(), "{end}");
@@ -323,13 +336,15 @@ impl Site {
             (0..450, _) => self.carry_in(at, most),
             (450..700, _) => self.carry_out(at, most),
             (700..850, _) => self.machine.store_step(&mut self.trace, self.now),
-            (850..980, _) => self.pass(1),
+            (850..940, _) => self.pass(1),
+            (940..980, _) => self.pass(250),
             (980..990, _) => self.clients[at].is_stalled ^= at >= PUBLISHERS,
             (990..995, _) => self.machine.gateway.set_turn_work(1 << self.random.below(12)),
             (995..998, Some(id)) => self.hang_up(at, id),
             (998, _) => self.machine.disk.fail_at(soon, Fault::Io),
             _ => self.machine.disk.power_cut_at(soon),
         }
+        self.neighbours.step(&mut self.machine.gateway, self.now);
         self.round();
         if self.machine.disk.power_is_off() {
             self.restart();
@@ -341,6 +356,7 @@ impl Site {
         let seed = self.random.next();
         self.machine = Machine::start(&disk, &self.plan, &self.plan.policy, seed, self.now).unwrap();
         (0..CLIENTS).for_each(|at| self.forget(at));
+        self.neighbours.leave();
         self.outcome.cuts += 1;
         let broker = self.machine.gateway.broker();
         let session = broker.find_queue(SESSION, Some(QueueKind::Session)).expect("the session is on flash");
@@ -400,6 +416,9 @@ fn take_output(gateway: &mut Gateway, now: Now, id: ConnectionId, most: usize, r
 fn run(seed: u64) -> Outcome {
     let mut site = Site::new(seed);
     (0..2000).for_each(|_| site.one_step());
+    for id in site.neighbours.leave() {
+        site.machine.gateway.peer_closed(site.now, id);
+    }
     site.calm();
     site.clients.iter().for_each(|client| site.judge_copies(client, true));
     for id in site.clients.iter().filter_map(|client| client.connection) {
@@ -408,7 +427,7 @@ fn run(seed: u64) -> Outcome {
     let status = site.machine.gateway.broker().status();
     assert_eq!((status.sessions, status.subscriptions), (1, 1), "a subscriber has left something behind");
     site.restart();
-    Outcome { acknowledged: site.acknowledged.len(), ..site.outcome }
+    Outcome { acknowledged: site.acknowledged.len(), neighbours: site.neighbours.judged, ..site.outcome }
 }
 
 #[test]
@@ -423,7 +442,10 @@ fn redis_clients_get_what_they_are_owed() {
         total(|one| one.copies),
         total(|one| one.cuts),
         total(|one| one.too_slow),
+        total(|one| one.neighbours.returns),
+        total(|one| one.neighbours.heartbeats),
+        total(|one| one.neighbours.refused_transactions),
     ];
-    show(format_args!("acknowledged, copies, cuts, too slow: {totals:?}"));
+    show(format_args!("acknowledged, copies, cuts, too slow, returns, heartbeats, refusals: {totals:?}"));
     assert!(!totals.contains(&0), "{totals:?}");
 }

@@ -57,6 +57,8 @@ pub struct Outcome {
     pub series_cuts: u64,
     /// Messages that rules have published.
     pub summaries: u64,
+    /// Connections that broke with unsettled deliveries beside a consumer without acknowledgements.
+    pub no_ack_losses: u64,
 }
 
 impl Outcome {
@@ -83,6 +85,7 @@ impl Outcome {
         self.standbys += other.standbys;
         self.series_cuts += other.series_cuts;
         self.summaries += other.summaries;
+        self.no_ack_losses += other.no_ack_losses;
     }
 }
 

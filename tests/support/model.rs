@@ -52,7 +52,12 @@ impl Model {
             // Mostly the oldest go, some go from the middle.
             let index = if random.one_in(4) { random.below(after.rows.len().max(1) as u64) } else { 0 };
             if let Some(key) = after.rows.keys().nth(index as usize).copied() {
-                builder.delete(after.rows.remove(&key).unwrap().0);
+                let (span, _, body) = after.rows.remove(&key).unwrap();
+                builder.delete(span);
+                // A batch may name a row twice.
+                if body.len().is_multiple_of(8) {
+                    builder.delete(span);
+                }
             }
         }
         (builder.finish(), after)

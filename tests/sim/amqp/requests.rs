@@ -119,6 +119,25 @@ impl AmqpClient {
         self.profile.bindings.get(queue)?.get(binding).copied()
     }
 
+    pub(super) fn begin(&mut self, step: u64, model: &mut Model) {
+        self.last_publish = 0;
+        self.channel += 1;
+        self.script.extend([Step::Open(PUBLISHING), Step::Select, Step::DeclareExchange]);
+        let mut queues: Vec<_> = (0..model.queues.len()).collect();
+        if self.profile.buries {
+            // Where dead letters go is there before anything can die.
+            queues.reverse();
+        }
+        for queue in queues {
+            self.script.push_back(Step::Declare(queue));
+            let bindings = self.profile.bindings.get(queue).map_or(0, Vec::len);
+            self.script.extend((0..bindings).map(|binding| Step::Bind(queue, binding)));
+        }
+        self.script.extend([Step::Open(CONSUMING), Step::Qos(self.profile.prefetch)]);
+        self.script.extend(self.profile.consumes.iter().map(|queue| Step::Consume(*queue)));
+        self.advance(step, model);
+    }
+
     /// Asks for what comes next.
     pub(super) fn advance(&mut self, now: u64, model: &mut Model) {
         if self.awaiting.is_some() {
