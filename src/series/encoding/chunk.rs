@@ -239,6 +239,12 @@ impl Chunk {
         Self { times, stamps, estimated, shapes, positions: Vec::new(), identities: None }
     }
 
+    /// The columns, if all readings have this skeleton and none has an identity.
+    pub fn columns_of(&self, skeleton: &[u8]) -> Option<&[Column]> {
+        let [only] = &self.shapes[..] else { return None };
+        (only.skeleton == skeleton && self.identities.is_none()).then_some(&only.columns)
+    }
+
     /// The stored form.
     fn pack(&self) -> Packed {
         let start = self.times.first().copied().unwrap_or(0);
@@ -506,29 +512,34 @@ impl Shape {
 
 /// Packs rows, which are in order of time, into as many chunks as it takes.
 pub(crate) fn pack(rows: &[Row], estimated: Option<u32>) -> Vec<Packed> {
+    let payload_bytes: Vec<usize> = rows.iter().map(|row| row.payload.len()).collect();
+    pack_parts(&payload_bytes, &|part| Chunk::of(&rows[part], estimated))
+}
+
+/// As [`pack`], for readings in any form. `payload_bytes` has an entry for each, and `chunk_of` takes some apart.
+pub(super) fn pack_parts(payload_bytes: &[usize], chunk_of: &dyn Fn(Range<usize>) -> Chunk) -> Vec<Packed> {
     let mut packed = Vec::new();
-    let mut rest = rows;
+    let mut first = 0;
     let mut count = READINGS_MAX;
     let mut spared = 1;
-    while !rest.is_empty() {
+    while first < payload_bytes.len() {
         let mut bytes = 0;
-        let fits = rest.iter().take(count).take_while(|row| {
-            bytes += row.payload.len();
+        let fits = payload_bytes[first..].iter().take(count).take_while(|more| {
+            bytes += **more;
             bytes <= PAYLOAD_BYTES_MAX
         });
         count = count.min(fits.count().max(1));
-        let (now, later) = rest.split_at(count.min(rest.len()));
-        let chunk = Chunk::of(now, estimated).pack();
-        if chunk.bytes.len() > BYTES_MAX && now.len() > 1 {
+        let chunk = chunk_of(first..first + count).pack();
+        if chunk.bytes.len() > BYTES_MAX && count > 1 {
             // Try again with as many rows as should fit, less a margin of some 64ths that grows with each
             // try.
-            count = (now.len() * BYTES_MAX / chunk.bytes.len() * (64 - spared) / 64).clamp(1, now.len() - 1);
+            count = (count * BYTES_MAX / chunk.bytes.len() * (64 - spared) / 64).clamp(1, count - 1);
             spared = (spared * 2).min(8);
             continue;
         }
         packed.push(chunk);
         spared = 1;
-        rest = later;
+        first += count;
         // The next chunk is likely to be alike: starting at `READINGS_MAX` again would take the same rows
         // apart many times.
         count = (count * 2).min(READINGS_MAX);

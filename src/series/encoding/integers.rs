@@ -61,11 +61,16 @@ impl Shortest {
 
 /// The value that more than half of all have, by Boyer and Moore's vote.
 fn majority(values: &[i64]) -> Option<i64> {
-    let (leader, _) = values.iter().fold((0, 0i32), |(leader, lead), value| {
+    // Two values that differ cancel out, so only equal pairs vote. Noisy columns have few of them.
+    let (pairs, odd) = values.as_chunks();
+    let votes = pairs.iter().filter(|[one, other]| one == other);
+    let (leader, lead) = votes.fold((0, 0i32), |(leader, lead), [value, _]| {
         let leader = if lead == 0 { *value } else { leader };
         (leader, lead.wrapping_add(if leader == *value { 1 } else { -1 }))
     });
-    (values.iter().filter(|value| **value == leader).count() > values.len() / 2).then_some(leader)
+    let leader = if lead == 0 { *odd.first()? } else { leader };
+    let count = values.iter().fold(0usize, |count, value| count.wrapping_add(usize::from(*value == leader)));
+    (count > values.len() / 2).then_some(leader)
 }
 
 /// Appends the packed form of `values`. Their number is known to the reader.
@@ -203,6 +208,16 @@ mod tests {
             round_trip(&values);
         }
         round_trip(&[i64::MIN, i64::MAX, 0, i64::MIN, -1, 1, i64::MAX]);
+    }
+
+    #[test]
+    fn the_vote_finds_the_majority_that_counting_finds() {
+        let mut random = Random::new(5);
+        for _ in 0..20_000 {
+            let values: Vec<i64> = (0..random.below(12)).map(|_| random.below(3).cast_signed()).collect();
+            let has_most = |one: &i64| values.iter().filter(|value| *value == one).count() > values.len() / 2;
+            assert_eq!(majority(&values), (0..3).find(has_most), "{values:?}");
+        }
     }
 
     #[test]

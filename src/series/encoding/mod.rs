@@ -7,3 +7,4 @@ pub(crate) mod integers;
 pub(crate) mod slots;
 pub(crate) mod staged;
 pub(crate) mod stamps;
+pub(crate) mod table;

@@ -17,10 +17,11 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::blocks::{put_signed, read_signed, unzigzag, zigzag};
 use crate::encoding::chunk::{Chunk, Moment, Row};
-use crate::encoding::column::{Column, decimal, write_decimal};
+use crate::encoding::column::{Draft, Value, decimal};
 use crate::encoding::slots::Needed;
-use crate::encoding::stamps::{Stamps, first_offset};
-use crate::terms::document::{NUMBER, Slot, join, split};
+use crate::encoding::stamps::first_offset;
+use crate::encoding::table::Table;
+use crate::terms::document::{NUMBER, Slot, join, split, split_as};
 use crate::terms::time::ExactTime;
 
 const MEASURED: u8 = 1;
@@ -83,21 +84,6 @@ pub(crate) struct Record<'s> {
     body: &'s [u8],
 }
 
-/// A value of a record.
-#[derive(Clone, Copy)]
-enum Value<'s> {
-    Decimal(i64, u8),
-    Text(&'s [u8]),
-}
-
-/// A column whose values are still being read.
-enum Draft<'s> {
-    /// Mantissas, and the number of decimals of each.
-    Decimals(Vec<i64>, Vec<u8>),
-    Mixed(Vec<Value<'s>>),
-    Skipped,
-}
-
 /// A payload that was taken apart. Its buffers serve one payload after the other.
 #[derive(Default)]
 struct Parts<'s> {
@@ -109,7 +95,9 @@ struct Parts<'s> {
 #[derive(Default)]
 pub(crate) struct Encoder<'s> {
     template: Parts<'s>,
-    payload: Parts<'s>,
+    /// For each slot of the template, what [`tagged_decimal`] makes of it.
+    template_decimals: Vec<Option<u64>>,
+    slots: Vec<Slot<'s>>,
     values: Vec<u8>,
 }
 
@@ -177,8 +165,13 @@ impl Staged {
 
     /// The reading with the latest time.
     pub fn newest(&self) -> Option<Row> {
+        self.newest_dated().map(|(row, _)| row)
+    }
+
+    /// As [`Staged::newest`], with its mark of an estimate.
+    pub fn newest_dated(&self) -> Option<Dated> {
         let mut position = self.newest;
-        rows(position.read(&self.bytes).into_iter()).pop().map(|(row, _)| row)
+        rows(position.read(&self.bytes).into_iter()).pop()
     }
 
     /// The readings as chunks for a query, in the order of their offsets.
@@ -197,36 +190,33 @@ impl Staged {
 
     /// The usual run has one skeleton. Its values become columns without ever being text.
     fn uniform_chunk(&self, needed: Needed<'_>) -> Option<Chunk> {
-        let first = self.records().next()?;
+        let estimated = self.records().next()?.estimated;
         let mut template = Parts::default();
-        template.split(first.template);
-        let count = self.readings as usize;
-        let needed = needed(&template.skeleton);
-        let draft = |(at, slot): (usize, &Slot<'_>)| Draft::new(slot.kind, needed.contains(at), count);
-        let mut drafts: Vec<Draft<'_>> = template.slots.iter().enumerate().map(draft).collect();
-        let used =
-            drafts.iter().rposition(|draft| !matches!(draft, Draft::Skipped)).map_or(0, |last| last + 1);
-        let mut times = Vec::with_capacity(count);
-        let mut stamps = Stamps::with_capacity(count);
+        template.split(self.template()?);
+        let mut table = Table::new(&template.skeleton, &template.slots, needed, self.readings as usize);
+        self.add_to(&mut table, &template.slots, estimated)?;
+        Some(table.into_chunk(estimated))
+    }
+
+    /// Adds the readings to a table for [`Staged::template`], which has these slots. `None` if one has another template,
+    /// or another mark of an estimate.
+    pub(super) fn add_to(&self, table: &mut Table, slots: &[Slot<'_>], estimated: Option<u32>) -> Option<()> {
+        let template = self.template().unwrap_or_default();
+        let last_used = table.columns.iter().rposition(|draft| !matches!(draft, Draft::Skipped));
+        let slots = &slots[..last_used.map_or(0, |last| last + 1)];
         for record in self.records() {
-            if !std::ptr::eq(record.template, first.template) || record.estimated != first.estimated {
+            if !std::ptr::eq(record.template, template) || record.estimated != estimated {
                 return None;
             }
-            times.push(record.time);
-            stamps.push_parts(
-                record.offset,
-                record.flags & MEASURED != 0,
-                record.fraction_ns,
-                record.revises,
-            );
+            let is_measured = record.flags & MEASURED != 0;
+            table.times.push(record.time);
+            table.stamps.push_parts(record.offset, is_measured, record.fraction_ns, record.revises);
             let mut values = record.values();
-            for (draft, slot) in drafts[..used].iter_mut().zip(&template.slots) {
-                draft.push(Value::read(&mut values, slot));
+            for (draft, slot) in table.columns.iter_mut().zip(slots) {
+                draft.push(read_value(&mut values, slot));
             }
         }
-        let columns = template.slots.iter().zip(drafts).map(|(slot, draft)| draft.into_column(slot.kind));
-        let columns = columns.collect();
-        Some(Chunk::of_columns(times, stamps, first.estimated, template.skeleton, columns))
+        Some(())
     }
 }
 
@@ -246,7 +236,7 @@ pub(crate) fn rows<'s>(records: impl Iterator<Item = Record<'s>>) -> Vec<Dated> 
             }
             let mut values = record.values();
             join(&template.skeleton, &mut payloads, |slot, out| {
-                Value::read(&mut values, &template.slots[slot]).write(out);
+                read_value(&mut values, &template.slots[slot]).write(out);
             });
         }
         ends.push(payloads.len());
@@ -254,54 +244,6 @@ pub(crate) fn rows<'s>(records: impl Iterator<Item = Record<'s>>) -> Vec<Dated> 
     }
     Row::share_payloads(all.iter_mut().map(|(row, _)| row), payloads, &ends);
     all
-}
-
-impl<'s> Draft<'s> {
-    fn new(kind: u8, is_needed: bool, count: usize) -> Self {
-        match kind {
-            NUMBER if is_needed => Self::Decimals(Vec::with_capacity(count), Vec::with_capacity(count)),
-            NUMBER => Self::Skipped,
-            _ => Self::Mixed(Vec::with_capacity(count)),
-        }
-    }
-
-    fn push(&mut self, value: Value<'s>) {
-        match self {
-            Self::Skipped => {}
-            Self::Mixed(values) => values.push(value),
-            Self::Decimals(mantissas, decimals) => {
-                if let Some((mantissa, places)) = value.as_decimal() {
-                    mantissas.push(mantissa);
-                    decimals.push(places);
-                    return;
-                }
-                let before = mantissas
-                    .iter()
-                    .zip(decimals)
-                    .map(|(mantissa, places)| Value::Decimal(*mantissa, *places));
-                *self = Self::Mixed(before.chain([value]).collect());
-            }
-        }
-    }
-
-    fn into_column(self, kind: u8) -> Column {
-        match self {
-            Self::Decimals(mantissas, decimals) => Column::of_decimals(mantissas, decimals),
-            Self::Mixed(values) => column_of_texts(kind, &values),
-            Self::Skipped => Column::Skipped,
-        }
-    }
-}
-
-fn column_of_texts(kind: u8, values: &[Value<'_>]) -> Column {
-    let mut bytes = Vec::new();
-    let mut bounds = vec![0];
-    for value in values {
-        value.write(&mut bytes);
-        bounds.push(bytes.len());
-    }
-    let texts: Vec<&[u8]> = bounds.windows(2).map(|pair| &bytes[pair[0]..pair[1]]).collect();
-    if kind == NUMBER { Column::of_numbers(&texts) } else { Column::of_texts(&texts) }
 }
 
 impl Position {
@@ -348,33 +290,29 @@ impl<'s> Record<'s> {
     }
 }
 
-impl<'s> Value<'s> {
-    /// Reads the value for a slot of the template. It is the slot's own if there is no other.
-    fn read(reader: &mut Reader<'s>, slot: &Slot<'s>) -> Self {
-        let Some(head) = reader.integer() else { return Self::Text(slot.text) };
-        let rest = head >> TAG_BITS;
-        match head.to_le_bytes()[0] % (1 << TAG_BITS) {
-            TAG_SAME => Self::Text(slot.text),
-            TAG_TEXT => {
-                Self::Text(usize::try_from(rest).ok().and_then(|len| reader.take(len)).unwrap_or(slot.text))
-            }
-            places => Self::Decimal(unzigzag(rest), places),
+/// Reads the value for a slot of the template. It is the slot's own if there is no other.
+#[inline]
+fn read_value<'s>(reader: &mut Reader<'s>, slot: &Slot<'s>) -> Value<'s> {
+    let Some(head) = reader.integer() else { return Value::Text(slot.text) };
+    let rest = head >> TAG_BITS;
+    match head.to_le_bytes()[0] % (1 << TAG_BITS) {
+        TAG_SAME => Value::Text(slot.text),
+        TAG_TEXT => {
+            Value::Text(usize::try_from(rest).ok().and_then(|len| reader.take(len)).unwrap_or(slot.text))
         }
+        places => Value::Decimal(unzigzag(rest), places),
     }
+}
 
-    fn as_decimal(self) -> Option<(i64, u8)> {
-        match self {
-            Self::Decimal(mantissa, places) => Some((mantissa, places)),
-            Self::Text(text) => decimal(text),
-        }
+/// The stored form of a plain number with few decimals. No two texts have the same.
+#[inline]
+fn tagged_decimal(slot: &Slot<'_>) -> Option<u64> {
+    if slot.kind != NUMBER {
+        return None;
     }
-
-    fn write(self, out: &mut Vec<u8>) {
-        match self {
-            Self::Decimal(mantissa, places) => write_decimal(mantissa, places, out),
-            Self::Text(text) => out.extend_from_slice(text),
-        }
-    }
+    let (mantissa, places) = decimal(slot.text).filter(|(_, places)| *places < TAG_SAME)?;
+    // A mantissa has at most 18 digits, which leaves room for the tag.
+    Some(zigzag(mantissa) << TAG_BITS | u64::from(places))
 }
 
 impl<'s> Parts<'s> {
@@ -394,11 +332,11 @@ impl<'s> Encoder<'s> {
         let Position { mut time, mut offset, template, .. } = staged.end;
         let mut has_template = !staged.is_empty();
         if has_template {
-            self.template.split(&staged.bytes[template.0..template.1]);
+            self.set_template(&staged.bytes[template.0..template.1]);
         }
         for (row, estimated) in readings {
-            self.payload.split(&row.payload);
-            let is_template = !has_template || self.payload.skeleton != self.template.skeleton;
+            let is_template =
+                !has_template || !split_as(&row.payload, &self.template.skeleton, &mut self.slots);
             let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
             out.push(
                 flag(MEASURED, row.measured)
@@ -418,7 +356,7 @@ impl<'s> Encoder<'s> {
             }
             if is_template {
                 put_bytes(out, &row.payload);
-                std::mem::swap(&mut self.template, &mut self.payload);
+                self.set_template(&row.payload);
                 has_template = true;
             } else {
                 self.make_values();
@@ -427,19 +365,25 @@ impl<'s> Encoder<'s> {
         }
     }
 
+    fn set_template(&mut self, payload: &'s [u8]) {
+        self.template.split(payload);
+        self.template_decimals.clear();
+        self.template_decimals.extend(self.template.slots.iter().map(tagged_decimal));
+    }
+
     fn make_values(&mut self) {
         let out = &mut self.values;
         out.clear();
-        for (slot, known) in self.payload.slots.iter().zip(&self.template.slots) {
-            let number = (slot.kind == NUMBER).then(|| decimal(slot.text)).flatten();
-            if slot.text == known.text {
-                out.push(TAG_SAME);
-            } else if let Some((mantissa, places)) = number.filter(|(_, places)| *places < TAG_SAME) {
-                // A mantissa has at most 18 digits, which leaves room for the tag.
-                put_integer(out, zigzag(mantissa) << TAG_BITS | u64::from(places));
-            } else {
-                put_integer(out, (slot.text.len() as u64) << TAG_BITS | u64::from(TAG_TEXT));
-                out.extend_from_slice(slot.text);
+        let template = self.template.slots.iter().zip(&self.template_decimals);
+        for (slot, (known, known_decimal)) in self.slots.iter().zip(template) {
+            match tagged_decimal(slot) {
+                Some(number) if Some(number) == *known_decimal => out.push(TAG_SAME),
+                Some(number) => put_integer(out, number),
+                None if slot.text == known.text => out.push(TAG_SAME),
+                None => {
+                    put_integer(out, (slot.text.len() as u64) << TAG_BITS | u64::from(TAG_TEXT));
+                    out.extend_from_slice(slot.text);
+                }
             }
         }
     }

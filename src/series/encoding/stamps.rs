@@ -16,6 +16,8 @@
 //! revisions: column of offset - revised offset, or 0
 //! ```
 
+use std::ops::Range;
+
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 
 use crate::encoding::chunk::Row;
@@ -61,6 +63,13 @@ impl Stamps {
         self.measured.push(measured);
         push_unless_all_zero(&mut self.fractions_ns, before, fraction_ns);
         push_unless_all_zero(&mut self.revises, before, revises);
+    }
+
+    /// Adds some of the stamps of `other`.
+    pub fn extend_from(&mut self, other: &Self, range: Range<usize>) {
+        for at in range {
+            self.push_parts(other.offsets[at], other.measured[at], other.fraction_ns(at), other.revises(at));
+        }
     }
 
     pub fn fraction_ns(&self, at: usize) -> u32 {

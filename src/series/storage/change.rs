@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use gatewayd_base::hash_map::Map;
 use gatewayd_base::invariant::Sure as _;
 use gatewayd_store::StoreError;
 
-use crate::encoding::chunk::{self, Chunk, Row, Summary};
+use crate::encoding::chunk::{self, Chunk, Packed, Row, Summary};
 use crate::storage::database::{Rows, first_entry, get, last_entry, put, remove};
 use crate::storage::keys;
 use crate::storage::limits::Limits;
@@ -45,7 +46,7 @@ pub(crate) struct Outcome {
 /// One transaction's changes.
 pub(crate) struct Change<'s> {
     pub registry: &'s Registry,
-    pub tails: &'s BTreeMap<SeriesId, Tail>,
+    pub tails: &'s Map<SeriesId, Tail>,
     pub unwritten: &'s BTreeSet<SeriesId>,
     pub limits: &'s Limits,
     /// The bytes of chunks and staged readings that the file may hold.
@@ -246,7 +247,16 @@ impl Change<'_> {
         due: &[Row],
         estimated: Option<u32>,
     ) -> Result<(), StoreError> {
-        for packed in chunk::pack(due, estimated) {
+        self.add_packed(rows, id, chunk::pack(due, estimated))
+    }
+
+    pub fn add_packed(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        chunks: Vec<Packed>,
+    ) -> Result<(), StoreError> {
+        for packed in chunks {
             let from = keys::chunk(id, packed.start, 0);
             let to = keys::chunk(id, packed.start, u16::MAX);
             let last = last_entry(rows, &from, &to)?.and_then(|(key, _)| keys::read_chunk(&key));
@@ -259,7 +269,7 @@ impl Change<'_> {
             let key = keys::chunk(id, packed.start, number);
             self.index(rows, id, &key, packed.summary.offsets)?;
             put(rows, &key, &packed.bytes)?;
-            if let Some(start) = estimated {
+            if let Some(start) = packed.summary.estimated {
                 put(rows, &keys::estimated(start, &key), &[])?;
             }
             let extent = self.extent_mut(id);

@@ -6,12 +6,14 @@
 //! until one is full.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, READINGS_MAX, Row, Summary};
-use crate::encoding::staged::{self, Dated, Encoder};
+use crate::encoding::staged::{self, Dated, Encoder, Staged};
+use crate::encoding::table::Table;
 use crate::storage::change::{CHUNKS_MAX, Change, start_of};
 use crate::storage::database::{Rows, first_entry, last_entry, put};
 use crate::storage::keys;
@@ -95,7 +97,9 @@ impl<'s> Change<'s> {
         let firsts: Vec<u64> = parts.iter().map(|part| self.first_kept(part, halvings)).collect();
         let mut ends = vec![0; parts.len()];
         let mut dues = Vec::new();
-        for (id, tail) in self.tails {
+        let mut tails: Vec<_> = self.tails.iter().map(|(id, tail)| (*id, tail)).collect();
+        tails.sort_unstable_by_key(|(id, _)| *id);
+        for (id, tail) in &tails {
             let part = parts.iter().position(|part| part.collection == tail.collection);
             let Some((at, series)) = part.zip(self.registry.get(*id)) else {
                 continue;
@@ -142,16 +146,53 @@ impl<'s> Change<'s> {
 
     /// Packs the staged readings of a series into chunks, together with `due`, which come after them.
     pub fn pack(&mut self, rows: &mut Rows<'_>, id: SeriesId, due: &[Pending]) -> Result<(), StoreError> {
-        let mut all = Vec::new();
-        if let Some(series) = self.registry.get(id).filter(|series| !series.staged.is_empty())
-            && self.outcome.log.packed.insert(id)
-        {
-            all = staged::rows(series.staged.records());
-        }
-        all.extend(due.iter().map(|pending| (pending.row.clone(), pending.estimated)));
-        let Some(newest) = all.iter().max_by_key(|(row, _)| row.moment()).cloned() else { return Ok(()) };
+        let none = Staged::default();
+        let staged = match self.registry.get(id) {
+            Some(Series { staged, .. }) if !staged.is_empty() && self.outcome.log.packed.insert(id) => staged,
+            _ => &none,
+        };
+        let newest_due = due.iter().max_by_key(|pending| pending.row.moment()).map(dated);
+        let newest = staged.newest_dated().into_iter().chain(newest_due).max_by_key(|(row, _)| row.moment());
+        let Some(newest) = newest else { return Ok(()) };
         let is_last = self.follows_chunks(id, &newest.0);
-        let offset_end = all.last().map_or(0, |(row, _)| row.offset + 1);
+        match start_if_plain(staged, due).filter(|start| *start >= self.extent(id).last) {
+            Some(start) => self.append(rows, id, start, staged, due)?,
+            None => self.pack_rows(rows, id, rows_of(staged, due))?,
+        }
+        let last_offset = due.last().map_or(staged.offsets.1, |last| last.row.offset);
+        let extent = self.extent_mut(id);
+        extent.offset_end = extent.offset_end.max(last_offset + 1);
+        if newest.0.time == extent.last {
+            self.state_mut(id).newest = copy_to_keep(newest).filter(|_| is_last).map(Box::new);
+        }
+        Ok(())
+    }
+
+    /// Packs plain readings from `start` on, which follow all chunks. If they are alike, they never become rows.
+    fn append(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        start: i64,
+        staged: &Staged,
+        due: &[Pending],
+    ) -> Result<(), StoreError> {
+        let before = self.take_chunks_before(rows, id, start, staged.readings as usize + due.len(), None)?;
+        let due_rows: Vec<&Row> = due.iter().map(|pending| &pending.row).collect();
+        let Some(table) = Table::of(&before, staged, &due_rows) else {
+            let new = rows_of(staged, due).into_iter().map(|(row, _)| row);
+            return self.add_joined(rows, id, &before, new, None);
+        };
+        runs(&table.times, self.span_max(id)).try_for_each(|run| self.add_packed(rows, id, table.pack(run)))
+    }
+
+    /// Packs readings of any kind, which are in the order of their offsets.
+    fn pack_rows(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        mut all: Vec<Dated>,
+    ) -> Result<(), StoreError> {
         if all.iter().any(|(row, _)| row.revises != 0) {
             drop_revised(&mut all);
             self.revise_chunks(rows, id, &mut all)?;
@@ -160,11 +201,6 @@ impl<'s> Change<'s> {
             let others = all.extract_if(.., |(_, start)| *start != estimated).collect();
             let alike = std::mem::replace(&mut all, others).into_iter();
             self.merge(rows, id, alike.map(|(row, _)| row).collect(), estimated)?;
-        }
-        let extent = self.extent_mut(id);
-        extent.offset_end = extent.offset_end.max(offset_end);
-        if newest.0.time == extent.last {
-            self.state_mut(id).newest = copy_to_keep(newest).filter(|_| is_last).map(Box::new);
         }
         Ok(())
     }
@@ -234,27 +270,38 @@ impl<'s> Change<'s> {
             };
             let before = |key: &[u8]| rest.as_slice().partition_point(|row| row.time < start_of(key)).max(1);
             let count = next.map_or_else(|| rest.len(), |(key, _)| before(&key));
-            let mut all = self.take_chunks_before(rows, id, first, count, estimated)?;
-            all.extend(rest.by_ref().take(count));
-            all.sort_by_key(|row| (row.time, row.offset));
-            for run in runs(&all, self.span_max(id)) {
-                self.add(rows, id, run, estimated)?;
-            }
+            let before = self.take_chunks_before(rows, id, first, count, estimated)?;
+            self.add_joined(rows, id, &before, rest.by_ref().take(count), estimated)?;
         }
         Ok(())
     }
 
-    /// Removes the chunks that `count` new readings from `time` on take along, and returns their readings: a
+    /// Adds the readings of chunks that were taken along, together with new ones.
+    fn add_joined(
+        &mut self,
+        rows: &mut Rows<'_>,
+        id: SeriesId,
+        taken: &[Chunk],
+        new: impl Iterator<Item = Row>,
+        estimated: Option<u32>,
+    ) -> Result<(), StoreError> {
+        let mut all: Vec<Row> = taken.iter().flat_map(Chunk::rows).chain(new).collect();
+        all.sort_by_key(|row| (row.time, row.offset));
+        let times: Vec<i64> = all.iter().map(|row| row.time).collect();
+        runs(&times, self.span_max(id)).try_for_each(|run| self.add(rows, id, &all[run], estimated))
+    }
+
+    /// Removes the chunks that `count` new readings from `time` on take along, and returns them in order: a
     /// chunk that reaches beyond `time`, and open ones that are small enough.
     fn take_chunks_before(
         &mut self,
         rows: &mut Rows<'_>,
         id: SeriesId,
         time: i64,
-        count: usize,
+        mut count: usize,
         estimated: Option<u32>,
-    ) -> Result<Vec<Row>, StoreError> {
-        let mut taken: Vec<Row> = Vec::new();
+    ) -> Result<Vec<Chunk>, StoreError> {
+        let mut taken: Vec<Chunk> = Vec::new();
         for step in 0..TAKEN_MAX {
             let found = last_entry(rows, &keys::chunk(id, i64::MIN, 0), &keys::chunk(id, time, u16::MAX))?;
             let Some((key, bytes)) = found.filter(|(_, bytes)| !chunk::is_old(bytes)) else { break };
@@ -266,9 +313,9 @@ impl<'s> Change<'s> {
             let age = time.saturating_sub(start);
             let is_open =
                 summary.readings < READINGS_MAX && bytes.len() < OPEN_BYTES_MAX && age < self.span_max(id);
-            let is_small =
-                step < self.eager_chunks || summary.readings <= 2 * (count + taken.len()) + SMALL_READINGS;
-            let is_apart = taken.first().is_some_and(|next| ends_in_silence(start, summary, next.time));
+            let is_small = step < self.eager_chunks || summary.readings <= 2 * count + SMALL_READINGS;
+            let next = taken.first().and_then(|next| next.times.first());
+            let is_apart = next.is_some_and(|next| ends_in_silence(start, summary, *next));
             // After `CHUNKS_MAX` repacked chunks, late readings get chunks of their own, which overlap one
             // stored chunk each.
             let is_repacked = step == 0 && age < summary.span && (is_open || self.repacked < CHUNKS_MAX);
@@ -280,7 +327,8 @@ impl<'s> Change<'s> {
                 break;
             };
             self.remove_chunk(rows, id, &key, bytes.len(), summary)?;
-            taken.splice(..0, chunk.rows());
+            count += chunk.len();
+            taken.insert(0, chunk);
             if !is_open {
                 self.repacked += 1;
                 break;
@@ -317,6 +365,27 @@ fn payload_bytes(readings: &[Pending]) -> usize {
     readings.iter().map(|pending| pending.row.payload.len()).sum()
 }
 
+fn dated(pending: &Pending) -> Dated {
+    (pending.row.clone(), pending.estimated)
+}
+
+fn rows_of(staged: &Staged, due: &[Pending]) -> Vec<Dated> {
+    let mut all = staged::rows(staged.records());
+    all.extend(due.iter().map(dated));
+    all
+}
+
+/// The earliest time of these readings if they are plain: none is a revision or has an estimated time, and they are
+/// few enough to be taken apart at once.
+fn start_if_plain(staged: &Staged, due: &[Pending]) -> Option<i64> {
+    let are_plain = staged.revisions == 0
+        && !staged.has_estimates
+        && due.iter().all(|pending| pending.row.revises == 0 && pending.estimated.is_none())
+        && payload_bytes(due) <= STAGED_PAYLOAD_BYTES_MAX;
+    let staged_start = (!staged.is_empty()).then_some(staged.times.0);
+    due.iter().map(|pending| pending.row.time).chain(staged_start).min().filter(|_| are_plain)
+}
+
 /// Leaves only the last version of each reading. They are in the order of their offsets.
 fn drop_revised(all: &mut Vec<Dated>) {
     let mut seen = BTreeSet::new();
@@ -340,19 +409,23 @@ fn ends_in_silence(start: i64, summary: Summary, next: i64) -> bool {
     gap > GAP_MS && gap / GAP_FACTOR > usual
 }
 
-/// Cuts readings, which are in order, where they would span `span_max` and at unusual silences.
-fn runs(mut rows: &[Row], span_max: i64) -> impl Iterator<Item = &[Row]> {
+/// Cuts times, which are in order, where they would span `span_max` and at unusual silences.
+fn runs(all: &[i64], span_max: i64) -> impl Iterator<Item = Range<usize>> {
+    let mut start = 0;
     std::iter::from_fn(move || {
-        let first = rows.first()?.time;
-        let gap = |at: usize| Some(rows.get(at)?.time.saturating_sub(rows.get(at.checked_sub(1)?)?.time));
+        let times = &all[start..];
+        let first = *times.first()?;
+        let gap = |at: usize| Some(times.get(at)?.saturating_sub(*times.get(at.checked_sub(1)?)?));
         let is_silence = |at: usize| {
             let is_much_shorter = |other: usize| {
                 gap(other).is_some_and(|other| Some(other.saturating_mul(GAP_FACTOR)) < gap(at))
             };
             gap(at) > Some(GAP_MS) && (is_much_shorter(at - 1) || is_much_shorter(at + 1))
         };
-        let end =
-            (1..rows.len()).find(|at| rows[*at].time.saturating_sub(first) >= span_max || is_silence(*at));
-        rows.split_off(..end.unwrap_or(rows.len()))
+        let count =
+            (1..times.len()).find(|at| times[*at].saturating_sub(first) >= span_max || is_silence(*at));
+        let run = start..start + count.unwrap_or(times.len());
+        start = run.end;
+        Some(run)
     })
 }

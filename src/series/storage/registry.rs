@@ -251,7 +251,8 @@ impl Registry {
         self.totals.get(collection)?.shared.filter(|shared| *shared < id)
     }
 
-    fn find(&mut self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
+    /// The series of this origin, or the shared one for `None`.
+    pub fn find(&mut self, collection: &str, origin: Option<&Origin>) -> Option<SeriesId> {
         self.set_name(collection, origin);
         self.by_name.get(&self.name[..]).copied()
     }

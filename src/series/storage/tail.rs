@@ -1,6 +1,7 @@
 //! Adds a reading to the tail of its series: decides its time, leaves out a repeat, makes a revision, and assigns
 //! its offset.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -116,13 +117,14 @@ impl Tail {
         self.indexes = None;
     }
 
-    /// The tail without the readings of messages before this sequence; `None` when that leaves none.
-    pub fn without_before(mut self, sequence: u64) -> Option<Self> {
-        self.readings.last().filter(|last| last.sequence >= sequence)?;
-        if self.readings[0].sequence < sequence {
+    /// Drops the readings of messages before this sequence. False when the whole tail is to be dropped instead.
+    pub fn keep_from(&mut self, sequence: u64) -> bool {
+        let has_later = self.readings.last().is_some_and(|last| last.sequence >= sequence);
+        if has_later && self.readings[0].sequence < sequence {
             self.retain(|pending| pending.sequence >= sequence);
+            Arc::make_mut(&mut self.readings).shrink_to_fit();
         }
-        Some(self)
+        has_later
     }
 
     fn push(&mut self, pending: Pending) {
@@ -152,25 +154,38 @@ impl SeriesStore {
     /// As [`SeriesStore::push_message`], for readings that are made one by one, each with its fraction.
     pub fn push_each(&mut self, readings: impl Iterator<Item = (Reading, u32)>, twins: Twins) {
         let count = readings.size_hint().0;
-        let mut readings = readings.peekable();
-        let Some((first, _)) = readings.peek() else { return };
-        let rules = self.rules(&first.collection);
-        let mut arrival = Arrival::new(twins, count, self.stream_end(&first.collection));
+        let rules = OnceCell::new();
+        let mut arrival = None;
         for (reading, fraction_ns) in readings {
-            self.push_reading(reading, fraction_ns, rules, &mut arrival);
+            let begin = || Arrival::new(twins, count, self.stream_end(&reading.collection));
+            let arrival = arrival.get_or_insert_with(begin);
+            self.push_reading(reading, fraction_ns, &rules, arrival);
         }
     }
 
-    fn push_reading(&mut self, reading: Reading, fraction_ns: u32, rules: Rules, arrival: &mut Arrival) {
+    /// `rules` has those of the collection, once a reading of the message has needed them.
+    fn push_reading(
+        &mut self,
+        reading: Reading,
+        fraction_ns: u32,
+        rules: &OnceCell<Rules>,
+        arrival: &mut Arrival,
+    ) {
+        let rules = |store: &Self| *rules.get_or_init(|| store.rules(&reading.collection));
         let fraction_ns = self.repeats.begin_reading(&reading.collection, fraction_ns, arrival);
         let is_estimate = fraction_ns & ESTIMATED_ELSEWHERE != 0;
         let fraction_ns = fraction_ns & !ESTIMATED_ELSEWHERE;
-        let earliest_ms = self.earliest_under(rules, reading.time).filter(|_| !is_estimate);
-        if let Some(time) = reading.measured_at.filter(|time| Some(*time) < earliest_ms) {
+        if let Some(time) = reading.measured_at
+            && !is_estimate
+            && Some(time) < self.earliest_under(rules(self), reading.time)
+        {
             self.count_expired(&reading, time);
             return;
         }
-        let (mut id, identity) = self.series_of(&reading, rules.series_max);
+        let (mut id, identity) = match self.registry.find(&reading.collection, Some(&reading.origin)) {
+            Some(id) => (id, None),
+            None => self.series_of(&reading, rules(self).series_max),
+        };
         let (time, estimated) = self.time_of(&reading);
         // No start has the number 0, so its estimates are never corrected.
         let estimated = if is_estimate { Some(0) } else { estimated };

@@ -116,6 +116,16 @@ pub(crate) fn split<'a>(payload: &'a [u8], skeleton: &mut Vec<u8>, slots: &mut V
     slots.push(Slot { kind: WHOLE, text: payload });
 }
 
+/// Takes the values out of a payload, if [`split`] would give it this skeleton.
+pub(crate) fn split_as<'a>(payload: &'a [u8], skeleton: &[u8], slots: &mut Vec<Slot<'a>>) -> bool {
+    if !matches!(skeleton, [WHOLE]) {
+        return split_along(payload, skeleton, slots);
+    }
+    let mut own = Vec::new();
+    split(payload, &mut own, slots);
+    own == skeleton
+}
+
 /// Appends the payload of a skeleton. `write` appends the value of the slot with the given number.
 pub(crate) fn join(skeleton: &[u8], out: &mut Vec<u8>, mut write: impl FnMut(usize, &mut Vec<u8>)) {
     let mut slot = 0;
@@ -167,7 +177,7 @@ pub fn check(text: &str) -> Result<(), Malformed> {
 
 /// Walks through a JSON text and calls `value` with each scalar's kind and range. Returns false when `value`
 /// stopped it.
-fn scan(text: &str, value: &mut dyn FnMut(u8, usize, usize) -> bool) -> Result<bool, Malformed> {
+fn scan(text: &str, value: &mut impl FnMut(u8, usize, usize) -> bool) -> Result<bool, Malformed> {
     let bytes = text.as_bytes();
     if bytes.len() > DOCUMENT_BYTES_MAX {
         return Err(Malformed::Large);
@@ -242,6 +252,7 @@ fn skip_white_space(bytes: &[u8], mut at: usize) -> usize {
 }
 
 /// Steps over a member's name and the colon; returns where its value begins.
+#[inline]
 fn key(bytes: &[u8], at: usize) -> Result<usize, Malformed> {
     if bytes.get(at) != Some(&b'"') {
         return Err(Malformed::Syntax(at));
@@ -253,19 +264,24 @@ fn key(bytes: &[u8], at: usize) -> Result<usize, Malformed> {
     Ok(skip_white_space(bytes, end + 1))
 }
 
+/// The kind and the end of the value at `at`. A call would cost as much as reading a short number.
+#[inline(always)]
 fn scalar(bytes: &[u8], at: usize) -> Result<(u8, usize), Malformed> {
     match bytes.get(at) {
-        Some(b'"') => Ok((STRING, string(bytes, at)?)),
         Some(b'-' | b'0'..=b'9') => Ok((NUMBER, number(bytes, at)?)),
-        _ => {
-            let rest = bytes.get(at..).unwrap_or_default();
-            let word = ["true", "false", "null"].into_iter().find(|word| rest.starts_with(word.as_bytes()));
-            word.map(|word| (WORD, at + word.len())).ok_or(Malformed::Syntax(at))
-        }
+        Some(b'"') => Ok((STRING, string(bytes, at)?)),
+        _ => Ok((WORD, word(bytes, at)?)),
     }
 }
 
+fn word(bytes: &[u8], at: usize) -> Result<usize, Malformed> {
+    let rest = bytes.get(at..).unwrap_or_default();
+    let word = ["true", "false", "null"].into_iter().find(|word| rest.starts_with(word.as_bytes()));
+    word.map(|word| at + word.len()).ok_or(Malformed::Syntax(at))
+}
+
 /// Returns the position after the string that begins at `at`.
+#[inline]
 fn string(bytes: &[u8], at: usize) -> Result<usize, Malformed> {
     let mut at = at + 1;
     loop {
@@ -288,6 +304,7 @@ fn string(bytes: &[u8], at: usize) -> Result<usize, Malformed> {
     }
 }
 
+#[inline(always)]
 fn number(bytes: &[u8], at: usize) -> Result<usize, Malformed> {
     let digits = |mut at: usize| {
         let from = at;
@@ -396,6 +413,11 @@ mod tests {
                 for payload in [[head, &[byte], rest].concat(), [head, &[byte], behind].concat(), head.into()]
                 {
                     assert_eq!(after(before, &payload), after(b"", &payload), "{}", payload.escape_ascii());
+                    let (skeleton, _) = after(b"", before);
+                    assert_eq!(
+                        split_as(&payload, &skeleton, &mut Vec::new()),
+                        after(b"", &payload).0 == skeleton
+                    );
                 }
             }
         }

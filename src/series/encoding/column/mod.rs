@@ -2,11 +2,13 @@
 //!
 //! The first byte of a stored column is its kind. `numbers` and `texts` describe the bytes that follow.
 
+mod draft;
 mod numbers;
 mod texts;
 
 use gatewayd_base::message::record::Reader;
 
+pub(crate) use draft::{Draft, Value};
 use numbers::Numbers;
 pub(crate) use numbers::{decimal, write_decimal};
 pub(crate) use texts::Texts;
@@ -33,11 +35,6 @@ impl Column {
     /// The column of these numbers as written.
     pub fn of_numbers(texts: &[&[u8]]) -> Self {
         Self::Numbers(Numbers::of(texts))
-    }
-
-    /// The column of these mantissas, each with its number of decimals.
-    pub fn of_decimals(mantissas: Vec<i64>, decimals: Vec<u8>) -> Self {
-        Self::Numbers(Numbers::of_mantissas(mantissas, decimals))
     }
 
     /// The column of these texts.
@@ -209,15 +206,31 @@ mod tests {
     #[test]
     fn hostile_bytes_never_panic_nor_grow() {
         let mut random = Random::new(10);
-        let texts: Vec<&[u8]> = vec![b"1.5", b"2.25", b"1e5", b"3"];
-        let mut whole = Vec::new();
-        Column::of_numbers(&texts).put(&mut whole);
-        Column::of_texts(&texts).put(&mut whole);
-        for _ in 0..50_000 {
+        let columns = [
+            Column::of_numbers(&[b"1.5", b"2.25", b"1e5", b"3"]),
+            Column::of_numbers(&[b"0.12345678901234566", b"1234567.25", b"98765432.5", b"0.5"]),
+            Column::of_texts(&[b"open", b"shut", b"open", b"open"]),
+            Column::of_texts(&[b"door1", b"door2", b"door33", b"gate"]),
+        ];
+        let wholes = columns.map(|column| {
+            let mut whole = Vec::new();
+            column.put(&mut whole);
+            assert!(matches!(read_all(&whole, 4), (1, 1..)), "it is read, and its heap is counted");
+            whole
+        });
+        assert_eq!(
+            wholes.each_ref().map(|whole| whole[0]),
+            [KIND_DECIMALS, KIND_FLOATS, KIND_DICTIONARY, KIND_FRONT_CODED]
+        );
+        for whole in wholes.iter().cycle().take(50_000) {
             let mut bytes = whole.clone();
             for _ in 0..=random.below(4) {
                 let at = below(&mut random, bytes.len() as u64);
                 bytes[at] = u8::try_from(random.below(256)).unwrap();
+                // One changed byte seldom makes a large length.
+                if random.below(4) == 0 {
+                    bytes.splice(at..at, vec![0xff; below(&mut random, 10)]);
+                }
             }
             let (_, heap_bytes) = read_all(&bytes, 4);
             assert!(heap_bytes < 4096, "{heap_bytes} bytes of heap for {bytes:?}");

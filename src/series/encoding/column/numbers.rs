@@ -59,32 +59,27 @@ pub(crate) struct Numbers {
 }
 
 /// Mantissa and decimals of a number's text, if it is written as a plain decimal.
+#[inline]
 pub(crate) fn decimal(text: &[u8]) -> Option<(i64, u8)> {
     let (negative, digits) = match text.split_first() {
         Some((b'-', rest)) => (true, rest),
         _ => (false, text),
     };
-    if digits.len() > DIGITS_MAX + 1 {
-        return None;
-    }
     let mut mantissa = 0i64;
-    let mut decimals = None;
-    let mut count = 0;
-    for byte in digits {
+    let mut point = None;
+    for (at, byte) in digits.iter().enumerate() {
         match byte {
-            b'0'..=b'9' if count < DIGITS_MAX => {
-                mantissa = mantissa * 10 + i64::from(byte - b'0');
-                count += 1;
-                decimals = decimals.map(|decimals: u8| decimals + 1);
-            }
-            b'.' if decimals.is_none() => decimals = Some(0),
+            // It wraps only with too many digits, which are refused below.
+            b'0'..=b'9' => mantissa = mantissa.wrapping_mul(10).wrapping_add(i64::from(byte - b'0')),
+            b'.' if point.is_none() => point = Some(at),
             _ => return None,
         }
     }
-    if negative && mantissa == 0 {
+    if digits.len() > DIGITS_MAX + usize::from(point.is_some()) || (negative && mantissa == 0) {
         return None;
     }
-    Some((if negative { -mantissa } else { mantissa }, decimals.unwrap_or(0)))
+    let places = u8::try_from(point.map_or(0, |point| digits.len() - point - 1)).ok()?;
+    Some((if negative { -mantissa } else { mantissa }, places))
 }
 
 /// The shortest text of `value`, with `.0` for whole numbers when `pointed`.
@@ -97,11 +92,26 @@ const fn power(exponent: u8) -> Option<i64> {
     10i64.checked_pow(exponent as u32)
 }
 
+impl Decimals {
+    /// The mantissa and the decimals that the number at this position was written with.
+    #[inline]
+    fn as_written(&self, at: usize, mantissa: i64) -> (i64, u8) {
+        let own = |decimals: &[i64]| u8::try_from(decimals.get(at).copied().unwrap_or(0)).unwrap_or(0);
+        let (most, places) = match self {
+            Self::Same(most) => return (mantissa, *most),
+            Self::Each(decimals) => return (mantissa, own(decimals)),
+            Self::Fewest { least, most } => (*most, fewest(mantissa, *least, *most)),
+            Self::EachScaled { most, decimals } => (*most, own(decimals).min(*most)),
+        };
+        (unscaled(mantissa, most, places), places)
+    }
+}
+
 impl Numbers {
     pub fn of(texts: &[&[u8]]) -> Self {
         let scaled = Self::of_decimals(texts);
         // Floats are tried where decimals do not line up.
-        let uneven = matches!(&scaled.values, Values::Scaled(Decimals::Each(_), _));
+        let uneven = scaled.is_uneven();
         if !uneven && scaled.exceptions.len() * 8 <= texts.len() {
             return scaled;
         }
@@ -116,6 +126,18 @@ impl Numbers {
     pub fn of_mantissas(mantissas: Vec<i64>, decimals: Vec<u8>) -> Self {
         let values = Self::scale(mantissas, decimals);
         Self { values, exceptions: Vec::new(), exception_texts: Texts::of(&[]) }
+    }
+
+    /// True when the mantissas are too large to be scaled to the same number of decimals.
+    pub const fn is_uneven(&self) -> bool {
+        matches!(&self.values, Values::Scaled(Decimals::Each(_), _))
+    }
+
+    /// The [`decimal`] of each number, if all are held as such.
+    pub fn plain_decimals(&self) -> Option<impl Iterator<Item = (i64, u8)>> {
+        let Values::Scaled(decimals, mantissas) = &self.values else { return None };
+        let all = mantissas.iter().enumerate().map(|(at, mantissa)| decimals.as_written(at, *mantissa));
+        self.exceptions.is_empty().then_some(all)
     }
 
     fn of_decimals(texts: &[&[u8]]) -> Self {
@@ -252,21 +274,8 @@ impl Numbers {
                 out.extend_from_slice(float_text(value, *pointed).as_bytes());
             }
             Values::Scaled(decimals, mantissas) => {
-                let mantissa = mantissas.get(at).copied().unwrap_or(0);
-                let places =
-                    |decimals: &[i64]| u8::try_from(decimals.get(at).copied().unwrap_or(0)).unwrap_or(0);
-                match decimals {
-                    Decimals::Same(most) => write_decimal(mantissa, *most, out),
-                    Decimals::Each(each) => write_decimal(mantissa, places(each), out),
-                    Decimals::Fewest { least, most } => {
-                        let places = fewest(mantissa, *least, *most);
-                        write_decimal(unscaled(mantissa, *most, places), places, out);
-                    }
-                    Decimals::EachScaled { most, decimals } => {
-                        let places = places(decimals).min(*most);
-                        write_decimal(unscaled(mantissa, *most, places), places, out);
-                    }
-                }
+                let (mantissa, places) = decimals.as_written(at, mantissas.get(at).copied().unwrap_or(0));
+                write_decimal(mantissa, places, out);
             }
         }
     }
@@ -391,6 +400,12 @@ fn scaled_value(mantissa: i64, places: u8) -> f64 {
     }
     // Both are exact up to 2^53 and 10^22, so the quotient is the number nearest to the decimal text.
     mantissa as f64 / POWERS[usize::from(places)]
+}
+
+/// The bytes that [`write_decimal`] would append.
+pub(super) fn decimal_bytes(mantissa: i64, places: u8) -> usize {
+    let digits = (mantissa.unsigned_abs() | 1).ilog10().max(places.into()) as usize + 1;
+    usize::from(mantissa < 0) + digits + usize::from(places > 0)
 }
 
 /// Appends `mantissa` with a point before its last `places` digits.

@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::ids::RowKey;
 use gatewayd_store::{Disk, StoreError};
 
@@ -123,7 +124,7 @@ pub struct SeriesStore {
     pub(super) registry: Registry,
     /// Series whose record is not on flash.
     pub(super) unwritten: BTreeSet<SeriesId>,
-    pub(super) tails: BTreeMap<SeriesId, Tail>,
+    pub(super) tails: Map<SeriesId, Tail>,
     log: StagingLog,
     /// The number of the last transaction that is on flash.
     last_transaction: u64,
@@ -178,6 +179,7 @@ impl SeriesStore {
     pub fn open(disk: Arc<dyn Disk>, mut options: SeriesOptions) -> Result<(Self, OpenReport), StoreError> {
         let mut store = Self {
             registry: Registry::new(options.seed),
+            tails: hash_map::map(options.seed),
             repeats: Repeats::new(options.seed),
             starts: Starts::new(options.start),
             unwritten_start: None,
@@ -189,7 +191,6 @@ impl SeriesStore {
             extend_to_cap: false,
             file: None,
             unwritten: BTreeSet::new(),
-            tails: BTreeMap::new(),
             last_transaction: 0,
             unsure: None,
             failed: None,
@@ -227,12 +228,9 @@ impl SeriesStore {
     /// Drops a collection's readings before `sequence` from the tails: they are stored by now, or lost to a
     /// bound.
     pub fn forget(&mut self, collection: &str, sequence: u64) {
-        let rest = |(id, tail): (SeriesId, Tail)| {
-            let is_meant = *tail.collection == *collection;
-            Some((id, tail.without_before(if is_meant { sequence } else { 0 })?))
-        };
-        // A flush ends most tails, and building a map is cheaper than removing its entries one by one.
-        self.tails = std::mem::take(&mut self.tails).into_iter().filter_map(rest).collect();
+        // About as many tails will begin again, so the map keeps room for them.
+        self.tails.shrink_to(2 * self.tails.len());
+        self.tails.retain(|_, tail| *tail.collection != *collection || tail.keep_from(sequence));
     }
 
     /// Readings of one collection in memory.
