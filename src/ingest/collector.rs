@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use gatewayd_base::hash_map::fingerprint;
+use gatewayd_base::hash_map::{Map, fingerprint};
 use gatewayd_series::{ESTIMATED_ELSEWHERE, EstimatedBy, Origin, Reading, SeriesStore, Twins};
 
 use super::binary::Layouts;
@@ -18,7 +18,7 @@ pub use super::lane::{Example, Lane};
 use super::points::{Point, Points};
 use super::route::{PayloadFormat, Route};
 use super::sparkplug::{self, Births};
-use super::{DATABASE_TOPICS, import, is_write_to};
+use super::{DATABASE_TOPICS, import, is_write_to, verbatim};
 
 /// Topics whose tags are remembered.
 const TOPICS_MAX: usize = 4096;
@@ -71,8 +71,8 @@ pub struct Collector {
     records: Vec<Record>,
     /// At most one for each route, by its position.
     warnings: BTreeMap<usize, String>,
-    /// With their collections, by the fingerprint of collection and topic. Topics begin alike and are slow to order.
-    origins: BTreeMap<u64, (Arc<str>, Routed)>,
+    /// With their collections, by the fingerprint of collection and topic.
+    origins: Map<u64, (Arc<str>, Routed)>,
     births: Births,
     /// Bytes of the origins.
     origins_bytes: usize,
@@ -89,7 +89,7 @@ impl Collector {
             routes,
             layouts: Layouts::new(),
             births: Births::default(),
-            origins: BTreeMap::new(),
+            origins: Map::default(),
             origins_bytes: 0,
             lanes: BTreeMap::new(),
             malformed: BTreeMap::new(),
@@ -126,22 +126,33 @@ impl Collector {
 
     /// Makes readings of a message and gives them to the store.
     pub fn take(&mut self, taken: Taken, store: &mut SeriesStore) {
-        self.take_and_show(&taken, store, &mut |_| {});
+        self.take_showing(taken, store, &mut |_| {});
     }
 
     /// As [`Collector::take`], and calls `show` with each reading first.
     pub fn take_and_show(&mut self, taken: &Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
-        if import::is_import(taken) {
-            store.push_each(
-                import::readings(taken, &self.routes).inspect(|(of, _)| show(of)),
-                import::twins(taken),
-            );
+        self.take_showing(taken.clone(), store, show);
+    }
+
+    /// As [`Collector::take_and_show`], for a message whose payload the store may keep.
+    #[doc(hidden)]
+    pub fn take_showing(&mut self, taken: Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
+        if import::is_import(&taken) {
+            let readings = import::readings(&taken, &self.routes).inspect(|(of, _)| show(of));
+            store.push_each(readings, import::twins(&taken));
             return;
         }
-        let (origin, route) = self.origin_of_message(taken);
+        let (origin, route) = self.origin_of_message(&taken);
         let own_route = route.map(|at| &self.routes[at]);
-        let twins = twins(taken, own_route);
-        let mut decoder = Decoder::new(taken, own_route, &self.layouts, origin);
+        let twins = twins(&taken, own_route);
+        if own_route.is_some_and(|route| verbatim::applies(&taken, route, &self.layouts, &origin)) {
+            self.note(&taken, route, &[]);
+            let (reading, fraction_ns) = verbatim::reading(taken, origin);
+            show(&reading);
+            store.push_each(std::iter::once((reading, fraction_ns)), twins);
+            return;
+        }
+        let mut decoder = Decoder::new(&taken, own_route, &self.layouts, origin);
         let pushed =
             decoder.points().map(|points| store.push_each(points.inspect(|(of, _)| show(of)), twins));
         let faults = if pushed.is_some() {
@@ -153,7 +164,7 @@ impl Collector {
             store.push_message(readings, &fractions_ns, twins);
             faults
         };
-        self.note(taken, route, &faults);
+        self.note(&taken, route, &faults);
     }
 
     /// The collections that take a message, in the order of their routes.
@@ -242,7 +253,7 @@ impl Collector {
     fn origin(&mut self, collection: &Arc<str>, topic: &str) -> Routed {
         let key = fingerprint((collection, topic));
         if let Some((its_collection, routed @ (origin, _))) = self.origins.get(&key)
-            && its_collection == collection
+            && (Arc::ptr_eq(its_collection, collection) || its_collection == collection)
             && *origin.topic == *topic
         {
             return routed.clone();
@@ -278,7 +289,7 @@ impl Collector {
 
     /// What the log is to say since the last call. It has no part of any payload.
     pub fn take_warnings(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.warnings).into_values().collect()
+        std::iter::from_fn(|| self.warnings.pop_first()).map(|(_, warning)| warning).collect()
     }
 
     fn note(&mut self, taken: &Taken, route: Option<usize>, faults: &[Noted]) {

@@ -63,13 +63,19 @@ pub(super) fn strings_with_comma(
     json: &str,
     decimal: Decimal,
 ) -> impl Iterator<Item = (Range<usize>, String)> {
-    // Most documents have no comma between two digits, and cost only this one pass.
-    let is_candidate = |three: &[u8]| matches!(three, [b'0'..=b'9', b',', b'0'..=b'9']);
-    let has_candidate = json.as_bytes().windows(3).any(is_candidate);
-    strings(if has_candidate { json } else { "" }).filter_map(move |range| {
+    strings(if has_comma_in_digits(json.as_bytes()) { json } else { "" }).filter_map(move |range| {
         let is_name = json.get(range.end..)?.trim_start().starts_with(':');
         let inside = json.get(range.start + 1..range.end - 1)?;
         if is_name { None } else { Some((range, number_with_comma(inside, decimal)?)) }
+    })
+}
+
+/// Whether a comma stands between two digits. Most documents have none, and a pass without a branch looks at many bytes
+/// at once.
+fn has_comma_in_digits(text: &[u8]) -> bool {
+    let from = |at: usize| text.get(at..).unwrap_or_default();
+    text.iter().zip(from(1)).zip(from(2)).fold(false, |has, ((before, byte), after)| {
+        has | (before.is_ascii_digit() & (*byte == b',') & after.is_ascii_digit())
     })
 }
 

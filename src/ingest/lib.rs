@@ -25,6 +25,7 @@ mod sparkplug;
 mod tags;
 mod text;
 mod time;
+mod verbatim;
 
 pub use collector::{Collector, Lane, Taken, fault};
 pub use decoder::Decoded;

@@ -193,7 +193,7 @@ impl SeriesWorker {
     pub fn handle(&mut self, request: SeriesRequest, show: &mut dyn FnMut(&Reading)) {
         match (request, &mut self.state) {
             (SeriesRequest::Take(taken), SeriesState::Serving(store)) => {
-                self.collector.take_and_show(&taken, store, show);
+                self.collector.take_showing(taken, store, show);
                 for warning in self.collector.take_warnings() {
                     self.notices.push(Notice::warning(warning));
                 }
