@@ -70,7 +70,7 @@ pub use services::readings::collections::{
     LogState, check_series_transaction, collection_rules, default_limits, reconcile_series,
     reconcile_series_age, series_options,
 };
-pub use services::readings::{Readings, SeriesRequest};
+pub use services::readings::{Readings, SeriesBatch, SeriesRequest};
 pub use services::rules::RuleService;
 pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSource, Workers};
 pub use services::{ServiceContext, ServiceEvent, Services};

@@ -147,7 +147,7 @@ impl Rounds {
         while let Some(request) = self.next_backlog_request(now) {
             core.store().backlog(request);
         }
-        let readings = core.gateway_mut().series_requests(now);
+        let readings = core.gateway_mut().series_batch(now);
         if !readings.is_empty() {
             core.series().request(readings);
         }

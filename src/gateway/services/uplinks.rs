@@ -1,12 +1,14 @@
 //! Uplinks as a service, and the choice of the link for each protocol.
 
+use std::sync::Arc;
+
 use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker};
 use gatewayd_codec::batch::ID_HEADER;
 use gatewayd_config::uplink::Protocol;
 use gatewayd_documents::{Problem, UplinkStatus};
-use gatewayd_ingest::{Forwarded, Taken};
+use gatewayd_ingest::Forwarded;
 use gatewayd_uplink::link::amqp10::Amqp10Link;
 use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
@@ -36,10 +38,13 @@ pub(super) fn forwarded(message: &Message) -> Option<Forwarded> {
 }
 
 /// Marks a forwarded message whose identifier is new to its collection.
-pub(super) fn mark_if_new(seen: &mut SeenIds, message: &Message, taken: &mut Taken) {
-    if let Some(forwarded) = &mut taken.forwarded
-        && seen.note(&PROTOCOLS, &taken.collection, message)
-    {
+pub(super) fn mark_if_new(
+    seen: &mut SeenIds,
+    collection: &Arc<str>,
+    message: &Message,
+    forwarded: &mut Forwarded,
+) {
+    if seen.note(&PROTOCOLS, collection, message) {
         *forwarded = forwarded.new_since_start();
     }
 }

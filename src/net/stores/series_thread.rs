@@ -15,7 +15,7 @@ use super::series_inbox::{BusyWatch, Inbox};
 use crate::net::clock::Clock;
 use crate::net::notices;
 use gatewayd_documents::{Collection, LatestReading, Page};
-use gatewayd_gateway::{CollectionHealth, SeriesAnswer, SeriesRequest, SeriesSettings, SeriesWorker};
+use gatewayd_gateway::{CollectionHealth, SeriesAnswer, SeriesBatch, SeriesSettings, SeriesWorker};
 use gatewayd_http::metrics::SeriesFigures;
 use gatewayd_ingest::last_values::Latest;
 use gatewayd_ingest::overview;
@@ -51,7 +51,7 @@ enum Request {
     Prospect(Box<str>, i64, oneshot::Sender<Result<Prospect, RequestError>>),
     Stream(Box<StreamRead>),
     ExactStream(Box<Query>, StreamStart, oneshot::Sender<Result<ExactPage, QueryError>>),
-    Series(Vec<SeriesRequest>),
+    Series(SeriesBatch),
     Snapshot(Box<Query>, mpsc::SyncSender<Result<Option<Snapshot>, QueryError>>),
     Follow(Box<Query>, Follower),
     Reconfigure(SeriesSettings, oneshot::Sender<Vec<String>>),
@@ -108,7 +108,7 @@ impl SeriesThread {
     }
 
     /// Passes the gateway's requests to the thread.
-    pub fn request(&self, requests: Vec<SeriesRequest>) {
+    pub fn request(&self, requests: SeriesBatch) {
         self.send(Request::Series(requests));
     }
 
@@ -290,7 +290,7 @@ impl SeriesServer {
         let worker = &mut self.worker;
         match request {
             Request::Series(requests) => {
-                for request in requests {
+                for request in requests.into_requests() {
                     let may_write = request.may_write();
                     self.worker.handle(request, &mut |reading| send_to(&mut self.followers, reading));
                     if may_write {

@@ -6,6 +6,7 @@
 //! written to the row log when the interval is over, which costs one page, and are flushed later with all
 //! others. A trickle of readings that are safe in the row log is flushed only once an hour.
 
+mod batch;
 pub(crate) mod collections;
 mod driver;
 mod writes;
@@ -22,6 +23,8 @@ use gatewayd_ingest::{self as ingest, Taken};
 use gatewayd_series::document::Payload;
 use gatewayd_series::{EstimatedBy, FlushTo};
 
+pub use self::batch::SeriesBatch;
+use self::batch::{Arrival, Lent};
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{CHECK_DISK, ProblemKind};
 use crate::protocols::streams::filter_tag;
@@ -31,7 +34,7 @@ use crate::{GatewayPolicy, SiteSettings};
 const FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 /// So many readings pay for the pages of a flush. Fewer wait for the ration of small flushes.
 const READINGS_WORTHWHILE: u64 = 1024;
-/// Readings are flushed earlier when this many wait. Each takes nearly 1 KiB of memory until then.
+/// Readings are flushed earlier when this many wait. Each takes about 600 bytes of memory until then.
 const WAITING_MAX: u32 = 8192;
 /// Readings are also flushed earlier when this many bytes wait.
 const WAITING_BYTES_MAX: u64 = 2 << 20;
@@ -39,9 +42,10 @@ const WAITING_BYTES_MAX: u64 = 2 << 20;
 const WAITING_SPLIT_BYTES_MAX: u64 = 512 << 10;
 /// The interval at which expired readings are removed from collections that are not flushed.
 const TRIM_INTERVAL: Duration = Duration::from_secs(3600);
-/// Publishers are held back while a flush is under way and the waiting readings exceed their limits by this
-/// factor.
-const CONGESTED: u32 = 2;
+/// Publishers are held back while a flush is under way and this many readings wait, its own included.
+const CONGESTED_READINGS: u32 = WAITING_MAX + WAITING_MAX / 2;
+/// They are also held back then if the waiting bytes exceed their limit by this factor.
+const CONGESTED_BYTES_FACTOR: u64 = 2;
 /// Pause before a flush that failed is asked for again; it doubles up to [`RETRY_PAUSE_MAX`].
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(200);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -91,7 +95,7 @@ impl Default for SmallFlushes {
 pub struct Readings {
     names: BTreeMap<QueueIndex, Arc<str>>,
     /// The readings delivered in this round.
-    delivered: Vec<SeriesRequest>,
+    delivered: SeriesBatch,
     /// The collections that got readings in this round.
     fresh: BTreeSet<QueueIndex>,
     /// The broker's count of lost messages when collections were last looked over for drops.
@@ -213,10 +217,10 @@ impl Readings {
         [&self.stalled, &self.closed, &self.failing].into_iter().find_map(Option::as_deref)
     }
 
-    fn requests(&mut self, context: &mut ServiceContext<'_>) -> Vec<SeriesRequest> {
-        let mut requests = Vec::new();
+    fn requests(&mut self, context: &mut ServiceContext<'_>) -> SeriesBatch {
+        let mut requests = std::mem::take(&mut self.delivered);
         self.watch_clock(context, &mut requests);
-        self.hand_over(context, &mut requests);
+        self.note_deliveries(context, &mut requests);
         for index in std::mem::take(&mut self.dropped) {
             self.forget_dropped(context.broker, index, &mut requests);
         }
@@ -272,12 +276,12 @@ impl Readings {
 
     /// Estimates are corrected once the clock is trusted. Until then the driver's wall clock goes with the
     /// monotonic one, so that one difference holds for all of them.
-    fn watch_clock(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
+    fn watch_clock(&mut self, context: &mut ServiceContext<'_>, requests: &mut SeriesBatch) {
         if !context.now.wall_trusted {
             self.estimates = true;
         } else if self.estimates {
             self.estimates = false;
-            requests.push(SeriesRequest::Correct { ahead_ms: context.now.wall_ahead_ms() });
+            requests.push_front(SeriesRequest::Correct { ahead_ms: context.now.wall_ahead_ms() });
             // The rows hold the estimated times, so the corrected ones must be flushed.
             self.wanted = true;
         }
@@ -291,7 +295,7 @@ impl Readings {
             self.names.extend(context.broker.collections().map(|(index, name)| (index, name.into())));
         }
         // A reload may have ended the collection meanwhile.
-        let Some(collection) = self.names.get(&index).cloned() else { return };
+        let Some(collection) = self.names.get(&index) else { return };
         self.fresh.insert(index);
         let replayed = self.recovered.get(&index).is_some_and(|first| delivery.tag < *first);
         let by = if replayed { EstimatedBy::EarlierStart } else { EstimatedBy::ThisStart };
@@ -299,30 +303,25 @@ impl Readings {
         // After another restart it would no longer be known which start estimated the time, so flush now.
         self.wanted |= estimated == Some(EstimatedBy::EarlierStart);
         if context.broker.is_watched(&message.address) {
-            trace_parsed(context, &collection, message);
+            trace_parsed(context, collection, message);
         }
         // The next flush settles a message that is no reading like any other.
-        let Some(taken) = taken_of(message) else { return };
-        let mut taken = Taken {
-            collection,
-            sequence: delivery.tag,
-            estimated,
-            replayed: replayed && !self.renumbered.contains(&index),
-            ..taken
-        };
-        super::uplinks::mark_if_new(&mut self.forwarded_ids, message, &mut taken);
-        self.delivered.push(SeriesRequest::Take(taken));
+        let Some(mut lent) = lend(message) else { return };
+        lent.arrival.sequence = delivery.tag;
+        lent.arrival.estimated = estimated;
+        lent.arrival.replayed = replayed && !self.renumbered.contains(&index);
+        if let Some(forwarded) = &mut lent.arrival.forwarded {
+            super::uplinks::mark_if_new(&mut self.forwarded_ids, collection, message, forwarded);
+        }
+        self.delivered.push_message(collection, lent);
     }
 
-    fn hand_over(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
+    fn note_deliveries(&mut self, context: &mut ServiceContext<'_>, requests: &mut SeriesBatch) {
         let lost = context.broker.counters().lost;
         if self.lost_seen == lost && self.fresh.is_empty() {
             return;
         }
         self.lost_seen = lost;
-        // Thousands of readings stay where they are, and the rare request before them moves.
-        let earlier = std::mem::replace(requests, std::mem::take(&mut self.delivered));
-        requests.splice(..0, earlier);
         // All collections are checked, since one whose new reading was dropped at once has no delivery.
         for index in context.broker.collections().map(|(index, _)| index).collect::<Vec<_>>() {
             self.forget_dropped(context.broker, index, requests);
@@ -337,7 +336,7 @@ impl Readings {
 
     /// Has the series store forget the readings that a bound dropped. This waits until the drop is on flash,
     /// since a flush would store them until then, and until no flush is under way, which must not skip them.
-    fn forget_dropped(&mut self, broker: &Broker, index: QueueIndex, requests: &mut Vec<SeriesRequest>) {
+    fn forget_dropped(&mut self, broker: &Broker, index: QueueIndex, requests: &mut SeriesBatch) {
         let oldest = broker.oldest_reading(index);
         let forgotten = self.forgotten.entry(index).or_insert(0);
         if oldest <= *forgotten {
@@ -353,13 +352,13 @@ impl Readings {
         }
     }
 
-    fn flush_if_due(&mut self, context: &mut ServiceContext<'_>, requests: &mut Vec<SeriesRequest>) {
+    fn flush_if_due(&mut self, context: &mut ServiceContext<'_>, requests: &mut SeriesBatch) {
         if let Some(flushing) = &self.flushing {
             let is_under_pressure = |(index, _): &(QueueIndex, u64)| {
                 let (messages, bytes, pressed) = context.broker.unsettled_readings(*index);
                 pressed
-                    || messages >= CONGESTED * WAITING_MAX
-                    || bytes >= u64::from(CONGESTED) * self.waiting_bytes_max(context.policy, *index)
+                    || messages >= CONGESTED_READINGS
+                    || bytes >= CONGESTED_BYTES_FACTOR * self.waiting_bytes_max(context.policy, *index)
             };
             // While a flush is being repeated, none of its readings may be dropped.
             let congested = self.failing.is_some() || flushing.iter().any(is_under_pressure);
@@ -487,19 +486,23 @@ impl Readings {
 
 /// A message as any collection takes it. `None` for an empty retained message, which only clears its topic.
 pub(super) fn taken_of(message: &Message) -> Option<Taken> {
+    lend(message).map(|lent| lent.into_taken(Arc::default()))
+}
+
+fn lend(message: &Message) -> Option<Lent<'_>> {
     if message.retain && message.body.is_empty() {
         return None;
     }
     let is_import = message.exchange.as_deref() == Some(writes::IMPORT_MARK);
-    Some(Taken {
-        tag: if is_import { Some(ingest::import::mark()) } else { filter_tag(message) },
-        forwarded: super::uplinks::forwarded(message),
-        topic: message.address.clone(),
+    let tag = if is_import { Some(ingest::import::mark()) } else { filter_tag(message) };
+    let arrival = Arrival {
+        sequence: 0,
         received_at: i64::try_from(message.received_at.0).unwrap_or(i64::MAX),
         estimated: (!message.received_trusted).then_some(EstimatedBy::ThisStart),
-        payload: message.body.clone(),
-        ..Taken::default()
-    })
+        replayed: false,
+        forwarded: super::uplinks::forwarded(message),
+    };
+    Some(Lent { arrival, topic: &message.address, tag, payload: &message.body })
 }
 
 /// The readings that are not in the series store yet.

@@ -1,0 +1,165 @@
+//! The requests of one round, in the form in which they cross to the thread of the series store.
+//!
+//! A block of memory that two threads count or free moves between their processors' caches each time, which costs
+//! more than copying a small message twice. So topics and small payloads cross in two buffers, and the thread that
+//! takes a request out makes its own blocks.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use gatewayd_ingest::{Forwarded, Taken};
+use gatewayd_series::EstimatedBy;
+
+use super::SeriesRequest;
+
+/// A larger payload is shared with the broker, so that memory does not hold it twice.
+const COPIED_BYTES_MAX: usize = 256;
+
+/// Requests to the series store, in order.
+#[derive(Debug, Default)]
+pub struct SeriesBatch {
+    entries: Vec<Entry>,
+    collections: Vec<Arc<str>>,
+    topics: String,
+    payloads: Vec<u8>,
+}
+
+#[derive(Debug)]
+enum Entry {
+    /// A message, by the places of its parts in the batch.
+    Copied {
+        arrival: Arrival,
+        collection: usize,
+        topic: Range<usize>,
+        payload: Range<usize>,
+    },
+    Whole(Box<SeriesRequest>),
+}
+
+/// When and how a collection got a message. The fields are those of [`Taken`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Arrival {
+    pub sequence: u64,
+    pub received_at: i64,
+    pub estimated: Option<EstimatedBy>,
+    pub replayed: bool,
+    pub forwarded: Option<Forwarded>,
+}
+
+/// A [`Taken`] that borrows from the broker's message, and has no collection yet.
+#[derive(Clone, Debug)]
+pub(super) struct Lent<'m> {
+    pub arrival: Arrival,
+    pub topic: &'m str,
+    pub tag: Option<(&'static str, Box<str>)>,
+    pub payload: &'m Bytes,
+}
+
+impl Arrival {
+    fn taken(self, collection: Arc<str>, topic: &str, payload: Bytes) -> Taken {
+        let Self { sequence, received_at, estimated, replayed, forwarded } = self;
+        Taken {
+            collection,
+            sequence,
+            topic: topic.into(),
+            received_at,
+            estimated,
+            replayed,
+            tag: None,
+            forwarded,
+            payload,
+        }
+    }
+}
+
+impl Lent<'_> {
+    pub fn into_taken(self, collection: Arc<str>) -> Taken {
+        Taken { tag: self.tag, ..self.arrival.taken(collection, self.topic, self.payload.clone()) }
+    }
+}
+
+impl SeriesBatch {
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// The requests. Each is made when it is asked for.
+    pub fn into_requests(self) -> impl Iterator<Item = SeriesRequest> {
+        let Self { entries, collections, topics, payloads } = self;
+        entries.into_iter().map(move |entry| match entry {
+            Entry::Whole(request) => *request,
+            Entry::Copied { arrival, collection, topic, payload } => {
+                let topic = topics.get(topic).expect("a whole topic was put there");
+                let payload = Bytes::copy_from_slice(&payloads[payload]);
+                SeriesRequest::Take(arrival.taken(Arc::clone(&collections[collection]), topic, payload))
+            }
+        })
+    }
+
+    pub(super) fn push(&mut self, request: SeriesRequest) {
+        self.entries.push(Entry::Whole(Box::new(request)));
+    }
+
+    pub(super) fn push_front(&mut self, request: SeriesRequest) {
+        self.entries.insert(0, Entry::Whole(Box::new(request)));
+    }
+
+    /// Adds a [`SeriesRequest::Take`].
+    pub(super) fn push_message(&mut self, collection: &Arc<str>, message: Lent<'_>) {
+        if message.tag.is_some() || message.payload.len() > COPIED_BYTES_MAX {
+            self.push(SeriesRequest::Take(message.into_taken(Arc::clone(collection))));
+            return;
+        }
+        let collection = self.place_of(collection);
+        let topic = self.topics.len()..self.topics.len() + message.topic.len();
+        let payload = self.payloads.len()..self.payloads.len() + message.payload.len();
+        self.topics.push_str(message.topic);
+        self.payloads.extend_from_slice(message.payload);
+        self.entries.push(Entry::Copied { arrival: message.arrival, collection, topic, payload });
+    }
+
+    fn place_of(&mut self, collection: &Arc<str>) -> usize {
+        self.collections.iter().position(|known| Arc::ptr_eq(known, collection)).unwrap_or_else(|| {
+            self.collections.push(Arc::clone(collection));
+            self.collections.len() - 1
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gatewayd_base::random::Random;
+
+    use super::*;
+
+    #[test]
+    fn requests_come_out_as_they_went_in() {
+        let collections: [Arc<str>; 3] = ["a".into(), "b".into(), "c".into()];
+        let mut random = Random::new(1);
+        let mut below = |bound| usize::try_from(random.below(bound)).unwrap();
+        let mut batch = SeriesBatch::default();
+        let mut expected = vec![SeriesRequest::Correct { ahead_ms: 1 }];
+        for sequence in 0..1000u64 {
+            let collection = &collections[below(3)];
+            let arrival = Arrival {
+                sequence,
+                received_at: sequence.cast_signed() / 3,
+                estimated: (below(2) == 0).then_some(EstimatedBy::ThisStart),
+                replayed: below(2) == 0,
+                forwarded: (below(2) == 0).then_some(Forwarded { received_at: 5, id_hash: 6 }),
+            };
+            let message = Lent {
+                arrival,
+                topic: &format!("ä{sequence}").repeat(below(4)),
+                tag: (below(9) == 0).then(|| ("name", "value".into())),
+                payload: &sequence.to_le_bytes().repeat(below(40)).into(),
+            };
+            expected.push(SeriesRequest::Take(message.clone().into_taken(Arc::clone(collection))));
+            batch.push_message(collection, message);
+        }
+        batch.push_front(expected[0].clone());
+        assert_eq!(Vec::from_iter(batch.into_requests()), expected);
+    }
+}
