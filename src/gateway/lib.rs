@@ -87,7 +87,7 @@ use gatewayd_auth::{Acl, Users};
 use gatewayd_base::ids::{BatchNumber, ConnectionId};
 use gatewayd_base::limits;
 use gatewayd_base::output::OutputBuffer;
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::{Mono, Now, earliest};
 use gatewayd_broker::{Broker, Client, Event, RecoverySummary};
 use gatewayd_config::Overlap;
 use gatewayd_protocols::amqp::ReservePool;
@@ -463,7 +463,7 @@ impl Gateway {
     /// When [`Gateway::handle_timeout`] or [`Gateway::close_batch`] has something to do.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Mono> {
-        [
+        earliest(&[
             self.broker.poll_timeout(),
             self.deadlines.next(),
             self.reply_deadlines.first().map(|(at, _)| *at),
@@ -473,10 +473,7 @@ impl Gateway {
             self.streams.deadline(&self.broker),
             self.logins.next(),
             self.services.poll_timeout(&self.broker),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        ])
     }
 
     /// The newest batch on flash.
