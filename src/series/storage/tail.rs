@@ -20,6 +20,9 @@ use crate::terms::reading::{Item, StreamReading};
 /// as an estimate, and neither corrects it nor judges the reading's age by it.
 pub const ESTIMATED_ELSEWHERE: u32 = 1 << 31;
 
+/// A tail that has to grow makes room for at least so many readings more.
+const SPARE_READINGS_MIN: usize = 4;
+
 /// A reading that comes in.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Reading {
@@ -129,7 +132,12 @@ impl Tail {
 
     fn push(&mut self, pending: Pending) {
         self.time_max = self.time_max.max(pending.row.time);
-        Arc::make_mut(&mut self.readings).push(pending);
+        let readings = Arc::make_mut(&mut self.readings);
+        if readings.len() == readings.capacity() {
+            // Thousands of tails grow side by side, so doubling would leave much of their room unused.
+            readings.reserve_exact((readings.len() / 2).max(SPARE_READINGS_MIN));
+        }
+        readings.push(pending);
     }
 }
 
