@@ -29,4 +29,4 @@ pub use error::{OpenError, StoreError};
 pub use folder::{FILES, NAME_FILE, set_aside};
 pub use format::{FOLDER_FORMAT, last_writer, start_migrates};
 pub use recovery::{DamageCause, Recovery, copy, restore, shadow};
-pub use row::{PIECE_HEADER_BYTES, stored_bytes};
+pub use row::stored_bytes;

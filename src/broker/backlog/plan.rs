@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, RowKey};
 use gatewayd_base::time::{Mono, Now};
-use gatewayd_store::PIECE_HEADER_BYTES;
-use gatewayd_store::chunk::CHUNK_BYTES;
+use gatewayd_store::chunk::{CHUNK_BYTES, PIECE_HEADER_BYTES};
 
 use super::BacklogContext;
 use super::room::TAKER_BYTES;

@@ -26,6 +26,7 @@ use gatewayd_base::ids::{ChunkNumber, RowKey};
 
 use crate::batch::RowSpan;
 use crate::fields::{u16_at, u32_at, u64_at};
+pub use crate::row::PIECE_HEADER_BYTES;
 use crate::row::{Assembled, Assembler, Piece};
 
 /// Bytes of a part at most: with redb's overhead for a leaf of one entry it fills a run of sixteen pages.
