@@ -7,7 +7,7 @@
 
 # scripts/setup unpacks other servers here instead of installing them, so that none becomes a service.
 servers=${XDG_CACHE_HOME:-$HOME/.cache}/gatewayd
-export PATH=$PATH:$servers/native/usr/bin:$servers/native/usr/sbin:/usr/sbin
+export PATH=$PATH:$servers/native/usr/bin:$servers/native/usr/sbin:$servers/qemu/usr/bin:/usr/sbin
 # Build machines seldom say that their clock is synchronised.
 export GATEWAYD_CLOCK=trusted
 
