@@ -15,6 +15,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from paho.mqtt.publish import single
@@ -255,7 +256,8 @@ try:
         subject.plug_in()
         subject.await_slot("[AB]")
     for step in steps:
+        began = time.monotonic()
         step(subject)
-        print(f"ok {step.__name__}", flush=True)
+        print(f"ok {step.__name__}, {time.monotonic() - began:.0f} s", flush=True)
 finally:
     subject.pull_plug()

@@ -98,6 +98,8 @@ class Board:
         """The host key of the first boot must stay over all cuts and updates."""
         settings = ["BatchMode=yes", "StrictHostKeyChecking=accept-new", f"UserKnownHostsFile={self.key}.hosts"]
         settings += ["ConnectTimeout=60", "ServerAliveInterval=20", f"Port={self.ssh_port}", f"IdentityFile={self.key}"]
+        # The default key exchange is slow under emulation.
+        settings += ["KexAlgorithms=curve25519-sha256"]
         return ["ssh", "-qF", "none", *(f"-o{setting}" for setting in settings), "root@127.0.0.1", command]
 
     def ssh(self, command, **options):
