@@ -210,6 +210,7 @@ impl Store {
                 return Err(StoreError::NoRoom);
             }
             self.last = number;
+            self.backlog.mark_salvage_reported();
             self.update_copy(|copying| copying.take_removed(&batch.deletes));
         }
         Ok(Persisted {
@@ -225,7 +226,9 @@ impl Store {
     #[must_use]
     pub fn append_is_one_write(&self, batch: &Batch) -> bool {
         let pages = pages_of(record::payload_bytes_max(batch));
-        pages == 1 && self.open.as_ref().is_some_and(|files| !files.should_apply(pages, batch.charged()))
+        pages == 1
+            && !self.backlog.is_salvage_unreported
+            && self.open.as_ref().is_some_and(|files| !files.should_apply(pages, batch.charged()))
     }
 
     /// Call when there is nothing else to do: applies the journal when more than half of it is used. Returns

@@ -215,6 +215,8 @@ fn end_in_damage(seed: u64, mut disk: SimDisk, random: &mut Random) {
     );
     let is_told = found.backlog_damage.concat().contains("did not fit");
     assert!(interruptions > 0 || lost_bytes == 0 || is_told, "seed {seed}: {found:?}");
+    // Each start reports the salvage until a batch has followed it.
+    store.append(BatchBuilder::new(store.last_batch().next()).finish()).unwrap();
     drop(store);
     let (mut store, found) = Store::open(disk.disk(), options()).unwrap();
     assert!(

@@ -78,6 +78,7 @@ struct State {
     durable_names: BTreeMap<String, u64>,
     pending_names: Vec<NameStep>,
     capacity: u64,
+    hidden_bytes: u64,
     out_of_descriptors: bool,
     /// The file whose changes and syncs fail.
     unwritable: Option<&'static str>,
@@ -134,6 +135,7 @@ impl SimDisk {
             durable_names: BTreeMap::new(),
             pending_names: Vec::new(),
             capacity: u64::MAX,
+            hidden_bytes: 0,
             out_of_descriptors: false,
             unwritable: None,
             operations: 0,
@@ -211,6 +213,11 @@ impl SimDisk {
     /// Bounds the sum of all files, bytes.
     pub fn set_capacity(&self, bytes: u64) {
         self.state().capacity = bytes;
+    }
+
+    /// So many bytes of the capacity never show as free, like the blocks that ext4 keeps for root.
+    pub fn set_hidden_bytes(&self, bytes: u64) {
+        self.state().hidden_bytes = bytes;
     }
 
     /// Bytes written, each write rounded out to whole 4 KiB pages.
@@ -548,7 +555,7 @@ impl Disk for SimDisk {
     fn free_bytes(&self) -> io::Result<u64> {
         let state = self.state();
         state.done()?;
-        Ok(state.capacity.saturating_sub(state.used()))
+        Ok(state.capacity.saturating_sub(state.used() + state.hidden_bytes))
     }
 }
 

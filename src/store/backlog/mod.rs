@@ -82,6 +82,8 @@ pub(super) struct Backlog {
     /// Bytes that the chunks take of the quota.
     charged_bytes: u64,
     compaction: Option<compaction::Compaction>,
+    /// No batch has been written since a salvage.
+    pub(super) is_salvage_unreported: bool,
 }
 
 /// The file's entry about itself, under key 0 of `summaries`.
@@ -125,12 +127,18 @@ impl Backlog {
             marker: Marker::default(),
             charged_bytes: 0,
             compaction: None,
+            is_salvage_unreported: disk.open(rebuild::UNREPORTED, false)?.is_some(),
         };
         finish_replacement(&**disk, BACKLOG, |fresh| {
             Ok(matches!(backlog.try_open(fresh)?, Opened::Good(..)))
         })?;
         let mut found = BacklogContents::default();
-        let opened = if disk.open(rebuild::SALVAGED, false)?.is_some() {
+        let is_salvaging = disk.open(rebuild::SALVAGED, false)?.is_some();
+        if backlog.is_salvage_unreported && !is_salvaging {
+            found.cause = Some(DamageCause::MendingCutOff);
+            found.damage.push(format!("an earlier start salvaged {BACKLOG} and was cut off"));
+        }
+        let opened = if is_salvaging {
             Opened::Damaged(DamageCause::MendingCutOff, "an earlier salvage was cut off".into())
         } else if disk.open(BACKLOG, false)?.is_some() {
             backlog.try_open(BACKLOG)?
@@ -156,6 +164,7 @@ impl Backlog {
         }
         found.damage.push(format!("{BACKLOG} is damaged: {what}"));
         found.damage.extend(backlog.rebuild()?);
+        backlog.is_salvage_unreported = true;
         if disk.open(BACKLOG, false)?.is_some()
             && let Opened::Good(database, marker, chunks) = backlog.try_open(BACKLOG)?
         {

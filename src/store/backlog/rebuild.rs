@@ -18,11 +18,13 @@ use super::{
 };
 use crate::disk::{self, File, PAGE};
 use crate::error::{OpenError, StoreError};
-use crate::folder::set_aside;
+use crate::folder::{replacement_of, set_aside};
 use crate::log::{drop_database, guarded, redb_error};
 
 /// The name of the new file until it is complete.
 pub(super) const SALVAGED: &str = "backlog.redb.salvaged";
+/// An empty file that makes each start count what a salvage has lost, until the receipts are on flash.
+pub(super) const UNREPORTED: &str = "backlog.redb.unreported";
 
 /// Bytes of parts that share one commit, and so its syncs.
 const STEP_BYTES: u64 = 2 << 20;
@@ -42,6 +44,8 @@ struct Rebuild<'a> {
     pending: VecDeque<Vec<u8>>,
     /// The damaged file gives its blocks to the new one.
     is_truncating: bool,
+    /// Room that the disk grants although its free bytes do not show it, as ext4 does for root.
+    hidden_room_bytes: u64,
     target: Option<(Database, Marker)>,
 }
 
@@ -53,6 +57,7 @@ impl Backlog {
         if matches!(copied, Err(StoreError::Full(_))) {
             // The free bytes of a file system do not show a quota, and a refusal may pass.
             rebuild.is_truncating = true;
+            rebuild.hidden_room_bytes = 0;
             copied = rebuild.copy();
         }
         match copied {
@@ -60,11 +65,30 @@ impl Backlog {
             Err(error) => Err(open_error(error)),
         }
     }
+
+    /// Call after each batch. The first one of a start holds the receipts for what a salvage has lost.
+    pub(crate) fn mark_salvage_reported(&mut self) {
+        if self.is_salvage_unreported {
+            // After a failure the next batch tries again.
+            let removed = self.disk.remove(UNREPORTED).and_then(|()| self.disk.sync_folder());
+            self.is_salvage_unreported = removed.is_err();
+        }
+    }
+
+    /// Tries whether the disk gives a new file so many bytes.
+    fn can_allocate(&self, bytes: u64) -> Result<bool, OpenError> {
+        let name = replacement_of(BACKLOG);
+        let allocated = disk::create(&*self.disk, &name).and_then(|file| file.allocate(bytes));
+        self.disk.remove(&name)?;
+        self.disk.sync_folder()?;
+        Ok(allocated.is_ok())
+    }
 }
 
 impl<'a> Rebuild<'a> {
     fn begin(backlog: &'a Backlog) -> Result<Self, OpenError> {
         let earlier = disk::create(&*backlog.disk, SALVAGED)?;
+        disk::create(&*backlog.disk, UNREPORTED)?;
         backlog.disk.sync_folder()?;
         // After a failed sync the cache may show what the medium does not hold.
         earlier.drop_cache()?;
@@ -80,12 +104,18 @@ impl<'a> Rebuild<'a> {
             highest: found.highest().max(copied.highest()),
             pending: VecDeque::new(),
             is_truncating: false,
+            hidden_room_bytes: 0,
             target: None,
         };
         // Like a compaction, the copy may take half of the reserve.
         let free_bytes = backlog.disk.free_bytes()?;
         let usable_bytes = free_bytes - free_bytes.min(backlog.reserve_free) / 2;
         rebuild.is_truncating = usable_bytes < rebuild.charged_bytes() + rebuild.margin_bytes();
+        if rebuild.room_bytes().map_err(open_error)? < STEP_BYTES
+            && backlog.can_allocate(STEP_BYTES + rebuild.margin_bytes())?
+        {
+            rebuild.hidden_room_bytes = STEP_BYTES;
+        }
         Ok(rebuild)
     }
 
@@ -104,7 +134,7 @@ impl<'a> Rebuild<'a> {
 
     /// The bytes of parts that the next step may write.
     fn room_bytes(&self) -> Result<u64, StoreError> {
-        Ok(self.backlog.disk.free_bytes()?.saturating_sub(self.margin_bytes()))
+        Ok(self.backlog.disk.free_bytes()?.saturating_sub(self.margin_bytes()).max(self.hidden_room_bytes))
     }
 
     /// Copies all parts, or fails with `Full` at the first for which no room can be made.

@@ -473,10 +473,8 @@ impl Opening<'_> {
             files.apply_recovered(boot).map_err(open_error)?;
         }
         if self.journal_damaged {
-            set_aside(self.disk, JOURNAL)?;
-            self.disk.sync_folder()?;
             let slot = Slot { boot, applied: files.last, ..Slot::default() };
-            files.journal = Journal::create(self.disk, self.sizes.journal, slot, self.counters)?;
+            files.journal = self.replace_journal(slot)?;
         } else if files.journal.file_bytes() != self.sizes.journal {
             files.apply(boot).map_err(open_error)?;
             self.resize_journal(&mut files.journal)?;
@@ -500,6 +498,22 @@ impl Opening<'_> {
             self.recovery.essentials = essentials::read(self.disk).map(|found| found.bytes);
         }
         Ok(())
+    }
+
+    /// Replaces a damaged journal whose rows are applied. It is kept only if the disk has room for both.
+    fn replace_journal(&mut self, slot: Slot) -> Result<Journal, OpenError> {
+        let aside = set_aside(self.disk, JOURNAL)?;
+        self.disk.sync_folder()?;
+        match Journal::create(self.disk, self.sizes.journal, slot, self.counters) {
+            Err(error) if is_full(&error) => {}
+            created => return Ok(created?),
+        }
+        // The file is still open, so its removal alone would free no block.
+        disk::create(self.disk, &aside)?.set_len(0)?;
+        self.disk.remove(&aside)?;
+        self.disk.sync_folder()?;
+        self.recovery.notes.push(format!("the disk had no room to keep the damaged {JOURNAL}"));
+        Ok(Journal::create(self.disk, self.sizes.journal, slot, self.counters)?)
     }
 
     /// Brings the journal to its configured size. On a full disk it keeps the size that it has.

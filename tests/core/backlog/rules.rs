@@ -550,8 +550,8 @@ fn a_damaged_window_makes_no_message_come_twice_nor_lost_from_the_backlog() {
     assert!(all.is_sorted(), "in order");
 }
 
-#[test]
-fn what_a_salvage_has_no_room_for_is_counted_as_lost() {
+/// Starts with 3000 messages, a file whose headers are damaged, and a disk that shows no free byte.
+fn damaged_on_a_full_disk(file: &str, hidden_bytes: u64) -> World {
     let mut world = World::new(13);
     world.declare("q", QueueSettings::default());
     filled(&mut world, "q", 3_000);
@@ -559,13 +559,42 @@ fn what_a_salvage_has_no_room_for_is_counted_as_lost() {
     // A reboot of the simulated disk would take the row log's reserved blocks.
     let (disk, now, bounds, options) = (world.disk.clone(), world.now, world.bounds, world.options.clone());
     drop(world);
-    disk.flip("backlog.redb", 0, 0x10);
-    disk.set_capacity(disk.used_bytes());
-    let mut world = World::start(disk, now, bounds, options).unwrap();
-    assert!(world.damage.concat().contains("did not fit"), "{:?}", world.damage);
+    disk.flip(file, 0, 0x10);
+    if file == "gateway.journal" {
+        disk.flip(file, 4096, 0x10);
+    }
+    disk.set_capacity(disk.used_bytes() + hidden_bytes);
+    disk.set_hidden_bytes(hidden_bytes);
+    let world = World::start(disk, now, bounds, options).unwrap();
     world.disk.set_capacity(u64::MAX);
-    let queue = world.declare("q", QueueSettings::default());
-    let delivered = world.drain(queue).len() as u64;
-    let admitted: u64 = world.broker.loss_receipts().map(|receipt| receipt.messages).sum();
-    assert!(admitted > 0 && delivered + admitted == 3_000, "{delivered} delivered, {admitted} admitted");
+    world
+}
+
+#[test]
+fn what_a_salvage_has_no_room_for_is_counted_as_lost() {
+    for cuts_before_receipts in [0, 2] {
+        let mut world = damaged_on_a_full_disk("backlog.redb", 0);
+        assert!(world.damage.concat().contains("did not fit"), "{:?}", world.damage);
+        for _ in 0..cuts_before_receipts {
+            world.restart();
+            assert!(world.damage.concat().contains("was cut off"), "{:?}", world.damage);
+        }
+        world.keep().unwrap();
+        world.restart();
+        assert!(world.damage.is_empty(), "{:?}", world.damage);
+        let queue = world.declare("q", QueueSettings::default());
+        let delivered = world.drain(queue).len() as u64;
+        let admitted: u64 = world.broker.loss_receipts().map(|receipt| receipt.messages).sum();
+        assert!(admitted > 0 && delivered + admitted == 3_000, "{delivered} delivered, {admitted} admitted");
+    }
+}
+
+#[test]
+fn a_salvage_finds_room_in_the_blocks_of_root_and_in_a_damaged_journal() {
+    for (file, hidden_bytes) in [("backlog.redb", 4 << 20), ("gateway.journal", 0)] {
+        let mut world = damaged_on_a_full_disk(file, hidden_bytes);
+        assert!(world.damage.concat().contains(&format!("{file} is damaged")), "{:?}", world.damage);
+        let queue = world.declare("q", QueueSettings::default());
+        assert_eq!(world.drain(queue).len(), 3_000, "{:?}", world.damage);
+    }
 }
