@@ -81,9 +81,9 @@ pub(super) static ROUTES: &[Route] = &[
         access: Access::Operator,
         name: "kickClient",
         summary: "Disconnect a client; its session stays",
-        parameters: &[text("by", "What a number means [default: whichever exists]").of(Kind::OneOf(&["identifier", "connection"]))],
+        parameters: &[text("by", "What a number means [default: both]").of(Kind::OneOf(&["identifier", "connection"]))],
         answer: Answer::Json(documents::Kicked::SHAPE),
-        errors: &[BAD_PARAMETER, NOT_FOUND, (409, "The number names two clients")],
+        errors: &[BAD_PARAMETER, NOT_FOUND],
         ..PLAIN
     },
     json::<Vec<documents::Loss>>(Operation::Losses, "/api/v1/losses", "losses", "List loss receipts"),

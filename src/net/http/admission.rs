@@ -57,13 +57,7 @@ pub(super) fn disconnect_client(core: &Core, call: &Call) -> Result<Response, Ap
     let (named, numbered) = core.gateway().connections_called(call.name());
     let ids = match (call.parameter("by"), numbered) {
         (Some("connection"), _) => Vec::from_iter(numbered),
-        (None, Some(id)) if named.is_empty() => vec![id],
-        (None, Some(id)) if !named.contains(&id) => {
-            return Err(ApiError::Conflict(format!(
-                "{} is one client's identifier and another's connection; add --by identifier or --by connection",
-                id.0
-            )));
-        }
+        (None, Some(id)) if !named.contains(&id) => named.into_iter().chain([id]).collect(),
         _ => named,
     };
     if ids.is_empty() {

@@ -6,8 +6,7 @@
 //! arguments.
 
 use bytes::Bytes;
-use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
-use gatewayd_base::message::{SHARED_EXCHANGE, Value, swap_separators};
+use gatewayd_base::message::{Value, swap_separators};
 use gatewayd_broker::{
     BindingArguments, DeadLetter, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, QueueOptions,
     QueueSettings, ReadyOverflow,
@@ -127,19 +126,9 @@ pub(super) fn queue_settings(queue: &str, arguments: FieldTable<'_>) -> Result<Q
 
 /// Refuses to make a queue that could not keep its dead letters. RabbitMQ makes it and loses them.
 pub(super) fn check_new_queue(queue: &str, settings: &QueueSettings) -> Result<(), Fault> {
-    let arguments = QueueArguments { queue, arguments: FieldTable::default() };
     if settings.at_least_once && !(settings.quorum && settings.overflow == Some(ReadyOverflow::Reject)) {
         let why = "at-least-once needs x-queue-type quorum and x-overflow reject-publish";
-        return Err(arguments.refuse(STRATEGY, why));
-    }
-    // MQTT sessions take longer topics than queues do.
-    if let Some(DeadLetter { exchange, address: Some(key) }) = &settings.dead_letter
-        && key.len() > SHARED_ADDRESS_BYTES_MAX
-        && &**exchange != SHARED_EXCHANGE
-    {
-        let why =
-            format!("it has {} bytes, and queues take keys of up to {SHARED_ADDRESS_BYTES_MAX}", key.len());
-        return Err(arguments.refuse("x-dead-letter-routing-key", &why));
+        return Err(QueueArguments { queue, arguments: FieldTable::default() }.refuse(STRATEGY, why));
     }
     Ok(())
 }

@@ -118,15 +118,18 @@ fn a_long_queue_shows_its_oldest_messages_from_the_backlog() {
 }
 
 #[test]
-fn a_number_that_names_two_clients_ends_neither_until_it_is_said_which() {
+fn a_number_that_names_two_clients_ends_both_unless_it_is_said_which() {
     let daemon = Daemon::started("http-kick-number", "");
     let clients = || get(&daemon, "/api/v1/clients").json();
     let kick = |target: &str| Request::new("DELETE", &format!("/api/v1/clients/{target}")).send(&daemon);
-    for by in ["identifier", "connection"] {
+    for by in [Some("identifier"), Some("connection"), None] {
         let _first = Client::persistent(&daemon, "first").subscribed("a", 1);
         let number = row(&clients(), "client_identifier", "first")["connection"].to_string();
         let _second = Client::persistent(&daemon, &number).subscribed("a", 1);
-        assert_eq!(kick(&number).status, 409);
+        let Some(by) = by else {
+            assert_eq!(kick(&number).json(), json!({ "ended": 2 }));
+            continue;
+        };
         assert_eq!(kick(&format!("{number}?by={by}")).json(), json!({ "ended": 1 }));
         assert_eq!(clients()[0]["client_identifier"], if by == "identifier" { "first" } else { &number });
         assert_eq!(kick(&number).json(), json!({ "ended": 1 }));

@@ -147,20 +147,13 @@ fn what_was_published_before_an_end_is_confirmed_before_it() {
 }
 
 #[test]
-fn a_dead_letter_key_that_can_reach_nobody_is_refused() {
-    for (exchange, bytes, answer) in [
-        ("amq.fanout", 255, "DeclareOk"),
-        ("amq.fanout", 256, "it has 256 bytes"),
-        ("amq.topic", 256, "DeclareOk"),
-    ] {
-        let mut bench = Bench::new();
-        let id = bench.open();
-        let key = vec![b'k'; bytes];
-        let arguments = [
-            ("x-dead-letter-exchange", FieldValue::LongString(exchange.as_bytes())),
-            ("x-dead-letter-routing-key", FieldValue::LongString(&key)),
-        ];
-        let answered = bench.declare_with(id, "q", &arguments);
-        assert!(answered[0].contains(answer), "{answered:?}");
-    }
+fn a_dead_letter_key_that_is_too_long_for_queues_can_still_be_declared() {
+    let mut bench = Bench::new();
+    let id = bench.open();
+    let arguments = [
+        ("x-dead-letter-exchange", FieldValue::LongString(b"amq.fanout")),
+        ("x-dead-letter-routing-key", FieldValue::LongString(&[b'k'; 256])),
+    ];
+    let answered = bench.declare_with(id, "q", &arguments);
+    assert!(answered[0].contains("DeclareOk"), "{answered:?}");
 }
