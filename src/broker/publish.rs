@@ -329,6 +329,7 @@ impl Broker {
                 return self.retained.deletion_under_way();
             };
             self.unretain(now.mono, &old);
+            self.ledger.note_deleted_value(&old);
             let batch = self.ledger.open_batch();
             self.retained.deleted_with(batch);
             return Some(batch);

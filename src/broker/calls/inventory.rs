@@ -108,6 +108,7 @@ impl Broker {
     pub fn clear_retained(&mut self, now: Now, topic: &str) {
         let Some(old) = self.retained.remove(topic) else { return };
         self.unretain(now.mono, &old);
+        self.ledger.note_deleted_value(&old);
         self.retained.deleted_with(self.ledger.open_batch());
     }
 

@@ -21,7 +21,7 @@ const TAKERS_IN_A_ROW: usize = limits::ROW_BYTES_MAX / 16;
 const ROW_OVERHEAD_BYTES: usize = 40;
 const OTHER_ROWS: usize = 8;
 /// A snapshot also names former retained values whose rows are deleted, since salvage may find those again. Beyond
-/// this many it names only live rows.
+/// this many it names only live rows and the values that were deleted last.
 const UNRETAINED_KEYS_MAX: usize = 1024;
 
 impl Ledger {
@@ -139,16 +139,23 @@ impl Ledger {
         for (queue, number) in view.done_with_chunks() {
             rows::put_settled(&mut row, queue, &Settled::nothing_of(number));
         }
-        self.unretained_keys.keep_from(oldest.unwrap_or(RowKey(u64::MAX)));
-        if self.unretained_keys.count() > UNRETAINED_KEYS_MAX {
-            self.unretained_keys.intersect(&self.live);
-        }
+        self.trim_unretained_keys(oldest.unwrap_or(RowKey(u64::MAX)));
         if !self.unretained_keys.is_empty() {
             let keys = self.unretained_keys.iter().collect();
             rows::put_settled(&mut row, RETAINED, &Settled::Keys(keys));
         }
         if !row.is_empty() {
             self.push_delta(builder, RowKind::Settlement, &row);
+        }
+    }
+
+    /// Forgets the former retained values that a snapshot no longer names.
+    fn trim_unretained_keys(&mut self, oldest_live: RowKey) {
+        self.unretained_keys.keep_from(oldest_live);
+        self.deleted_values.retain(|key| *key >= oldest_live);
+        if self.unretained_keys.count() > UNRETAINED_KEYS_MAX + self.deleted_values.len() {
+            self.unretained_keys.intersect(&self.live);
+            self.unretained_keys.extend(self.deleted_values.iter().copied());
         }
     }
 

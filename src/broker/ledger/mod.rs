@@ -56,6 +56,8 @@ const SMALL_CHANGES: Ration = Ration::new(Duration::from_secs(3600), 32);
 const LAZY_OTHER: Duration = Duration::from_secs(1);
 /// Rows that may wait in one batch: keys have 16 bits, and a large body takes several.
 const PENDING_ROWS_MAX: usize = 40_000;
+/// Deleted retained values that a snapshot names at most. It is the default of `retained_max`.
+const DELETED_VALUES_MAX: usize = 10_000;
 
 /// When the open batch must close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -155,6 +157,8 @@ pub(crate) struct Ledger {
     records: Map<RecordKey, (RowSpan, u64)>,
     /// Keys of rows that ceased to be last known values: all live ones, and some dead ones.
     unretained_keys: KeySet,
+    /// Keys of the retained values that were deleted last, in that order.
+    deleted_values: VecDeque<RowKey>,
     /// One change is spread over several batches, because it is written again after a file was lost or needs
     /// more keys than one batch has. Nothing counts as persisted before the last of them.
     spread: bool,
@@ -205,6 +209,7 @@ impl Ledger {
             deltas: Vec::new(),
             records: hash_map::map(seed),
             unretained_keys: KeySet::default(),
+            deleted_values: VecDeque::new(),
             spread: false,
             spread_bytes_max: limits::BATCH_BYTES_SOFT,
             replaced: VecDeque::new(),
@@ -318,6 +323,17 @@ impl Ledger {
         self.unretained.push(Mention::of(held));
         self.request_commit(now, Urgency::Lazy(LAZY_OTHER));
         elided
+    }
+
+    /// Notes that a former retained value has no successor, which would replace it if salvage found its row again.
+    pub fn note_deleted_value(&mut self, held: &Held) {
+        if held.stage.get() != Stage::Written {
+            return;
+        }
+        if self.deleted_values.len() == DELETED_VALUES_MAX {
+            self.deleted_values.pop_front();
+        }
+        self.deleted_values.push_back(held.key());
     }
 
     /// Marks a record as changed, new or gone. Answers the batch that will say so.

@@ -1,7 +1,7 @@
 //! What waiting messages and former retained values cost on flash, and what salvage makes of their rows.
 
 use gatewayd_base::message::{Annotations, Assurance, Message};
-use gatewayd_broker::{CollectionPlan, Envelope, ExchangeIndex, QueueSettings};
+use gatewayd_broker::{CollectionPlan, Envelope, ExchangeIndex, Policy, QueueSettings};
 use gatewayd_store::StoreOptions;
 
 use super::world::{World, body, options};
@@ -73,6 +73,32 @@ fn replaced_values_are_forgotten_behind_one_that_never_changes() {
     world.restart();
     assert!(world.broker.retained_value("name").is_some());
     assert!(world.broker.retained_value("temperature").is_none());
+}
+
+#[test]
+fn thousands_of_deleted_values_stay_deleted_when_salvage_finds_their_rows() {
+    let mut world = roomy_world();
+    world.broker.set_policy(world.now, Policy { retained_max: 10_000, ..world.policy.clone() });
+    publish(&mut world, "name", "boiler".into(), true);
+    let topics: Vec<_> = (0..4000).map(|number| format!("device/{number}")).collect();
+    for topic in &topics {
+        publish(&mut world, topic, body(0, 100), true);
+    }
+    world.keep().unwrap();
+    for some in topics.chunks(4) {
+        publish(&mut world, &some[0], String::new(), true);
+        world.broker.clear_retained(world.now, &some[1]);
+        publish(&mut world, &some[2], body(1, 0), true);
+        publish(&mut world, &some[3], body(1, 0), true);
+    }
+    let mut checkpoint = world.broker.close_batch_now().unwrap();
+    assert_eq!(std::mem::take(&mut checkpoint.deletes).len(), topics.len());
+    world.store.append(checkpoint).unwrap();
+    world.restart();
+    for (number, topic) in topics.iter().enumerate() {
+        let found = world.broker.retained_value(topic).map(|held| held.message.body.to_vec());
+        assert_eq!(found, (number % 4 >= 2).then(|| body(1, 0).into_bytes()), "{topic}");
+    }
 }
 
 #[test]
