@@ -12,6 +12,9 @@ use crate::encoding::staged::Staged;
 use crate::encoding::stamps::Stamps;
 use crate::terms::document::{Slot, join, split, split_as};
 
+/// A new table makes room for at most so many values, since its readings may turn out not to be alike.
+const RESERVED_VALUES_MAX: usize = 128 << 10;
+
 /// Readings with one skeleton and without identities.
 pub(crate) struct Table {
     pub times: Vec<i64>,
@@ -21,8 +24,9 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// An empty table with room for `count` readings, whose slots are of the same kinds as these.
+    /// An empty table for `count` readings, whose slots are of the same kinds as these.
     pub(super) fn new(skeleton: &[u8], slots: &[Slot<'_>], needed: Needed<'_>, count: usize) -> Self {
+        let count = count.min(RESERVED_VALUES_MAX / slots.len().max(1));
         let needed = needed(skeleton);
         let draft = |(at, slot): (usize, &Slot<'_>)| Draft::new(slot.kind, needed.contains(at), count);
         Self {
@@ -101,6 +105,7 @@ mod tests {
 
     use super::*;
     use crate::encoding::staged::Encoder;
+    use crate::terms::document::SLOTS_MAX;
 
     fn below(random: &mut Random, bound: usize) -> usize {
         usize::try_from(random.below(bound as u64)).unwrap()
@@ -169,6 +174,17 @@ mod tests {
             let first = below(&mut random, rows.len() / 2);
             assert_eq!(table.pack(first..rows.len()), chunk::pack(&rows[first..], None), "round {round}");
         }
+    }
+
+    #[test]
+    fn one_wide_reading_before_many_narrow_ones_takes_little_memory() {
+        let wide = Row { payload: format!("{:?}", [1; SLOTS_MAX]).into(), ..Row::default() };
+        let narrow = Row { payload: "1".into(), ..Row::default() };
+        let mut rows = vec![&narrow; 100_000];
+        rows[0] = &wide;
+        let heap =
+            allocation_counter::measure(|| assert!(Table::of(&[], &Staged::default(), &rows).is_none()));
+        assert!(heap.bytes_max < 2 << 20, "{} bytes", heap.bytes_max);
     }
 
     #[test]
