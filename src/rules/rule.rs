@@ -21,7 +21,7 @@ use crate::table::{Row, Table};
 #[derive(Debug)]
 pub(crate) enum Machine {
     Filter,
-    Deadband(Deadband),
+    Deadband(Box<Deadband>),
     Alarms(Box<Alarms>),
     Summaries(Box<Summaries>),
 }
@@ -67,7 +67,7 @@ impl Rule {
         let rest = &mut Reader::new(rest.unwrap_or_default());
         let machine = match plan.kind {
             RuleKind::Filter => Machine::Filter,
-            RuleKind::Deadband => Machine::Deadband(Deadband::new(table(saved, group, seed))),
+            RuleKind::Deadband => Machine::Deadband(Box::new(Deadband::new(table(saved, group, seed)))),
             RuleKind::Alarm => Machine::Alarms(Box::new(Alarms::new(
                 table(saved, group, seed),
                 Mutes::read(rest),
@@ -192,9 +192,9 @@ impl Rule {
         let (machine, mut step) = self.step(around);
         match machine {
             Machine::Filter | Machine::Summaries(_) => 0,
-            Machine::Deadband(Deadband { table, .. }) => {
-                let indexes = table.select(|origin, _| is_meant(origin));
-                indexes.into_iter().filter_map(|index| table.remove(index)).count()
+            Machine::Deadband(deadband) => {
+                let indexes = deadband.table.select(|origin, _| is_meant(origin));
+                indexes.into_iter().filter_map(|index| deadband.table.remove(index)).count()
             }
             Machine::Alarms(alarms) => {
                 let indexes = alarms.table.select(|origin, _| is_meant(origin));
@@ -209,7 +209,7 @@ impl Rule {
     pub fn series(&self) -> (usize, usize) {
         match &self.machine {
             Machine::Filter => (0, 0),
-            Machine::Deadband(Deadband { table, .. }) => (table.len(), table.unsaved()),
+            Machine::Deadband(deadband) => (deadband.table.len(), deadband.table.unsaved()),
             Machine::Alarms(alarms) => (alarms.table.len(), alarms.table.unsaved()),
             Machine::Summaries(summaries) => (summaries.table.len(), summaries.table.unsaved()),
         }
@@ -238,7 +238,7 @@ impl Rule {
         let mut content = identity(&self.plan);
         match &mut self.machine {
             Machine::Filter => {}
-            Machine::Deadband(Deadband { table, .. }) => table.save(broker, now, self.group),
+            Machine::Deadband(deadband) => deadband.table.save(broker, now, self.group),
             Machine::Alarms(alarms) => {
                 alarms.table.save(broker, now, self.group);
                 alarms.mutes.put(&mut content);
