@@ -70,7 +70,7 @@ def watchdogs_are_fed(board):
 
     before = fed()
     report = board.ssh("gateway-check")
-    print(report)
+    board.tell(report)
     assert "hardware watchdog restarts" in report and "PUBACK takes" in report
     wait(lambda: fed() != before, "gatewayd does not feed its watchdog")
     assert board.ssh("systemctl show gatewayd -P NRestarts") == "0"
@@ -78,21 +78,22 @@ def watchdogs_are_fed(board):
 
 def plugs_are_pulled(board):
     seed = int(os.environ.get("BOARD_SEED", random.randrange(1 << 32)))
-    print(f"   BOARD_SEED={seed}")
+    board.tell(f"BOARD_SEED={seed}")
     moments = random.Random(seed)
+    screen_path = OUT / f"{NAME}.screen"
     for _ in range(int(os.environ.get("BOARD_CUTS", 3))):
-        with (OUT / "screen").open("w") as screen:
+        with screen_path.open("w") as screen:
             plug_test = subprocess.Popen(board.ssh_line("gateway-check --plug-test"), stdout=screen)
-        wait(lambda: "\n1\n" in (OUT / "screen").read_text(), "the plug test does not count")
+        wait(lambda: "\n1\n" in screen_path.read_text(), "the plug test does not count")
         board.publish_until_cut(moments.uniform(0.2, 4))
         plug_test.wait(PATIENCE_S)
         board.plug_in()
         board.await_whole("A")
-        last = (OUT / "screen").read_text().split("\n")[-2]
+        last = screen_path.read_text().split("\n")[-2]
         assert "survived the cut" in board.ssh(f"gateway-check --plug-verify {last}")
     forgetful = board.ssh("truncate -s 16M /data/plug-test; ! gateway-check --plug-verify 9")
     assert "10 flushed blocks are gone" in forgetful, forgetful
-    print(board.ssh("systemd-analyze time; free -m; grep VmRSS /proc/$(pidof gatewayd)/status"))
+    board.tell(board.ssh("systemd-analyze time; free -m; grep VmRSS /proc/$(pidof gatewayd)/status"))
 
 
 def settings_survive_the_plug(board):
@@ -250,7 +251,7 @@ STEPS = (
 )
 steps = [{step.__name__: step for step in STEPS}[name] for name in sys.argv[3:]] or STEPS
 subject = Board(OUT, NAME)
-print(f"The serial line of {NAME} goes to {subject.console}", flush=True)
+subject.tell(f"the serial line goes to {subject.console}")
 try:
     if steps[0] != STEPS[0]:
         subject.plug_in()
@@ -258,6 +259,9 @@ try:
     for step in steps:
         began = time.monotonic()
         step(subject)
-        print(f"ok {step.__name__}, {time.monotonic() - began:.0f} s", flush=True)
+        subject.tell(f"ok {step.__name__}, {time.monotonic() - began:.0f} s")
+except Exception:
+    subject.tell("FAILED")
+    raise
 finally:
     subject.pull_plug()

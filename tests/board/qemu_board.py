@@ -7,6 +7,7 @@ import os
 import re
 import socket
 import subprocess
+import textwrap
 import threading
 import time
 from pathlib import Path
@@ -61,9 +62,14 @@ class Board:
     def __init__(self, folder, name):
         self.card, self.key, self.console = (folder / f"{name}.{end}" for end in ("card", "key", "log"))
         self.image, self.fat = folder / f"gateway-{name}.img", f"{self.card}@@4M"
+        self.name = name
         self.is_pc = name == "x86-64"
         self.ssh_port, self.mqtt_port, self.https_port, self.process = free_port(), free_port(), free_port(), None
         self.numbers, self.acknowledged = itertools.count(), set()
+
+    def tell(self, text):
+        """Prints each line behind the board's name, since several boards share the output."""
+        print(textwrap.indent(text, f"{self.name}: "), flush=True)
 
     def plug_in(self, has_noise=False, **variables):
         ports = map(str, (self.ssh_port, self.mqtt_port, self.https_port))
@@ -122,7 +128,7 @@ class Board:
         rows = self.ssh("gatewayd query readings --format jsonl --limit 1000000").splitlines()
         missing = self.acknowledged - {json.loads(row)["value"] for row in rows}
         assert not missing, f"acknowledged and gone: {sorted(missing)}"
-        print(f"   slot {slot} is up with all {len(self.acknowledged)} acknowledged readings", flush=True)
+        self.tell(f"slot {slot} is up with all {len(self.acknowledged)} acknowledged readings")
 
     def publish_until_cut(self, seconds):
         client, sent, first = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2), {}, threading.Event()
