@@ -57,7 +57,7 @@ def first_boot_with_noise_on_the_serial_line(board):
     result = board.read_boot("gateway-setup.result.txt")
     for told in ("was applied", "users who can log in: 'sensor'", "is up: 10.0.2.15/24", "mqtt://hall-2.local:1883"):
         assert told in result, result
-    assert "gateway  healthy" in result
+    assert "running and storing, but NOT healthy" in result, "the board has no time server yet"
     assert "hall-2.local" in board.ssh("cat /dev/vcs1") or not board.is_pc, "the screen says nothing"
     with board.card.open("rb") as card:
         assert PASSWORD.encode() not in card.read(68 << 20), "the password is still on the boot partition"
