@@ -18,5 +18,9 @@ fn mosquittos_clients_speak_version_5() {
         &[&["-V", "5", "-t", "a/b", "-q", "2", "-m", "x"], properties.concat().as_slice()].concat(),
     );
     publish(&daemon, &["-V", "5", "-t", "a/c", "-q", "1", "-m", "y"]);
-    assert_eq!(messages(&watcher.succeed()), ["a/b 2 0 text/plain 60 k:v x", "a/c 1 0    y"]);
+    // The client prints a message of QoS 2 only at its PUBREL, so the later one may come first.
+    let output = watcher.succeed();
+    let mut printed = messages(&output);
+    printed.sort_unstable();
+    assert_eq!(printed, ["a/b 2 0 text/plain 60 k:v x", "a/c 1 0    y"]);
 }
