@@ -409,7 +409,10 @@ impl Client {
                 Ok(())
             }
             ServerPacket::PingResp => Ok(()),
-            ServerPacket::Disconnect(disconnect) if disconnect.reason == ReasonCode::KeepAliveTimeout => {
+            // `World::close` judges whether the gateway had a cause.
+            ServerPacket::Disconnect(disconnect)
+                if matches!(disconnect.reason, ReasonCode::KeepAliveTimeout | ReasonCode::QuotaExceeded) =>
+            {
                 Ok(())
             }
             ServerPacket::Disconnect(_) | ServerPacket::Auth(_) => {
