@@ -38,6 +38,13 @@ pub fn note_drops(world: &mut World) {
     }
 }
 
+/// After a write whose outcome is unknown, the readings so far may be both stored and in a receipt.
+pub fn note_write_in_doubt(world: &mut World) {
+    if std::mem::take(&mut world.machine.has_write_in_doubt) {
+        world.model.in_doubt_below = world.model.messages.len();
+    }
+}
+
 /// No queue is above its bounds, but for what is in flight.
 fn bounds(world: &World) -> Check {
     for queue in world.machine.gateway.broker().queue_status() {

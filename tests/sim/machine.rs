@@ -50,6 +50,8 @@ pub struct Machine {
     pub moved: u64,
     pub read_back: u64,
     pub written_anew: u64,
+    /// A write of readings failed and left the file closed, so the gateway cannot know whether it took effect.
+    pub has_write_in_doubt: bool,
 }
 
 impl Machine {
@@ -83,6 +85,7 @@ impl Machine {
             moved: 0,
             read_back: 0,
             written_anew: 0,
+            has_write_in_doubt: false,
         };
         machine.baseline = machine.balance();
         Ok(machine)
@@ -190,7 +193,14 @@ impl Machine {
             trace.note(format_args!("the series worker tries again"));
             self.workers.series_mut().handle_timeout();
         }
-        self.workers.write_series() || has_retry
+        let has_written = self.workers.write_series();
+        let has_worked = has_written || has_retry;
+        if has_worked && let Some(store) = self.workers.series().store() {
+            let state = if store.is_open() { "open" } else { "closed" };
+            trace.note(format_args!("series.redb is {state} at transaction {}", store.last_transaction()));
+            self.has_write_in_doubt |= has_written && !store.is_open() && !self.disk.power_is_off();
+        }
+        has_worked
     }
 
     /// Readings wait to be stored, or a message that made none waits to be settled by a flush.

@@ -205,6 +205,10 @@ pub struct Model {
     /// The world's time, now and when the gateway started.
     pub now_us: u64,
     pub started_us: u64,
+    /// Earlier messages may have been written anew after damage, which puts them behind the backlog's at a start.
+    pub rewritten_below: usize,
+    /// The readings of earlier messages may be in a flush that failed and took effect all the same.
+    pub in_doubt_below: usize,
 }
 
 impl Model {
@@ -537,7 +541,7 @@ impl Model {
         }
         let key = (message.publisher, message.topic, seen.qos);
         let newest = session.newest.entry(key).or_insert(seen.number);
-        if seen.number < *newest && sent_once {
+        if seen.number < *newest && sent_once && seen.number as usize >= self.rewritten_below {
             return Err(format!(
                 "client {client} got message {} after {}, published before it",
                 seen.number, *newest

@@ -36,7 +36,7 @@ impl Machine {
     }
 
     /// Each reading that was acknowledged is found, but for those whose loss is admitted, and none too often.
-    /// No receipt counts a reading that is found.
+    /// No receipt counts a reading that is found, unless the outcome of its flush was unknown.
     pub fn check_readings(&self, model: &Model) -> Check {
         let Some(found) = self.found_readings() else { return Ok(()) };
         let mut missing = Vec::new();
@@ -50,7 +50,8 @@ impl Machine {
             if found > most {
                 return Err(format!("the reading of message {number} is there {found} times, not {most}"));
             }
-            unstored_max += u64::from(most - found);
+            let is_in_doubt = (number as usize) < model.in_doubt_below;
+            unstored_max += u64::from(if is_in_doubt { most } else { most - found });
             let acknowledged = message.instances.iter().filter(|sending| sending.acknowledged_at.is_some());
             let least = if message.qos > 0 { acknowledged.count() } else { 0 };
             if (found as usize) < least {
