@@ -71,6 +71,8 @@ enum Awaited {
 #[derive(Default)]
 struct Client {
     connection: Option<ConnectionId>,
+    /// How many connections were made before this one.
+    ordinal: usize,
     unsent: VecDeque<u8>,
     received: Vec<u8>,
     awaited: VecDeque<Awaited>,
@@ -107,7 +109,8 @@ struct Site {
     now: Now,
     clients: Vec<Client>,
     neighbours: Neighbours,
-    /// The publisher and the channel of each message.
+    connections_made: usize,
+    /// The ordinal of the publisher and the channel of each message.
     messages: Vec<(usize, &'static str)>,
     acknowledged: BTreeSet<u32>,
     outcome: Outcome,
@@ -136,6 +139,7 @@ impl Site {
             now: START,
             clients: (0..CLIENTS).map(|_| Client::default()).collect(),
             neighbours: Neighbours::new(seed, has_memory),
+            connections_made: 0,
             messages: Vec::new(),
             acknowledged: BTreeSet::new(),
             outcome: Outcome::default(),
@@ -162,13 +166,14 @@ impl Site {
             connect_timeout: Duration::from_secs(600),
         };
         let connection = self.machine.gateway.accept_on(self.now, terms, anonymous());
-        let mut client = Client { connection, ..Client::default() };
+        let mut client = Client { connection, ordinal: self.connections_made, ..Client::default() };
+        self.connections_made += 1;
         if self.below(2) == 0 {
             client.send(&[b"HELLO", b"3"], Awaited::Beginning("server"));
         }
         if at >= PUBLISHERS {
             // The confirmations must not overtake this reply, nor messages the confirmations.
-            let number = self.new_message(at, KEPT);
+            let number = self.new_message(client.ordinal, KEPT);
             client.send(
                 &[b"PUBLISH", KEPT.as_bytes(), &payload::encode(number, 20)],
                 Awaited::Counts(vec![number]),
@@ -195,7 +200,7 @@ impl Site {
         let mut numbers = Vec::new();
         for _ in 0..=self.below(4) {
             let channel = CHANNELS[self.below(CHANNELS.len())];
-            let number = self.new_message(at, channel);
+            let number = self.new_message(self.clients[at].ordinal, channel);
             let bytes = if channel == LARGE { 10_000 + self.below(20_000) } else { 20 };
             let awaited =
                 if is_transaction { Awaited::Beginning("+QUEUED") } else { Awaited::Counts(vec![number]) };
@@ -262,14 +267,14 @@ impl Site {
         }
     }
 
-    /// A subscription's copies of one publisher's messages are in order, and lack no acknowledged one before the last.
+    /// A subscription's copies of one connection's messages are in order, and lack no acknowledged one before the last.
     /// A subscriber that `has_all` lacks none behind it either.
     fn judge_copies(&self, client: &Client, has_all: bool) {
         let Some(first) = client.listens_from else { return };
         let patterns = PATTERNS.map(|(pattern, channels)| (Some(pattern.as_bytes()), channels));
         for (pattern, channels) in patterns.into_iter().chain([(None, &[KEPT][..])]) {
             let mut by_publisher: BTreeMap<usize, Vec<u32>> =
-                (0..PUBLISHERS).map(|at| (at, Vec::new())).collect();
+                (0..self.connections_made).map(|ordinal| (ordinal, Vec::new())).collect();
             for (_, number) in client.copies.iter().filter(|(by, _)| by.as_deref() == pattern) {
                 let (publisher, channel) = self.messages[*number as usize];
                 assert!(channels.contains(&channel), "message {number} does not match");
