@@ -38,10 +38,10 @@ pub fn note_drops(world: &mut World) {
     }
 }
 
-/// After a write whose outcome is unknown, the readings so far may be both stored and in a receipt.
-pub fn note_write_in_doubt(world: &mut World) {
-    if std::mem::take(&mut world.machine.has_write_in_doubt) {
-        world.model.in_doubt_below = world.model.messages.len();
+/// Tells the model which messages may have been written anew.
+pub fn note_rewrite(world: &mut World) {
+    if std::mem::take(&mut world.machine.has_unnoted_rewrite) {
+        world.model.rewritten_below = world.model.messages.len();
     }
 }
 

@@ -50,8 +50,11 @@ pub struct Machine {
     pub moved: u64,
     pub read_back: u64,
     pub written_anew: u64,
-    /// A write of readings failed and left the file closed, so the gateway cannot know whether it took effect.
-    pub has_write_in_doubt: bool,
+    /// The row log was written anew, and the model does not know it yet.
+    pub has_unnoted_rewrite: bool,
+    /// How many readings waited when a flush failed and left the file closed, by the last transaction before it. The
+    /// gateway cannot know whether such a flush took effect.
+    pub flushes_in_doubt: BTreeMap<u64, u64>,
 }
 
 impl Machine {
@@ -85,7 +88,8 @@ impl Machine {
             moved: 0,
             read_back: 0,
             written_anew: 0,
-            has_write_in_doubt: false,
+            has_unnoted_rewrite: false,
+            flushes_in_doubt: BTreeMap::new(),
         };
         machine.baseline = machine.balance();
         Ok(machine)
@@ -169,6 +173,7 @@ impl Machine {
                 StoreAnswer::Persisted(_) => closed_at = self.closed.take(),
                 StoreAnswer::Damaged(_) => {
                     self.written_anew += 1;
+                    self.has_unnoted_rewrite = true;
                     self.snapshots.clear();
                     self.closed = None;
                 }
@@ -188,6 +193,7 @@ impl Machine {
             trace.note(format_args!("the series worker answers"));
             return true;
         }
+        let pending = self.workers.series().store().map_or(0, |store| store.pending_of(COLLECTION) as u64);
         let has_retry = self.workers.series_mut().poll_timeout(now.mono).is_some();
         if has_retry {
             trace.note(format_args!("the series worker tries again"));
@@ -198,7 +204,10 @@ impl Machine {
         if has_worked && let Some(store) = self.workers.series().store() {
             let state = if store.is_open() { "open" } else { "closed" };
             trace.note(format_args!("series.redb is {state} at transaction {}", store.last_transaction()));
-            self.has_write_in_doubt |= has_written && !store.is_open() && !self.disk.power_is_off();
+            if has_written && !store.is_open() && !self.disk.power_is_off() {
+                let in_doubt = self.flushes_in_doubt.entry(store.last_transaction()).or_default();
+                *in_doubt = pending.max(*in_doubt);
+            }
         }
         has_worked
     }

@@ -205,10 +205,12 @@ pub struct Model {
     /// The world's time, now and when the gateway started.
     pub now_us: u64,
     pub started_us: u64,
-    /// Earlier messages may have been written anew after damage, which puts them behind the backlog's at a start.
+    /// Earlier messages may have been written anew after damage.
     pub rewritten_below: usize,
-    /// The readings of earlier messages may be in a flush that failed and took effect all the same.
-    pub in_doubt_below: usize,
+    /// The same as of the last start, which has put those messages behind the backlog's.
+    pub reordered_below: usize,
+    /// How many readings of earlier starts were in a flush that failed and may have taken effect all the same.
+    pub readings_in_doubt: u64,
 }
 
 impl Model {
@@ -541,7 +543,7 @@ impl Model {
         }
         let key = (message.publisher, message.topic, seen.qos);
         let newest = session.newest.entry(key).or_insert(seen.number);
-        if seen.number < *newest && sent_once && seen.number as usize >= self.rewritten_below {
+        if seen.number < *newest && sent_once && seen.number as usize >= self.reordered_below {
             return Err(format!(
                 "client {client} got message {} after {}, published before it",
                 seen.number, *newest

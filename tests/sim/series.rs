@@ -50,8 +50,7 @@ impl Machine {
             if found > most {
                 return Err(format!("the reading of message {number} is there {found} times, not {most}"));
             }
-            let is_in_doubt = (number as usize) < model.in_doubt_below;
-            unstored_max += u64::from(if is_in_doubt { most } else { most - found });
+            unstored_max += u64::from(most - found);
             let acknowledged = message.instances.iter().filter(|sending| sending.acknowledged_at.is_some());
             let least = if message.qos > 0 { acknowledged.count() } else { 0 };
             if (found as usize) < least {
@@ -63,7 +62,8 @@ impl Machine {
         if missing.iter().map(|(_, count)| *count as u64).sum::<u64>() > admitted {
             return Err(format!("acknowledged readings are missing, {admitted} are admitted: {missing:?}"));
         }
-        if admitted > unstored_max {
+        let in_doubt = model.readings_in_doubt + self.flushes_in_doubt.values().sum::<u64>();
+        if admitted > unstored_max + in_doubt {
             return Err(format!(
                 "receipts count {admitted} readings, but at most {unstored_max} are not stored"
             ));

@@ -359,7 +359,6 @@ impl World {
         self.kicked = true;
         let was_on = !self.machine.disk.power_is_off();
         let has_moved = self.machine.series_step(&mut self.trace, self.now);
-        checker::note_write_in_doubt(self);
         self.outcome.series_cuts += u64::from(was_on && self.machine.disk.power_is_off());
         self.after_call();
         has_moved
@@ -376,6 +375,7 @@ impl World {
             self.wills.persisted(closed_at, &mut self.model);
             self.outcome.batches += 1;
         }
+        checker::note_rewrite(self);
         self.kicked = true;
         self.after_call();
     }
@@ -468,10 +468,11 @@ impl World {
         self.outcome.summaries += rules.iter().map(|rule| rule.messages).sum::<u64>();
         self.full_until = 0;
         checker::note_drops(self);
-        checker::note_write_in_doubt(self);
-        if self.machine.written_anew > 0 && self.outcome.moved > 0 {
-            self.model.rewritten_below = self.model.messages.len();
+        checker::note_rewrite(self);
+        if self.outcome.moved > 0 {
+            self.model.reordered_below = self.model.rewritten_below;
         }
+        self.model.readings_in_doubt += self.machine.flushes_in_doubt.values().sum::<u64>();
         if self.plan.narrowing && self.random.below(2) == 0 {
             let bounds = &mut self.policy.session_bounds;
             bounds.messages_max = (bounds.messages_max / 2).max(u32::from(self.plan.inflight_max) + 1);
