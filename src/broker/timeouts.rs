@@ -52,6 +52,13 @@ impl Broker {
         self.save_time_if_due(now);
     }
 
+    /// Frees the room that bursts have left in the queues. It visits every queue, and has no timer: the caller
+    /// picks a moment at which it is awake anyway.
+    #[doc(hidden)]
+    pub fn trim_queues(&mut self) {
+        self.queues.iter_mut().for_each(Queue::trim_lists);
+    }
+
     fn may_sweep(&self) -> bool {
         self.routing.has_leftovers() && self.pending_records() < limits::PENDING_RECORDS_MAX
     }

@@ -19,7 +19,7 @@ use crate::story::{Class, Step, Traffic};
 
 /// The heap that the manual allows beside `limits.memory_max`: for the tables of a small site, and for each session.
 const TABLES_BYTES: u64 = 2 * MIB;
-const SESSION_BYTES: u64 = 4096;
+pub const SESSION_BYTES: u64 = 4096;
 /// After so many readings the manual has a rule complain that it finds no field.
 const BLIND_READINGS_MAX: u64 = 20;
 /// The traffic beside exports comes in at most so many parts.

@@ -9,6 +9,7 @@
 //! | `site`, `line`, `clients` | playing a story |
 //! | `books`, `audit`, `finding` | what is owed to each place, and the checks |
 //! | `shrink` | the shortest story that still fails |
+//! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
 //! SITE_STORY=17 cargo test --profile sim --test site one_story -- --nocapture   one seed, shrunk if it fails
@@ -28,6 +29,7 @@ mod binary;
 mod books;
 mod clients;
 mod finding;
+mod heap;
 mod keys;
 mod line;
 mod settings;

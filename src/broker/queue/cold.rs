@@ -23,6 +23,7 @@ use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::time::{Mono, Wall};
 
 use super::Queue;
+use super::capacity::trim;
 use super::entry::{Entry, make_room};
 use crate::context::receipt::LostRun;
 use crate::ledger::held::{Held, TAKER_SHARED, Taker};
@@ -180,6 +181,12 @@ impl Region {
         }
         self.tail.drain(..).for_each(pass);
         true
+    }
+
+    pub fn trim_lists(&mut self) {
+        trim(&mut self.chunks);
+        trim(&mut self.kept);
+        trim(&mut self.tail);
     }
 
     /// Adds an entry in its place between the chunks.

@@ -4,6 +4,7 @@
 //! state; for anything beyond it (flash, events, counters) its methods borrow a `QueueContext`.
 
 mod ages;
+mod capacity;
 pub(crate) mod cold;
 pub(crate) mod cold_parts;
 pub(crate) mod cold_returns;

@@ -182,9 +182,10 @@ fn waits_for_clock(name: &str) -> bool {
 
 impl Gateway {
     /// Compares the problems with those of the last review, and publishes the changes if `health.publish` is set.
-    /// Returns the lines for the log.
+    /// Returns the lines for the log. A review visits every queue anyway, so it also has them trimmed.
     #[doc(hidden)]
     pub fn review_problems(&mut self, now: Now) -> Vec<Notice> {
+        self.broker.trim_queues();
         let problems = self.view().problems(now);
         let notices = self.insight.health.follow(now.mono, &problems);
         let rules = self.rules().status(now).into_iter();
