@@ -25,6 +25,8 @@ use crate::story::{BootClock, DAY_S, HOUR_S, Step, Stop, Story, Traffic};
 const PAUSE: Duration = Duration::from_secs(3);
 /// Under the smallest flash budget, a change is on flash after this long.
 const COMMIT_MAX: Duration = Duration::from_secs(900);
+/// The daemon runs a round at least once a minute without any deadline, and its hourly retention relies on that.
+const SLEEP_MS_MAX: u64 = HOUR_S * 1000;
 /// The calm at the end has at most so many rounds in which nothing leaves the spool.
 const IDLE_ROUNDS_MAX: u32 = 12;
 
@@ -292,7 +294,11 @@ impl Site {
             let due_ms = |world: &World| {
                 Some(world.gateway.poll_timeout()?.0.saturating_sub(world.now.mono.0).div_ceil(1000))
             };
-            let step_ms = worlds.iter().filter_map(|world| due_ms(world)).fold(left_ms, u64::min).max(1);
+            let step_ms = worlds
+                .iter()
+                .filter_map(|world| due_ms(world))
+                .fold(left_ms, u64::min)
+                .clamp(1, SLEEP_MS_MAX);
             for world in &mut worlds {
                 world.now.mono.0 += step_ms * 1000;
                 world.now.wall.0 += step_ms;
