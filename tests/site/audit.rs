@@ -22,6 +22,7 @@ const TABLES_BYTES: u64 = 2 * MIB;
 pub const SESSION_BYTES: u64 = 4096;
 /// After so many readings the manual has a rule complain that it finds no field.
 const BLIND_READINGS_MAX: u64 = 20;
+pub const BLIND_TOPIC: &str = "health/rule_without_fields:warm";
 /// The traffic beside exports comes in at most so many parts.
 const FLUSHES_MAX: u32 = 500;
 
@@ -76,18 +77,35 @@ impl Site {
             return;
         }
         for topic in &self.health_topics {
-            let retained = self.near.gateway.broker().retained_value(topic);
-            let is_raised = retained.is_some_and(|held| {
-                String::from_utf8_lossy(&held.message.body).contains(r#""state":"raised""#)
-            });
-            // The alarm about a level stays raised for a minute.
-            let may_linger = is_raised && self.settings.publishes_health && topic.contains("_filling:");
+            let is_raised = self.is_raised(topic);
+            let may_linger = is_raised && self.settings.publishes_health && self.may_outlast_problem(topic);
             if is_raised != (self.settings.publishes_health && listed.contains(topic)) && !may_linger {
                 self.findings.note(
                     Check::Health,
                     format!("{topic} is raised: {is_raised}; the problems are {listed:?}"),
                 );
             }
+        }
+    }
+
+    pub fn is_raised(&self, topic: &str) -> bool {
+        let retained = self.near.gateway.broker().retained_value(topic);
+        retained
+            .is_some_and(|held| String::from_utf8_lossy(&held.message.body).contains(r#""state":"raised""#))
+    }
+
+    /// Whether an alarm may be raised now although the list lacks its problem.
+    fn may_outlast_problem(&self, topic: &str) -> bool {
+        match topic {
+            // An alarm of the last run stays until readings show whether the rule finds its field.
+            BLIND_TOPIC => {
+                let needed = if self.settings.has_blind_rule() { BLIND_READINGS_MAX } else { 1 };
+                self.has_inherited_blind_alarm
+                    && self.settings.alarm_field.is_some()
+                    && self.readings < needed
+            }
+            // The alarm about a level stays raised for a minute.
+            _ => topic.contains("_filling:"),
         }
     }
 

@@ -14,7 +14,7 @@ use gatewayd_test_support::driver::World;
 use gatewayd_test_support::setup::{Setup, parse_config};
 use gatewayd_uplink::Order;
 
-use crate::audit::query;
+use crate::audit::{BLIND_TOPIC, query};
 use crate::books::{Books, End, Moment, Place};
 use crate::finding::{Check, Finding, Findings};
 use crate::line::Line;
@@ -44,6 +44,8 @@ pub struct Site {
     pub readings: u64,
     /// The topics on which `health.publish` would have raised an alarm at some time.
     pub health_topics: BTreeSet<String>,
+    /// The start found the alarm raised that a rule finds no field.
+    pub has_inherited_blind_alarm: bool,
     pub are_sessions_online: bool,
     /// The CONNACKs and SUBACKs that sessions wait for.
     pub awaited_answers: u32,
@@ -105,6 +107,7 @@ impl Site {
             published: 0,
             readings: 0,
             health_topics: BTreeSet::new(),
+            has_inherited_blind_alarm: false,
             are_sessions_online: false,
             awaited_answers: 0,
             has_subscribed: false,
@@ -214,6 +217,7 @@ impl Site {
         self.near.setup.system_boot += 1;
         self.near.restart_on(new_disk.unwrap_or_else(|| self.near.disk.reboot()));
         self.started = self.near.now.mono;
+        self.has_inherited_blind_alarm = self.is_raised(BLIND_TOPIC);
         if self.are_sessions_online {
             self.connect_sessions();
         }
