@@ -397,7 +397,15 @@ impl Books {
             .keys()
             .filter(|number| **number >= self.accounts[&place].left_below)
             .filter(is_expired)
-            .count() as u64
+            .map(|number| self.stored_copies_max(place, &self.sent[*number], now))
+            .sum()
+    }
+
+    /// A single message of MQTT 3.1.1 does not carry its first time, so the far collection stores each repeat.
+    fn stored_copies_max(&self, place: Place, sent: &Sent, now: Moment) -> u64 {
+        let stores_repeats = place == Place::Readings(End::Far)
+            && self.settings.link.is_some_and(|link| link.protocol == "mqtt311" && link.batch_messages == 1);
+        if stores_repeats { 1 + u64::from(now.disruptions - sent.at.disruptions) } else { 1 }
     }
 
     /// The most messages and bytes that the settings allow at a place.
