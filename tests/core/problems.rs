@@ -161,6 +161,19 @@ fn acknowledging_a_loss_pushes_nothing_out_of_the_full_queue() {
 }
 
 #[test]
+fn the_end_of_the_budget_s_alarm_does_not_overspend_the_budget() {
+    let mut world = world(&format!("{HEALTH}[storage]\nbytes_per_day_budget = '1MiB'"));
+    listen(&mut world);
+    world.gateway.flash_written(world.now, 1 << 20);
+    let mut alarms = Vec::new();
+    for _ in 0..120 {
+        alarms.extend(review(&mut world));
+        world.pass(Duration::from_secs(28));
+    }
+    assert_eq!(alarms, ["health/budget_overspent raised", "health/budget_overspent ok"]);
+}
+
+#[test]
 fn a_rule_s_alarm_outlasts_a_restart_until_a_reading_has_its_field() {
     let mut world = world(&format!("{HEALTH}[rule.warm]\nraise = 'temp > 80'"));
     publish(&mut world, "Temp", 20);

@@ -23,6 +23,9 @@ pub const SESSION_BYTES: u64 = 4096;
 /// After so many readings the manual has a rule complain that it finds no field.
 const BLIND_READINGS_MAX: u64 = 20;
 pub const BLIND_TOPIC: &str = "health/rule_without_fields:warm";
+/// The alarm about the flash budget ends when so much may be written again.
+const BUDGET_REGAINED_BYTES: u64 = 16 << 10;
+const BUDGET_TOPIC: &str = "health/budget_overspent";
 /// The traffic beside exports comes in at most so many parts.
 const FLUSHES_MAX: u32 = 500;
 
@@ -103,6 +106,10 @@ impl Site {
                 self.has_inherited_blind_alarm
                     && self.settings.alarm_field.is_some()
                     && self.readings < needed
+            }
+            BUDGET_TOPIC => {
+                let left = self.near.gateway.broker().status().flash_budget.left_bytes(self.near.now.mono);
+                left.is_some_and(|bytes| bytes < BUDGET_REGAINED_BYTES)
             }
             // The alarm about a level stays raised for a minute.
             _ => topic.contains("_filling:"),

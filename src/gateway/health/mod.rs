@@ -27,6 +27,10 @@ const SETTLING: Duration = Duration::from_secs(120);
 /// A configuration that was saved raises no alarm for this long, since a reload is likely to follow.
 const EDITING: Duration = Duration::from_secs(600);
 
+/// The alarm about the flash budget ends only when so much may be written. Its `ok` costs a commit and a settlement,
+/// which would otherwise overspend a small budget and raise the alarm again, without end.
+const BUDGET_REGAINED_BYTES: u64 = 16 << 10;
+
 /// The name of a problem's kind, and what it is about.
 type Id = (String, String);
 
@@ -112,7 +116,8 @@ impl Health {
             let is_unproven = kind == Some(ProblemKind::RuleWithoutFields) && unproven.contains(&id.1);
             let is_undecided =
                 alarm.is_of_earlier_run && (is_unproven || is_settling && kind.is_some_and(shows_slowly));
-            let is_present = self.open.contains_key(&id) || is_undecided;
+            let would_return = kind == Some(ProblemKind::BudgetOverspent) && is_budget_low(now.mono, broker);
+            let is_present = self.open.contains_key(&id) || is_undecided || would_return;
             alarm.absent_since = if is_present { None } else { alarm.absent_since.or(Some(now.mono)) };
             let has_ended = alarm
                 .absent_since
@@ -161,6 +166,10 @@ impl Health {
 
 /// A topic names so much of what a problem is about, so that it can still be a routing key.
 const ABOUT_CHARS_MAX: usize = 128;
+
+fn is_budget_low(now: Mono, broker: &Broker) -> bool {
+    broker.status().flash_budget.left_bytes(now).is_some_and(|bytes| bytes < BUDGET_REGAINED_BYTES)
+}
 
 /// Whether a problem of this kind shows only some time after a start.
 fn shows_slowly(kind: ProblemKind) -> bool {
