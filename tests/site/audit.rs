@@ -58,8 +58,14 @@ impl Site {
     /// The daemon has problems reviewed at least once a minute, and a story after each step. Then exactly the
     /// problems that the list has are raised as alarms, apart from those that a start gives two minutes.
     fn review_problems(&mut self) {
+        let could_write = !self.is_overspent() && !self.is_raised(BUDGET_TOPIC);
         self.near.gateway.review_problems(self.near.now);
         self.settle();
+        if could_write && self.is_overspent() {
+            // The alarms of other problems have spent the budget, which only the next review can see.
+            self.near.gateway.review_problems(self.near.now);
+            self.settle();
+        }
         let problems = self.near.gateway.view().problems(self.near.now);
         let topic = |Problem { name, about, .. }: &Problem| {
             format!("health/{name}:{}", about.replace('/', "%2F")).trim_end_matches(':').to_owned()
@@ -89,6 +95,10 @@ impl Site {
                 );
             }
         }
+    }
+
+    fn is_overspent(&self) -> bool {
+        self.near.gateway.broker().status().flash_budget.is_overspent(self.near.now.mono)
     }
 
     pub fn is_raised(&self, topic: &str) -> bool {
