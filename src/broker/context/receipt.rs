@@ -34,7 +34,7 @@ pub struct LossReceipt {
     pub unacknowledged: u64,
     pub bytes: u64,
     /// Row key of the first and the last message lost; 0 for one that never reached flash, but a reading
-    /// names its batch.
+    /// names its batch. A collection's last key is the highest that it has lost.
     pub first_key: RowKey,
     pub last_key: RowKey,
     /// When the gateway received the first and the last message lost.
@@ -72,9 +72,16 @@ impl Losses {
         queue: &str,
         kind: Option<QueueKind>,
         reason: LossReason,
-        run: LostRun,
+        mut run: LostRun,
     ) -> Vec<RecordKey> {
         *self.totals.entry((reason, kind)).or_default() += run.messages;
+        if kind == Some(QueueKind::Collection)
+            && let Some(number) = self.numbers.get(&(Box::from(queue), reason))
+            && let Some(receipt) = self.receipts.get(number)
+        {
+            // A start learns from this key that the row log lacks readings, so no later loss may lower it.
+            run.last.0 = run.last.0.max(receipt.last_key);
+        }
         self.add_to_receipt(queue, reason, run)
     }
 

@@ -184,13 +184,31 @@ impl Site {
         self.round();
     }
 
+    /// Traces what decides whether a start gives readings the offsets that they had.
+    fn note_collection(&mut self) {
+        let broker = self.machine.gateway.broker();
+        for (index, _) in broker.collections() {
+            let waiting =
+                broker.peek(index).map(|(held, ..)| (payload::head(&held.message.body), held.key()));
+            let lost = broker.loss_receipts().map(|lost| (lost.reason, lost.messages, lost.last_key));
+            self.trace.note(format_args!(
+                "waiting: {:?}, lost: {:?}, since the flush: {}",
+                Vec::from_iter(waiting),
+                Vec::from_iter(lost),
+                broker.dropped_since_flush(index)
+            ));
+        }
+    }
+
     fn restart(&mut self) {
         self.trace.note(format_args!("the power goes"));
+        self.note_collection();
         let (disk, _) = self.machine.cut();
         let behind_ms = [0, 0, 3, 86_400_000][usize::try_from(self.random.below(4)).unwrap()];
         self.set_clock(behind_ms);
         self.machine =
             Machine::start(&disk, &self.plan, &self.plan.policy, self.random.next(), self.now).unwrap();
+        self.note_collection();
         self.requests.clear();
         self.answer = None;
         self.tickets.clear();
@@ -291,6 +309,47 @@ fn readers_see_no_gap_no_repeat_and_no_offset_twice() {
 #[test]
 fn two_disk_faults_in_a_row_damage_no_file() {
     assert!([4_000_955, 4_003_468, 4_004_519].map(run).iter().all(|readings| *readings > 0));
+}
+
+#[test]
+fn seeds_that_once_used_an_offset_twice_hold() {
+    let seeds = [689, 730, 2032, 2748, 3221, 4098, 4160, 4874];
+    assert!(seeds.into_iter().zip(0..effort(1, 8)).all(|(seed, _)| run(seed) > 0));
+}
+
+#[test]
+fn a_refused_reading_does_not_hide_that_older_ones_were_dropped() {
+    let mut site = Site::new(689);
+    let lose_one = |site: &mut Site| {
+        let lost = site.machine.gateway.broker().counters().lost;
+        while site.machine.gateway.broker().counters().lost == lost {
+            assert!(site.published < 100, "the collection does not fill up");
+            site.publish(Assurance::AtMostOnce, 20);
+            site.round();
+        }
+        site.machine.close_batch_now(&mut site.trace, site.now).unwrap();
+        while site.machine.is_writing() {
+            site.store_step();
+            site.machine.close_batch_now(&mut site.trace, site.now).unwrap();
+        }
+    };
+    site.work();
+    site.publish(Assurance::AtLeastOnce, 20);
+    for _ in 0..20 {
+        site.round();
+        site.store_step();
+        site.page_step();
+        site.readers[0].read(&mut site.machine.gateway, site.now);
+    }
+    assert_eq!(site.readers[0].seen.len(), 1);
+    // After a failed flush the oldest reading goes. While the flush is repeated, the newest does.
+    site.machine.gateway.series_failing(site.now, "the disk fails".into());
+    lose_one(&mut site);
+    site.machine.gateway.want_series_flush();
+    site.round();
+    lose_one(&mut site);
+    site.restart();
+    assert!(site.judge() > 0);
 }
 
 /// A site whose queues hold ten readings, with three readings on flash for each round.
