@@ -86,9 +86,14 @@ pub fn recovered(world: &World, expected: &Snapshot) -> Check {
             // What was in flight alone exceeded the bound, which now applies to it.
             continue;
         }
+        // A queue stays above its bound until its oldest messages are read back. A start drops those that it
+        // finds in the window.
+        let messages_max = world.policy.session_bounds.messages_max;
+        let is_trimmed = (messages_max..expected.1).contains(&found.1) && found.2 < expected.2;
         let differs = found.0 != expected.0
             || !published
                 && !narrowed
+                && !is_trimmed
                 && !world.plan.retained
                 && (found.1, found.2) != (expected.1, expected.2)
             || !published && found.1 as usize + found.3 > expected.1 as usize + expected.3;

@@ -131,6 +131,17 @@ fn seeds_of_the_list_hold() {
     assert!(total.standbys > 0 && total.series_cuts > 0 && total.summaries > 0, "{total:?}");
 }
 
+/// A line in `seeds.txt` would take away the consumers without acknowledgements, and so change these runs.
+#[test]
+fn seeds_that_failed_as_fresh_ones_hold() {
+    let seeds = [
+        (95_451_660_219_751, "the power went while a session was above its bound and waited for rows"),
+    ];
+    for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
+        run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));
+    }
+}
+
 /// Few seeds have a quorum queue, so these are picked out.
 #[test]
 fn seeds_with_a_quorum_queue_hold() {
