@@ -101,10 +101,21 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
     Err("it did not come to rest".into())
 }
 
+/// How much of a link's input one read takes. No configuration lets one read exceed `memory_max`, but a plan may.
+/// Such reads vary, or a client would lose each of its connections at the same byte.
+fn read_bytes(world: &mut World, number: u64) -> usize {
+    let waiting = world.links.get(&number).map_or(0, |link| link.to_gateway.len() as u64);
+    if waiting <= world.policy.memory_max {
+        return usize::MAX;
+    }
+    usize::try_from(1 + world.random.below(2 * waiting)).unwrap_or(usize::MAX)
+}
+
 fn carry_everything(world: &mut World) -> Result<bool, String> {
     let mut moved = false;
     for number in world.links.keys().copied().collect::<Vec<_>>() {
-        moved |= world.carry_in(number, usize::MAX);
+        let most = read_bytes(world, number);
+        moved |= world.carry_in(number, most);
         moved |= world.carry_out(number, usize::MAX)?;
     }
     for client in 0..world.clients.len() {

@@ -136,6 +136,7 @@ fn seeds_of_the_list_hold() {
 fn seeds_that_failed_as_fresh_ones_hold() {
     let seeds = [
         (95_451_660_219_751, "the power went while a session was above its bound and waited for rows"),
+        (165_108_485_809_573, "one read was more than memory_max, on each connection of a client"),
     ];
     for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
         run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));
