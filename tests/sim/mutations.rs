@@ -69,7 +69,7 @@ macro_rules! mutations {
 
 #[cfg(debug_assertions)]
 mutations! {
-    completing_a_release_before_it_is_kept_is_found => CompleteBeforeKept by 59 with READINGS_LOST
+    completing_a_release_before_it_is_kept_is_found => CompleteBeforeKept by 211 with READINGS_LOST
     forgetting_an_owed_release_is_found => ForgetOwedRelease by 1 with "was never released"
     releasing_before_the_receipt_is_kept_is_found => ReleaseBeforeKept by 24 with "twice with QoS 2"
     delivering_once_before_the_identifier_is_kept_is_found => DeliverBeforeKept by 6 with "twice with QoS 2"
@@ -86,10 +86,10 @@ mutations! {
     requeueing_behind_what_waits_is_found => RequeueBehind by 138 with "came while"
     ignoring_credit_is_found => IgnoreCredit by 4 with "unsettled with a prefetch of"
     link_credit_that_comes_back_by_settling_is_found => CreditBySettling by 18 with "without link credit"
-    confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept by 37 with LOST
+    confirming_before_the_message_is_kept_is_found => ConfirmBeforeKept by 60 with LOST
     forgetting_queues_in_the_gate_is_found => ForgetQueuesInGate by 82 with "never reached queue"
     forgetting_that_a_message_came_back_is_found => ForgetReturned by 18 with "came again and does not say so"
-    delivering_to_two_consumers_is_found => DeliverTwice by 72 with "gets it while"
+    delivering_to_two_consumers_is_found => DeliverTwice by 130 with "gets it while"
     keeping_what_has_expired_is_found => KeepExpired by 151 with "before it could be handed over"
     forgetting_that_messages_were_purged_is_found => ForgetPurge by 51 with "it was purged"
     telling_of_an_empty_queue_though_rows_wait_is_found => EmptyWithRows by 259 with "said to be empty"

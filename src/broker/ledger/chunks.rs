@@ -29,9 +29,10 @@ impl Ledger {
         }
     }
 
-    /// True until the checkpoint that [`Ledger::delete_dead_rows`] asked for is closed.
+    /// True until the checkpoint that [`Ledger::delete_dead_rows`] asked for is on flash. Publishers that wait
+    /// go on only then, so newcomers would overtake them if it ended earlier.
     pub const fn awaits_checkpoint(&self) -> bool {
-        self.awaits_checkpoint
+        self.awaits_checkpoint || self.awaited_checkpoint.0 > self.persisted.0
     }
 
     /// Notes that a queue has settled or lost part of a chunk, which the next settlement row tells.

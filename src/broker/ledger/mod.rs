@@ -142,6 +142,8 @@ pub(crate) struct Ledger {
     moved: bool,
     /// Dead rows take room that is needed: publishers wait for the checkpoint that deletes them.
     awaits_checkpoint: bool,
+    /// The batch of the last such checkpoint.
+    awaited_checkpoint: BatchNumber,
 
     /// The keys of the live message rows.
     live: KeySet,
@@ -200,6 +202,7 @@ impl Ledger {
             commits_since_checkpoint: 0,
             moved: false,
             awaits_checkpoint: false,
+            awaited_checkpoint: BatchNumber(0),
             live: KeySet::default(),
             sets: BTreeMap::new(),
             live_bytes: 0,
@@ -482,6 +485,9 @@ impl Ledger {
         if checkpoint && !self.spread {
             self.commits_since_checkpoint = 0;
             self.moved = false;
+            if self.awaits_checkpoint {
+                self.awaited_checkpoint = self.open;
+            }
             self.awaits_checkpoint = false;
             for span in self.dead.drain(..) {
                 builder.delete(span);
