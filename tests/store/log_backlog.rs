@@ -324,7 +324,15 @@ fn the_store_opens_whatever_is_in_the_place_of_the_backlog() {
         let rows = rows.rows.values().map(|row| row.0).collect();
         let plan = ChunkPlan { number, summary: Vec::new(), rows };
         let change = BacklogChange { add: vec![plan], ..BacklogChange::default() };
-        assert_eq!(store.change_backlog(&change).unwrap().added.len(), 1, "{what}");
+        let changed = store.change_backlog(&change).unwrap_or_else(|error| {
+            // A start does not read the chunks. The change has met their damage, and the next start salvages them.
+            assert_eq!(what, "cut short", "{error}");
+            store.close(None).unwrap();
+            let (mut store, found) = Store::open(disk.disk(), options()).unwrap();
+            assert!(!found.backlog_damage.is_empty());
+            store.change_backlog(&change).unwrap()
+        });
+        assert_eq!(changed.added.len(), 1, "{what}");
     }
 }
 
