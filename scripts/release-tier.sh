@@ -22,6 +22,7 @@ run_part() {
         mistakes) step tests/mistakes ;;
         simulations)
             SIM_SEEDS=${SIM_SEEDS:-5000} step cargo_test --profile sim --test sim
+            PAGE_FLIPS=200 step cargo_test --test store redb_pages
             SITE_EFFORT_MAX=100000 SITE_DAYS=365 step cargo_test --profile sim --test site -- of_the_list a_year
             SITE_EFFORT_MAX=100000 SITE_STORIES=300 step cargo_test --profile sim --test site fresh
             ;;

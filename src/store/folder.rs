@@ -20,7 +20,7 @@ const SET_ASIDE_MAX: usize = 3;
 pub(super) const REDB_FORMAT: u8 = 3;
 const REDB_MAGIC: &[u8] = b"redb\x1a\x0a\xa9\x0d\x0a";
 /// redb's header has two commit slots, each of which begins with the format.
-const REDB_SLOT_OFFSETS: [usize; 2] = [64, 192];
+pub(super) const REDB_SLOT_OFFSETS: [usize; 2] = [64, 192];
 const REDB_HEADER_BYTES: usize = 320;
 /// A higher number is taken for damage: erased flash reads as 255.
 const REDB_FORMAT_PLAUSIBLE_MAX: u8 = 15;

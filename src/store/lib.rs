@@ -28,5 +28,7 @@ pub use engine::{OnCorrupt, ReplayReport, Salvaged, Store, StoreOptions, Usage};
 pub use error::{OpenError, StoreError};
 pub use folder::{FILES, NAME_FILE, set_aside};
 pub use format::{FOLDER_FORMAT, last_writer, start_migrates};
+pub use log::redb_reads::read_for_redb;
+pub use log::{guarded, redb_error};
 pub use recovery::{DamageCause, Recovery, copy, restore, shadow};
 pub use row::stored_bytes;

@@ -10,6 +10,7 @@ mod log_files;
 mod log_full;
 mod log_power;
 mod log_starts;
+mod redb_pages;
 mod series;
 mod series_copy;
 mod series_counters;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use gatewayd_store::disk::{Disk, File, PAGE_BYTES};
+use gatewayd_store::read_for_redb;
 use redb::{BackendError, StorageBackend};
 
 /// Counters and flags that the backend shares with the store that owns the database.
@@ -37,7 +38,7 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read(offset, out)
+        read_for_redb(&|offset, out| self.file.read(offset, out), offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -252,16 +252,13 @@ impl Restoring {
         match file.write_raw(entries()) {
             Ok(()) => self.file = Some(file),
             Err(StoreError::Full(_)) if self.counters.capped.swap(false, Ordering::Relaxed) => {
-                file.abandon();
+                drop(file);
                 let cap = Cap { bytes_max: self.bytes_max, extend_to_it: true };
                 let file = SeriesFile::open(&self.disk, cap, self.reserve_free, &self.counters)?;
                 file.write_raw(entries())?;
                 self.file = Some(file);
             }
-            Err(error) => {
-                file.abandon();
-                return Err(error);
-            }
+            Err(error) => return Err(error),
         }
         Ok(())
     }

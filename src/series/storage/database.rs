@@ -1,17 +1,15 @@
-//! Every call into redb for `series.redb`: opening, reading, one transaction at a time, and what its errors
-//! mean.
+//! Every call into redb for `series.redb`: opening, reading, and one transaction at a time.
 //!
 //! A damaged file can make redb panic. Such a panic is caught and becomes `Corrupted`.
 
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use gatewayd_base::message::record::{Reader, put_integer};
-use gatewayd_store::StoreError;
 use gatewayd_store::disk::{Disk, PAGE_BYTES};
 use gatewayd_store::shadow::Shadow;
+use gatewayd_store::{StoreError, guarded, redb_error};
 use redb::{Builder, Database, ReadableDatabase, ReadableTable, Table, TableDefinition};
 
 use crate::storage::backend::{Backend, Counters};
@@ -42,8 +40,18 @@ pub(crate) struct Rows<'t> {
 /// A key and its value.
 pub(crate) type Entry = (Vec<u8>, Vec<u8>);
 
-/// The open file. Readers share it.
-pub(crate) struct SeriesFile(Database);
+/// The open file. Readers share it. The database is gone only while the file closes.
+pub(crate) struct SeriesFile(Option<Database>);
+
+impl Drop for SeriesFile {
+    /// redb commits when it is dropped. That may meet damage or a failure, and there is nothing left to do about it.
+    fn drop(&mut self) {
+        drop(guarded(|| {
+            self.0 = None;
+            Ok(())
+        }));
+    }
+}
 
 impl fmt::Debug for SeriesFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -88,9 +96,7 @@ impl SeriesFile {
         let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), CACHE_BYTES)?);
         // Any other fault of the file is reported when it is really opened.
         let Ok(file) = Self::open(&shadow, Cap::NONE, 0, &Arc::default()) else { return Ok(()) };
-        let marker = file.marker();
-        file.abandon();
-        match marker {
+        match file.marker() {
             Err(error @ StoreError::TooNew { .. }) => Err(error),
             _ => Ok(()),
         }
@@ -119,7 +125,7 @@ impl SeriesFile {
         let opened = guarded(|| {
             let mut builder = Builder::new();
             builder.set_cache_size(CACHE_BYTES);
-            Ok(Self(builder.create_with_backend(backend).map_err(redb_error)?))
+            Ok(Self(Some(builder.create_with_backend(backend).map_err(redb_error)?)))
         });
         counters.opening.store(false, Ordering::Relaxed);
         opened
@@ -133,7 +139,7 @@ impl SeriesFile {
     /// Reads within one transaction, which ends with the call.
     pub fn read<T>(&self, call: impl FnOnce(&ReadView) -> Result<T, StoreError>) -> Result<T, StoreError> {
         guarded(|| {
-            let transaction = self.0.begin_read().map_err(redb_error)?;
+            let transaction = self.database()?.begin_read().map_err(redb_error)?;
             match transaction.open_table(TABLE) {
                 Ok(table) => call(&ReadView(Some(table))),
                 Err(redb::TableError::TableDoesNotExist(_)) => call(&ReadView(None)),
@@ -183,7 +189,7 @@ impl SeriesFile {
         change: impl FnOnce(&mut Rows<'_>) -> Result<T, StoreError>,
     ) -> Result<(T, Vec<Vec<u8>>), StoreError> {
         guarded(|| {
-            let mut transaction = self.0.begin_write().map_err(redb_error)?;
+            let mut transaction = self.database()?.begin_write().map_err(redb_error)?;
             // The next open after a power cut must not walk through the whole file.
             transaction.set_quick_repair(true);
             let changed = {
@@ -197,26 +203,29 @@ impl SeriesFile {
         })
     }
 
+    /// Compares every page with its checksum.
+    pub fn check_integrity(&mut self) -> Result<(), StoreError> {
+        guarded(|| self.database_mut()?.check_integrity().map(drop).map_err(redb_error))
+    }
+
     /// Makes the file as small as its entries let it, and closes it.
     pub fn compact(mut self) -> Result<(), StoreError> {
-        guarded(|| {
-            while self.0.compact().map_err(redb_error)? {}
-            self.0.close().map_err(redb_error)
-        })
+        while guarded(|| self.database_mut()?.compact().map_err(redb_error))? {}
+        self.close()
     }
 
     /// Closes the file so that the next open finds it clean.
-    pub fn close(self) -> Result<(), StoreError> {
-        guarded(|| self.0.close().map_err(redb_error))
+    pub fn close(mut self) -> Result<(), StoreError> {
+        let database = self.0.take().ok_or(StoreError::NotOpen)?;
+        guarded(|| database.close().map_err(redb_error))
     }
 
-    /// Closes after an error: dropping may meet the same failure again, and there is nothing left to do about
-    /// it.
-    pub fn abandon(self) {
-        drop(guarded(|| {
-            drop(self);
-            Ok(())
-        }));
+    fn database(&self) -> Result<&Database, StoreError> {
+        self.0.as_ref().ok_or(StoreError::NotOpen)
+    }
+
+    fn database_mut(&mut self) -> Result<&mut Database, StoreError> {
+        self.0.as_mut().ok_or(StoreError::NotOpen)
     }
 }
 
@@ -312,24 +321,4 @@ pub(crate) fn first_entry(rows: &Rows<'_>, from: &[u8], to: &[u8]) -> Result<Opt
 pub(crate) fn last_entry(rows: &Rows<'_>, from: &[u8], to: &[u8]) -> Result<Option<Entry>, StoreError> {
     let last = rows.table.range(from..to).map_err(redb_error)?.next_back().transpose().map_err(redb_error)?;
     Ok(last.map(|(key, value)| (key.value().to_vec(), value.value().to_vec())))
-}
-
-/// Runs a call into redb, and turns a panic into an error.
-fn guarded<T>(call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
-    catch_unwind(AssertUnwindSafe(call))
-        .unwrap_or_else(|_| Err(StoreError::Corrupted("redb gave up on the file".into())))
-}
-
-fn redb_error(error: impl Into<redb::Error>) -> StoreError {
-    match error.into() {
-        redb::Error::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => {
-            StoreError::Corrupted(error.to_string())
-        }
-        redb::Error::Io(error) => error.into(),
-        redb::Error::PreviousIo => StoreError::Io("an earlier write failed".into()),
-        error @ (redb::Error::DatabaseAlreadyOpen | redb::Error::LockPoisoned(_)) => {
-            StoreError::Io(error.to_string())
-        }
-        error => StoreError::Corrupted(error.to_string()),
-    }
 }

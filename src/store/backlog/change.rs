@@ -25,7 +25,8 @@ impl Backlog {
         change: &BacklogChange,
     ) -> Result<BacklogChanged, StoreError> {
         let written = self.counters.bytes();
-        let (added, lacking_bytes) = self.commit_what_fits(add, change)?;
+        let (added, lacking_bytes) =
+            self.commit_what_fits(add, change).map_err(|error| self.plan_salvage(error))?;
         let compacting = if lacking_bytes == 0 { self.compact_further(&added) } else { false };
         let bytes_written = self.counters.bytes() - written;
         Ok(BacklogChanged { added, bytes_written, lacking_bytes, compacting })

@@ -138,8 +138,10 @@ impl Backlog {
             found.cause = Some(DamageCause::MendingCutOff);
             found.damage.push(format!("an earlier start salvaged {BACKLOG} and was cut off"));
         }
-        let opened = if is_salvaging {
+        let opened = if is_salvaging && backlog.is_salvage_unreported {
             Opened::Damaged(DamageCause::MendingCutOff, "an earlier salvage was cut off".into())
+        } else if is_salvaging {
+            Opened::Damaged(DamageCause::Content, "an earlier run found it so".into())
         } else if disk.open(BACKLOG, false)?.is_some() {
             backlog.try_open(BACKLOG)?
         } else {
@@ -305,6 +307,7 @@ impl Backlog {
             return match self.try_open(BACKLOG)? {
                 Opened::Good(database, marker, chunks) => Ok(self.take_into_use(database, marker, &chunks)?),
                 Opened::TooNew(_) => Err(StoreError::Corrupted(format!("{BACKLOG} changed its version"))),
+                Opened::Damaged(DamageCause::Unreadable, what) => Err(StoreError::Io(what)),
                 Opened::Damaged(_, what) => Err(StoreError::Corrupted(what)),
             };
         }
@@ -322,6 +325,7 @@ impl Backlog {
         self.disk.sync_folder()?;
         match self.try_open(BACKLOG)? {
             Opened::Good(database, ..) => Ok(database),
+            Opened::Damaged(DamageCause::Unreadable, what) => Err(StoreError::Io(what)),
             Opened::TooNew(_) | Opened::Damaged(..) => {
                 Err(StoreError::Corrupted(format!("{BACKLOG} is damaged as it is made")))
             }

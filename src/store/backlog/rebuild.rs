@@ -66,6 +66,17 @@ impl Backlog {
         }
     }
 
+    /// Makes the next start salvage the file if a change has failed for damage. A start reads only the summaries, and
+    /// would not find that damage by itself. Returns the error for the operator.
+    pub(super) fn plan_salvage(&self, error: StoreError) -> StoreError {
+        let StoreError::Corrupted(what) = &error else { return error };
+        match disk::create(&*self.disk, SALVAGED).and_then(|_| self.disk.sync_folder()) {
+            Ok(()) => StoreError::Corrupted(format!("{what}; restart gatewayd to salvage {BACKLOG}")),
+            // The next change tries again.
+            Err(_) => error,
+        }
+    }
+
     /// Call after each batch. The first one of a start holds the receipts for what a salvage has lost.
     pub(crate) fn mark_salvage_reported(&mut self) {
         if self.is_salvage_unreported {

@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use redb::{BackendError, StorageBackend};
 
+use super::redb_reads::read_for_redb;
 use crate::counters::Counted;
 use crate::disk::{PAGE, PAGE_BYTES};
 
@@ -155,6 +156,22 @@ impl Backend {
         result
     }
 
+    fn read_with_held_writes(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let held = self.lock();
+        let Some(writes) = &*held else {
+            return self.read_file(offset, out);
+        };
+        if offset.saturating_add(out.len() as u64) > writes.len {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.read_file_padded(offset, out)?;
+        let last = offset.saturating_add(out.len() as u64);
+        for (&page, bytes) in writes.pages.range(offset / PAGE..last.div_ceil(PAGE)) {
+            copy_overlap(page * PAGE, bytes, offset, out);
+        }
+        Ok(())
+    }
+
     /// Reads past the end as zeros.
     fn read_file_padded(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let there = self.0.file.file().len()?.saturating_sub(offset);
@@ -171,19 +188,7 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let held = self.lock();
-        let Some(writes) = &*held else {
-            return self.read_file(offset, out);
-        };
-        if offset.saturating_add(out.len() as u64) > writes.len {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        self.read_file_padded(offset, out)?;
-        let last = offset.saturating_add(out.len() as u64);
-        for (&page, bytes) in writes.pages.range(offset / PAGE..last.div_ceil(PAGE)) {
-            copy_overlap(page * PAGE, bytes, offset, out);
-        }
-        Ok(())
+        read_for_redb(&|offset, out| self.read_with_held_writes(offset, out), offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -20,9 +20,11 @@
 pub(super) mod cap;
 pub(super) mod overlay;
 pub(super) mod redb_page;
+pub(super) mod redb_reads;
 pub(super) mod sizes;
 pub(super) mod space;
 
+use std::io::ErrorKind;
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -502,7 +504,10 @@ fn insert(table: &mut Table<'_, u64, &'static [u8]>, pieces: &[(RowKey, &[u8])])
 }
 
 /// Runs a call into redb. A panic inside it, which damaged files can cause, is an error like any other.
-pub(super) fn guarded<T>(call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+///
+/// # Errors
+/// That of the call, or `Corrupted` for a panic.
+pub fn guarded<T>(call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
     catch_unwind(AssertUnwindSafe(call))
         .unwrap_or_else(|_| Err(StoreError::Corrupted("redb gave up on the file".into())))
 }
@@ -515,10 +520,14 @@ pub(super) fn drop_database(database: Database) {
     }));
 }
 
-pub(super) fn redb_error(error: impl Into<redb::Error>) -> StoreError {
+/// Tells damage, lack of room and a failing disk apart.
+pub fn redb_error(error: impl Into<redb::Error>) -> StoreError {
     match error.into() {
         redb::Error::Io(error) if is_full(&error) => StoreError::Full(error.to_string()),
-        redb::Error::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+        // Only a damaged reference leads redb beyond the end of its file.
+        redb::Error::Io(error)
+            if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) =>
+        {
             StoreError::Corrupted(error.to_string())
         }
         redb::Error::Io(error) => StoreError::Io(error.to_string()),

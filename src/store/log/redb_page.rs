@@ -25,8 +25,8 @@ use crate::disk::{File, PAGE, PAGE_BYTES};
 use crate::fields::{u16_at, u32_at, u64_at};
 
 const MAGIC: [u8; 9] = [b'r', b'e', b'd', b'b', 0x1a, 0x0a, 0xa9, 0x0d, 0x0a];
-const LEAF: u8 = 1;
-const BRANCH: u8 = 2;
+pub(super) const LEAF: u8 = 1;
+pub(super) const BRANCH: u8 = 2;
 
 /// Deeper than any tree in a file of this size.
 pub(crate) const DEPTH_MAX: usize = 12;

@@ -18,6 +18,7 @@ use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::ids::RowKey;
 use gatewayd_store::{Disk, StoreError};
 
+use self::recovery::Integrity;
 use crate::storage::backend::Counters;
 use crate::storage::clock::{Start, Starts};
 use crate::storage::copy::Copying;
@@ -134,6 +135,7 @@ pub struct SeriesStore {
     failed: Option<u64>,
     /// The file was set aside, and memory has not followed yet.
     is_file_new: bool,
+    integrity: Integrity,
     pub(super) starts: Starts,
     /// This start's number and record, until a transaction has written them.
     unwritten_start: Option<(u32, Vec<u8>)>,
@@ -195,6 +197,7 @@ impl SeriesStore {
             unsure: None,
             failed: None,
             is_file_new: false,
+            integrity: Integrity::Assumed,
             log: StagingLog::default(),
             disk_counters: Arc::new(Counters::default()),
             counters: SeriesCounters::default(),
@@ -274,11 +277,16 @@ impl SeriesStore {
             change.keep_bounds(rows, now_ms)
         });
         if let Err(error) = stored {
+            let may_set_aside = self.options.quarantine && matches!(error, StoreError::Corrupted(_));
+            if may_set_aside && self.integrity == Integrity::Assumed {
+                self.integrity = Integrity::Doubted;
+            }
             // The failure may have come after the commit.
             let reopened = self.reopen();
             return if reopened.is_ok() && number <= self.last_transaction { Ok(()) } else { Err(error) };
         }
         self.unsure = None;
+        self.integrity = Integrity::Assumed;
         self.keep_recent_over_flush(parts);
         self.forget_stored(parts);
         Ok(())

@@ -24,6 +24,16 @@ type Watermarks = BTreeMap<Box<str>, RowKey>;
 /// The memory for what opening a file writes, when it is only looked at.
 const SHADOW_BYTES_MAX: usize = 16 << 20;
 
+/// What is known of the pages that an open does not read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Integrity {
+    Assumed,
+    /// A flush seems to have met damage. The next open reads the whole file, so that no sound one is set aside.
+    Doubted,
+    /// The file was sound. It is not read again until a flush has succeeded.
+    Checked,
+}
+
 impl SeriesStore {
     /// The watermarks of `series.redb`, without writing to it. A missing file has none.
     ///
@@ -62,7 +72,12 @@ impl SeriesStore {
     fn read_file(&mut self) -> Result<Watermarks, StoreError> {
         let bytes_max = self.options.bytes_max.max(FILE_BYTES_MIN);
         let cap = Cap { bytes_max, extend_to_it: self.extend_to_cap };
-        let file = SeriesFile::open(&self.disk, cap, self.options.reserve_free, &self.disk_counters)?;
+        let mut file = SeriesFile::open(&self.disk, cap, self.options.reserve_free, &self.disk_counters)?;
+        if self.integrity == Integrity::Doubted {
+            self.integrity = Integrity::Assumed;
+            file.check_integrity()?;
+            self.integrity = Integrity::Checked;
+        }
         let mut watermarks = Watermarks::new();
         file.read(|view| {
             let (flush, migration) = match view.marker()? {
@@ -162,10 +177,7 @@ fn peek<T>(
     read: impl FnOnce(&ReadView) -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
     let shadow: Arc<dyn Disk> = Arc::new(Shadow::new(Arc::clone(disk), SHADOW_BYTES_MAX)?);
-    let file = SeriesFile::open(&shadow, Cap::NONE, 0, &Arc::default())?;
-    let found = file.read(read);
-    file.abandon();
-    found
+    SeriesFile::open(&shadow, Cap::NONE, 0, &Arc::default())?.read(read)
 }
 
 fn read_watermarks(view: &ReadView) -> Result<Watermarks, StoreError> {

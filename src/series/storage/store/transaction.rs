@@ -1,7 +1,6 @@
 //! One change of `series.redb`, and what memory does when it has succeeded or failed.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use gatewayd_store::StoreError;
@@ -141,8 +140,6 @@ impl SeriesStore {
     }
 
     pub(super) fn abandon(&mut self) {
-        if let Some(file) = self.file.take().and_then(Arc::into_inner) {
-            file.abandon();
-        }
+        self.file = None;
     }
 }
