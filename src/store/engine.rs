@@ -128,6 +128,8 @@ pub(super) struct Files {
     pub(super) log: Log,
     pub(super) overlay: Overlay,
     pub(super) last: BatchNumber,
+    /// The salvaged rows are being written anew, so the marker goes on noting the damage.
+    pub(super) is_rewriting: bool,
 }
 
 impl Store {
@@ -210,6 +212,9 @@ impl Store {
                 return Err(StoreError::NoRoom);
             }
             self.last = number;
+            if let Some(files) = &mut self.open {
+                files.is_rewriting &= batch.min_live_key.is_none();
+            }
             self.backlog.mark_salvage_reported();
             self.update_copy(|copying| copying.take_removed(&batch.deletes));
         }
@@ -364,6 +369,15 @@ impl Store {
         Ok(Salvaged { last: self.last, rows, damage: std::mem::take(&mut self.damage) })
     }
 
+    /// The caller writes the salvaged rows anew. Until that has ended with a batch that has a
+    /// [`Batch::min_live_key`], rows are missing, and every start reports the damage.
+    #[doc(hidden)]
+    pub const fn begin_rewrite(&mut self) {
+        if let Some(files) = &mut self.open {
+            files.is_rewriting = true;
+        }
+    }
+
     /// Runs a call on the open files; an error closes them until [`Store::reopen`].
     pub(super) fn with_files<T>(
         &mut self,
@@ -432,9 +446,9 @@ impl Files {
     }
 
     fn apply_in(&mut self, mode: ApplyMode, boot: u32, cause: ApplyCause) -> Result<(), StoreError> {
-        let rebuilt = cause == ApplyCause::Damage;
+        let rebuilt = cause == ApplyCause::Damage || self.is_rewriting;
         let before = self.log.marker();
-        if before.applied == self.last && self.overlay.is_empty() && before.rebuilt == rebuilt {
+        if self.is_applied() && before.rebuilt == rebuilt {
             return Ok(());
         }
         let min_live_key = before.min_live_key.max(self.overlay.min_live_key());
@@ -452,12 +466,21 @@ impl Files {
         Ok(())
     }
 
+    /// Makes room for a batch. Before the first one, which has the receipts, the marker must go on noting damage.
+    fn apply_earlier_batches(&mut self, boot: u32) -> Result<(), StoreError> {
+        if self.is_applied() { Ok(()) } else { self.apply(boot) }
+    }
+
+    fn is_applied(&self) -> bool {
+        self.log.marker().applied == self.last && self.overlay.is_empty()
+    }
+
     /// Makes a batch durable. False when it was refused: its rows do not fit, and nothing was written.
     fn append(&mut self, batch: &Batch, boot: u32) -> Result<bool, StoreError> {
         let pages = pages_of(record::payload_bytes_max(batch));
         let charged = batch.charged();
         if self.should_apply(pages, charged) {
-            self.apply(boot)?;
+            self.apply_earlier_batches(boot)?;
         }
         let capacity = self.journal.capacity_pages();
         let too_long = pages > capacity - capacity / RESERVE_SHARE;
@@ -478,7 +501,7 @@ impl Files {
     /// Takes a batch into the row log in one transaction, past the journal: it is too long for that, or fits
     /// only with what its own deletes give back, which the transaction finds out.
     fn append_directly(&mut self, batch: &Batch, boot: u32) -> Result<bool, StoreError> {
-        self.apply(boot)?;
+        self.apply_earlier_batches(boot)?;
         let last = std::mem::replace(&mut self.last, batch.number);
         self.overlay.take(batch);
         match self.apply_in(ApplyMode::Whole, boot, ApplyCause::Routine) {

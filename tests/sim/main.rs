@@ -139,6 +139,8 @@ fn seeds_that_failed_as_fresh_ones_hold() {
         (95_451_660_219_751, "the power went while a session was above its bound and waited for rows"),
         (165_108_485_809_573, "one read was more than memory_max, on each connection of a client"),
         (165_108_485_807_882, "new connections overtook a publisher that waited for a checkpoint, for ever"),
+        (95_451_660_216_115, "the power went during a rewrite, and the start knew of no damage"),
+        (165_108_485_811_383, "the first batch of a rewrite went past the journal and ended the damage"),
     ];
     for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
         run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));

@@ -3,7 +3,7 @@
 
 #![allow(clippy::cast_possible_truncation, clippy::unwrap_used, clippy::print_stdout, reason = "test code")]
 
-use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_store::{BatchBuilder, OpenError, Store, StoreError};
 use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::effort;
@@ -199,4 +199,53 @@ fn a_persisted_batch_that_is_gone_at_reopening_is_damage() {
     let salvaged = store.salvaged().unwrap();
     assert!(salvaged.last > BatchNumber(3), "{salvaged:?}");
     assert_eq!((salvaged.rows.len(), salvaged.damage.len()), (2, 1), "{salvaged:?}");
+}
+
+#[test]
+fn a_start_reports_damage_until_the_rewrite_has_ended() {
+    let append = |store: &mut Store, min_live_key| {
+        let mut builder = BatchBuilder::new(store.last_batch().next());
+        builder.push(1, &[7; 100]);
+        let mut batch = builder.finish();
+        batch.min_live_key = min_live_key;
+        store.append(batch).unwrap();
+    };
+    for has_ended in [false, true] {
+        let disk = SimDisk::new(3);
+        let mut store = open(&disk);
+        (0..3).for_each(|_| append(&mut store, None));
+        let journal = disk.content("gateway.journal").unwrap();
+        let last = journal.rchunks(4096).position(|page| page.iter().any(|byte| *byte != 0)).unwrap();
+        disk.flip("gateway.journal", (journal.len() - 4096 * (last + 1) + 60) as u64, 1);
+        assert_eq!(store.reopen().unwrap(), None);
+        store.salvaged().unwrap();
+        store.begin_rewrite();
+        append(&mut store, has_ended.then_some(RowKey(1)));
+        while !store.apply_if_idle().unwrap() {
+            append(&mut store, None);
+        }
+        disk.cut_power();
+        let (_, recovery) = Store::open(disk.reboot().disk(), small()).unwrap();
+        assert_eq!(recovery.damage.is_empty(), has_ended, "{recovery:?}");
+    }
+}
+
+#[test]
+fn a_first_batch_that_goes_past_the_journal_ends_the_damage_only_when_it_is_kept() {
+    let damaged = SimDisk::new(4);
+    open(&damaged).close(None).unwrap();
+    damaged.take_away("gateway.redb");
+    let row_count = damaged.len("gateway.journal") / 1000;
+    for cut in 0..12 {
+        let disk = damaged.copy(cut);
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let mut builder = BatchBuilder::new(store.last_batch().next());
+        for _ in 0..row_count {
+            builder.push(1, &[7; 1000]);
+        }
+        disk.power_cut_at(disk.operations() + cut);
+        assert!(store.append(builder.finish()).is_err() && disk.power_is_off());
+        let (_, recovery) = Store::open(disk.reboot().disk(), small()).unwrap();
+        assert!(!recovery.damage.is_empty(), "cut {cut}");
+    }
 }

@@ -11,7 +11,7 @@ use gatewayd_store::{BatchBuilder, Store, StoreError, StoreOptions, read_for_red
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::{effort, model};
 
-use crate::series_support::{self, NOW, ask, everything, reading};
+use crate::series_support::{self, HOUR, NOW, ask, everything, reading};
 
 /// Copies of the disk, each with one flipped bit in the head of one node, and a text that names the bit.
 fn damaged_copies(disk: &SimDisk, name: &'static str) -> impl Iterator<Item = (SimDisk, String)> {
@@ -35,13 +35,13 @@ fn damaged_copies(disk: &SimDisk, name: &'static str) -> impl Iterator<Item = (S
 }
 
 fn open_series(disk: &SimDisk) -> (SeriesStore, Vec<String>) {
-    let options = SeriesOptions { quarantine: true, ..series_support::options(None) };
+    let options = SeriesOptions { quarantine: true, ..series_support::options(Some(HOUR)) };
     let (store, found) = SeriesStore::open(disk.disk(), options).unwrap();
     (store, found.damage)
 }
 
-fn flush(store: &mut SeriesStore) -> Result<(), StoreError> {
-    store.flush(Some(NOW), &[FlushTo { collection: "readings".into(), through: 0, row_key: RowKey(1) }])
+fn flush(store: &mut SeriesStore, now_ms: i64) -> Result<(), StoreError> {
+    store.flush(Some(now_ms), &[FlushTo { collection: "readings".into(), through: 0, row_key: RowKey(1) }])
 }
 
 /// The disk of a running store with 600 readings.
@@ -49,11 +49,12 @@ fn filled_series() -> SimDisk {
     let disk = SimDisk::new(1);
     let (mut store, _) = open_series(&disk);
     let mut random = Random::new(1);
-    for time in NOW..NOW + 6 {
-        for topic in 0..100 {
-            store.push(reading(time, topic, random.next()));
+    for topic in 0..6 {
+        for time in NOW..NOW + 100 {
+            let noise = [(); 5].map(|()| random.next().to_string()).join("x");
+            store.push(reading(time, topic, noise));
         }
-        flush(&mut store).unwrap();
+        flush(&mut store, NOW).unwrap();
     }
     disk.copy(1)
 }
@@ -83,7 +84,7 @@ fn damage_to_redbs_own_tables_costs_no_reading() {
         let disk = disk.reboot();
         let (mut store, damage) = open_series(&disk);
         store.push(reading(NOW + 10, "0", "7"));
-        flush(&mut store).unwrap();
+        flush(&mut store, NOW).unwrap();
         assert_eq!((ask(&store, &everything()).0.len(), damage), (601, Vec::new()), "{bit}");
         assert!(!hides_system_tree(&disk, "series.redb"), "{bit}");
     }
@@ -92,15 +93,17 @@ fn damage_to_redbs_own_tables_costs_no_reading() {
 
 #[test]
 fn readings_are_stored_again_after_a_flush_has_met_damage() {
+    /// Retention then removes the chunks, which an open does not read.
+    const LATER: i64 = NOW + 3 * HOUR;
     let mut met = 0;
     for (disk, bit) in damaged_copies(&filled_series(), "series.redb") {
         let (mut store, _) = open_series(&disk);
-        store.push(reading(NOW + 10, "0", "7"));
-        if flush(&mut store).is_ok() {
+        store.push(reading(LATER, "0", "7"));
+        if flush(&mut store, LATER).is_ok() {
             continue;
         }
         met += 1;
-        flush(&mut store).unwrap_or_else(|error| panic!("{bit}: {error}"));
+        flush(&mut store, LATER).unwrap_or_else(|error| panic!("{bit}: {error}"));
         assert!(!store.take_damage().is_empty() && disk.exists("series.redb.damaged-1"), "{bit}");
         store.close().unwrap();
         let (store, damage) = open_series(&disk);

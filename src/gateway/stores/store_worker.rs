@@ -267,6 +267,7 @@ impl StoreWorker {
                 self.notices.extend(salvaged.damage.iter().map(|damage| notice(damage)));
                 self.unwritten = None;
                 self.void_through = salvaged.last;
+                self.store.begin_rewrite();
                 self.answers.push_back(StoreAnswer::Damaged(salvaged));
             }
             Err(error) => {

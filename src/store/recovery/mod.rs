@@ -402,7 +402,7 @@ impl Opening<'_> {
             self.lost_numbers = true;
         }
         self.note_unfinished(&journal, &scan, last);
-        Ok(Files { journal, log, overlay, last })
+        Ok(Files { journal, log, overlay, last, is_rewriting: false })
     }
 
     /// Takes whole rows out of the pages that are left of damaged batches between `after` and `before`.
