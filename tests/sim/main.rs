@@ -166,6 +166,6 @@ fn fresh_seeds_hold() {
     // The usual run repeats itself, so that a commit passes or fails for good. A longer one explores, and
     // names its failures.
     let explored = number("SIM_SEEDS").map(|_| RandomState::new().hash_one("seeds") >> 16);
-    let first = number("SIM_FIRST").or(explored).unwrap_or(1_000_000);
+    let first = number("SIM_FIRST").or(explored).unwrap_or(1_000_007);
     hold(first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(8, 80)));
 }
