@@ -497,7 +497,7 @@ impl Ledger {
         self.commits_since_checkpoint += 1;
         self.commits += 1;
         let mut batch = builder.finish();
-        batch.min_live_key = checkpoint.then(|| self.oldest_live_key());
+        batch.min_live_key = (checkpoint && !self.spread).then(|| self.oldest_live_key());
         let before = self.pending_bytes;
         self.count_pending();
         self.in_flight_bytes = before.saturating_sub(self.pending_bytes);
