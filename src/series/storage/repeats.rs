@@ -104,6 +104,8 @@ pub(crate) struct Repeats {
     milliseconds_bytes: usize,
     chunks: BTreeMap<ChunkKey, Chunk>,
     chunks_bytes: usize,
+    /// A read has failed. Without this, each further reading would meet the same damage.
+    is_unreadable: bool,
 }
 
 /// Where the last version of a point is.
@@ -225,6 +227,9 @@ impl Repeats {
         (id, time, twins): (SeriesId, i64, Twins),
         found: &mut Millisecond,
     ) -> Result<(), StoreError> {
+        if self.is_unreadable {
+            return Err(StoreError::NotOpen);
+        }
         let from = keys::chunk(id, time.saturating_sub(series.extent.span_max), 0);
         let read = |key: &[u8], bytes: &[u8]| {
             let Some((key, (_, start, _))) = key.try_into().ok().zip(keys::read_chunk(key)) else {
@@ -244,7 +249,9 @@ impl Repeats {
             }
             found.readings.len() < found.count_max
         };
-        file.read(|view| view.range_back(&from, &keys::chunk(id, time, u16::MAX), read))
+        let result = file.read(|view| view.range_back(&from, &keys::chunk(id, time, u16::MAX), read));
+        self.is_unreadable = result.is_err();
+        result
     }
 
     fn decoded(&mut self, key: ChunkKey, bytes: &[u8]) -> Option<&Chunk> {

@@ -135,6 +135,8 @@ pub struct SeriesStore {
     failed: Option<u64>,
     /// The file was set aside, and memory has not followed yet.
     is_file_new: bool,
+    /// No transaction has brought the marks of `offsets` to a new file yet.
+    has_unwritten_marks: bool,
     integrity: Integrity,
     pub(super) starts: Starts,
     /// This start's number and record, until a transaction has written them.
@@ -197,6 +199,7 @@ impl SeriesStore {
             unsure: None,
             failed: None,
             is_file_new: false,
+            has_unwritten_marks: false,
             integrity: Integrity::Assumed,
             log: StagingLog::default(),
             disk_counters: Arc::new(Counters::default()),
@@ -443,7 +446,7 @@ impl SeriesStore {
     fn record_start(&mut self) -> Result<(), StoreError> {
         self.unwritten_start = self.starts.record();
         self.forget_starts()?;
-        if self.unwritten_start.is_none() && self.log.damaged.is_empty() {
+        if self.unwritten_start.is_none() && self.log.damaged.is_empty() && !self.has_unwritten_marks {
             return Ok(());
         }
         self.transact(|_, _| Ok(()))
@@ -466,6 +469,7 @@ impl SeriesStore {
         if is_file_new {
             self.unsure = None;
             self.limits.note_all_unwritten();
+            self.has_unwritten_marks = true;
             self.record_start()?;
         }
         if let Some((number, parts)) = self.unsure.take()

@@ -24,6 +24,9 @@ type Watermarks = BTreeMap<Box<str>, RowKey>;
 /// The memory for what opening a file writes, when it is only looked at.
 const SHADOW_BYTES_MAX: usize = 16 << 20;
 
+/// Checking a larger file on an SD card could take longer than the watchdog allows, after every start.
+const CHECKED_BYTES_MAX: u64 = 1 << 30;
+
 /// What is known of the pages that an open does not read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Integrity {
@@ -73,7 +76,7 @@ impl SeriesStore {
         let bytes_max = self.options.bytes_max.max(FILE_BYTES_MIN);
         let cap = Cap { bytes_max, extend_to_it: self.extend_to_cap };
         let mut file = SeriesFile::open(&self.disk, cap, self.options.reserve_free, &self.disk_counters)?;
-        if self.integrity == Integrity::Doubted {
+        if self.integrity == Integrity::Doubted && self.is_small_enough_to_check()? {
             self.integrity = Integrity::Assumed;
             file.check_integrity()?;
             self.integrity = Integrity::Checked;
@@ -100,6 +103,11 @@ impl SeriesStore {
         })?;
         self.file = Some(Arc::new(file));
         Ok(watermarks)
+    }
+
+    fn is_small_enough_to_check(&self) -> Result<bool, StoreError> {
+        let Some(file) = self.disk.open(FILE, false)? else { return Ok(true) };
+        Ok(file.allocated_bytes()? <= CHECKED_BYTES_MAX)
     }
 
     fn read_series(&mut self, view: &ReadView) -> Result<(), StoreError> {

@@ -36,6 +36,10 @@ impl SeriesStore {
             eager_chunks: 0,
             outcome: Outcome { counters: self.counters, ..Outcome::default() },
         };
+        if self.has_unwritten_marks {
+            change.outcome.marks =
+                self.offsets.iter().map(|(name, offsets)| (name.clone(), offsets.marks)).collect();
+        }
         let tracks_keys = self.copying.is_some();
         let written = file.write(number, tracks_keys, |rows| {
             self.write_own_records(rows)?;
@@ -62,6 +66,7 @@ impl SeriesStore {
         }
         self.last_transaction = number;
         self.unwritten_start = None;
+        self.has_unwritten_marks = false;
         self.limits.unwritten.clear();
         self.adopt(outcome);
         Ok(written)
