@@ -148,3 +148,15 @@ fn a_start_salvages_the_backlog_after_a_change_has_met_damage() {
     }
     assert!(met > 0);
 }
+
+#[test]
+fn a_planned_salvage_of_a_sound_backlog_is_dropped() {
+    let disk = SimDisk::new(3);
+    let (mut store, _) = Store::open(disk.disk(), backlog_options()).unwrap();
+    add_chunk(&mut store, 1, Vec::new()).unwrap();
+    store.close(None).unwrap();
+    disk.plant("backlog.redb.salvaged", &[]);
+    let (mut store, found) = Store::open(disk.disk(), backlog_options()).unwrap();
+    assert_eq!((store.take_chunks().len(), found.backlog_damage), (1, Vec::new()));
+    assert!(!disk.exists("backlog.redb.salvaged"));
+}

@@ -133,6 +133,7 @@ impl Backlog {
             Ok(matches!(backlog.try_open(fresh)?, Opened::Good(..)))
         })?;
         let mut found = BacklogContents::default();
+        backlog.cancel_needless_salvage()?;
         let is_salvaging = disk.open(rebuild::SALVAGED, false)?.is_some();
         if backlog.is_salvage_unreported && !is_salvaging {
             found.cause = Some(DamageCause::MendingCutOff);

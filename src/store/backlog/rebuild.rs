@@ -14,11 +14,13 @@ use super::change::MARGIN_BYTES;
 use super::chunk::{self, PartView};
 use super::salvage::{ChunkSize, PartPlace, Salvage};
 use super::{
-    BACKLOG, Backlog, CHUNKS, MARKER_KEY, Marker, Opened, SUMMARIES, envelope, open_error, part_key,
+    BACKLOG, Backlog, CHUNKS, MARKER_KEY, Marker, Opened, SUMMARIES, builder, envelope, open_error, part_key,
 };
+use crate::counters::Counted;
 use crate::disk::{self, File, PAGE};
 use crate::error::{OpenError, StoreError};
 use crate::folder::{replacement_of, set_aside};
+use crate::log::cap::Backend;
 use crate::log::{drop_database, guarded, redb_error};
 
 /// The name of the new file until it is complete.
@@ -75,6 +77,21 @@ impl Backlog {
             // The next change tries again.
             Err(_) => error,
         }
+    }
+
+    /// Drops a salvage that is planned and not begun if every page of the file verifies: a bad read may have passed.
+    pub(super) fn cancel_needless_salvage(&self) -> Result<(), OpenError> {
+        let Some(plan) = self.disk.open(SALVAGED, false)? else { return Ok(()) };
+        if self.is_salvage_unreported || plan.len()? > 0 {
+            return Ok(());
+        }
+        let Some(file) = self.disk.open(BACKLOG, false)? else { return Ok(()) };
+        let backend = Backend::held(Counted::new(file, &self.counters), self.cap)?;
+        let open = || builder().set_check_integrity_on_open(true).create_with_backend(backend);
+        if guarded(|| open().map(drop).map_err(redb_error)).is_ok() {
+            self.disk.remove(SALVAGED)?;
+        }
+        Ok(())
     }
 
     /// Call after each batch. The first one of a start holds the receipts for what a salvage has lost.

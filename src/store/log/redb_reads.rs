@@ -45,20 +45,30 @@ pub fn read_for_redb(read: Read<'_>, offset: u64, out: &mut [u8]) -> io::Result<
     if offset == 0 {
         hide_damaged_system_tree(read, out)?;
     } else if offset >= PAGE {
-        void_malformed_leaf(out);
+        void_malformed_node(out);
     }
     Ok(())
 }
 
-/// Clears the type of a leaf whose offsets are impossible, so that redb panics before it has removed an entry. An error
-/// would not do, since a repair must be able to read the pages that a power cut has torn.
-fn void_malformed_leaf(node: &mut [u8]) {
-    if node.first() == Some(&LEAF)
-        && last_ascending_end(node).is_none_or(|end| end > node.len())
-        && let Some(node_type) = node.first_mut()
-    {
+/// Clears the type of a node whose offsets or references are impossible, so that redb panics before it acts on them. An
+/// error would not do, since a repair must be able to read the pages that a power cut has torn.
+fn void_malformed_node(node: &mut [u8]) {
+    let is_possible = match node.first() {
+        Some(&LEAF) => last_ascending_end(node).is_some_and(|end| end <= node.len()),
+        Some(&BRANCH) => has_possible_children(node),
+        _ => true,
+    };
+    if !is_possible && let Some(node_type) = node.first_mut() {
         *node_type = 0;
     }
+}
+
+/// Whether each child lies within a region. redb allocates what a reference claims, and one bit can make that 256 MiB.
+fn has_possible_children(branch: &[u8]) -> bool {
+    let Some(count) = entry_count(branch) else { return false };
+    let references_at = 8 + 16 * (count + 1);
+    let is_in_region = |reference: u64| ((reference & 0xf_ffff) + 1) << (reference >> 59) <= 1 << 20;
+    (0..=count).all(|index| u64_at(branch, references_at + 8 * index).is_some_and(is_in_region))
 }
 
 /// The last of the n end offsets with which a leaf begins, if they ascend.
@@ -197,4 +207,30 @@ fn usize_at(bytes: &[u8], at: usize) -> Option<usize> {
 
 fn checksum_at(bytes: &[u8], at: usize) -> Option<u128> {
     bytes.get(at..)?.first_chunk().copied().map(u128::from_le_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn type_shown(mut node: Vec<u8>) -> Option<u8> {
+        node.resize(PAGE_BYTES, 0);
+        void_malformed_node(&mut node);
+        node.first().copied()
+    }
+
+    #[test]
+    fn a_leaf_keeps_its_type_while_its_offsets_ascend_within_it() {
+        let leaf = |end: u32| [[LEAF, 0, 2, 0], 100u32.to_le_bytes(), end.to_le_bytes()].concat();
+        assert_eq!([99, 100, 4096, 4097].map(leaf).map(type_shown), [0, LEAF, LEAF, 0].map(Some));
+    }
+
+    #[test]
+    fn a_branch_keeps_its_type_while_its_children_lie_in_a_region() {
+        let branch = |(order, number): (u64, u64)| {
+            [&[BRANCH, 0, 1, 0][..], &[0; 44], &(order << 59 | number).to_le_bytes()].concat()
+        };
+        let children = [(0, 0xf_ffff), (16, 15), (16, 16), (31, 0)];
+        assert_eq!(children.map(branch).map(type_shown), [BRANCH, BRANCH, 0, 0].map(Some));
+    }
 }
