@@ -506,11 +506,11 @@ impl AmqpClient {
             }
             Method::Basic(basic::Method::GetOk(got)) if channel == CONSUMING => return self.got(&got),
             Method::Basic(basic::Method::Ack(ack)) if channel == PUBLISHING => {
-                return self.confirmed(step, model, ack.delivery_tag, ack.multiple);
+                return self.confirmed(ack.delivery_tag, ack.multiple, |of| model.acknowledged(step, of));
             }
             // A common bound dropped it at once. It is owed all the same, so a receipt has to count it.
             Method::Basic(basic::Method::Nack(nack)) if channel == PUBLISHING => {
-                return self.confirmed(step, model, nack.delivery_tag, nack.multiple);
+                return self.confirmed(nack.delivery_tag, nack.multiple, |of| model.refused(step, of));
             }
             Method::Tx(tx::Method::CommitOk(_)) if self.committing.is_some() => {
                 for instance in self.committing.take().into_iter().flatten() {
@@ -646,7 +646,7 @@ impl AmqpClient {
         Ok(())
     }
 
-    fn confirmed(&mut self, step: u64, model: &mut Model, tag: u64, multiple: bool) -> Check {
+    fn confirmed(&mut self, tag: u64, multiple: bool, mut note: impl FnMut(Instance)) -> Check {
         if !self.outstanding.contains_key(&tag) {
             return self.wrong(&format!("publish {tag} confirmed, which is not under way"));
         }
@@ -654,7 +654,7 @@ impl AmqpClient {
         let confirmed: Vec<_> = self.outstanding.range(first..=tag).map(|(tag, i)| (*tag, *i)).collect();
         for (tag, instance) in confirmed {
             self.outstanding.remove(&tag);
-            model.acknowledged(step, instance);
+            note(instance);
         }
         Ok(())
     }

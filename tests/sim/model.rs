@@ -47,6 +47,8 @@ pub struct Sending {
     pub doubtful: bool,
     /// Its transaction was not committed.
     pub withdrawn: bool,
+    /// Its acknowledgement was a negative one.
+    pub refused: bool,
     /// When it began, and when nothing of it happened any more, by the world's time.
     pub begun_us: u64,
     end_us: u64,
@@ -288,6 +290,12 @@ impl Model {
             sending.acknowledged_at.get_or_insert(step);
         }
         self.firm(instance);
+    }
+
+    /// The publisher has been told that a taker refused the publish.
+    pub fn refused(&mut self, step: u64, instance: Instance) {
+        self.acknowledged(step, instance);
+        self.at_mut(instance.0).instances[instance.1].refused = true;
     }
 
     /// What is owed of the publish is owed for good.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{Check, Instance, Message, MessageNumber, Sending};
+use crate::model::{Check, Instance, Message, MessageNumber, Sending, is_match};
 
 /// A change of a topic's value.
 #[derive(Clone, Debug)]
@@ -42,6 +42,16 @@ impl RetainedHistory {
             Change::Delete(sending) => Some(sending),
             Change::Set(_) => None,
         }
+    }
+
+    /// How often deletions have been sent to topics that match the filter.
+    pub fn deletions_sent(&self, filter: &str) -> u64 {
+        let topics = self.topics.iter().filter(|(topic, _)| is_match(filter, topic));
+        let sends = topics.flat_map(|(_, changes)| changes).map(|change| match change {
+            Change::Delete(sending) => u64::from(sending.sends),
+            Change::Set(_) => 0,
+        });
+        sends.sum()
     }
 
     /// The deletion's times.

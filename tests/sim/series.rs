@@ -40,7 +40,8 @@ impl Machine {
     pub fn check_readings(&self, model: &Model) -> Check {
         let Some(found) = self.found_readings() else { return Ok(()) };
         let mut missing = Vec::new();
-        let mut unstored_max = 0;
+        // The deletion of a retained value makes no reading, but waits in the collection like any message.
+        let mut unstored_max = model.retained.deletions_sent(ROUTE);
         for (message, number) in model.messages.iter().zip(0..) {
             if message.exchange != Exchange::Topic || !is_match(ROUTE, message.topic) {
                 continue;
@@ -51,7 +52,8 @@ impl Machine {
                 return Err(format!("the reading of message {number} is there {found} times, not {most}"));
             }
             unstored_max += u64::from(most - found);
-            let acknowledged = message.instances.iter().filter(|sending| sending.acknowledged_at.is_some());
+            let accepted = message.instances.iter().filter(|sending| !sending.refused);
+            let acknowledged = accepted.filter(|sending| sending.acknowledged_at.is_some());
             let least = if message.qos > 0 { acknowledged.count() } else { 0 };
             if (found as usize) < least {
                 missing.push((number, least - found as usize));

@@ -312,12 +312,19 @@ impl AmqpClient {
             Performative::Disposition(Disposition {
                 first,
                 last,
-                state: Some(DeliveryState::Accepted | DeliveryState::Released | DeliveryState::Rejected(_)),
+                state:
+                    Some(
+                        state @ (DeliveryState::Accepted
+                        | DeliveryState::Released
+                        | DeliveryState::Rejected(_)),
+                    ),
                 ..
             }) => {
+                let is_refused = matches!(state, DeliveryState::Rejected(_));
+                let note = if is_refused { Model::refused } else { Model::acknowledged };
                 return (first..=last.unwrap_or(first)).try_for_each(|id| {
                     let number = self.v10().publishes.remove(&id).unwrap_or(0);
-                    self.confirmed(trace.step, model, number, false)
+                    self.confirmed(number, false, |of| note(model, trace.step, of))
                 });
             }
             Performative::Close(Close { error })
