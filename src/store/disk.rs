@@ -124,6 +124,11 @@ pub trait File: Send + Sync + fmt::Debug {
     fn unlock(&self) -> io::Result<()>;
 }
 
+/// Reads bytes that the caller gives up as damaged if this fails. An error of the medium may pass.
+pub(super) fn read_with_retry(file: &dyn File, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    file.read(offset, out).or_else(|_| file.read(offset, out))
+}
+
 /// The whole content of a small file; `None` when it is missing or longer than `bytes_max`.
 pub(super) fn read_whole(disk: &dyn Disk, name: &str, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
     let Some(file) = disk.open(name, false)? else {

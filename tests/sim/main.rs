@@ -143,6 +143,7 @@ fn seeds_that_failed_as_fresh_ones_hold() {
         (165_108_485_811_383, "the first batch of a rewrite went past the journal and ended the damage"),
         (159_133_816_846_352, "the model demanded the reading of a rejected publish"),
         (159_133_816_846_512, "the model did not expect a retained value's deletion in a receipt"),
+        (125_927_551_924_356, "two read errors that passed counted as damage of the journal"),
     ];
     for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
         run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));

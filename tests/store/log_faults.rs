@@ -158,6 +158,25 @@ fn one_failing_read_loses_nothing() {
     assert!(met > 20);
 }
 
+/// The first reads of a start are those of the journal's two headers and of all its records.
+#[test]
+fn two_failing_reads_of_the_journal_lose_nothing() {
+    let disk = SimDisk::new(5);
+    let (mut random, mut model, mut store) = (Random::new(7), Model::default(), open(&disk));
+    for _ in 0..3 {
+        let (batch, after) = model.batch(&mut random, 60);
+        store.append(batch).unwrap();
+        model = after;
+    }
+    for (first, distance) in (0..4).flat_map(|first| (1..10).map(move |distance| (first, distance))) {
+        let disk = disk.copy(first);
+        disk.fail_read_at(disk.reads() + first, Fault::Io);
+        disk.fail_read_at(disk.reads() + first + distance, Fault::Io);
+        assert!(replay(&mut open(&disk)) == model.rows, "read {first}, and {distance} later");
+        assert_eq!(disk.faults_met(), 2);
+    }
+}
+
 #[test]
 fn a_full_disk_refuses_cleanly_and_goes_on_once_there_is_room() {
     let disk = SimDisk::new(9);

@@ -13,7 +13,7 @@ use std::io;
 use gatewayd_base::ids::ChunkNumber;
 
 use super::chunk::{self, PART_BYTES_MAX, PartView};
-use crate::disk::{File, PAGE, PAGE_BYTES};
+use crate::disk::{File, PAGE, PAGE_BYTES, read_with_retry};
 use crate::log::redb_page::{LeafEntry, Node};
 
 /// The parts found in a damaged file, by chunk and index.
@@ -50,7 +50,7 @@ impl PartPlace {
     /// The part, if it can still be read.
     pub fn read(&self, file: &dyn File) -> Option<Vec<u8>> {
         let mut bytes = vec![0; self.len];
-        file.read(self.offset, &mut bytes).ok()?;
+        read_with_retry(file, self.offset, &mut bytes).ok()?;
         Some(bytes)
     }
 }
@@ -97,7 +97,7 @@ impl Salvage {
     /// Looks for parts in a leaf at `at`; answers where the last one ends.
     fn search(&mut self, file: &dyn File, at: u64, len: u64) -> u64 {
         let mut page = vec![0; PAGE_BYTES];
-        if file.read(at, &mut page).is_err() {
+        if read_with_retry(file, at, &mut page).is_err() {
             return at;
         }
         let Some(Node::Leaf(entries)) = Node::read(&page) else { return at };
@@ -109,7 +109,7 @@ impl Salvage {
                 continue;
             }
             let mut bytes = vec![0; size];
-            if file.read(offset, &mut bytes).is_err() {
+            if read_with_retry(file, offset, &mut bytes).is_err() {
                 continue;
             }
             let Some(part) = PartView::read(&bytes) else { continue };

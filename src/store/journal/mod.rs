@@ -238,8 +238,9 @@ impl Scan {
             let readable = file.read(first * PAGE, bytes);
             for (index, page) in (first..).zip(bytes.chunks_exact_mut(PAGE_BYTES)) {
                 // A page that the medium cannot read costs that page, not the start.
-                let read = if readable.is_ok() { Ok(()) } else { file.read(index * PAGE, page) };
-                scan.take(index, if read.is_ok() { Some(page) } else { None });
+                let is_read =
+                    readable.is_ok() || disk::read_with_retry(file.file(), index * PAGE, page).is_ok();
+                scan.take(index, is_read.then_some(page));
             }
             first += count;
         }
@@ -309,7 +310,7 @@ impl Scan {
 fn read_slots(file: &Counted, pages: u64) -> (Slot, Slots) {
     let read = |index: u64| {
         let mut page = vec![0; PAGE_BYTES];
-        if index >= pages || file.read(index * PAGE, &mut page).is_err() {
+        if index >= pages || disk::read_with_retry(file.file(), index * PAGE, &mut page).is_err() {
             return SlotPage::Damaged;
         }
         Slot::read(&page)

@@ -21,7 +21,7 @@
 
 use gatewayd_base::ids::RowKey;
 
-use crate::disk::{File, PAGE, PAGE_BYTES};
+use crate::disk::{File, PAGE, PAGE_BYTES, read_with_retry};
 use crate::fields::{u16_at, u32_at, u64_at};
 
 const MAGIC: [u8; 9] = [b'r', b'e', b'd', b'b', 0x1a, 0x0a, 0xa9, 0x0d, 0x0a];
@@ -165,14 +165,14 @@ fn pages_below(file: &dyn File, node: PageRef, depth: usize) -> Option<u64> {
 /// The file's first page, which is no node.
 pub(crate) fn read_first_page(file: &dyn File) -> Option<Vec<u8>> {
     let mut page = vec![0; PAGE_BYTES];
-    file.read(0, &mut page).ok()?;
+    read_with_retry(file, 0, &mut page).ok()?;
     Some(page)
 }
 
 /// All pages of a node.
 pub(crate) fn read_node(file: &dyn File, node: PageRef) -> Option<Vec<u8>> {
     let mut bytes = vec![0; PAGE_BYTES.checked_mul(usize::try_from(node.pages).ok()?)?];
-    file.read(offset_of(node.first), &mut bytes).ok()?;
+    read_with_retry(file, offset_of(node.first), &mut bytes).ok()?;
     Some(bytes)
 }
 

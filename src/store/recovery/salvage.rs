@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
 
-use crate::disk::{File, PAGE, PAGE_BYTES};
+use crate::disk::{File, PAGE, PAGE_BYTES, read_with_retry};
 use crate::log::Marker;
 use crate::log::redb_page::{
     DEPTH_MAX, LeafEntry, Node, PageRef, log_root, offset_of, read_first_page, read_node, table_lists,
@@ -76,7 +76,7 @@ impl Salvage {
     ) -> Result<(), E> {
         for (&key, found) in self.pieces.range(lowest..) {
             let mut bytes = vec![0; usize::from(found.len)];
-            if file.read(found.at, &mut bytes).is_ok() {
+            if read_with_retry(file, found.at, &mut bytes).is_ok() {
                 piece(key, bytes)?;
             }
         }
@@ -235,10 +235,10 @@ impl Salvage {
         // A leaf may go on in the next page; what is no part of it does not verify as a row of it.
         let mut bytes = vec![0; 2 * PAGE_BYTES];
         let (first, _) = bytes.split_at_mut(PAGE_BYTES);
-        if file.read(offset_of(number), first).is_err() {
+        if read_with_retry(file, offset_of(number), first).is_err() {
             return;
         }
-        if Node::read(&bytes).is_some() && file.read(offset_of(number), &mut bytes).is_err() {
+        if Node::read(&bytes).is_some() && read_with_retry(file, offset_of(number), &mut bytes).is_err() {
             bytes.truncate(PAGE_BYTES);
         }
         let Some(Node::Leaf(entries)) = Node::read(&bytes) else {
