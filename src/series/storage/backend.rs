@@ -38,7 +38,7 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        read_for_redb(&|offset, out| self.file.read(offset, out), offset, out)
+        read_for_redb(&|offset, out| self.file.read(offset, out), self.file.len()?, offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -188,7 +188,9 @@ impl StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        read_for_redb(&|offset, out| self.read_with_held_writes(offset, out), offset, out)
+        /// Rows and chunks are stored in pieces, so every node is far smaller.
+        const NODE_BYTES_MAX: u64 = 64 << 20;
+        read_for_redb(&|offset, out| self.read_with_held_writes(offset, out), NODE_BYTES_MAX, offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

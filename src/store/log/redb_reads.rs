@@ -36,26 +36,27 @@ const ORDER_MAX: u64 = 11;
 
 type Read<'a> = &'a dyn Fn(u64, &mut [u8]) -> io::Result<()>;
 
-/// Reads the header or a node for redb. The file itself stays as it is.
+/// Reads the header or a node for redb. The file itself stays as it is. No sound node of the file is larger than
+/// `node_bytes_max`.
 ///
 /// # Errors
 /// Those of `read`.
-pub fn read_for_redb(read: Read<'_>, offset: u64, out: &mut [u8]) -> io::Result<()> {
+pub fn read_for_redb(read: Read<'_>, node_bytes_max: u64, offset: u64, out: &mut [u8]) -> io::Result<()> {
     read(offset, out)?;
     if offset == 0 {
         hide_damaged_system_tree(read, out)?;
     } else if offset >= PAGE {
-        void_malformed_node(out);
+        void_malformed_node(out, node_bytes_max);
     }
     Ok(())
 }
 
 /// Clears the type of a node whose offsets or references are impossible, so that redb panics before it acts on them. An
 /// error would not do, since a repair must be able to read the pages that a power cut has torn.
-fn void_malformed_node(node: &mut [u8]) {
+fn void_malformed_node(node: &mut [u8], node_bytes_max: u64) {
     let is_possible = match node.first() {
         Some(&LEAF) => last_ascending_end(node).is_some_and(|end| end <= node.len()),
-        Some(&BRANCH) => has_possible_children(node),
+        Some(&BRANCH) => has_possible_children(node, node_bytes_max),
         _ => true,
     };
     if !is_possible && let Some(node_type) = node.first_mut() {
@@ -63,12 +64,17 @@ fn void_malformed_node(node: &mut [u8]) {
     }
 }
 
-/// Whether each child lies within a region. redb allocates what a reference claims, and one bit can make that 256 MiB.
-fn has_possible_children(branch: &[u8]) -> bool {
+/// Whether each child has a possible size and lies within a region. redb allocates what a reference claims, and one bit
+/// can make that 256 MiB.
+fn has_possible_children(branch: &[u8], node_bytes_max: u64) -> bool {
     let Some(count) = entry_count(branch) else { return false };
     let references_at = 8 + 16 * (count + 1);
-    let is_in_region = |reference: u64| ((reference & 0xf_ffff) + 1) << (reference >> 59) <= 1 << 20;
-    (0..=count).all(|index| u64_at(branch, references_at + 8 * index).is_some_and(is_in_region))
+    let is_possible = |reference: u64| {
+        let order = reference >> 59;
+        let end_page = ((reference & 0xf_ffff) + 1) << order;
+        PAGE << order <= node_bytes_max && end_page <= 1 << 20
+    };
+    (0..=count).all(|index| u64_at(branch, references_at + 8 * index).is_some_and(is_possible))
 }
 
 /// The last of the n end offsets with which a leaf begins, if they ascend.
@@ -215,7 +221,7 @@ mod tests {
 
     fn type_shown(mut node: Vec<u8>) -> Option<u8> {
         node.resize(PAGE_BYTES, 0);
-        void_malformed_node(&mut node);
+        void_malformed_node(&mut node, 256 << 20);
         node.first().copied()
     }
 
@@ -226,11 +232,11 @@ mod tests {
     }
 
     #[test]
-    fn a_branch_keeps_its_type_while_its_children_lie_in_a_region() {
+    fn a_branch_keeps_its_type_while_its_children_are_possible() {
         let branch = |(order, number): (u64, u64)| {
             [&[BRANCH, 0, 1, 0][..], &[0; 44], &(order << 59 | number).to_le_bytes()].concat()
         };
-        let children = [(0, 0xf_ffff), (16, 15), (16, 16), (31, 0)];
-        assert_eq!(children.map(branch).map(type_shown), [BRANCH, BRANCH, 0, 0].map(Some));
+        let children = [(0, 0xf_ffff), (16, 15), (16, 16), (17, 0), (31, 0)];
+        assert_eq!(children.map(branch).map(type_shown), [BRANCH, BRANCH, 0, 0, 0].map(Some));
     }
 }

@@ -1,8 +1,9 @@
 //! What waiting messages and former retained values cost on flash, and what salvage makes of their rows.
 
+use gatewayd_base::limits::BATCH_ROWS_MAX;
 use gatewayd_base::message::{Annotations, Assurance, Message};
 use gatewayd_broker::{CollectionPlan, Envelope, ExchangeIndex, Policy, QueueSettings};
-use gatewayd_store::StoreOptions;
+use gatewayd_store::{Salvaged, StoreOptions};
 
 use super::world::{World, body, options};
 
@@ -134,4 +135,20 @@ fn salvage_is_told_to_keep_a_taker_set_that_only_a_later_message_needs() {
     // The row of the first message is large enough for a checkpoint.
     world.get(queue, true).unwrap();
     assert_eq!(world.broker.close_batch_now().unwrap().min_live_key, Some(set_of_a));
+}
+
+#[test]
+fn only_the_last_batch_of_a_rewrite_names_the_oldest_live_row() {
+    let mut world = roomy_world();
+    world.broker.write_anew(world.now, Salvaged { last: world.store.last_batch(), ..Salvaged::default() });
+    for number in 0..=BATCH_ROWS_MAX as u64 {
+        world.broker.put_memo(world.now, number, Some(b"m"));
+    }
+    let mut first = world.broker.close_batch_now().unwrap();
+    assert_eq!((first.pieces.len(), first.min_live_key), (BATCH_ROWS_MAX, None));
+    // Storing all rows would only take time.
+    first.pieces.truncate(1);
+    let persisted = world.store.append(first).unwrap();
+    world.broker.persisted(world.now, persisted);
+    assert!(world.broker.close_batch_now().unwrap().min_live_key.is_some());
 }
