@@ -5,7 +5,7 @@
 //! different readings, so of a message's twins as many are repeats as earlier messages have brought. A reading
 //! that is later than all others of its series needs no look-up, and nothing is indexed until one is not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::Arc;
@@ -104,8 +104,8 @@ pub(crate) struct Repeats {
     milliseconds_bytes: usize,
     chunks: BTreeMap<ChunkKey, Chunk>,
     chunks_bytes: usize,
-    /// A read has failed. Without this, each further reading would meet the same damage.
-    is_unreadable: bool,
+    /// The series of which a read has failed. Each further reading would meet the same damage.
+    unreadable: BTreeSet<SeriesId>,
 }
 
 /// Where the last version of a point is.
@@ -227,7 +227,7 @@ impl Repeats {
         (id, time, twins): (SeriesId, i64, Twins),
         found: &mut Millisecond,
     ) -> Result<(), StoreError> {
-        if self.is_unreadable {
+        if self.unreadable.contains(&id) {
             return Err(StoreError::NotOpen);
         }
         let from = keys::chunk(id, time.saturating_sub(series.extent.span_max), 0);
@@ -250,7 +250,9 @@ impl Repeats {
             found.readings.len() < found.count_max
         };
         let result = file.read(|view| view.range_back(&from, &keys::chunk(id, time, u16::MAX), read));
-        self.is_unreadable = result.is_err();
+        if result.is_err() {
+            self.unreadable.insert(id);
+        }
         result
     }
 

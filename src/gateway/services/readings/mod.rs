@@ -190,7 +190,9 @@ impl Service for Readings {
     fn problems(&self, _: Now, broker: &Broker) -> Vec<Problem> {
         let waiting = if broker.are_batches_paused() { "readings and acknowledgements" } else { "readings" };
         let what = self.outage().map(|why| format!("collections are not stored, {waiting} wait: {why}"));
-        what.into_iter().map(|what| ProblemKind::ReadingsNotStored.of_gateway(what, CHECK_DISK)).collect()
+        let advice =
+            || format!("{CHECK_DISK}, but if series.redb stays damaged, stop gatewayd and move it away");
+        what.into_iter().map(|what| ProblemKind::ReadingsNotStored.of_gateway(what, &advice())).collect()
     }
 }
 
