@@ -508,7 +508,7 @@ impl AmqpClient {
             Method::Basic(basic::Method::Ack(ack)) if channel == PUBLISHING => {
                 return self.confirmed(ack.delivery_tag, ack.multiple, |of| model.acknowledged(step, of));
             }
-            // A common bound dropped it at once. It is owed all the same, so a receipt has to count it.
+            // A common bound dropped it at once. Queues are owed it all the same, so a receipt has to count it.
             Method::Basic(basic::Method::Nack(nack)) if channel == PUBLISHING => {
                 return self.confirmed(nack.delivery_tag, nack.multiple, |of| model.refused(step, of));
             }
