@@ -85,7 +85,10 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
             pause_us = 400_000;
             moved = true;
         }
+        let published = world.machine.gateway.broker().counters().published;
         world.round()?;
+        // A rule publishes its summary by a timer, which may fall into the last quiet round.
+        moved |= world.machine.gateway.broker().counters().published > published;
         checker::always(world)?;
         if moved || has_series_moved {
             quiet = 0;
