@@ -91,6 +91,8 @@ pub struct QueueState {
     /// Messages below this number may have waited for the session window of an AMQP 1.0 link that has ended.
     /// They come back unmarked, behind what other consumers got meanwhile.
     pub unsent_below: usize,
+    /// Messages below this number may have been written anew, and a start has put them behind the backlog's.
+    pub reordered_below: usize,
     polling: polls::Polling,
     burying: dead_letters::Burying,
 }
@@ -111,6 +113,7 @@ impl QueueState {
             newest: BTreeMap::new(),
             unordered: false,
             unsent_below: 0,
+            reordered_below: 0,
             polling: polls::Polling::default(),
             burying: dead_letters::Burying::default(),
         }
@@ -237,7 +240,9 @@ impl QueueState {
         }
         let next = self.order.len() as u64;
         let order = *self.order.entry(taken.number).or_insert(next);
-        if let Some((before, number)) = self.ready.first_key_value().filter(|(before, _)| **before < order) {
+        let overtaken =
+            self.ready.range(..order).find(|(_, number)| **number as usize >= self.reordered_below);
+        if let Some((before, number)) = overtaken {
             return Err(format!(
                 "queue {}: message {} (place {order}) came while {number} (place {before}) was ready",
                 self.name, taken.number

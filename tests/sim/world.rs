@@ -471,6 +471,9 @@ impl World {
         checker::note_rewrite(self);
         if self.outcome.moved > 0 {
             self.model.reordered_below = self.model.rewritten_below;
+            for queue in &mut self.model.queues {
+                queue.reordered_below = self.model.rewritten_below;
+            }
         }
         self.model.readings_in_doubt += self.machine.flushes_in_doubt.values().sum::<u64>();
         if self.plan.narrowing && self.random.below(2) == 0 {
