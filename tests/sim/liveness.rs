@@ -5,7 +5,7 @@ use crate::model::{Check, Session};
 use crate::world::World;
 use crate::{checker, workload};
 
-/// Idle moments that are waited for before all counts as quiet.
+/// Idle moments that are waited for before all counts as quiet. Together they outlast a rule's `every` and `wait`.
 const QUIET_ROUNDS: u32 = 8;
 /// Commits after which a checkpoint has surely come.
 const CHECKPOINT_COMMITS: usize = 70;

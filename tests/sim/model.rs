@@ -551,7 +551,7 @@ impl Model {
         }
         let key = (message.publisher, message.topic, seen.qos);
         let newest = session.newest.entry(key).or_insert(seen.number);
-        if seen.number < *newest && sent_once && seen.number as usize >= self.reordered_below {
+        if seen.number < *newest && sent_once && *newest as usize >= self.reordered_below {
             return Err(format!(
                 "client {client} got message {} after {}, published before it",
                 seen.number, *newest

@@ -218,18 +218,26 @@ impl QueueState {
             }
             return Ok(());
         }
-        if first && !taken.redelivered && (self.single || number as usize >= self.unsent_below) {
+        let has_places = self.single && !self.unordered;
+        let is_fresh = !taken.redelivered && (self.single || number as usize >= self.unsent_below);
+        // A start marks all that it finds as redelivered, and must keep its order all the same.
+        if first && (is_fresh || has_places) {
             let key = (holder, message.publisher, message.topic, message.qos);
-            let newest = self.newest.entry(key).or_insert(number);
-            if number < *newest {
+            let newest = self.newest.get(&key).map_or(number, |newest| number.max(*newest));
+            if number < newest && self.keeps_order(number, newest) {
                 return wrong(format!("it came after {newest}, published before it"));
             }
-            *newest = number;
+            self.newest.insert(key, newest);
         }
-        if self.single && !self.unordered {
+        if has_places {
             return self.in_its_place(taken);
         }
         Ok(())
+    }
+
+    /// False when a start may have swapped the two, since both are older than a rewrite.
+    fn keeps_order(&self, one: MessageNumber, other: MessageNumber) -> bool {
+        one.max(other) as usize >= self.reordered_below
     }
 
     fn in_its_place(&mut self, taken: Taken) -> Check {
@@ -241,7 +249,7 @@ impl QueueState {
         let next = self.order.len() as u64;
         let order = *self.order.entry(taken.number).or_insert(next);
         let overtaken =
-            self.ready.range(..order).find(|(_, number)| **number as usize >= self.reordered_below);
+            self.ready.range(..order).find(|(_, number)| self.keeps_order(**number, taken.number));
         if let Some((before, number)) = overtaken {
             return Err(format!(
                 "queue {}: message {} (place {order}) came while {number} (place {before}) was ready",
