@@ -18,7 +18,7 @@ use crate::disk::SimDisk;
 use crate::mistakes::{self, Mistake};
 use crate::model::Check;
 use crate::plan::Plan;
-use crate::series::COLLECTION;
+use crate::series::{COLLECTION, DroppedReadings};
 use crate::trace::Trace;
 
 /// What recovery must find again: the durable state at the moment a batch was closed.
@@ -55,6 +55,7 @@ pub struct Machine {
     /// How many readings waited when a flush failed and left the file closed, by the last transaction before it. The
     /// gateway cannot know whether such a flush took effect.
     pub flushes_in_doubt: BTreeMap<u64, u64>,
+    pub dropped_readings: DroppedReadings,
 }
 
 impl Machine {
@@ -90,6 +91,7 @@ impl Machine {
             written_anew: 0,
             has_unnoted_rewrite: false,
             flushes_in_doubt: BTreeMap::new(),
+            dropped_readings: DroppedReadings::default(),
         };
         machine.baseline = machine.balance();
         Ok(machine)

@@ -211,7 +211,7 @@ pub struct Model {
     pub rewritten_below: usize,
     /// The same as of the last start, which has put those messages behind the backlog's.
     pub reordered_below: usize,
-    /// How many readings of earlier starts were in a flush that failed and may have taken effect all the same.
+    /// How many readings of earlier starts may be both stored and counted in a receipt.
     pub readings_in_doubt: u64,
 }
 

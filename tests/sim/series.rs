@@ -1,6 +1,9 @@
 //! What must hold of readings: each that was acknowledged is found, and none twice.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use gatewayd_base::time::Mono;
 
 use crate::machine::Machine;
 use crate::model::{Check, MessageNumber, Model, is_match};
@@ -10,8 +13,48 @@ use crate::queues::Exchange;
 /// What becomes a reading.
 pub const ROUTE: &str = "a/#";
 pub const COLLECTION: &str = "readings";
+/// A repeated flush waits this long for the row log to record drops, and then stores the dropped readings too.
+const RETRY_HOLD_MAX: Duration = Duration::from_secs(1);
+
+/// Follows how soon the row log records the readings that a bound drops.
+#[derive(Debug, Default)]
+pub struct DroppedReadings {
+    /// How many readings the receipts counted at the last look.
+    admitted: u64,
+    /// Since when drops wait for the row log, and how many of them are not counted as overdue yet.
+    waiting: Option<(Mono, u64)>,
+    /// How many drops still waited after [`RETRY_HOLD_MAX`].
+    overdue: u64,
+}
 
 impl Machine {
+    /// Counts the dropped readings that a flush no longer waits for.
+    pub fn note_dropped_readings(&mut self, now: Mono) {
+        let admitted = self.readings_admitted_lost();
+        let dropped = &mut self.dropped_readings;
+        let new = admitted.saturating_sub(std::mem::replace(&mut dropped.admitted, admitted));
+        let broker = self.gateway.broker();
+        if broker.collections().all(|(index, _)| broker.drops_are_kept(index)) {
+            dropped.waiting = None;
+            return;
+        }
+        let (since, count) = dropped.waiting.get_or_insert((now, 0));
+        *count += new;
+        if now >= *since + RETRY_HOLD_MAX {
+            dropped.overdue += std::mem::take(count);
+        }
+    }
+
+    /// How many readings of this start may be both stored and counted in a receipt.
+    pub fn readings_in_doubt(&self) -> u64 {
+        self.flushes_in_doubt.values().sum::<u64>() + self.dropped_readings.overdue
+    }
+
+    fn readings_admitted_lost(&self) -> u64 {
+        let receipts = self.gateway.broker().loss_receipts().filter(|receipt| *receipt.queue == *COLLECTION);
+        receipts.map(|receipt| receipt.messages).sum()
+    }
+
     /// Asks for all readings and goes away after `wanted` of them: no more may come.
     pub fn abandon_query(&self, wanted: u64) -> Check {
         let mut got = 0;
@@ -36,7 +79,7 @@ impl Machine {
     }
 
     /// Each reading that was acknowledged is found, but for those whose loss is admitted, and none too often.
-    /// No receipt counts a reading that is found, unless the outcome of its flush was unknown.
+    /// No receipt counts a reading that is found, unless the outcome of its flush was unknown or its drop was overdue.
     pub fn check_readings(&self, model: &Model) -> Check {
         let Some(found) = self.found_readings() else { return Ok(()) };
         let mut missing = Vec::new();
@@ -59,12 +102,11 @@ impl Machine {
                 missing.push((number, least - found as usize));
             }
         }
-        let receipts = self.gateway.broker().loss_receipts().filter(|receipt| *receipt.queue == *COLLECTION);
-        let admitted: u64 = receipts.map(|receipt| receipt.messages).sum();
+        let admitted = self.readings_admitted_lost();
         if missing.iter().map(|(_, count)| *count as u64).sum::<u64>() > admitted {
             return Err(format!("acknowledged readings are missing, {admitted} are admitted: {missing:?}"));
         }
-        let in_doubt = model.readings_in_doubt + self.flushes_in_doubt.values().sum::<u64>();
+        let in_doubt = model.readings_in_doubt + self.readings_in_doubt();
         if admitted > unstored_max + in_doubt {
             return Err(format!(
                 "receipts count {admitted} readings, but at most {unstored_max} are not stored"

@@ -475,7 +475,7 @@ impl World {
                 queue.reordered_below = self.model.rewritten_below;
             }
         }
-        self.model.readings_in_doubt += self.machine.flushes_in_doubt.values().sum::<u64>();
+        self.model.readings_in_doubt += self.machine.readings_in_doubt();
         if self.plan.narrowing && self.random.below(2) == 0 {
             let bounds = &mut self.policy.session_bounds;
             bounds.messages_max = (bounds.messages_max / 2).max(u32::from(self.plan.inflight_max) + 1);
