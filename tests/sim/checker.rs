@@ -12,7 +12,6 @@ use crate::world::World;
 /// Holds after every step.
 pub fn always(world: &mut World) -> Check {
     world.machine.check_conservation()?;
-    world.machine.note_dropped_readings(world.now.mono);
     note_drops(world);
     bounds(world)
 }

@@ -79,7 +79,7 @@ fn come_to_rest(world: &mut World, present: &[usize]) -> Check {
         }
         let mut pause_us = 50;
         if world.machine.has_readings() && !moved {
-            world.machine.gateway.want_series_flush();
+            world.machine.request_flush();
             // The row of a reading that no acknowledgement waits for may take its time, and the flush waits
             // for it.
             pause_us = 400_000;

@@ -94,6 +94,7 @@ impl Machine {
             dropped_readings: DroppedReadings::default(),
         };
         machine.baseline = machine.balance();
+        machine.dropped_readings.admitted = machine.readings_admitted_lost();
         Ok(machine)
     }
 
@@ -140,6 +141,7 @@ impl Machine {
     /// The workers take what the gateway has for them.
     pub fn take_requests(&mut self, now: Now) {
         self.workers.take_requests(&mut self.gateway, now);
+        self.note_dropped_readings(now.mono);
         if self.mistake == Some(Mistake::FlushEarly) && self.workers.has_series_write() {
             self.gateway.series_flushed(now);
         }
@@ -237,7 +239,7 @@ impl Machine {
     /// A clean stop; everything is written before.
     pub fn stop(&mut self, trace: &mut Trace, now: Now) -> Result<(SimDisk, Vec<Snapshot>), String> {
         self.gateway.shut_down(now);
-        self.gateway.want_series_flush();
+        self.request_flush();
         for _ in 0..STOP_TRIES_MAX {
             self.workers.write_batch();
             if self.disk.power_is_off() {
@@ -246,7 +248,7 @@ impl Machine {
             self.report(trace, now);
             self.close_batch_now(trace, now)?;
             if self.has_readings() && !self.gateway.is_series_flushing() {
-                self.gateway.want_series_flush();
+                self.request_flush();
             }
             self.take_requests(now);
             self.series_step(trace, now);

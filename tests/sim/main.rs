@@ -146,10 +146,7 @@ fn seeds_that_failed_as_fresh_ones_hold() {
         (125_927_551_924_356, "two read errors that passed counted as damage of the journal"),
         (57_309_393_580_159, "a rule's summary came in the round after which all was to be at rest"),
         (76_895_299_654_206, "the model demanded the old order of a named queue after a rewrite and a start"),
-        (
-            260_595_459_647_048,
-            "the model did not know that a flush waits only a second for a stalled row log",
-        ),
+        (260_595_459_647_048, "a flush on request stored readings whose receipt was not on flash yet"),
     ];
     for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
         run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));

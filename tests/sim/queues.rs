@@ -224,7 +224,7 @@ impl QueueState {
         if first && (is_fresh || has_places) {
             let key = (holder, message.publisher, message.topic, message.qos);
             let newest = self.newest.get(&key).map_or(number, |newest| number.max(*newest));
-            if number < newest && self.keeps_order(number, newest) {
+            if number < newest && (is_fresh || self.keeps_order(number, newest)) {
                 return wrong(format!("it came after {newest}, published before it"));
             }
             self.newest.insert(key, newest);

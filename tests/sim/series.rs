@@ -13,44 +13,56 @@ use crate::queues::Exchange;
 /// What becomes a reading.
 pub const ROUTE: &str = "a/#";
 pub const COLLECTION: &str = "readings";
-/// A repeated flush waits this long for the row log to record drops, and then stores the dropped readings too.
+/// A repeated flush waits this long for the row log to record drops. A flush on request does not wait.
 const RETRY_HOLD_MAX: Duration = Duration::from_secs(1);
 
-/// Follows how soon the row log records the readings that a bound drops.
+/// Follows the dropped readings until the row log records their drop. A flush that begins before stores them.
 #[derive(Debug, Default)]
 pub struct DroppedReadings {
     /// How many readings the receipts counted at the last look.
-    admitted: u64,
-    /// Since when drops wait for the row log, and how many of them are not counted as overdue yet.
-    waiting: Option<(Mono, u64)>,
-    /// How many drops still waited after [`RETRY_HOLD_MAX`].
-    overdue: u64,
+    pub admitted: u64,
+    /// Since when drops wait for the row log, and how many.
+    unrecorded: Option<(Mono, u64)>,
+    is_flush_requested: bool,
+    /// How many were in a flush that did not have to wait for them.
+    flushed: u64,
 }
 
 impl Machine {
-    /// Counts the dropped readings that a flush no longer waits for.
+    /// Asks for a flush, as a backup or a stop does.
+    pub fn request_flush(&mut self) {
+        self.dropped_readings.is_flush_requested = true;
+        self.gateway.want_series_flush();
+    }
+
+    /// Counts the dropped readings that a flush may store all the same.
     pub fn note_dropped_readings(&mut self, now: Mono) {
         let admitted = self.readings_admitted_lost();
         let dropped = &mut self.dropped_readings;
-        let new = admitted.saturating_sub(std::mem::replace(&mut dropped.admitted, admitted));
+        let new = admitted.saturating_sub(dropped.admitted);
+        dropped.admitted = admitted;
         let broker = self.gateway.broker();
         if broker.collections().all(|(index, _)| broker.drops_are_kept(index)) {
-            dropped.waiting = None;
-            return;
+            dropped.unrecorded = None;
+        } else if new > 0 {
+            dropped.unrecorded.get_or_insert((now, 0)).1 += new;
         }
-        let (since, count) = dropped.waiting.get_or_insert((now, 0));
-        *count += new;
-        if now >= *since + RETRY_HOLD_MAX {
-            dropped.overdue += std::mem::take(count);
+        if !self.gateway.is_series_flushing() {
+            dropped.is_flush_requested = false;
+        } else if self.workers.has_series_write() {
+            let is_requested = dropped.is_flush_requested;
+            let flushed =
+                dropped.unrecorded.take_if(|(since, _)| is_requested || now >= *since + RETRY_HOLD_MAX);
+            dropped.flushed += flushed.map_or(0, |(_, count)| count);
         }
     }
 
     /// How many readings of this start may be both stored and counted in a receipt.
     pub fn readings_in_doubt(&self) -> u64 {
-        self.flushes_in_doubt.values().sum::<u64>() + self.dropped_readings.overdue
+        self.flushes_in_doubt.values().sum::<u64>() + self.dropped_readings.flushed
     }
 
-    fn readings_admitted_lost(&self) -> u64 {
+    pub fn readings_admitted_lost(&self) -> u64 {
         let receipts = self.gateway.broker().loss_receipts().filter(|receipt| *receipt.queue == *COLLECTION);
         receipts.map(|receipt| receipt.messages).sum()
     }
@@ -79,7 +91,7 @@ impl Machine {
     }
 
     /// Each reading that was acknowledged is found, but for those whose loss is admitted, and none too often.
-    /// No receipt counts a reading that is found, unless the outcome of its flush was unknown or its drop was overdue.
+    /// No receipt counts a reading that is found, but for those of [`Machine::readings_in_doubt`].
     pub fn check_readings(&self, model: &Model) -> Check {
         let Some(found) = self.found_readings() else { return Ok(()) };
         let mut missing = Vec::new();

@@ -333,7 +333,7 @@ impl World {
     fn store_step(&mut self) -> bool {
         if self.plan.ingest && self.random.below(4) == 0 {
             if self.random.below(6) == 0 {
-                self.machine.gateway.want_series_flush();
+                self.machine.request_flush();
             }
             if self.machine.workers.has_series_write() && self.random.below(SERIES_WRITES_PER_CUT) == 0 {
                 self.machine.disk.power_cut_at(self.machine.disk.operations() + self.random.below(10));
