@@ -203,6 +203,7 @@ impl Site {
     fn restart(&mut self) {
         self.trace.note(format_args!("the power goes"));
         self.note_collection();
+        let last_boot = self.machine.workers.findings.store.boot;
         let (disk, _) = self.machine.cut();
         let behind_ms = [0, 0, 3, 86_400_000][usize::try_from(self.random.below(4)).unwrap()];
         self.set_clock(behind_ms);
@@ -214,8 +215,11 @@ impl Site {
         self.tickets.clear();
         self.readers.iter_mut().for_each(|reader| reader.link = None);
         let broker = self.machine.gateway.broker();
+        // A torn header of the journal may hide a start, so the gateway counts one more.
+        let starts = self.machine.workers.findings.store.boot - last_boot;
+        assert!((1..=2).contains(&starts), "one start counts as {starts}");
         for (held, ..) in broker.collections().flat_map(|(index, _)| broker.peek(index)) {
-            *self.replays.entry(payload::head(&held.message.body).unwrap()).or_default() += 1;
+            *self.replays.entry(payload::head(&held.message.body).unwrap()).or_default() += starts;
         }
     }
 
@@ -315,6 +319,11 @@ fn two_disk_faults_in_a_row_damage_no_file() {
 fn seeds_that_once_used_an_offset_twice_hold() {
     let seeds = [689, 730, 2032, 2748, 3221, 4098, 4160, 4874];
     assert!(seeds.into_iter().zip(0..effort(1, 8)).all(|(seed, _)| run(seed) > 0));
+}
+
+#[test]
+fn a_cut_that_tears_the_header_of_the_journal_leaves_no_gap() {
+    assert!(run(113_448_232_477_640) > 0);
 }
 
 #[test]
