@@ -174,6 +174,51 @@ fn a_flush_that_failed_is_tried_again_whatever_comes() {
     assert_eq!(found(&world), (0..sent).map(|number| (number, 1)).collect());
 }
 
+/// A flush stores dropped readings whose rows are still on flash, so a start must not replay those rows.
+#[test]
+fn a_flush_that_overtakes_a_drop_stores_no_reading_twice() {
+    for (drops, is_row_late) in [(1, false), (2, false), (3, false), (1, true), (3, true)] {
+        let mut setup = setup(9);
+        setup.store = StoreOptions { reserve_free: 0, gateway_bytes_max: 2 << 20, ..StoreOptions::default() };
+        let mut world = World::new(setup);
+        connect(&mut world);
+        let filling = "x".repeat(20_000);
+        let mut numbers = 100..1000;
+        let mut send = |world: &mut World, topic: &str| {
+            let number = numbers.next().unwrap();
+            let payload = format!(r#"{{\"n\": {number}, \"f\": \"{filling}\"}}"#);
+            world.send("p", &format!("PUBLISH topic={topic} qos=1 id={number} payload=\"{payload}\""));
+        };
+        // The first reading gets its row when the flush has failed, and so a higher key than the second.
+        send(&mut world, "b/x");
+        send(&mut world, "a/x");
+        world.pass(MOMENT);
+        if is_row_late {
+            world.hold();
+        }
+        world.refuse_flushes(true);
+        world.gateway.want_series_flush();
+        world.settle();
+        world.pass(MOMENT);
+        world.hold();
+        while world.gateway.broker().counters().lost < drops {
+            send(&mut world, "b/x");
+        }
+        world.refuse_flushes(false);
+        world.gateway.want_series_flush();
+        world.settle();
+        if is_row_late {
+            assert!(world.persist());
+            world.gateway.want_series_flush();
+            world.settle();
+        }
+        assert_eq!(world.gateway.series_failure(), None);
+        world.cut_power();
+        let found = found(&world);
+        assert_eq!([found.get(&100), found.get(&101)], [Some(&1); 2], "{drops} drops, late: {is_row_late}");
+    }
+}
+
 /// What the window's bound drops while flushes fail is not kept in memory, and what is told to be lost is
 /// lost.
 #[test]

@@ -161,7 +161,11 @@ impl Broker {
         let persisted = self.ledger.persisted();
         let handed = usize::try_from(collection.handed - collection.popped.min(collection.handed))
             .unwrap_or(usize::MAX);
-        let mut row_key = RowKey(0);
+        // A flush also stores the dropped readings while a cut could bring their rows back, so it covers those rows.
+        let mut row_key = if self.drops_are_kept(index) { RowKey(0) } else { collection.popped_key };
+        if row_key.batch() > persisted {
+            return None;
+        }
         let mut count = 0;
         for entry in queue.ready.iter().take(handed) {
             if entry.is_durable(queue.durable) {
@@ -260,6 +264,7 @@ impl Broker {
         let Some(queue) = self.queues.live_mut(index) else { return };
         if let Some(collection) = queue.role.collection_mut() {
             collection.stored_key = key;
+            collection.popped_key = collection.popped_key.max(key);
         }
         let stored = queue.ready.iter().take_while(|entry| entry.held.key() <= key).count();
         if let Some(last) = (stored as u64).checked_sub(1) {

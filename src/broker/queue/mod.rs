@@ -31,7 +31,7 @@ use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Mono;
 
 use super::ledger::gate::Gate;
-use super::ledger::held::{HELD_BYTES, Held};
+use super::ledger::held::{HELD_BYTES, Held, Stage};
 use super::ledger::rows::RecordKey;
 use super::ledger::{Ledger, Urgency};
 use super::terms::queue::{NEVER, QueueBounds, QueueIndex, QueueKind};
@@ -68,6 +68,8 @@ pub(crate) struct Collection {
     pub handed: u64,
     /// The newest row that `series.redb` held at the start.
     pub stored_key: RowKey,
+    /// The newest row of the readings that have left, whether stored or dropped.
+    pub popped_key: RowKey,
 }
 
 // These borrow the role alone, so the caller may use the queue's other fields meanwhile.
@@ -227,6 +229,9 @@ impl Queue {
         };
         if let Role::Collection(collection) = &mut self.role {
             collection.popped += 1;
+            if entry.is_durable(self.durable) && entry.held.stage.get() == Stage::Written {
+                collection.popped_key = collection.popped_key.max(entry.held.key());
+            }
         }
         self.discharge(&entry);
         Some(entry)

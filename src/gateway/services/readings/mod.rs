@@ -434,8 +434,8 @@ impl Readings {
         }
     }
 
-    /// True while the pause after a failed flush lasts, and then until the row log has recorded the drops. So
-    /// a reading that was reported as lost is not stored afterwards.
+    /// True while the pause after a failed flush lasts, and then for up to [`RETRY_HOLD_MAX`] until the row log has
+    /// recorded the drops. A flush before that, such as one on request, stores readings that a receipt counts.
     fn waits_to_retry(&mut self, context: &mut ServiceContext<'_>) -> bool {
         let Some(at) = self.retry_due else {
             self.retry_hold = None;
