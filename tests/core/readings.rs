@@ -219,6 +219,49 @@ fn a_flush_that_overtakes_a_drop_stores_no_reading_twice() {
     }
 }
 
+#[test]
+fn publishers_go_on_when_drops_leave_nothing_for_the_repeated_flush() {
+    let mut setup = setup(10);
+    setup.store = StoreOptions { reserve_free: 0, gateway_bytes_max: 1 << 20, ..StoreOptions::default() };
+    let mut world = World::new(setup);
+    connect(&mut world);
+    publish(&mut world, "a/x", 1, 1);
+    world.pass(MOMENT);
+    world.refuse_flushes(true);
+    world.gateway.want_series_flush();
+    world.settle();
+    world.hold();
+    // This reading alone is above the collection's bound.
+    world.send("p", &format!("PUBLISH topic=a/x qos=1 id=9 payload={}", "x".repeat(200_000)));
+    assert_eq!(world.gateway.broker().counters().lost, 2);
+    world.pass(3 * MOMENT);
+    world.refuse_flushes(false);
+    publish(&mut world, "a/x", 1, 2);
+    world.release();
+    world.pass(SECOND);
+    assert_eq!(found(&world), BTreeMap::from([(2, 1)]));
+}
+
+#[test]
+fn a_request_that_finds_nothing_to_flush_does_not_end_the_retries() {
+    let mut world = World::new(setup(11));
+    connect(&mut world);
+    publish(&mut world, "b/x", 1, 1);
+    world.hold();
+    world.refuse_flushes(true);
+    // The first flush fails. At the second, the reading waits for its row.
+    for _ in 0..2 {
+        world.gateway.want_series_flush();
+        world.settle();
+        world.pass(MOMENT);
+    }
+    assert!(world.gateway.series_failure().is_some());
+    world.refuse_flushes(false);
+    world.release();
+    world.pass(11 * SECOND);
+    assert_eq!(world.gateway.series_failure(), None);
+}
+
 /// What the window's bound drops while flushes fail is not kept in memory, and what is told to be lost is
 /// lost.
 #[test]

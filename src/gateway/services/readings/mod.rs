@@ -116,6 +116,8 @@ pub struct Readings {
     retry_pause: Duration,
     /// Publishers are held back until then, so that nothing is dropped that the next flush stores.
     retry_hold: Option<Mono>,
+    /// Nothing was left for the repeated flush, so a timeout must resume the publishers that waited for it.
+    is_resume_due: bool,
     /// When expired readings are next removed from idle collections.
     trim_due: Mono,
     /// A flush of all waiting readings has been requested.
@@ -175,8 +177,15 @@ impl Service for Readings {
         }
     }
 
+    fn handle_timeout(&mut self, _: &mut ServiceContext<'_>) {
+        self.is_resume_due = false;
+    }
+
     /// When readings are to be flushed, or kept.
     fn poll_timeout(&self, _: &Broker) -> Option<Mono> {
+        if self.is_resume_due {
+            return Some(Mono::ZERO);
+        }
         let keep = self.keep_due.values().min().copied();
         if self.flushing.is_some() {
             return keep;
@@ -404,9 +413,11 @@ impl Readings {
         }
         if parts.is_empty() {
             if self.due.is_empty() {
+                self.is_resume_due |= self.failing.is_some();
                 self.failing = None;
                 context.broker.set_storing_readings(true);
-            } else if is_retried {
+                context.broker.set_readings_congested(false);
+            } else if self.failing.is_some() {
                 self.retry_due = Some(context.now.mono + RETRY_PAUSE_MAX);
             }
             return;
