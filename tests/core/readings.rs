@@ -258,7 +258,7 @@ fn a_request_that_finds_nothing_to_flush_does_not_end_the_retries() {
     assert!(world.gateway.series_failure().is_some());
     world.refuse_flushes(false);
     world.release();
-    world.pass(11 * SECOND);
+    world.pass(SECOND);
     assert_eq!(world.gateway.series_failure(), None);
 }
 

@@ -51,6 +51,8 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_millis(200);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A repeated flush waits at most this long for the row log to record which readings were dropped.
 const RETRY_HOLD_MAX: Duration = Duration::from_secs(1);
+/// A flush that finds its readings still waiting for their rows is tried again after this pause.
+const ROWS_PAUSE: Duration = Duration::from_secs(1);
 /// When a batch is full, the remaining readings are written to the row log after this pause.
 const KEEP_PAUSE: Duration = Duration::from_millis(20);
 
@@ -403,7 +405,7 @@ impl Readings {
             let Some(flushable) = context.broker.flushable(index) else {
                 // The readings wait for their rows to be written, so look again later.
                 if let Some(at) = self.due.get_mut(&index) {
-                    *at = (*at).max(context.now.mono + Duration::from_secs(1));
+                    *at = (*at).max(context.now.mono + ROWS_PAUSE);
                 }
                 continue;
             };
@@ -418,7 +420,7 @@ impl Readings {
                 context.broker.set_storing_readings(true);
                 context.broker.set_readings_congested(false);
             } else if self.failing.is_some() {
-                self.retry_due = Some(context.now.mono + RETRY_PAUSE_MAX);
+                self.retry_due = Some(context.now.mono + ROWS_PAUSE);
             }
             return;
         }
