@@ -215,8 +215,11 @@ impl Broker {
     /// `client` has a reply that waits for `batch`: it is told when the batch is on flash.
     pub fn await_batch(&mut self, batch: BatchNumber, client: impl Into<Client>) {
         let waiter = (batch, client.into());
-        if self.agenda.pending_replies.back() != Some(&waiter) {
-            self.agenda.pending_replies.push_back(waiter);
+        // A reply may wait for the batch in flight, while earlier replies wait for the open one.
+        let waiting = &mut self.agenda.pending_replies;
+        let at = waiting.partition_point(|(awaited, _)| *awaited <= batch);
+        if waiting.range(..at).next_back() != Some(&waiter) {
+            waiting.insert(at, waiter);
         }
     }
 

@@ -172,6 +172,12 @@ impl Broker {
         self.in_named(now, |named| named.purge_queue(index))
     }
 
+    /// The gate of a reply to a deletion that found nothing, since an earlier one may not be on flash yet.
+    #[must_use]
+    pub fn removal_gate(&self) -> Gate {
+        self.ledger.removal_gate()
+    }
+
     /// Deletes the exclusive queues of a connection that has ended.
     pub fn end_connection(&mut self, now: Now, connection: ConnectionId) {
         self.in_named(now, |named| named.end_connection(connection));

@@ -33,6 +33,7 @@ use gatewayd_store::stored_bytes;
 use super::mutation::{Mutation, is_injected};
 use super::terms::queue::QueueIndex;
 use budget::FlashBudget;
+use gate::Gate;
 use held::{Held, Stage, Taker, TakerSet};
 use key_set::KeySet;
 use ration::Ration;
@@ -108,6 +109,8 @@ pub(crate) struct Ledger {
     open: BatchNumber,
     persisted: BatchNumber,
     in_flight: Option<BatchNumber>,
+    /// The newest batch that removes a queue, an exchange or a binding.
+    removal: BatchNumber,
     /// No batch is closed while this is set.
     pub is_paused: bool,
     last_id: u64,
@@ -178,6 +181,7 @@ impl Ledger {
             open: last.next(),
             persisted: last,
             in_flight: None,
+            removal: BatchNumber(0),
             is_paused: false,
             last_id: 0,
             pending: Vec::new(),
@@ -385,6 +389,20 @@ impl Ledger {
         self.persisted
     }
 
+    pub const fn in_flight(&self) -> Option<BatchNumber> {
+        self.in_flight
+    }
+
+    /// Notes the gate of a removed queue, exchange or binding, for those who ask for that removal again.
+    pub fn note_removal(&mut self, gate: &Gate) {
+        self.removal = gate.batch().map_or(self.removal, |batch| batch.max(self.removal));
+    }
+
+    /// The gate that waits for all removals so far.
+    pub fn removal_gate(&self) -> Gate {
+        if self.removal > self.persisted { Gate::Batch(self.removal) } else { Gate::Open }
+    }
+
     pub const fn is_idle(&self) -> bool {
         self.in_flight.is_none()
     }
@@ -530,6 +548,8 @@ impl Ledger {
         let anew = Self::new(last, 0, self.budget.clone());
         let old = std::mem::replace(self, anew);
         self.persisted = old.persisted;
+        // A salvage may have brought removed records back.
+        self.removal = self.open;
         self.last_id = old.last_id;
         self.commits = old.commits;
         self.elided = old.elided;

@@ -81,6 +81,7 @@ impl NamedContext<'_> {
             ending.extend(self.unbind_target(Target::Exchange(index)));
             self.unbind_deleted_exchange(exchange);
         }
+        self.context.ledger.note_removal(&gate);
         gate
     }
 
@@ -129,9 +130,10 @@ impl NamedContext<'_> {
         let Some(binding) =
             self.routing.exchanges.unbind(&mut self.routing.index, source, target, key, encoded)
         else {
-            return Gate::Open;
+            return self.context.ledger.removal_gate();
         };
         let gate = self.forget_binding(key, &binding, Urgency::Now);
+        self.context.ledger.note_removal(&gate);
         if self.ends_unbound(source) {
             self.end_exchange(source);
         }

@@ -139,7 +139,9 @@ impl NamedContext<'_> {
         }
         self.unbind_deleted_queue(index);
         self.context.counters.discarded += queue.held_copies() as u64;
-        queue.end(&mut self.context, Urgency::Now).map_or(Gate::Open, Gate::Batch)
+        let gate = queue.end(&mut self.context, Urgency::Now).map_or(Gate::Open, Gate::Batch);
+        self.context.ledger.note_removal(&gate);
+        gate
     }
 
     /// Ends the readers of a stream that has ended, or takes a reader that has ended off its stream.
@@ -175,6 +177,7 @@ impl NamedContext<'_> {
                 gate = Gate::Batch(context.ledger.open_batch());
             }
         }
+        let is_durable = queue.durable;
         let cold = queue.purge_cold(context);
         queue.write_floor(context);
         queue.report_drained(context);
@@ -185,6 +188,9 @@ impl NamedContext<'_> {
         }
         if gate.batch().is_some() {
             self.context.ledger.request_commit(self.context.now.mono, Urgency::Now);
+        } else if is_durable {
+            // An earlier purge or acknowledgement may have emptied the queue, and may not be on flash yet.
+            gate = self.commit().batch().or(self.context.ledger.in_flight()).map_or(Gate::Open, Gate::Batch);
         }
         (count, gate)
     }

@@ -151,7 +151,7 @@ impl<'a> Call<'a, '_> {
     fn unbind(&mut self, binding: &Binding) -> Result<Gate, Fault> {
         let all = self.arguments_of(binding)?;
         let Some(found) = all.iter().find(|encoded| digest(encoded) == binding.digest) else {
-            return Ok(Gate::Open);
+            return Ok(self.context.broker.removal_gate());
         };
         let Binding { source, destination, key: routing_key, .. } = binding;
         let arguments = FieldTable::decode(found)?;

@@ -40,7 +40,7 @@ impl Channel {
         unbind: &queue::Unbind<'_>,
     ) -> Result<(), Fault> {
         let key = self.binding_key(unbind.queue, unbind.routing_key)?.to_owned();
-        let mut gate = Gate::Open;
+        let mut gate = context.broker.removal_gate();
         if unbind.exchange.is_empty() {
             return Err(default_exchange());
         }
@@ -79,7 +79,7 @@ impl Channel {
         if unbind.source.is_empty() || unbind.destination.is_empty() {
             return Err(default_exchange());
         }
-        let mut gate = Gate::Open;
+        let mut gate = context.broker.removal_gate();
         if let Some(target) = context.broker.exchange(unbind.destination) {
             may_use(&transport.peer, context, Resource::Exchange, Right::Write, unbind.destination)?;
             may_use(&transport.peer, context, Resource::Exchange, Right::Read, unbind.source)?;
@@ -132,7 +132,7 @@ fn unbind_from(
     key: &str,
     arguments: FieldTable<'_>,
 ) -> Gate {
-    let Some(source) = context.broker.exchange(source) else { return Gate::Open };
+    let Some(source) = context.broker.exchange(source) else { return context.broker.removal_gate() };
     let key = swap_separators(key);
     context.broker.unbind(context.now, source, target, &key, &arguments::in_order(arguments))
 }

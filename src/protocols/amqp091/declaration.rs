@@ -102,7 +102,7 @@ impl Channel {
     ) -> Result<(), Fault> {
         let name = self.queue_name(delete.queue)?.to_owned();
         may_use(&transport.peer, context, Resource::Queue, Right::Configure, &name)?;
-        let mut deleted = (0, gatewayd_broker::Gate::Open);
+        let mut deleted = (0, context.broker.removal_gate());
         let exists = context.broker.named_queue(&name).is_some() || is_collection(context.broker, &name);
         if exists && !is_reply_queue(&name) {
             let index = self.queue_for_use(transport, context, &name)?;
@@ -206,7 +206,7 @@ impl Channel {
         context: &mut Context<'_>,
         delete: exchange::Delete<'_>,
     ) -> Result<(), Fault> {
-        let mut gate = gatewayd_broker::Gate::Open;
+        let mut gate = context.broker.removal_gate();
         if delete.exchange.is_empty() {
             return Err(default_exchange());
         }

@@ -21,6 +21,7 @@ mod consumers;
 mod memory;
 mod parity;
 mod prefetch;
+mod removals;
 mod replies;
 mod revocation;
 mod topic_rules;
