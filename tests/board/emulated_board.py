@@ -261,7 +261,9 @@ try:
         step(subject)
         subject.tell(f"ok {step.__name__}, {time.monotonic() - began:.0f} s")
 except Exception:
-    subject.tell("FAILED")
+    status = subject.process and subject.process.poll()
+    subject.tell("FAILED" if status is None else f"FAILED; the emulator has ended with status {status}")
+    subject.tell(subject.said()[-2000:].replace("\x1b", ""))
     raise
 finally:
     subject.pull_plug()
