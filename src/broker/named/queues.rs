@@ -190,7 +190,8 @@ impl NamedContext<'_> {
             self.context.ledger.request_commit(self.context.now.mono, Urgency::Now);
         } else if is_durable {
             // An earlier purge or acknowledgement may have emptied the queue, and may not be on flash yet.
-            gate = self.commit().batch().or(self.context.ledger.in_flight()).map_or(Gate::Open, Gate::Batch);
+            let in_flight = self.context.ledger.in_flight();
+            gate = self.commit().batch().or(in_flight).map_or(Gate::Open, Gate::Batch);
         }
         (count, gate)
     }
