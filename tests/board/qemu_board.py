@@ -66,16 +66,32 @@ class Board:
         self.is_pc = name == "x86-64"
         self.ssh_port, self.mqtt_port, self.https_port, self.process = free_port(), free_port(), free_port(), None
         self.numbers, self.acknowledged = itertools.count(), set()
+        self.unplugged, self.restarter = threading.Event(), None
 
     def tell(self, text):
         """Prints each line behind the board's name, since several boards share the output."""
         print(textwrap.indent(text, f"{self.name}: "), flush=True)
 
     def plug_in(self, has_noise=False, **variables):
+        Path(f"{self.card}.uefi").unlink(missing_ok=True)
+        environment = os.environ | variables | {"BOARD_ONE_START": "yes"}
+        self.start_emulator(has_noise, environment)
+        self.unplugged.clear()
+        self.restarter = threading.Thread(target=self.follow_restarts, args=(has_noise, environment), daemon=True)
+        self.restarter.start()
+
+    def follow_restarts(self, has_noise, environment):
+        """Each start gets a new emulator, since qemu 7.2 runs a board much slower after a reset."""
+        while not self.unplugged.wait(0.2):
+            # qemu also ends with status 0 when the board switches itself off.
+            if self.process.poll() == 0 and "reboot: Power down" not in self.said()[-200:]:
+                self.start_emulator(has_noise, environment)
+
+    def start_emulator(self, has_noise, environment):
         ports = map(str, (self.ssh_port, self.mqtt_port, self.https_port))
         command, before = [EMULATE, self.card, *ports], self.said().count("BdsDxe: starting")
         self.process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=self.console.open("a"), bufsize=0, env=os.environ | variables
+            command, stdin=subprocess.PIPE, stdout=self.console.open("a"), bufsize=0, env=environment
         )
         if has_noise:
             # A PC's firmware has keys of its own, which the image cannot switch off.
@@ -97,6 +113,8 @@ class Board:
 
     def pull_plug(self):
         if self.process:
+            self.unplugged.set()
+            self.restarter.join()
             self.process.kill()
             self.process.wait()
 
