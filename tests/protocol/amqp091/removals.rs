@@ -2,7 +2,7 @@
 
 use gatewayd_codec::amqp091::method::{exchange, queue};
 use gatewayd_codec::amqp091::{Arguments, FieldTable};
-use gatewayd_store::Persisted;
+use gatewayd_store::{Persisted, Salvaged};
 
 use super::{Bench, declare};
 
@@ -87,4 +87,27 @@ fn a_repeat_is_not_held_behind_a_reply_that_waits_for_a_later_batch() {
     bench.gateway.persisted(bench.now, persisted);
     assert_eq!(bench.take(repeating), ["1 Exchange(DeleteOk(DeleteOk))"]);
     assert_eq!(bench.take(other), [""; 0]);
+}
+
+#[test]
+fn a_pending_removal_is_remembered_across_a_rewrite() {
+    let mut bench = declared();
+    let [first, before, during, after] = [(); 4].map(|()| bench.open());
+    let delete = exchange::Delete { exchange: "x", if_unused: false, no_wait: false };
+    bench.send(first, 1, &delete);
+    // This batch never reaches flash.
+    let last = bench.gateway.close_batch(bench.now).unwrap().number;
+    bench.gateway.write_anew(bench.now, Salvaged { last, ..Salvaged::default() });
+    bench.send(before, 1, &delete);
+    let number = bench.gateway.close_batch(bench.now).unwrap().number;
+    bench.send(during, 1, &delete);
+    for id in [first, before, during] {
+        assert_eq!(bench.take(id), [""; 0]);
+    }
+    let persisted = Persisted { number, bytes_written: 1, syncs: 1, live_bytes: 0, overhead_bytes: 0 };
+    bench.gateway.persisted(bench.now, persisted);
+    bench.send(after, 1, &delete);
+    for id in [first, before, during, after] {
+        assert_eq!(bench.take(id), ["1 Exchange(DeleteOk(DeleteOk))"]);
+    }
 }

@@ -509,3 +509,46 @@ fn a_message_may_be_as_large_as_message_bytes_max() {
     assert_eq!(begin_message(&mut bench, 33), None);
     assert_eq!(bench.say(&transfer(&Transfer::default(), &[])), ["Released 0..0"]);
 }
+
+/// A new client sends one request to the management node. Answers what comes at once.
+fn request_as_new_client(bench: &mut Bench, method: &str, path: &str, body: Value<'_>) -> Vec<String> {
+    let accept = Accept { allow_anonymous: true, ..Accept::default() };
+    bench.id = bench.gateway.accept(bench.now, Protocol::Amqp, accept).unwrap();
+    bench.say(&opening(&Open::default()));
+    bench.say(&attach("m", 0, Role::Sender, "/management"));
+    bench.say(&attach("m", 1, Role::Receiver, "/management"));
+    bench.say(&credit(1, 1));
+    let properties = Encoded::of(&Properties {
+        subject: Value::string(method),
+        to: Value::string(path),
+        ..Properties::default()
+    });
+    let request = [properties.as_bytes(), &section(descriptor::AMQP_VALUE, body)].concat();
+    bench.say(&transfer(&Transfer { delivery_id: Some(0), settled: true, ..Transfer::default() }, &request))
+}
+
+/// Each request has its own client, since the responses on one link leave in order anyway.
+#[test]
+fn a_repeated_unbind_waits_until_the_first_is_on_flash() {
+    let mut bench = Bench::sending();
+    let fields = [("source", "amq.direct"), ("destination_queue", "q"), ("binding_key", "k")];
+    let binding = Encoded::object(fields.map(|(name, text)| (name, Value::string(text))));
+    assert_eq!(request_as_new_client(&mut bench, "POST", "/bindings", binding.value()), NOTHING);
+    assert_eq!(bench.persist(), ["transfer"]);
+    let path = "/bindings/src=amq.direct;dstq=q;key=k;args=";
+    let unbind_and_wait = |bench: &mut Bench| {
+        assert_eq!(request_as_new_client(bench, "DELETE", path, Value::Null), NOTHING);
+        bench.id
+    };
+    let first = unbind_and_wait(&mut bench);
+    let before = unbind_and_wait(&mut bench);
+    let number = bench.gateway.close_batch(bench.now).unwrap().number;
+    let during = unbind_and_wait(&mut bench);
+    let persisted = Persisted { number, bytes_written: 1, syncs: 1, live_bytes: 0, overhead_bytes: 0 };
+    bench.gateway.persisted(bench.now, persisted);
+    for id in [first, before, during] {
+        bench.id = id;
+        assert_eq!(bench.hear(), ["transfer"]);
+    }
+    assert_eq!(request_as_new_client(&mut bench, "DELETE", path, Value::Null), ["transfer"]);
+}
