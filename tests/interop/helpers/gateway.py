@@ -175,7 +175,9 @@ class Gateway:
         """Kills it and its siblings, and prints the end of each log, which pytest shows if the test has failed."""
         for gateway in [self, *self.siblings]:
             if gateway.kill().process:
-                print(*gateway.log().splitlines()[-20:], sep="\n", file=sys.stderr)
+                # A backtrace must not push the message of its panic out of the last lines.
+                log, heading, backtrace = gateway.log().partition("stack backtrace:")
+                print(*log.splitlines()[-20:], heading + backtrace, sep="\n", file=sys.stderr)
 
     def command(self, line):
         return [PROGRAM, *line.split(), "--config", "gateway.toml"]
