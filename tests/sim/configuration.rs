@@ -7,7 +7,7 @@ use gatewayd_test_support::setup::{Setup, parse_config};
 use crate::plan::Plan;
 use crate::series::{COLLECTION, ROUTE};
 
-/// Everybody may do what the model expects. The model knows no summary, so one that reaches a client fails the run.
+/// Everybody may do what the model expects. No summary is owed, so one that reaches a client fails the run.
 const ACL: &str = "
 pattern readwrite #
 pattern deny summary/#

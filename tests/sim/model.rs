@@ -170,6 +170,7 @@ enum Source {
     Message(Instance),
     Empty(Option<Deletion>),
     Will,
+    Summary,
 }
 
 /// A delivery as its client saw it.
@@ -262,6 +263,12 @@ impl Model {
         self.copy(step, topic, qos, topic.len(), Source::Empty(deletion));
     }
 
+    /// Nobody may read a summary, but it takes a place in a session with `#` until its turn comes.
+    pub fn sent_summary(&mut self, step: u64) {
+        const TOPIC: &str = "summary/any/reading";
+        self.copy(step, TOPIC, 1, TOPIC.len(), Source::Summary);
+    }
+
     fn copy(&mut self, step: u64, topic: &'static str, qos: u8, bytes: usize, source: Source) {
         if qos > 0 {
             self.copies.push(Copy { step, topic, bytes, source });
@@ -277,6 +284,7 @@ impl Model {
                 Source::Message((number, at)) => unfinished(self.at(number).instances.get(at)),
                 Source::Empty(deletion) => unfinished(deletion.and_then(|d| self.retained.times_of(d))),
                 Source::Will => true,
+                Source::Summary => false,
             }
     }
 

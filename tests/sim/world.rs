@@ -117,6 +117,8 @@ pub struct World {
     pub kicked: bool,
     /// The narrowest bound that any queue had.
     pub messages_max_least: u32,
+    /// How many summaries of this start the model knows of.
+    summaries_noted: u64,
 }
 
 /// The world's time when a run begins, milliseconds since 1970.
@@ -174,6 +176,7 @@ pub fn run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, 
         links: BTreeMap::new(),
         machine,
         messages_max_least: policy.session_bounds.messages_max,
+        summaries_noted: 0,
         policy,
         wills: Wills::default(),
         now,
@@ -273,6 +276,17 @@ impl World {
 
     // The machine.
 
+    /// Tells the model of the summaries that the rule has published since the last call.
+    fn note_summaries(&mut self) {
+        let rules = self.machine.gateway.rules().status(self.now);
+        let published = rules.iter().map(|rule| rule.messages).sum();
+        for _ in self.summaries_noted..published {
+            self.trace.note(format_args!("the rule publishes a summary"));
+            self.model.sent_summary(self.trace.step);
+        }
+        self.summaries_noted = published;
+    }
+
     /// What follows the handling of inputs: batch, outputs.
     pub fn round(&mut self) -> Check {
         self.kicked = false;
@@ -281,6 +295,7 @@ impl World {
         machine.close_batch(&mut self.trace, self.now)?;
         machine.take_requests(self.now);
         machine.workers.serve_pages(&mut machine.gateway, self.now);
+        self.note_summaries();
         loop {
             self.after_call();
             match self.outputs.pop_front() {
@@ -464,8 +479,8 @@ impl World {
         self.outcome.written_anew += self.machine.written_anew;
         self.outcome.moved += self.machine.moved;
         self.outcome.read_back += self.machine.read_back;
-        let rules = self.machine.gateway.rules().status(self.now);
-        self.outcome.summaries += rules.iter().map(|rule| rule.messages).sum::<u64>();
+        self.note_summaries();
+        self.outcome.summaries += std::mem::take(&mut self.summaries_noted);
         self.full_until = 0;
         checker::note_drops(self);
         checker::note_rewrite(self);
