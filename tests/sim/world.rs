@@ -283,6 +283,7 @@ impl World {
         for _ in self.summaries_noted..published {
             self.trace.note(format_args!("the rule publishes a summary"));
             self.model.sent_summary(self.trace.step);
+            self.outcome.summaries += 1;
         }
         self.summaries_noted = published;
     }
@@ -479,8 +480,7 @@ impl World {
         self.outcome.written_anew += self.machine.written_anew;
         self.outcome.moved += self.machine.moved;
         self.outcome.read_back += self.machine.read_back;
-        self.note_summaries();
-        self.outcome.summaries += std::mem::take(&mut self.summaries_noted);
+        self.summaries_noted = 0;
         self.full_until = 0;
         checker::note_drops(self);
         checker::note_rewrite(self);
