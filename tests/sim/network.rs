@@ -232,7 +232,7 @@ impl World {
         if link.parked || link.to_gateway.is_empty() && !link.ends {
             return false;
         }
-        let connection = link.connection;
+        let (connection, owner) = (link.connection, link.owner);
         if !self.machine.gateway.wants_read(connection) {
             link.parked = true;
             return false;
@@ -250,6 +250,10 @@ impl World {
         }
         self.trace.note(format_args!("link {number} > {count} bytes {:08x}", crc32(&bytes)));
         self.machine.gateway.receive(self.now, connection, &bytes);
+        // Another consumer may get what a session gives back before the answer to its `end` is read.
+        if matches!(owner, Party::Amqp(client) if self.amqp[client].is_closing_channel()) {
+            self.version10_ended(owner, number);
+        }
         self.after_call();
         true
     }

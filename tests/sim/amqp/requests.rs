@@ -17,6 +17,10 @@ impl AmqpClient {
         matches!(self.awaiting, Some(Step::CloseChannel | Step::Recover))
     }
 
+    pub const fn is_closing_channel(&self) -> bool {
+        matches!(self.awaiting, Some(Step::CloseChannel))
+    }
+
     pub(super) fn answers(&self, on: u16, method: &Method<'_>) -> bool {
         let Some(step) = self.awaiting else { return false };
         let (wanted, is_answer) = match (step, method) {
