@@ -177,6 +177,37 @@ fn a_flip_of_any_byte_of_the_row_logs_header_loses_nothing() {
 }
 
 #[test]
+fn a_damaged_record_before_an_unfinished_one_is_reported() {
+    // Records of one and of three pages, and each page that the unfinished one may lack.
+    for (rows, lacking) in [1, 10].into_iter().flat_map(|rows| [0, 1, 2].map(|page| (rows, page))) {
+        let disk = SimDisk::new(1);
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let [_, damaged_at, unfinished_at] = [1, rows, 10].map(|rows| {
+            let at = 2 * PAGE as u64 + store.usage().journal_used;
+            let mut builder = BatchBuilder::new(store.last_batch().next());
+            for _ in 0..rows {
+                builder.push(1, &[7; 900]).unwrap();
+            }
+            store.append(builder.finish()).unwrap();
+            at
+        });
+        let disk = disk.copy(2);
+        disk.flip(JOURNAL, unfinished_at + lacking * PAGE as u64 + 100, 0x40);
+        let (_, cut_off) = Store::open(disk.copy(3).disk(), small()).unwrap();
+        assert!(cut_off.damage.is_empty(), "{cut_off:?}");
+
+        disk.flip(JOURNAL, damaged_at + 100, 0x40);
+        let (store, found) = Store::open(disk.disk(), small()).unwrap();
+        assert!(found.damage.iter().any(|text| text.contains("batches 2 to 2 are damaged")), "{found:?}");
+        assert_eq!(found.unfinished, Some(BatchNumber(3)));
+        assert!(found.last_batch > BatchNumber(3), "a number is used again");
+        store.close(None).unwrap();
+        let (_, again) = Store::open(disk.disk(), small()).unwrap();
+        assert!(again.damage.is_empty(), "{again:?}");
+    }
+}
+
+#[test]
 fn a_flipped_byte_in_any_page_of_the_journal_costs_at_most_that_page() {
     let aged = age(small(), 380, 300, false);
     let content = aged.disk.content(JOURNAL).unwrap();

@@ -271,6 +271,11 @@ impl Scan {
         numbers.filter(|number| *number > applied && !self.complete.contains_key(number)).collect()
     }
 
+    /// The highest number of which there is a page.
+    pub(super) fn newest(&self) -> Option<BatchNumber> {
+        self.heads.values().map(|head| head.number).max()
+    }
+
     /// True when there is a whole record of this batch.
     pub(super) fn is_complete(&self, number: BatchNumber) -> bool {
         self.complete.contains_key(&number)

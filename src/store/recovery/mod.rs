@@ -391,6 +391,12 @@ impl Opening<'_> {
             }
             last = number;
         }
+        // A batch is written only when the one before it is on flash, so even a part of it proves a gap.
+        if let Some(begun) = scan.newest().filter(|begun| *begun > last.next()) {
+            gaps.push((last.next(), begun));
+            self.salvage_pages(&journal, &scan, last, begun, &mut overlay)?;
+            last = BatchNumber(begun.0 - 1);
+        }
         if !gaps.is_empty() {
             overlay.drop_fragments();
         }
