@@ -2,6 +2,11 @@
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+use gatewayd_base::ids::BatchNumber;
+
+/// Half of what a row's key has room for. At a thousand batches a second it lasts 4 000 years.
+const BATCH_NUMBER_MAX: u64 = 1 << 47;
+
 /// The `N` bytes at `at`.
 pub(super) fn array_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk::<N>().copied()
@@ -17,6 +22,11 @@ pub(super) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
 
 pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
     array_at(bytes, at).map(u64::from_le_bytes)
+}
+
+/// The batch number at `at`. One that no store reaches is damage, whatever the checksum says.
+pub(super) fn batch_number_at(bytes: &[u8], at: usize) -> Option<BatchNumber> {
+    u64_at(bytes, at).filter(|number| *number <= BATCH_NUMBER_MAX).map(BatchNumber)
 }
 
 /// Appends `value` in groups of seven bits, low group first, the top bit saying that another follows.

@@ -182,15 +182,7 @@ fn a_damaged_record_before_an_unfinished_one_is_reported() {
     for (rows, lacking) in [1, 10].into_iter().flat_map(|rows| [0, 1, 2].map(|page| (rows, page))) {
         let disk = SimDisk::new(1);
         let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
-        let [_, damaged_at, unfinished_at] = [1, rows, 10].map(|rows| {
-            let at = 2 * PAGE as u64 + store.usage().journal_used;
-            let mut builder = BatchBuilder::new(store.last_batch().next());
-            for _ in 0..rows {
-                builder.push(1, &[7; 900]).unwrap();
-            }
-            store.append(builder.finish()).unwrap();
-            at
-        });
+        let [_, damaged_at, unfinished_at] = [1, rows, 10].map(|rows| append_rows(&mut store, rows, 7));
         let disk = disk.copy(2);
         disk.flip(JOURNAL, unfinished_at + lacking * PAGE as u64 + 100, 0x40);
         let (_, cut_off) = Store::open(disk.copy(3).disk(), small()).unwrap();
@@ -204,6 +196,69 @@ fn a_damaged_record_before_an_unfinished_one_is_reported() {
         store.close(None).unwrap();
         let (_, again) = Store::open(disk.disk(), small()).unwrap();
         assert!(again.damage.is_empty(), "{again:?}");
+    }
+}
+
+/// Appends a batch of rows that are filled with `byte`, and returns its offset in the journal.
+fn append_rows(store: &mut Store, rows: usize, byte: u8) -> u64 {
+    let at = 2 * PAGE as u64 + store.usage().journal_used;
+    let mut builder = BatchBuilder::new(store.last_batch().next());
+    for _ in 0..rows {
+        builder.push(1, &[byte; 900]).unwrap();
+    }
+    store.append(builder.finish()).unwrap();
+    at
+}
+
+#[test]
+fn a_damaged_record_takes_no_rows_from_an_unfinished_write_of_its_number() {
+    for damaged_page in 0..3 {
+        let disk = SimDisk::new(1);
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let unfinished_at = append_rows(&mut store, 30, 6);
+        let disk = disk.copy(2);
+        disk.flip(JOURNAL, unfinished_at + 100, 0x40);
+
+        let (mut store, found) = Store::open(disk.disk(), small()).unwrap();
+        assert_eq!(found.unfinished, Some(BatchNumber(1)));
+        let damaged_at = append_rows(&mut store, 10, 7);
+        append_rows(&mut store, 1, 8);
+        let disk = disk.copy(3);
+        disk.flip(JOURNAL, damaged_at + damaged_page * PAGE as u64 + 100, 0x40);
+
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let mut fills: Vec<u8> = replay(&mut store).values().map(|(_, _, body)| body[0]).collect();
+        fills.dedup();
+        assert_eq!(fills, [7, 8], "page {damaged_page}");
+    }
+}
+
+#[test]
+fn a_batch_number_that_no_store_reaches_is_damage_despite_its_checksum() {
+    for number in [1 << 48, u64::MAX - 1, u64::MAX] {
+        let disk = SimDisk::new(1);
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let [_, at, _] = [1, 2, 3].map(|byte| append_rows(&mut store, 1, byte));
+        let disk = disk.copy(2);
+        let mut journal = disk.content(JOURNAL).unwrap();
+        let page = &mut journal[at as usize..];
+        page[8..16].copy_from_slice(&number.to_le_bytes());
+        let used = usize::from(u16::from_le_bytes([page[6], page[7]]));
+        let crc = crc32fast::hash(&[&page[..36], &page[40..40 + used]].concat());
+        page[36..40].copy_from_slice(&crc.to_le_bytes());
+        // The header slot that the start wrote.
+        let slot = &mut journal[PAGE..];
+        slot[24..32].copy_from_slice(&number.to_le_bytes());
+        let crc = crc32fast::hash(&slot[..60]);
+        slot[60..64].copy_from_slice(&crc.to_le_bytes());
+        disk.plant(JOURNAL, &journal);
+
+        let (mut store, found) = Store::open(disk.disk(), small()).unwrap();
+        assert!(found.damage.iter().any(|text| text.contains("batches 2 to 2 are damaged")), "{found:?}");
+        append_rows(&mut store, 1, 4);
+        let (mut store, _) = Store::open(disk.copy(3).disk(), small()).unwrap();
+        let fills: Vec<u8> = replay(&mut store).values().map(|(_, _, body)| body[0]).collect();
+        assert_eq!(fills, [1, 3, 4], "{number}");
     }
 }
 

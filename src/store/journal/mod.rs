@@ -261,8 +261,14 @@ impl Scan {
     }
 
     /// Pages that belong to an incomplete record `number`, by their index in it.
+    ///
+    /// The number of a write that was cut off is used again, at the same place or before it. So of two
+    /// writes the one in front is the newer, and the other's pages are left out.
     pub(super) fn pages_of_incomplete(&self, number: BatchNumber) -> Vec<u64> {
-        self.heads.iter().filter(|(_, head)| head.number == number).map(|(&page, _)| page).collect()
+        let Some(newest) = self.heads.values().find(|head| head.number == number) else {
+            return Vec::new();
+        };
+        self.heads.iter().filter(|(_, head)| head.same_record(newest)).map(|(&page, _)| page).collect()
     }
 
     /// Numbers above `applied` of which there are pages but no complete record.

@@ -43,7 +43,7 @@ use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::invariant::Sure;
 
 use crate::disk::PAGE_BYTES;
-use crate::fields::{u16_at, u32_at, u64_at};
+use crate::fields::{batch_number_at, u16_at, u32_at, u64_at};
 
 /// Newest journal format that is read, and the one that is written. Every start writes it into a header slot
 /// before any row, so it also stands for the bodies of rows: an older version refuses the folder instead of
@@ -87,7 +87,7 @@ impl RecordPage {
             return None;
         }
         let header = Self {
-            number: BatchNumber(u64_at(page, 8)?),
+            number: batch_number_at(page, 8)?,
             index: u32_at(page, 16)?,
             pages: u32_at(page, 20)?,
             payload_len: u32_at(page, 24)?,
@@ -250,7 +250,7 @@ impl Slot {
             clean: *bytes.get(5)? == 1,
             boot: u32_at(bytes, 16)?,
             pages: u32_at(bytes, 20)?,
-            applied: BatchNumber(u64_at(bytes, 24)?),
+            applied: batch_number_at(bytes, 24)?,
             charged: u64_at(bytes, 32)?,
         }))
     }

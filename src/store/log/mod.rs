@@ -35,7 +35,7 @@ use redb_page::tree_pages;
 use super::counters::Counted;
 use super::disk::PAGE;
 use super::error::{StoreError, is_full};
-use super::fields::{u32_at, u64_at};
+use super::fields::{batch_number_at, u32_at, u64_at};
 use super::row::{Assembled, Assembler, Piece, charge};
 use cap::Backend;
 use overlay::{Overlay, keys_of};
@@ -438,7 +438,7 @@ impl Marker {
         }
         let min_live_key = Some(RowKey(u64_at(bytes, 16)?)).filter(|key| key.0 != 0);
         Some(Ok(Self {
-            applied: BatchNumber(u64_at(bytes, 8)?),
+            applied: batch_number_at(bytes, 8)?,
             min_live_key,
             charged: u64_at(bytes, 24)?,
             boot: u32_at(bytes, 32)?,

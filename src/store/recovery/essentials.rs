@@ -12,7 +12,7 @@ use std::io;
 use gatewayd_base::ids::BatchNumber;
 
 use crate::disk::{self, Disk};
-use crate::fields::{u32_at, u64_at};
+use crate::fields::{batch_number_at, u32_at};
 
 /// Name of the file.
 pub(crate) const ESSENTIALS: &str = "gateway.essentials";
@@ -58,7 +58,7 @@ pub(crate) fn read(disk: &dyn Disk) -> Option<Essentials> {
     if crc(header.get(..24)?, content) != u32_at(header, 24)? {
         return None;
     }
-    let last = BatchNumber(u64_at(header, 12)?);
+    let last = batch_number_at(header, 12)?;
     Some(Essentials { boot: u32_at(header, 8)?, last, bytes: content.to_vec() })
 }
 
