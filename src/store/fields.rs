@@ -4,8 +4,9 @@
 
 use gatewayd_base::ids::BatchNumber;
 
-/// Half of what a row's key has room for. At a thousand batches a second it lasts 4 000 years.
-const BATCH_NUMBER_MAX: u64 = 1 << 47;
+/// The highest batch number that is read or written. It lies midway between the highest that a restore
+/// accepts and the highest that a row's key has room for.
+pub(super) const BATCH_NUMBER_MAX: BatchNumber = BatchNumber(3 << 46);
 
 /// The `N` bytes at `at`.
 pub(super) fn array_at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
@@ -26,7 +27,7 @@ pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
 
 /// The batch number at `at`. One that no store reaches is damage, whatever the checksum says.
 pub(super) fn batch_number_at(bytes: &[u8], at: usize) -> Option<BatchNumber> {
-    u64_at(bytes, at).filter(|number| *number <= BATCH_NUMBER_MAX).map(BatchNumber)
+    u64_at(bytes, at).map(BatchNumber).filter(|number| *number <= BATCH_NUMBER_MAX)
 }
 
 /// Appends `value` in groups of seven bits, low group first, the top bit saying that another follows.

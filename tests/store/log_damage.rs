@@ -212,7 +212,7 @@ fn append_rows(store: &mut Store, rows: usize, byte: u8) -> u64 {
 
 #[test]
 fn a_damaged_record_takes_no_rows_from_an_unfinished_write_of_its_number() {
-    for damaged_page in 0..3 {
+    for (rows, damaged_page) in [(1, 0), (10, 0), (10, 1), (10, 2)] {
         let disk = SimDisk::new(1);
         let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
         let unfinished_at = append_rows(&mut store, 30, 6);
@@ -221,7 +221,7 @@ fn a_damaged_record_takes_no_rows_from_an_unfinished_write_of_its_number() {
 
         let (mut store, found) = Store::open(disk.disk(), small()).unwrap();
         assert_eq!(found.unfinished, Some(BatchNumber(1)));
-        let damaged_at = append_rows(&mut store, 10, 7);
+        let damaged_at = append_rows(&mut store, rows, 7);
         append_rows(&mut store, 1, 8);
         let disk = disk.copy(3);
         disk.flip(JOURNAL, damaged_at + damaged_page * PAGE as u64 + 100, 0x40);
@@ -229,23 +229,48 @@ fn a_damaged_record_takes_no_rows_from_an_unfinished_write_of_its_number() {
         let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
         let mut fills: Vec<u8> = replay(&mut store).values().map(|(_, _, body)| body[0]).collect();
         fills.dedup();
-        assert_eq!(fills, [7, 8], "page {damaged_page}");
+        let expected: &[u8] = if rows == 1 { &[8] } else { &[7, 8] };
+        assert_eq!(fills, expected, "page {damaged_page} of {rows} rows");
+    }
+}
+
+/// Gives a record page another batch number and the checksum that fits it.
+fn renumber(page: &mut [u8], number: u64) {
+    page[8..16].copy_from_slice(&number.to_le_bytes());
+    let used = usize::from(u16::from_le_bytes([page[6], page[7]]));
+    let crc = crc32fast::hash(&[&page[..36], &page[40..40 + used]].concat());
+    page[36..40].copy_from_slice(&crc.to_le_bytes());
+}
+
+#[test]
+fn a_batch_is_acknowledged_only_if_a_start_would_read_its_number() {
+    for (number, has_numbers_left) in [(1 << 47, true), (3 << 46, false)] {
+        let disk = SimDisk::new(1);
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let [_, at] = [1, 2].map(|byte| append_rows(&mut store, 1, byte));
+        let disk = disk.copy(2);
+        let mut journal = disk.content(JOURNAL).unwrap();
+        renumber(&mut journal[at as usize..], number);
+        disk.plant(JOURNAL, &journal);
+
+        let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
+        let mut builder = BatchBuilder::new(store.last_batch().next());
+        builder.push(1, &[3]).unwrap();
+        assert_eq!(store.append(builder.finish()).is_ok(), has_numbers_left);
+        let (mut store, _) = Store::open(disk.copy(3).disk(), small()).unwrap();
+        assert_eq!(replay(&mut store).values().any(|(_, _, body)| body == &[3]), has_numbers_left);
     }
 }
 
 #[test]
 fn a_batch_number_that_no_store_reaches_is_damage_despite_its_checksum() {
-    for number in [1 << 48, u64::MAX - 1, u64::MAX] {
+    for number in [(3 << 46) + 1, 1 << 48, u64::MAX - 1, u64::MAX] {
         let disk = SimDisk::new(1);
         let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
         let [_, at, _] = [1, 2, 3].map(|byte| append_rows(&mut store, 1, byte));
         let disk = disk.copy(2);
         let mut journal = disk.content(JOURNAL).unwrap();
-        let page = &mut journal[at as usize..];
-        page[8..16].copy_from_slice(&number.to_le_bytes());
-        let used = usize::from(u16::from_le_bytes([page[6], page[7]]));
-        let crc = crc32fast::hash(&[&page[..36], &page[40..40 + used]].concat());
-        page[36..40].copy_from_slice(&crc.to_le_bytes());
+        renumber(&mut journal[at as usize..], number);
         // The header slot that the start wrote.
         let slot = &mut journal[PAGE..];
         slot[24..32].copy_from_slice(&number.to_le_bytes());

@@ -18,6 +18,7 @@ use gatewayd_base::ids::BatchNumber;
 
 use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE, PAGE_BYTES};
+use super::fields::BATCH_NUMBER_MAX;
 use page::{RecordPage, RecordWriter, Slot, SlotPage};
 
 /// Name of the file.
@@ -136,6 +137,9 @@ impl Journal {
 
     /// Writes the record that [`Journal::writer`] holds and syncs. The caller made sure that it fits.
     pub(super) fn append(&mut self, number: BatchNumber) -> io::Result<()> {
+        if number > BATCH_NUMBER_MAX {
+            return Err(io::Error::other("the batch numbers are used up"));
+        }
         let too_long = || io::Error::other("a record longer than the journal");
         let record = self.writer.finish(number).ok_or_else(too_long)?;
         let pages = record.len() as u64 / PAGE;
@@ -262,13 +266,19 @@ impl Scan {
 
     /// Pages that belong to an incomplete record `number`, by their index in it.
     ///
-    /// The number of a write that was cut off is used again, at the same place or before it. So of two
-    /// writes the one in front is the newer, and the other's pages are left out.
+    /// The number of a write that was cut off is used again. Pages of that write remain only if it reached
+    /// past the start of the next record, and they are left out.
     pub(super) fn pages_of_incomplete(&self, number: BatchNumber) -> Vec<u64> {
-        let Some(newest) = self.heads.values().find(|head| head.number == number) else {
-            return Vec::new();
-        };
-        self.heads.iter().filter(|(_, head)| head.same_record(newest)).map(|(&page, _)| page).collect()
+        let start_of = |page: u64, head: &RecordPage| page.saturating_sub(head.index.into());
+        let later = self.heads.iter().filter(|(_, head)| head.number > number);
+        let next = later.min_by_key(|(_, head)| head.number);
+        let next_start = next.map_or(u64::MAX, |(&page, head)| start_of(page, head));
+        self.heads
+            .iter()
+            .filter(|(_, head)| head.number == number)
+            .filter(|&(&page, head)| start_of(page, head) + u64::from(head.pages) <= next_start)
+            .map(|(&page, _)| page)
+            .collect()
     }
 
     /// Numbers above `applied` of which there are pages but no complete record.
