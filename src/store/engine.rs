@@ -14,6 +14,7 @@ use super::batch::{Batch, Persisted, RowSpan};
 use super::counters::Counters;
 use super::disk::{Disk, PAGE};
 use super::error::{OpenError, StoreError};
+use super::fields::BATCH_NUMBER_MAX;
 use super::journal::Journal;
 use super::journal::page::{Slot, pages_of};
 use super::journal::record;
@@ -205,6 +206,9 @@ impl Store {
         }
         if number > self.last.next() {
             return Err(StoreError::OutOfOrder { expected: self.last.next(), found: number });
+        }
+        if number > BATCH_NUMBER_MAX {
+            return Err(StoreError::NoRoom);
         }
         if number > self.last {
             let is_appended = self.with_files(|files, boot| files.append(batch, boot))?;

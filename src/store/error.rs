@@ -20,7 +20,8 @@ pub enum StoreError {
     /// An earlier call failed and the store was not reopened since.
     NotOpen,
     /// The batch adds rows that do not fit the row log: a caller that keeps to the quota never meets it.
-    /// Nothing was written. Deletes are always taken, so dropping rows helps.
+    /// Nothing was written. Deletes are always taken, so dropping rows helps. A store whose batch numbers
+    /// are used up, which takes forged files, answers the same.
     NoRoom,
     /// A later version of gatewayd has written the file.
     TooNew { file: &'static str, found: u8, known: u8 },

@@ -254,10 +254,14 @@ fn a_batch_is_acknowledged_only_if_a_start_would_read_its_number() {
         disk.plant(JOURNAL, &journal);
 
         let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
-        let mut builder = BatchBuilder::new(store.last_batch().next());
-        builder.push(1, &[3]).unwrap();
-        assert_eq!(store.append(builder.finish()).is_ok(), has_numbers_left);
-        let (mut store, _) = Store::open(disk.copy(3).disk(), small()).unwrap();
+        // The first batch is too long for the journal.
+        for bytes in [70_000, 1] {
+            let mut builder = BatchBuilder::new(store.last_batch().next());
+            builder.push(1, &vec![3; bytes]).unwrap();
+            assert_eq!(store.append(builder.finish()).is_ok(), has_numbers_left);
+        }
+        let (mut store, found) = Store::open(disk.copy(3).disk(), small()).unwrap();
+        assert!(found.last_batch >= BatchNumber(number), "{found:?}");
         assert_eq!(replay(&mut store).values().any(|(_, _, body)| body == &[3]), has_numbers_left);
     }
 }

@@ -1,14 +1,14 @@
 //! Rows on their way between the window and the backlog: copied there as they are, read back, and what a
 //! start found there.
 
-use gatewayd_base::ids::{BatchNumber, ChunkNumber, RowKey};
+use gatewayd_base::ids::{ChunkNumber, RowKey};
 
 use super::chunk::{BacklogChange, BacklogChanged, ChunkPlan, ChunkRead, ChunkRows, NewChunk};
 use super::{Backlog, StoredChunk};
 use crate::engine::{Files, Store};
 use crate::error::{OpenError, StoreError};
 use crate::log::overlay::keys_of;
-use crate::recovery::{NUMBERS_SKIPPED, Recovery};
+use crate::recovery::{Recovery, skip_numbers};
 use crate::row::Piece;
 
 impl Store {
@@ -86,7 +86,7 @@ pub(crate) fn number_on(
     if highest <= files.last {
         return Ok(());
     }
-    files.last = BatchNumber(highest.0 + NUMBERS_SKIPPED);
+    files.last = skip_numbers(highest);
     recovery.last_batch = files.last;
     recovery.damage.push(format!("batches up to {highest} are in the backlog and not in the window"));
     files.apply_recovered(recovery.boot).map_err(|error| match error {

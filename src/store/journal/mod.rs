@@ -18,7 +18,6 @@ use gatewayd_base::ids::BatchNumber;
 
 use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE, PAGE_BYTES};
-use super::fields::BATCH_NUMBER_MAX;
 use page::{RecordPage, RecordWriter, Slot, SlotPage};
 
 /// Name of the file.
@@ -137,9 +136,6 @@ impl Journal {
 
     /// Writes the record that [`Journal::writer`] holds and syncs. The caller made sure that it fits.
     pub(super) fn append(&mut self, number: BatchNumber) -> io::Result<()> {
-        if number > BATCH_NUMBER_MAX {
-            return Err(io::Error::other("the batch numbers are used up"));
-        }
         let too_long = || io::Error::other("a record longer than the journal");
         let record = self.writer.finish(number).ok_or_else(too_long)?;
         let pages = record.len() as u64 / PAGE;

@@ -21,6 +21,7 @@ use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, File, PAGE};
 use super::engine::{Files, OnCorrupt, StoreOptions};
 use super::error::{OpenError, StoreError, is_full};
+use super::fields::BATCH_NUMBER_MAX;
 use super::journal::page::{JOURNAL_VERSION, Slot};
 use super::journal::record::Content;
 use super::journal::{JOURNAL, Journal, Scan, ScannedJournal, Slots};
@@ -72,7 +73,7 @@ pub enum DamageCause {
 }
 
 /// Numbers skipped after damage, so that the keys of rows that were lost are never given out again.
-pub(super) const NUMBERS_SKIPPED: u64 = 1 << 16;
+const NUMBERS_SKIPPED: u64 = 1 << 16;
 
 /// Boots skipped when the boot count was lost: more than can have passed since the last copy of it.
 const BOOTS_SKIPPED: u32 = 1 << 16;
@@ -473,7 +474,7 @@ impl Opening<'_> {
         }
         if self.lost_numbers {
             let highest = files.last.max(known.essentials_last).max(self.highest);
-            files.last = BatchNumber(highest.0 + NUMBERS_SKIPPED);
+            files.last = skip_numbers(highest);
         }
         if self.lost_numbers || self.journal_damaged {
             files.apply_recovered(boot).map_err(open_error)?;
@@ -566,6 +567,11 @@ impl EarlierBoots {
             Slots::BothDamaged | Slots::TooNew(_) => known.saturating_add(BOOTS_SKIPPED),
         }
     }
+}
+
+/// The number that counts as the last after damage, when `highest` is the highest that is known.
+pub(super) fn skip_numbers(highest: BatchNumber) -> BatchNumber {
+    BatchNumber(highest.0 + NUMBERS_SKIPPED).min(BATCH_NUMBER_MAX)
 }
 
 /// The batch that the row log must have applied at least: what the slot says, and all before the journal's
