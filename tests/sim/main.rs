@@ -151,6 +151,10 @@ fn seeds_that_failed_as_fresh_ones_hold() {
         (42_408_848_618_920, "the model did not count summaries against the bound of a session"),
         (132_386_771_930_211, "the model learned of an AMQP 1.0 session's end only from the answer"),
         (7_606_544_438_739, "a damaged record before an unfinished one was not reported"),
+        (
+            32_214_546_282_738,
+            "a consumer left a queue whose last message had no row, which mixed up later ones",
+        ),
     ];
     for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
         run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));

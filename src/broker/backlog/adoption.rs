@@ -216,7 +216,7 @@ fn keep_rest(
     run: VecDeque<Entry>,
     is_moved: impl Fn(&Entry) -> bool,
 ) {
-    let mut cursor = PositionCursor::new();
+    let mut cursor = PositionCursor::behind(&run);
     let mut rest = Vec::new();
     for entry in run.into_iter().rev() {
         let position = cursor.of(&entry);

@@ -99,13 +99,14 @@ pub(crate) enum Behind {
 }
 
 /// Finds the positions of a run of entries, from the last to the first. An entry with a row stands at its
-/// key; one without stands just before the next entry that has a row.
+/// key; one without stands just before the next entry that has a row, or else right behind the last.
 #[derive(Debug)]
 pub(crate) struct PositionCursor(RowKey);
 
 impl PositionCursor {
-    pub const fn new() -> Self {
-        Self(RowKey(u64::MAX))
+    pub fn behind<'e>(run: impl IntoIterator<Item = &'e Entry>) -> Self {
+        let highest = run.into_iter().map(|entry| entry.held.key()).max().unwrap_or_default();
+        Self(RowKey(highest.0.saturating_add(1)))
     }
 
     /// The position of the next entry towards the front.
@@ -143,6 +144,10 @@ pub(crate) struct Region {
 }
 
 impl Region {
+    pub fn with_tail(tail: VecDeque<Entry>) -> Self {
+        Self { tail, ..Self::default() }
+    }
+
     pub fn front(&self) -> Option<&ChunkRef> {
         self.chunks.front()
     }
@@ -195,6 +200,12 @@ impl Region {
             return self.kept.push_back((position, entry));
         }
         let at = self.kept.partition_point(|(other, _)| *other <= position);
+        self.kept.insert(at, (position, entry));
+    }
+
+    /// Adds an entry that was ready, and so stands before others of its position.
+    pub fn put_back_kept(&mut self, position: RegionPosition, entry: Entry) {
+        let at = self.kept.partition_point(|(other, _)| *other < position);
         self.kept.insert(at, (position, entry));
     }
 

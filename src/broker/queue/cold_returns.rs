@@ -9,7 +9,7 @@ use gatewayd_base::message::Assurance;
 use gatewayd_base::time::Mono;
 
 use super::Queue;
-use super::cold::{ChunkRef, PositionCursor};
+use super::cold::{ChunkRef, PositionCursor, Region};
 use super::entry::Entry;
 use crate::context::QueueContext;
 use crate::ledger::held::{Held, TAKER_AS_PUBLISHED, TAKER_CONNECTED};
@@ -110,11 +110,16 @@ impl Queue {
 
 /// Puts a level's ready entries back into its region. Those that `returns` selects leave memory, since their
 /// rows are in the backlog.
-fn unload_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl Fn(&Entry) -> bool) {
+fn unload_level(queue: &mut Queue, level: u8, mut list: Vec<Entry>, returns: impl Fn(&Entry) -> bool) {
     let order = list.first().map_or(0, |entry| entry.order.saturating_sub(1));
-    let mut kept = Vec::new();
-    let mut cursor = PositionCursor::new();
     let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
+    cold.regions.entry(level).or_insert_with(|| {
+        // Entries behind the last chunk need no position, and some of them have no key yet.
+        let tail_start = list.iter().rposition(&returns).map_or(0, |last| last + 1);
+        Region::with_tail(list.split_off(tail_start).into())
+    });
+    let mut kept = Vec::new();
+    let mut cursor = PositionCursor::behind(&list);
     for entry in list.into_iter().rev() {
         let position = cursor.of(&entry);
         let key = entry.held.key();
@@ -136,6 +141,7 @@ fn unload_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl Fn
         let at = part.survivors.partition_point(|other| *other < key);
         part.survivors.insert(at, key);
         part.messages += 1;
+        part.redelivered |= entry.redelivered;
         part.bytes += entry.charge();
         part.expires_at = part.expires_at.min(entry.expires_at);
         cold.insert_chunk(level, part);
@@ -143,8 +149,8 @@ fn unload_level(queue: &mut Queue, level: u8, list: Vec<Entry>, returns: impl Fn
     }
     if let Some(region) = cold.regions.get_mut(&level) {
         region.order = order;
-        for (position, entry) in kept.into_iter().rev() {
-            region.insert_kept(position, entry);
+        for (position, entry) in kept {
+            region.put_back_kept(position, entry);
         }
     }
 }

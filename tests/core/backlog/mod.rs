@@ -12,4 +12,5 @@ mod sessions;
 mod shares;
 mod shares_property;
 mod trickles;
+mod unloading;
 mod world;
