@@ -138,10 +138,15 @@ fn unload_level(queue: &mut Queue, level: u8, mut list: Vec<Entry>, returns: imp
             flags: entry.taker_flags() & !TAKER_CONNECTED,
             expires_at: entry.expires_at,
         });
+        if entry.redelivered && !part.redelivered {
+            // A part has one mark for all its messages, so the entry stays in memory to keep its own.
+            cold.insert_chunk(level, part);
+            kept.push((position, entry));
+            continue;
+        }
         let at = part.survivors.partition_point(|other| *other < key);
         part.survivors.insert(at, key);
         part.messages += 1;
-        part.redelivered |= entry.redelivered;
         part.bytes += entry.charge();
         part.expires_at = part.expires_at.min(entry.expires_at);
         cold.insert_chunk(level, part);

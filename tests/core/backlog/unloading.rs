@@ -42,8 +42,9 @@ fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go()
                     for (delivery, expected) in taken.iter().zip(&expected) {
                         assert_eq!(&text(&delivery.held.message.body), expected, "seed {seed}");
                     }
-                    let settlements = [Settlement::Accept, Settlement::Requeue, Settlement::Release];
-                    let settlement = settlements[random.below(3) as usize];
+                    let settlements =
+                        [Settlement::Accept, Settlement::Requeue, Settlement::Return, Settlement::Release];
+                    let settlement = settlements[random.below(4) as usize];
                     world.broker.settle_deliveries(
                         world.now,
                         taken.iter().map(|one| (queue, one.tag)),
@@ -60,7 +61,7 @@ fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go()
 }
 
 #[test]
-fn a_returned_message_stays_marked_as_redelivered() {
+fn only_a_returned_message_stays_marked_as_redelivered() {
     let mut world = World::new(1);
     let queue = world.declare("q", QueueSettings::default());
     for number in 0..5 {
@@ -74,4 +75,5 @@ fn a_returned_message_stays_marked_as_redelivered() {
     world.consume(queue, 1);
     world.broker.cancel(world.now, queue, ME, 1);
     assert_eq!(world.get(queue, true), Some((0, "1".into(), true)));
+    assert_eq!(world.get(queue, true), Some((0, "2".into(), false)));
 }
