@@ -53,14 +53,16 @@ impl BacklogContext<'_> {
         let now = self.context.now;
         let chunk_of_row = chunk_of_row(&moving);
         let involved = rows_by_queue(&moving);
-        let mut waiting: BTreeMap<(usize, QueueIndex), usize> = BTreeMap::new();
+        // A row that was handed out and returned since the plan has other flags than its chunk.
+        let mut waiting: BTreeMap<(usize, QueueIndex, u8), usize> = BTreeMap::new();
         for (index, rows) in &involved {
             let Some(queue) = self.queues.get(*index) else { continue };
             let beyond = queue.handed_out_order();
             let entries = queue.levels().flat_map(|level| queue.movable_entries(level));
             let movable = entries.filter(|entry| may_move(queue, entry, beyond));
-            for at in movable.filter_map(|entry| chunk_of_row.get(&entry.held.key())).take(*rows) {
-                *waiting.entry((*at, *index)).or_default() += 1;
+            let planned = movable.filter_map(|entry| Some((chunk_of_row.get(&entry.held.key())?, entry)));
+            for (at, entry) in planned.take(*rows) {
+                *waiting.entry((*at, *index, entry.taker_flags())).or_default() += 1;
             }
         }
         let is_whole = |at: usize, moving: &MovingChunk| {
@@ -75,7 +77,7 @@ impl BacklogContext<'_> {
                     .all(|held| held.owed.get() as usize == owed && held.stage.get() == Stage::Written)
                 && moving.queues.iter().zip(moving.chunk.takers.borrow().iter()).all(|(index, taker)| {
                     self.queues.get(*index).is_some_and(|queue| queue.id == taker.queue)
-                        && waiting.get(&(at, *index)) == Some(&moving.rows.len())
+                        && waiting.get(&(at, *index, taker.flags)) == Some(&moving.rows.len())
                 })
         };
         let whole: Vec<bool> = moving.iter().enumerate().map(|(at, moving)| is_whole(at, moving)).collect();

@@ -152,6 +152,13 @@ impl Region {
         self.chunks.front()
     }
 
+    /// When a message of the first chunk, or the entry that was kept before it, may expire.
+    fn front_expiry(&self) -> Option<Mono> {
+        let part = self.front()?;
+        let before = self.kept.front().filter(|(position, _)| position.0 < part.next());
+        Some(before.map_or(NEVER, |(_, entry)| entry.expires_at).min(part.expires_at))
+    }
+
     pub fn chunks(&self) -> impl Iterator<Item = &ChunkRef> {
         self.chunks.iter()
     }
@@ -565,13 +572,10 @@ impl Queue {
             .find(|level| low(self.level(*level)))
     }
 
-    /// When the first message that is next in its level and not in memory may expire.
+    /// When the first message that is next in its level and not ready may expire.
     pub fn cold_expiry(&self) -> Option<Mono> {
         let next = self.cold.as_ref()?.regions.iter().filter(|(level, _)| self.level(**level).is_empty());
-        next.filter_map(|(_, region)| region.front())
-            .map(|part| part.expires_at)
-            .filter(|at| *at != NEVER)
-            .min()
+        next.filter_map(|(_, region)| region.front_expiry()).filter(|at| *at != NEVER).min()
     }
 
     /// A session's first chunk that may hold expired messages, and its next key. In a named queue only the

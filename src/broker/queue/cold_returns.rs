@@ -138,7 +138,7 @@ fn unload_level(queue: &mut Queue, level: u8, mut list: Vec<Entry>, returns: imp
             flags: entry.taker_flags() & !TAKER_CONNECTED,
             expires_at: entry.expires_at,
         });
-        if entry.redelivered && !part.redelivered {
+        if entry.redelivered != part.redelivered {
             // A part has one mark for all its messages, so the entry stays in memory to keep its own.
             cold.insert_chunk(level, part);
             kept.push((position, entry));

@@ -1,9 +1,10 @@
 //! A consumer leaves, and the rows that were read back for it leave memory again.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
-use gatewayd_base::message::Assurance;
-use gatewayd_broker::{Envelope, ExchangeIndex, QueueSettings, Settlement};
+use gatewayd_base::message::{Assurance, Message};
+use gatewayd_broker::{BacklogRequest, Envelope, ExchangeIndex, QueueIndex, QueueSettings, Settlement};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::effort;
 
@@ -60,20 +61,86 @@ fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go()
     }
 }
 
-#[test]
-fn only_a_returned_message_stays_marked_as_redelivered() {
-    let mut world = World::new(1);
-    let queue = world.declare("q", QueueSettings::default());
-    for number in 0..5 {
-        world.send("q", body(number, 9_000));
+const MESSAGES: u64 = 5;
+
+/// Takes a message for each settlement, and gives them all back. A consumer then gets the first and leaves.
+fn give_back_and_unload(world: &mut World, queue: QueueIndex, settlements: &[Settlement]) {
+    let tags: Vec<_> = settlements.iter().map(|_| world.get(queue, false).unwrap().0).collect();
+    for (tag, settlement) in tags.into_iter().zip(settlements) {
+        world.broker.settle_deliveries(world.now, [(queue, tag)].into_iter(), *settlement);
     }
-    world.cool();
-    assert!(world.moved > 0);
-    let taken = [(); 2].map(|()| (queue, world.get(queue, false).unwrap().0));
-    // The consumer's window is full with the first, so the second stays ready.
-    world.broker.settle_deliveries(world.now, taken.into_iter(), Settlement::Return);
     world.consume(queue, 1);
     world.broker.cancel(world.now, queue, ME, 1);
-    assert_eq!(world.get(queue, true), Some((0, "1".into(), true)));
-    assert_eq!(world.get(queue, true), Some((0, "2".into(), false)));
+}
+
+/// Everything that the queue holds, each message with its redelivered mark.
+fn drain_with_marks(world: &mut World, queue: QueueIndex) -> Vec<(u64, bool)> {
+    let all = std::iter::from_fn(|| world.get(queue, true));
+    all.map(|(_, text, is_redelivered)| (text.parse().unwrap(), is_redelivered)).collect()
+}
+
+#[test]
+fn only_a_returned_message_stays_marked_as_redelivered() {
+    for taken in 1..=MESSAGES {
+        for returned_bits in 0..1 << taken {
+            let is_returned = |number: u64| returned_bits >> number & 1 == 1;
+            let mut world = World::new(1);
+            let queue = world.declare("q", QueueSettings::default());
+            for number in 0..MESSAGES {
+                world.send("q", body(number, 9_000));
+            }
+            world.cool();
+            assert!(world.moved > 0);
+            let settlement =
+                |number| if is_returned(number) { Settlement::Return } else { Settlement::Release };
+            give_back_and_unload(&mut world, queue, &(0..taken).map(settlement).collect::<Vec<_>>());
+            let expected: Vec<_> = (1..MESSAGES).map(|number| (number, is_returned(number))).collect();
+            assert_eq!(drain_with_marks(&mut world, queue), expected);
+        }
+    }
+}
+
+#[test]
+fn a_message_that_was_given_back_expires_at_the_front() {
+    const TIME_TO_LIVE: Duration = Duration::from_secs(10_000);
+    for settlement in [Settlement::Requeue, Settlement::Return, Settlement::Release] {
+        let mut world = World::new(1);
+        let queue = world.declare("q", QueueSettings::default());
+        for number in 0..MESSAGES {
+            let message = Message {
+                time_to_live_ms: (number == 1).then_some(TIME_TO_LIVE.as_millis() as u64),
+                ..world.message("q", body(number, 9_000), Assurance::AtLeastOnce)
+            };
+            world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+        }
+        world.cool();
+        assert!(world.moved > 0);
+        give_back_and_unload(&mut world, queue, &[settlement; 2]);
+        assert_eq!(world.ready(queue), 4);
+        world.pass(TIME_TO_LIVE);
+        world.settle();
+        assert_eq!(world.ready(queue), 3, "{settlement:?}");
+    }
+}
+
+#[test]
+fn a_message_that_is_returned_while_its_chunk_is_written_stays_marked() {
+    let mut world = World::new(1);
+    let queue = world.declare("q", QueueSettings::default());
+    for number in 0..MESSAGES {
+        world.send("q", body(number, 9_000));
+    }
+    let request = (0..40).find_map(|_| {
+        world.keep().unwrap();
+        world.pass(Duration::from_secs(61));
+        world.broker.next_backlog_request(world.now)
+    });
+    let Some(BacklogRequest::Change(change)) = request else { panic!("no rows move") };
+    let taken = [(); 2].map(|()| (queue, world.broker.get(world.now, queue, false).unwrap().number));
+    world.broker.settle_deliveries(world.now, taken.into_iter(), Settlement::Return);
+    world.change(change).unwrap();
+    assert!(world.moved > 0);
+    world.cool();
+    let expected: Vec<_> = (0..MESSAGES).map(|number| (number, number < 2)).collect();
+    assert_eq!(drain_with_marks(&mut world, queue), expected);
 }
