@@ -59,7 +59,9 @@ impl BacklogContext<'_> {
         if self.context.memory.get() > self.context.policy.memory_max / 4 {
             // Rows that were read back for a queue without a consumer leave memory first.
             let has_open = |queue: &&mut Queue| queue.cold.as_ref().is_some_and(|cold| !cold.open.is_empty());
-            self.queues.iter_mut().filter(has_open).for_each(Queue::unload_cold_rows);
+            // Higher levels are read first, so an expired one gets its turn only if their rows stay.
+            let may_unload = |queue: &&mut Queue| !queue.needs_rows_to_expire(now.mono);
+            self.queues.iter_mut().filter(has_open).filter(may_unload).for_each(Queue::unload_cold_rows);
         }
         let needs_cleanup = self.context.backlog.pending_cleanups() > PENDING_CLEANUPS_MAX;
         let is_needed = pressed || needs_cleanup || self.context.backlog.compacting;

@@ -144,3 +144,37 @@ fn a_message_that_is_returned_while_its_chunk_is_written_stays_marked() {
     let expected: Vec<_> = (0..MESSAGES).map(|number| (number, number < 2)).collect();
     assert_eq!(drain_with_marks(&mut world, queue), expected);
 }
+
+/// With little memory a read brings one long message, so the highest priority needs several before a lower one has its turn.
+#[test]
+fn messages_expire_beneath_a_higher_priority_while_memory_is_short() {
+    const TIME_TO_LIVE: Duration = Duration::from_secs(10_000);
+    let mut world = World::new(1);
+    let queue = world.declare("q", QueueSettings { priority_max: 2, ..QueueSettings::default() });
+    let messages = [(0, 100, true), (0, 100, false), (1, 100, false), (1, 100, true)];
+    let long_messages = std::iter::repeat_n((2, 9_000, false), 30);
+    for (number, (priority, bytes, expires)) in (0..).zip(messages.into_iter().chain(long_messages)) {
+        let message = Message {
+            priority,
+            time_to_live_ms: expires.then_some(TIME_TO_LIVE.as_millis() as u64),
+            ..world.message("q", body(number, bytes), Assurance::AtLeastOnce)
+        };
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+    }
+    world.cool();
+    world.declare("transient", QueueSettings::default());
+    for number in 0..90 {
+        let message = world.message("transient", body(number, 100_000), Assurance::AtMostOnce);
+        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+    }
+    world.pass(TIME_TO_LIVE);
+    let mut requests = [0; 100];
+    for count in &mut requests {
+        world.pass(Duration::from_millis(10));
+        while world.serve().unwrap() {
+            *count += 1;
+        }
+    }
+    assert_eq!(world.ready(queue), 33, "only the front of a priority expires");
+    assert_eq!(requests[50..], [0; 50], "the reads go on");
+}
