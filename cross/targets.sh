@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # What the scripts in this folder know of the targets: names, C compilers, emulators, Debian's names. Sourced, not run.
-# Also where the tools lie, and which of two routes builds a target: see route_of.
+# Also where the tools lie, and which route builds a target: see route_of.
 
 # Rust's names of what is built, in the order of `all`.
 targets_all=(
@@ -16,9 +16,11 @@ checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # `cargo clean` leaves it alone.
 cross_dir=${GATEWAYD_CROSS_DIR:-$checkout/.cross}
 venv=$cross_dir/venv
-# Debian's compiler, beside one from rustup that comes first in PATH.
-debian_bin=/usr/bin
-debian_std_source=/usr/lib/rustlib/src/rust/library/std
+# The Rust that builds the targets which the one in PATH cannot: Debian's, or another with its standard library's source.
+cross_rust=$(realpath -m "${GATEWAYD_CROSS_RUST:-/usr}")
+cross_rust_bin=$cross_rust/bin
+# Other scripts are started from other folders.
+[[ -z ${GATEWAYD_CROSS_RUST:-} ]] || export GATEWAYD_CROSS_RUST=$cross_rust
 
 fail() {
     echo "${0##*/}: $*" >&2
@@ -89,23 +91,35 @@ has_standard_library() { # SYSROOT TARGET
     compgen -G "$1/lib/rustlib/$2/lib/libstd-*.rlib" >/dev/null
 }
 
+cross_rust_is_debians() {
+    [[ $cross_rust -ef /usr ]]
+}
+
+can_build_std() {
+    [[ -x $cross_rust_bin/rustc && -d $cross_rust/lib/rustlib/src/rust/library/std ]]
+}
+
+# A mistaken folder would otherwise choose another route.
+cross_rust_is_debians || { can_build_std && [[ -x $cross_rust_bin/cargo ]]; } ||
+    fail "GATEWAYD_CROSS_RUST must name a toolchain's folder with bin/rustc, bin/cargo and the component rust-src: $cross_rust"
+
 # How a target is built here:
 #   prebuilt    the compiler in PATH has the target's standard library (`rustup target add`)
 #   debian      Debian's compiler, and Debian's prebuilt standard library of that architecture
-#   build-std   Debian's compiler, which builds the standard library from Debian's source first
+#   build-std   Debian's compiler or that of GATEWAYD_CROSS_RUST, which builds the standard library from its source first
 # The C compiler and linker is zig for musl and GCC for glibc on every route. Forced with GATEWAYD_CROSS_ROUTE.
 route_of() {
     local target=$1
     if [[ -n ${GATEWAYD_CROSS_ROUTE:-} ]]; then
         echo "$GATEWAYD_CROSS_ROUTE"
-    elif is_32_bit_musl "$target" && [[ -x $debian_bin/rustc && -d $debian_std_source ]]; then
+    elif is_32_bit_musl "$target" && can_build_std; then
         # Here even where rustup has the target: only a standard library of our own knows times after January 2038.
         echo build-std
     elif command -v rustc >/dev/null && has_standard_library "$(rustc --print sysroot)" "$target"; then
         echo prebuilt
-    elif has_standard_library "$cross_dir/sysroot" "$target" && [[ -x $debian_bin/rustc ]]; then
+    elif cross_rust_is_debians && has_standard_library "$cross_dir/sysroot" "$target" && [[ -x $cross_rust_bin/rustc ]]; then
         echo debian
-    elif [[ -x $debian_bin/rustc && -d $debian_std_source ]]; then
+    elif can_build_std; then
         echo build-std
     else
         fail "nothing here can build $target: run cross/setup"
