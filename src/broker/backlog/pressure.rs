@@ -55,7 +55,9 @@ impl BacklogContext<'_> {
                 self.context.ledger.delete_dead_rows();
             }
         }
-        if self.context.memory.get() > self.context.policy.memory_max {
+        if self.gauges().is_passed(Bound::Memory) {
+            // Rows that are in the backlog too make room without a loss.
+            self.unload_read_rows(|_| true);
             refused += self.relieve(Bound::Memory, newest);
         }
         refused

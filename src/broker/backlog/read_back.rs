@@ -43,6 +43,7 @@ impl BacklogContext<'_> {
         while let Some((index, id)) = self.context.backlog.wanted.pop_front() {
             let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.id == id) else { continue };
             let low = queue.level_running_low();
+            let due = queue.due_level(now.mono).filter(|_| !queue.has_taker());
             let expired = queue.expired_part(now.mono);
             let lent = queue.lendable_part();
             let Some(cold) = &mut queue.cold else { continue };
@@ -57,7 +58,9 @@ impl BacklogContext<'_> {
                 self.queues.act(index, &mut self.context, Queue::ask_for_rows);
                 continue;
             }
-            let level = if sifts { Some(0) } else { low };
+            // A read that is only for an expiry leaves the higher levels on flash.
+            let due = due.filter(|_| !cold.needed);
+            let level = if sifts { Some(0) } else { due.or(low) };
             let Some(level) = level else { continue };
             let region = cold.regions.get(&level);
             let interleaved = region.map_or(0, Region::interleaved_chunks);
@@ -138,6 +141,7 @@ impl BacklogContext<'_> {
         part.bytes = part.bytes.saturating_sub(bytes);
         let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
         cold.needed = false;
+        cold.is_front_due = false;
         cold.enter_open(&part.chunk, entries.iter().map(|(_, entry)| entry));
         if let Some(region) = cold.regions.get_mut(&level) {
             entries.into_iter().for_each(|(key, entry)| region.insert_kept((key, Behind::No), entry));

@@ -247,9 +247,10 @@ pub(crate) struct Cold {
     bytes: u64,
     /// The queue is in line to have rows read back.
     pub queued: bool,
-    /// Rows are needed though the queue has no consumer: a client polls, or messages expire or must make
-    /// room.
+    /// Rows are needed though the queue has no consumer: a client polls, or messages must make room.
     pub needed: bool,
+    /// The front of a level of this named queue may have expired, and is to be read.
+    pub is_front_due: bool,
     /// A chunk of this session may hold expired messages, and is to be sifted.
     pub expiring: bool,
     /// Other members of a share want messages from this session's chunks, which are to be sifted.
@@ -574,8 +575,20 @@ impl Queue {
 
     /// When the first message that is next in its level and not ready may expire.
     pub fn cold_expiry(&self) -> Option<Mono> {
-        let next = self.cold.as_ref()?.regions.iter().filter(|(level, _)| self.level(**level).is_empty());
-        next.filter_map(|(_, region)| region.front_expiry()).filter(|at| *at != NEVER).min()
+        self.front_expiries().map(|(_, at)| at).filter(|at| *at != NEVER).min()
+    }
+
+    /// A level of a named queue whose front may have expired, which only a read can tell.
+    pub fn due_level(&self, now: Mono) -> Option<u8> {
+        self.named()?;
+        self.front_expiries().find(|(_, at)| *at <= now).map(|(level, _)| level)
+    }
+
+    /// The levels that have nothing ready, each with the time at which its front may expire.
+    fn front_expiries(&self) -> impl Iterator<Item = (u8, Mono)> {
+        let regions = self.cold.iter().flat_map(|cold| &cold.regions);
+        let next = regions.filter(|(level, _)| self.level(**level).is_empty());
+        next.filter_map(|(level, region)| Some((*level, region.front_expiry()?)))
     }
 
     /// A session's first chunk that may hold expired messages, and its next key. In a named queue only the

@@ -28,7 +28,7 @@ impl Queue {
             |named| !named.consumers.is_empty(),
         );
         let feeds_taker = || takes && (!short || self.awaits_rows());
-        let wanted = self.cold.as_ref().is_some_and(|cold| cold.needed) || feeds_taker();
+        let wanted = self.cold.as_ref().is_some_and(|cold| cold.needed || cold.is_front_due) || feeds_taker();
         let sifts = self.cold.as_ref().is_some_and(|cold| cold.expiring || cold.lending);
         let runs_low = || wanted && self.level_running_low().is_some();
         let needs_read = sifts || runs_low();

@@ -65,18 +65,14 @@ impl Queue {
 
     /// Sets a named queue's timer again. Cold messages that may have expired are read first, which sets it.
     pub fn await_expiry(&mut self, context: &mut QueueContext<'_>) {
-        if self.needs_rows_to_expire(context.now.mono) {
-            self.need_rows(context.backlog, context.is_memory_short());
+        if self.due_level(context.now.mono).is_some()
+            && let Some(cold) = &mut self.cold
+        {
+            cold.is_front_due = true;
+            self.ask_for_rows(context);
         } else {
             self.set_front_timer(context);
         }
-    }
-
-    /// True when the front of one of a named queue's levels may have expired, and only a read can tell.
-    pub fn needs_rows_to_expire(&self, now: Mono) -> bool {
-        self.named().is_some()
-            && self.cold_expiry().is_some_and(|at| at <= now)
-            && self.level_running_low().is_some()
     }
 
     /// Discards all chunks unread, and answers how many messages they held.

@@ -62,6 +62,14 @@ fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go()
 }
 
 const MESSAGES: u64 = 5;
+/// Longer than [`World::cool`] takes.
+const TIME_TO_LIVE: Duration = Duration::from_secs(10_000);
+
+fn publish(world: &mut World, queue: &str, body: String, priority: u8, time_to_live: Option<Duration>) {
+    let time_to_live_ms = time_to_live.map(|time| time.as_millis() as u64);
+    let message = Message { priority, time_to_live_ms, ..world.message(queue, body, Assurance::AtLeastOnce) };
+    world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+}
 
 /// Takes a message for each settlement, and gives them all back. A consumer then gets the first and leaves.
 fn give_back_and_unload(world: &mut World, queue: QueueIndex, settlements: &[Settlement]) {
@@ -102,16 +110,11 @@ fn only_a_returned_message_stays_marked_as_redelivered() {
 
 #[test]
 fn a_message_that_was_given_back_expires_at_the_front() {
-    const TIME_TO_LIVE: Duration = Duration::from_secs(10_000);
     for settlement in [Settlement::Requeue, Settlement::Return, Settlement::Release] {
         let mut world = World::new(1);
         let queue = world.declare("q", QueueSettings::default());
         for number in 0..MESSAGES {
-            let message = Message {
-                time_to_live_ms: (number == 1).then_some(TIME_TO_LIVE.as_millis() as u64),
-                ..world.message("q", body(number, 9_000), Assurance::AtLeastOnce)
-            };
-            world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+            publish(&mut world, "q", body(number, 9_000), 0, (number == 1).then_some(TIME_TO_LIVE));
         }
         world.cool();
         assert!(world.moved > 0);
@@ -145,21 +148,15 @@ fn a_message_that_is_returned_while_its_chunk_is_written_stays_marked() {
     assert_eq!(drain_with_marks(&mut world, queue), expected);
 }
 
-/// With little memory a read brings one long message, so the highest priority needs several before a lower one has its turn.
+/// Priorities 0 and 1 are both due, and priority 2 would take many short reads.
 #[test]
 fn messages_expire_beneath_a_higher_priority_while_memory_is_short() {
-    const TIME_TO_LIVE: Duration = Duration::from_secs(10_000);
     let mut world = World::new(1);
     let queue = world.declare("q", QueueSettings { priority_max: 2, ..QueueSettings::default() });
     let messages = [(0, 100, true), (0, 100, false), (1, 100, false), (1, 100, true)];
     let long_messages = std::iter::repeat_n((2, 9_000, false), 30);
     for (number, (priority, bytes, expires)) in (0..).zip(messages.into_iter().chain(long_messages)) {
-        let message = Message {
-            priority,
-            time_to_live_ms: expires.then_some(TIME_TO_LIVE.as_millis() as u64),
-            ..world.message("q", body(number, bytes), Assurance::AtLeastOnce)
-        };
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+        publish(&mut world, "q", body(number, bytes), priority, expires.then_some(TIME_TO_LIVE));
     }
     world.cool();
     world.declare("transient", QueueSettings::default());
@@ -168,13 +165,36 @@ fn messages_expire_beneath_a_higher_priority_while_memory_is_short() {
         world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
     }
     world.pass(TIME_TO_LIVE);
-    let mut requests = [0; 100];
-    for count in &mut requests {
+    let mut requests = 0;
+    for _ in 0..100 {
         world.pass(Duration::from_millis(10));
         while world.serve().unwrap() {
-            *count += 1;
+            requests += 1;
         }
     }
     assert_eq!(world.ready(queue), 33, "only the front of a priority expires");
-    assert_eq!(requests[50..], [0; 50], "the reads go on");
+    assert_eq!(requests, 2, "each priority that is due is read once");
+}
+
+#[test]
+fn rows_that_were_read_for_an_expiry_cost_no_message() {
+    const MEMORY_MAX: u64 = 1 << 20;
+    let mut world = World::new(1);
+    let names: Vec<_> = (0..60).map(|number| format!("q{number}")).collect();
+    let queues: Vec<_> = names.iter().map(|name| world.declare(name, QueueSettings::default())).collect();
+    for name in &names {
+        publish(&mut world, name, body(0, 25_000), 0, None);
+        publish(&mut world, name, body(1, 100), 0, Some(TIME_TO_LIVE));
+        world.settle();
+    }
+    world.cool();
+    world.set_memory_max(MEMORY_MAX);
+    world.declare("other", QueueSettings::default());
+    world.pass(TIME_TO_LIVE);
+    while world.serve().unwrap() {}
+    assert!(world.broker.status().memory_bytes > MEMORY_MAX);
+    world.send("other", body(0, 10));
+    for queue in queues {
+        assert_eq!(world.drain(queue), ["0"]);
+    }
 }
