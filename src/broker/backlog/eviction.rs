@@ -57,8 +57,7 @@ impl BacklogContext<'_> {
         let old = if aged { self.old_batch() } else { None };
         let pressed = self.gauges().is_pressed();
         if self.context.memory.get() > self.context.policy.memory_max / 4 {
-            // A level that is unloaded may be due again, so two levels that are due would take turns for ever.
-            self.unload_read_rows(|queue| queue.due_level(now.mono).is_none());
+            self.unload_read_rows();
         }
         let needs_cleanup = self.context.backlog.pending_cleanups() > PENDING_CLEANUPS_MAX;
         let is_needed = pressed || needs_cleanup || self.context.backlog.compacting;
@@ -90,13 +89,11 @@ impl BacklogContext<'_> {
         self.context.backlog.requests.push_back(BacklogRequest::Change(change));
     }
 
-    /// Takes the rows that were read back for the `chosen` queues out of memory, unless a queue has a consumer.
-    pub(super) fn unload_read_rows(&mut self, chosen: impl Fn(&Queue) -> bool) {
-        let has_open = |queue: &Queue| queue.cold.as_ref().is_some_and(|cold| !cold.open.is_empty());
-        self.queues
-            .iter_mut()
-            .filter(|queue| has_open(queue) && chosen(queue))
-            .for_each(Queue::unload_cold_rows);
+    /// Takes the rows that were read back for queues without a consumer out of memory.
+    pub(super) fn unload_read_rows(&mut self) {
+        self.context.backlog.has_read_since_unload = false;
+        let has_open = |queue: &&mut Queue| queue.cold.as_ref().is_some_and(|cold| !cold.open.is_empty());
+        self.queues.iter_mut().filter(has_open).for_each(Queue::unload_cold_rows);
     }
 
     /// True when moving these rows frees enough memory to pay for the pages that any change writes.

@@ -56,8 +56,10 @@ impl BacklogContext<'_> {
             }
         }
         if self.gauges().is_passed(Bound::Memory) {
-            // Rows that are in the backlog too make room without a loss.
-            self.unload_read_rows(|_| true);
+            if self.context.backlog.has_read_since_unload {
+                // Rows that are in the backlog too make room without a loss.
+                self.unload_read_rows();
+            }
             refused += self.relieve(Bound::Memory, newest);
         }
         refused

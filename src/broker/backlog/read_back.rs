@@ -43,7 +43,8 @@ impl BacklogContext<'_> {
         while let Some((index, id)) = self.context.backlog.wanted.pop_front() {
             let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.id == id) else { continue };
             let low = queue.level_running_low();
-            let due = queue.due_level(now.mono).filter(|_| !queue.has_taker());
+            let is_taker_waiting = queue.has_taker() && queue.awaits_rows();
+            let due = queue.due_level(now.mono).filter(|_| !is_taker_waiting);
             let expired = queue.expired_part(now.mono);
             let lent = queue.lendable_part();
             let Some(cold) = &mut queue.cold else { continue };
@@ -140,6 +141,7 @@ impl BacklogContext<'_> {
         part.messages = part.messages.saturating_sub(count);
         part.bytes = part.bytes.saturating_sub(bytes);
         let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
+        self.context.backlog.has_read_since_unload = true;
         cold.needed = false;
         cold.is_front_due = false;
         cold.enter_open(&part.chunk, entries.iter().map(|(_, entry)| entry));

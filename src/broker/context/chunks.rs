@@ -97,6 +97,8 @@ pub(crate) struct Backlog {
     pub tick_at: Mono,
     /// The earliest time for the next read, after one failed.
     pub read_not_before: Mono,
+    /// Rows have come back since all queues were last searched for rows that may leave memory.
+    pub has_read_since_unload: bool,
     /// The store compacts the file, a step with each change.
     pub compacting: bool,
     /// The store had no room, or failed.

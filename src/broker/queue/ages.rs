@@ -106,6 +106,9 @@ impl Queue {
         let mut first = NEVER;
         for level in self.levels() {
             let Some(cold) = &mut self.cold else { break };
+            if let Some(region) = cold.regions.get_mut(&level) {
+                region.unloaded_front = None;
+            }
             let parts: Vec<_> = std::iter::from_fn(|| cold.pop_chunk(level)).collect();
             for mut part in parts {
                 let chunk = &part.chunk;

@@ -141,6 +141,9 @@ pub(crate) struct Region {
     /// The order of the last entry that left at the front. Entries that are read back are numbered on from
     /// it, and stay below the orders of the entries that were behind them when they moved.
     pub order: u64,
+    /// The key and expiry of the entry that was first when rows last left memory again. While that message is
+    /// the front, no read is needed to tell when it expires.
+    pub unloaded_front: Option<(RowKey, Mono)>,
 }
 
 impl Region {
@@ -152,11 +155,14 @@ impl Region {
         self.chunks.front()
     }
 
-    /// When a message of the first chunk, or the entry that was kept before it, may expire.
+    /// When the region's first message may expire, unless the region has no chunk.
     fn front_expiry(&self) -> Option<Mono> {
         let part = self.front()?;
-        let before = self.kept.front().filter(|(position, _)| position.0 < part.next());
-        Some(before.map_or(NEVER, |(_, entry)| entry.expires_at).min(part.expires_at))
+        if let Some((_, entry)) = self.kept.front().filter(|(position, _)| position.0 < part.next()) {
+            return Some(entry.expires_at);
+        }
+        let known = self.unloaded_front.filter(|(key, _)| *key == part.next());
+        Some(known.map_or(part.expires_at, |(_, at)| at))
     }
 
     pub fn chunks(&self) -> impl Iterator<Item = &ChunkRef> {

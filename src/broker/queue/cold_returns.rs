@@ -115,6 +115,7 @@ impl Queue {
 /// rows are in the backlog.
 fn unload_level(queue: &mut Queue, level: u8, mut list: Vec<Entry>, returns: impl Fn(&Entry) -> bool) {
     let order = list.first().map_or(0, |entry| entry.order.saturating_sub(1));
+    let front = list.first().map(|entry| (entry.held.key(), entry.expires_at));
     let Some(cold) = queue.cold.as_mut().sure("the queue has cold rows") else { return };
     cold.regions.entry(level).or_insert_with(|| {
         // Entries behind the last chunk need no position, and some of them have no key yet.
@@ -157,6 +158,7 @@ fn unload_level(queue: &mut Queue, level: u8, mut list: Vec<Entry>, returns: imp
     }
     if let Some(region) = cold.regions.get_mut(&level) {
         region.order = order;
+        region.unloaded_front = front;
         for (position, entry) in kept {
             region.put_back_kept(position, entry);
         }

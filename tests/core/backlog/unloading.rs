@@ -198,3 +198,27 @@ fn rows_that_were_read_for_an_expiry_cost_no_message() {
         assert_eq!(world.drain(queue), ["0"]);
     }
 }
+
+#[test]
+fn a_front_that_was_unloaded_is_read_again_only_when_it_expires() {
+    let mut world = World::new(1);
+    let queue = world.declare("q", QueueSettings::default());
+    publish(&mut world, "q", body(0, 100), 0, Some(TIME_TO_LIVE * 2));
+    publish(&mut world, "q", body(1, 100), 0, Some(TIME_TO_LIVE));
+    (2..20).for_each(|number| world.send("q", body(number, 9_000)));
+    world.cool();
+    world.pass(TIME_TO_LIVE);
+    world.settle();
+    assert_eq!(world.broker.first_in_memory(queue, 1).len(), 1);
+    world.set_memory_max(1 << 15);
+    world.declare("other", QueueSettings::default());
+    world.send("other", body(0, 10));
+    assert!(world.broker.first_in_memory(queue, 1).is_empty());
+    world.set_memory_max(world.policy.memory_max);
+    world.send("q", body(20, 100));
+    world.pass(Duration::from_secs(1));
+    assert!(!world.serve().unwrap(), "a chunk is read for a message that is not the front");
+    world.pass(TIME_TO_LIVE);
+    world.settle();
+    assert_eq!(world.ready(queue), 19);
+}
