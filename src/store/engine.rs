@@ -19,7 +19,7 @@ use super::journal::Journal;
 use super::journal::page::{Slot, pages_of};
 use super::journal::record;
 use super::log::overlay::{DELETES_MAX, Overlay};
-use super::log::sizes::Sizes;
+use super::log::sizes::{Sizes, reserve_extension};
 use super::log::{ApplyMode, Log, Marker, PiecesFrom};
 use super::recovery::copy::Copying;
 use super::recovery::essentials;
@@ -116,6 +116,8 @@ pub struct Store {
     damage_cause: Option<DamageCause>,
     /// Bytes written between batches, which the next [`Persisted`] reports.
     unreported_bytes: u64,
+    /// The quota under the configured cap, or the one before an extension if the disk had forced a lower cap.
+    quota_bytes_max: u64,
     pub(super) backlog: Backlog,
     pub(super) chunks: Vec<StoredChunk>,
     /// A copy that is under way.
@@ -152,6 +154,7 @@ impl Store {
         recovery.backlog_damage = found.damage;
         let store = Self {
             disk,
+            quota_bytes_max: Sizes::of(&options).quota_bytes(),
             options,
             counters,
             boot: recovery.boot,
@@ -229,6 +232,26 @@ impl Store {
             live_bytes: self.open.as_ref().map_or(0, Files::live_bytes),
             overhead_bytes: self.overhead_bytes(),
         })
+    }
+
+    /// Extends the row log beyond its cap for a batch that was refused with [`StoreError::NoRoom`], and returns
+    /// the file's new length. The quota does not grow, and a later start cuts the file back.
+    ///
+    /// # Errors
+    /// See [`StoreError`]. If the disk has no room either, the store stays open and unchanged.
+    #[doc(hidden)]
+    pub fn extend_for(&mut self, batch: &Batch) -> Result<u64, StoreError> {
+        let files = self.open.as_ref().ok_or(StoreError::NotOpen)?;
+        if batch.number > BATCH_NUMBER_MAX {
+            return Err(StoreError::NoRoom);
+        }
+        let size = files.reserve_extension(&*self.disk, batch.charged())?;
+        self.quota_bytes_max = self.quota_bytes_max.min(files.log.space().quota_bytes());
+
+        let before = self.counters.bytes();
+        let extended = self.with_files(|files, _| files.log.reopen_with_cap(size));
+        self.unreported_bytes += self.counters.bytes() - before;
+        extended.map(|()| size)
     }
 
     /// True when [`Store::append`] of this batch would be one write of one page and one sync.
@@ -311,7 +334,7 @@ impl Store {
         Usage {
             file_bytes: files.log.file().file().len().unwrap_or(0) + files.journal.file_bytes(),
             live_bytes: files.live_bytes(),
-            quota_bytes: Sizes::of(&self.options).quota_bytes().min(files.log.space().quota_bytes()),
+            quota_bytes: self.quota_bytes_max.min(files.log.space().quota_bytes()),
             journal_used: files.journal.used_bytes(),
             journal_bytes: files.journal.file_bytes(),
             ..counted
@@ -447,6 +470,11 @@ impl Files {
     /// Bytes that live rows take of the quota.
     pub(super) fn live_bytes(&self) -> u64 {
         self.log.live_bytes() + self.overlay.charged()
+    }
+
+    /// Reserves a row log that holds the journal's rows and `charged` bytes more. Returns its size.
+    pub(super) fn reserve_extension(&self, disk: &dyn Disk, charged: u64) -> Result<u64, StoreError> {
+        reserve_extension(disk, self.log.file().file(), self.log.space(), self.overlay.charged() + charged)
     }
 
     fn apply_in(&mut self, mode: ApplyMode, boot: u32, cause: ApplyCause) -> Result<(), StoreError> {

@@ -73,7 +73,8 @@ impl Backend {
     pub(crate) fn held(file: Counted, cap: u64) -> io::Result<Self> {
         let found = file.file().len()?;
         let len = found.max(cap);
-        let steps = if len > found { vec![Step::Len(len)] } else { Vec::new() };
+        // The length must be durable before a header names it: redb takes a shorter file for damaged.
+        let steps = if len > found { vec![Step::Len(len), Step::Sync] } else { Vec::new() };
         let held = Writes { len, steps, pages: BTreeMap::new() };
         Ok(Self::with(file, len, len, OnShrink::KeepLength, Some(held)))
     }

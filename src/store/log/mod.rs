@@ -196,8 +196,12 @@ impl Log {
 
     /// Opens the file anew, which gives redb the whole of it again.
     pub(super) fn reopen(&mut self) -> Result<(), StoreError> {
+        self.reopen_with_cap(self.backend.cap())
+    }
+
+    /// [`Log::reopen`] with a cap that may be higher. The file grows as it does at a start with a raised cap.
+    pub(super) fn reopen_with_cap(&mut self, cap: u64) -> Result<(), StoreError> {
         let file = self.backend.file().clone();
-        let cap = self.backend.cap();
         if let Some(database) = self.database.take() {
             drop_database(database);
         }

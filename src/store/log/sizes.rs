@@ -1,17 +1,25 @@
 //! The sizes of the journal and the row log: their shares of the cap, limited by the file system's free
 //! space.
 
+use std::io::ErrorKind;
+
 use super::LOG;
 use super::space::Space;
 use crate::disk::{Disk, File, PAGE};
 use crate::engine::StoreOptions;
-use crate::error::{OpenError, is_full};
+use crate::error::{OpenError, StoreError, is_full};
 
 /// Smallest cap; a lower one is raised to it.
 const TOTAL_BYTES_MIN: u64 = 1 << 20;
 
 /// Smallest row log that is made when the disk is nearly full.
 const LOG_BYTES_MIN: u64 = 512 << 10;
+
+/// Largest row log that an extension makes: above the highest cap, and within what 32 bits address.
+const EXTENDED_BYTES_MAX: u64 = 3 << 30;
+
+/// An extension adds this part of the file as headroom, because redb verifies the whole file each time.
+const HEADROOM_SHARE: u64 = 32;
 
 const JOURNAL_BYTES_MIN: u64 = 64 << 10;
 
@@ -71,6 +79,30 @@ pub(crate) fn reserve(file: &dyn File, wanted: u64, usable: u64) -> Result<(u64,
         // The blocks could not be reserved, but the file may still get them one by one.
         Err(error) if is_full(&error) => Ok((LOG_BYTES_MIN.min(size), Some(lower))),
         Err(_) => Ok((size, Some(format!("the file system cannot reserve space for {LOG}")))),
+    }
+}
+
+/// Reserves the blocks that a full row log needs for rows that are charged so many bytes, regardless of its cap
+/// and of `reserve_free`. Returns its new size. The file's length and content stay as they are.
+pub(crate) fn reserve_extension(
+    disk: &dyn Disk,
+    file: &dyn File,
+    space: Space,
+    charged: u64,
+) -> Result<u64, StoreError> {
+    // An allocation that fails may keep the blocks that it got, so none is tried that cannot succeed.
+    let needed = (space.capacity_for_more(charged) + 1) * PAGE;
+    let available = file.allocated_bytes()?.saturating_add(disk.free_bytes()?).min(EXTENDED_BYTES_MAX);
+    if needed > available {
+        return Err(StoreError::Full(format!("{LOG} is full and cannot grow to {needed} bytes")));
+    }
+
+    // The backlog needs free blocks to take rows out of this file, so the headroom never takes the last ones.
+    let headroom = (needed / HEADROOM_SHARE).min((available - needed) / 2);
+    let size = needed + headroom / PAGE * PAGE;
+    match file.allocate(size) {
+        Err(error) if error.kind() != ErrorKind::Unsupported => Err(error.into()),
+        _ => Ok(size),
     }
 }
 

@@ -100,6 +100,13 @@ impl Space {
         if by_share > by_pages { by_share } else { by_pages }
     }
 
+    /// A larger capacity that [easily holds](Space::holds_easily) further rows which are charged so many bytes. It
+    /// is larger in any case, since redb may have refused rows that fit by these numbers.
+    pub(crate) fn capacity_for_more(self, charged: u64) -> u64 {
+        let needed = self.used + OWN_PAGES + EASY_PAGES + RESERVE_PAGES + pages_for(charged);
+        (needed + needed.div_ceil(EASY_SHARE - 1)).max(self.capacity + RESERVE_PAGES)
+    }
+
     /// The steps of an apply that adds rows which are charged so many bytes.
     pub(crate) fn steps(self, charged: u64) -> Steps {
         // Only half of the free pages count, as those of the last transaction may not be back yet.

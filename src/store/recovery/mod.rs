@@ -78,6 +78,9 @@ const NUMBERS_SKIPPED: u64 = 1 << 16;
 /// Boots skipped when the boot count was lost: more than can have passed since the last copy of it.
 const BOOTS_SKIPPED: u32 = 1 << 16;
 
+/// Free space with which redb can repair a file.
+const REPAIR_BYTES: u64 = 1 << 20;
+
 /// A file is read ahead when live rows fill more than this part of it.
 const READ_AHEAD_SHARE: u64 = 8;
 
@@ -103,6 +106,7 @@ pub(super) fn open(
         sizes: Sizes::of(options),
         recovery: Recovery::default(),
         first_cause: DamageCause::Content,
+        is_start: running.is_none(),
         lost_numbers: false,
         journal_damaged: false,
         highest: BatchNumber(0),
@@ -114,6 +118,7 @@ pub(super) fn open(
     let known = EarlierBoots::of(disk, &journal);
     let (log, salvaged) = opening.log(&journal, &known)?;
     let mut files = opening.join(journal, log, salvaged)?;
+    opening.extend_for_journal(&mut files)?;
     opening.finish(&mut files, &known, running)?;
     let cause = if opening.recovery.damage.is_empty() { None } else { Some(opening.first_cause) };
     Ok((files, opening.recovery, cause))
@@ -149,6 +154,8 @@ struct Opening<'a> {
     recovery: Recovery,
     /// The cause of the first finding of damage, if there is one.
     first_cause: DamageCause,
+    /// False for a reopen, which must not take back the extension that a waiting batch needs.
+    is_start: bool,
     /// Numbers may have been given out that nothing here knows of.
     lost_numbers: bool,
     /// The journal is to be replaced once its rows are applied.
@@ -250,7 +257,7 @@ impl Opening<'_> {
                     self.recovery.damage.push(told_before);
                     self.lost_numbers = true;
                 }
-                if file.len()? > self.sizes.log {
+                if self.is_start && file.len()? > self.sizes.log {
                     log = self.shrink(log, &*file)?;
                 }
                 return Ok((log, false));
@@ -275,22 +282,47 @@ impl Opening<'_> {
         Ok((self.rebuild(&*file, expected, &journal.scan)?, true))
     }
 
-    /// Brings a row log from a time of a higher cap down to the present one, or as far as its rows let it:
-    /// they must be within the quota of the file's size, so that there is room to delete them.
+    /// Brings a row log that was extended, or had a higher cap, down to the present cap, or as far as its rows
+    /// let it: they must be within the quota of the file's size, so that there is room to delete them.
     fn shrink(&mut self, log: Log, file: &dyn File) -> Result<Log, OpenError> {
         let needed = log.space().capacity_for_used().saturating_add(1).saturating_mul(PAGE);
+        if needed >= file.len()? {
+            // Nothing can be cut yet, and the disk may lack the room for more.
+            self.allow_size(file.len()?);
+            return Ok(log);
+        }
+
         log.close().map_err(open_error)?;
         let counted = Counted::new(disk::create(self.disk, LOG)?, self.counters);
         Log::shrink(counted).map_err(open_error)?;
-        if needed.max(file.len()?) > self.sizes.log {
-            self.sizes.log = needed.max(file.len()?);
-            self.recovery
-                .notes
-                .push(format!("{LOG} is above its cap: its rows need {} bytes", self.sizes.log));
-        }
+        self.allow_size(needed.max(file.len()?));
         let mut log = self.try_log(LOG)?.map_err(log_error)?;
         log.release().map_err(open_error)?;
         Ok(log)
+    }
+
+    /// Extends a row log that has no room for deletes beside the journal's rows, which a larger file had accepted.
+    fn extend_for_journal(&mut self, files: &mut Files) -> Result<(), OpenError> {
+        if files.log.space().holds(files.overlay.charged()) {
+            return Ok(());
+        }
+        match files.reserve_extension(self.disk, 0) {
+            Ok(size) => {
+                self.allow_size(size);
+                files.log.reopen_with_cap(size).map_err(open_error)
+            }
+            // The rows can be read all the same. If an apply fails, its reopen tries again.
+            Err(StoreError::Full(_)) => Ok(()),
+            Err(error) => Err(open_error(error)),
+        }
+    }
+
+    /// Lets the row log have so many bytes, with a note if that is above its cap.
+    fn allow_size(&mut self, bytes: u64) {
+        if bytes > self.sizes.log {
+            self.sizes.log = bytes;
+            self.recovery.notes.push(format!("{LOG} is above its cap: its rows need {bytes} bytes"));
+        }
     }
 
     /// Opens the row log; a medium that cannot be read gets a second chance.
@@ -309,7 +341,13 @@ impl Opening<'_> {
                 if len == 0 { "it is empty" } else { "it is cut short" }.into(),
             )));
         }
-        Ok(Log::open(file, self.sizes.log))
+        match Log::open(file.clone(), self.sizes.log) {
+            // A power cut has ended a shrinking, and left no free page for redb's repair.
+            Err(LogError::Failed(StoreError::Full(_))) => {
+                Ok(Log::open(file, len.max(self.sizes.log) + REPAIR_BYTES))
+            }
+            opened => Ok(opened),
+        }
     }
 
     /// Makes a row log under a temporary name, with the rows of `salvage`, and puts it in place.
