@@ -37,8 +37,6 @@ pub(super) struct Core {
     /// HTTP requests that wait until their change is on flash.
     flash_waiters: RefCell<HashMap<Ticket, oneshot::Sender<()>>>,
     round_request: Notify,
-    /// Notified when a batch can never fit the row log.
-    pub store_gave_up: Notify,
     /// The start is over, and this is the daemon and no verb that works on its folder.
     is_serving: Cell<bool>,
 }
@@ -60,7 +58,6 @@ impl Core {
             guard,
             flash_waiters: RefCell::default(),
             round_request: Notify::new(),
-            store_gave_up: Notify::new(),
             is_serving: Cell::new(false),
         })
     }

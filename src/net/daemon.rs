@@ -386,10 +386,6 @@ async fn serve(
     tokio::select! {
         _ = terminate.recv() => tracing::info!("stopping: SIGTERM"),
         _ = interrupt.recv() => tracing::info!("stopping: SIGINT"),
-        () = core.store_gave_up.notified() => {
-            let why = "a batch can never fit the row log; nothing in it is acknowledged, and a new start counts anew";
-            return Err(RunError::System(io::Error::other(why)));
-        }
     }
     Ok(control)
 }

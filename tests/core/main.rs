@@ -6,6 +6,7 @@ mod ages;
 mod backlog;
 mod endurance;
 mod flash_cost;
+mod full_row_log;
 mod gates;
 mod imports;
 mod named_queues;

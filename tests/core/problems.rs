@@ -4,9 +4,7 @@
 
 use std::time::Duration;
 
-use gatewayd_gateway::{ProblemKind, StoreAnswer, StoreRequest, StoreWorker};
-use gatewayd_store::{BatchBuilder, Store};
-use gatewayd_test_support::disk::SimDisk;
+use gatewayd_gateway::ProblemKind;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::setup::parse_config;
 
@@ -194,23 +192,4 @@ fn the_manual_lists_every_kind() {
     for kind in ProblemKind::ALL {
         assert!(page.contains(&format!("| `{}` |", kind.name())), "{kind:?}");
     }
-}
-
-#[test]
-fn a_batch_that_can_never_fit_is_given_up() {
-    let options = Setup::default().store;
-    let (store, _) = Store::open(SimDisk::new(1).disk(), options.clone()).unwrap();
-    let mut builder = BatchBuilder::new(store.last_batch().next());
-    for _ in 0..options.gateway_bytes_max >> 16 {
-        builder.push(1, &[7; 1 << 16]).unwrap();
-    }
-    let mut worker = StoreWorker::new(store);
-    worker.handle(StoreRequest::Append(builder.finish()));
-    let mut attempts = 0;
-    while worker.poll_timeout(gatewayd_base::time::Mono::ZERO).is_some() {
-        worker.handle_timeout();
-        attempts += 1;
-        assert!(attempts < 10);
-    }
-    assert!(matches!(std::iter::from_fn(|| worker.poll_answer()).last(), Some(StoreAnswer::GaveUp)));
 }

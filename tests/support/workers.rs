@@ -174,6 +174,8 @@ impl Workers {
     }
 
     fn take_store_answers(&mut self) {
+        // The extension that follows a refusal would hide a mistake in the broker's accounts.
+        assert_eq!(self.store().refusals(), 0, "the row log had no room for a batch");
         self.store_mut().take_notices();
         while let Some(answer) = self.store_mut().poll_answer() {
             self.store_answers.push_back(answer);

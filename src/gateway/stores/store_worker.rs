@@ -1,8 +1,8 @@
 //! The owner of the store. It appends a batch, answers when that is on flash, and recovers when the flash fails.
 //!
 //! After a failure it opens the files again, with growing pauses, and then appends the failed batch again. The
-//! gateway goes on meanwhile and holds back the acknowledgements. A batch for which the row log has no room is given
-//! up after a few attempts, since waiting makes no room there.
+//! gateway goes on meanwhile and holds back the acknowledgements. If the row log has no room for a batch, the worker
+//! extends it beyond its cap: waiting makes no room there, since the deletes that would are in later batches.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -23,9 +23,6 @@ const PAUSES: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::
 /// Idle time after which the journal is put in order.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A batch that the row log has refused so often can never fit.
-const REFUSALS_MAX: u32 = 3;
-
 /// A piece of work for the [`StoreWorker`].
 #[derive(Debug)]
 pub enum StoreRequest {
@@ -40,9 +37,6 @@ pub enum StoreAnswer {
     Persisted(Persisted),
     /// The flash fails; the text says why.
     Failing(String),
-    /// The row log cannot take the batch, so the broker's count of its rows is wrong. The worker does nothing more.
-    /// No message of the batch is acknowledged, and a new start counts the rows that are there.
-    GaveUp,
     /// The flash works again, and holds what it held.
     Recovered,
     /// The flash works again, but a file had to be set aside. The batch under way is void, and the gateway
@@ -60,7 +54,6 @@ impl StoreAnswer {
         match self {
             Self::Persisted(persisted) => gateway.persisted(now, persisted),
             Self::Failing(why) => gateway.store_condition(StoreCondition::Failing(why)),
-            Self::GaveUp => gateway.store_condition(StoreCondition::Failing(StoreError::NoRoom.to_string())),
             Self::Recovered => gateway.store_condition(StoreCondition::Working),
             Self::Damaged(salvaged) => {
                 gateway.store_condition(StoreCondition::Working);
@@ -80,8 +73,10 @@ pub struct StoreWorker {
     is_failing: bool,
     /// The batch whose append has failed.
     unwritten: Option<Batch>,
-    /// How often the row log has had no room for that batch.
-    refusals: u32,
+    /// How often the row log has had no room for a batch.
+    refusals: u64,
+    /// True while the unwritten batch waits for an extension of the row log.
+    needs_extension: bool,
     /// Batches up to this number were closed before the gateway learned of damage.
     void_through: BatchNumber,
     /// True when the store was used since the journal was last looked at.
@@ -100,6 +95,7 @@ impl StoreWorker {
             is_failing: false,
             unwritten: None,
             refusals: 0,
+            needs_extension: false,
             void_through: BatchNumber(0),
             is_journal_due: true,
             timer: Timer::After(IDLE_TIMEOUT),
@@ -119,6 +115,12 @@ impl StoreWorker {
     #[must_use]
     pub const fn is_ready(&self) -> bool {
         !self.is_failing && self.unwritten.is_none()
+    }
+
+    /// How often the row log has had no room for a batch. A broker that keeps to its quota leaves this at zero.
+    #[must_use]
+    pub const fn refusals(&self) -> u64 {
+        self.refusals
     }
 
     /// Carries out a request. The worker must be [ready](Self::is_ready).
@@ -165,7 +167,7 @@ impl StoreWorker {
     pub fn handle_timeout(&mut self) {
         self.timer = Timer::Off;
         if self.is_failing {
-            self.reopen();
+            self.recover();
         } else if let Some(batch) = self.unwritten.take() {
             self.handle(StoreRequest::Append(batch));
         } else {
@@ -200,23 +202,34 @@ impl StoreWorker {
     }
 
     fn append(&mut self, batch: Batch) {
-        match self.store.append_borrowed(&batch) {
-            Ok(persisted) => {
-                self.refusals = 0;
-                self.answers.push_back(StoreAnswer::Persisted(persisted));
-            }
-            Err(StoreError::NoRoom) if self.refusals + 1 >= REFUSALS_MAX => {
-                self.is_failing = true;
-                self.timer = Timer::Off;
-                self.unwritten = Some(batch);
-                self.answers.push_back(StoreAnswer::GaveUp);
-            }
+        match self.append_with_extension(&batch) {
+            Ok(persisted) => self.answers.push_back(StoreAnswer::Persisted(persisted)),
             Err(error) => {
-                self.refusals += u32::from(matches!(error, StoreError::NoRoom));
                 self.unwritten = Some(batch);
                 self.fail(&error);
             }
         }
+    }
+
+    fn append_with_extension(&mut self, batch: &Batch) -> Result<Persisted, StoreError> {
+        // Each pass makes the file larger, so the loop ends at the latest when it can grow no more.
+        loop {
+            match self.store.append_borrowed(batch) {
+                Err(StoreError::NoRoom) => self.refusals += 1,
+                result => return result,
+            }
+            self.extend_for(batch)?;
+        }
+    }
+
+    fn extend_for(&mut self, batch: &Batch) -> Result<(), StoreError> {
+        let extended = self.store.extend_for(batch);
+        self.needs_extension = extended.is_err() && self.store.is_open();
+        let bytes = extended?;
+        self.notices.push(Notice::warning(format!(
+            "gateway.redb was full and is extended beyond its cap, to {bytes} bytes; a later start cuts it back"
+        )));
+        Ok(())
     }
 
     /// Changes or reads the backlog. A failure stops nothing: the rows stay in the window, or are asked for
@@ -249,6 +262,18 @@ impl StoreWorker {
         self.timer = self.pauses.next_timer();
         self.notices.push(Notice::error("the flash fails; acknowledgements wait").with("why", error));
         self.answers.push_back(StoreAnswer::Failing(error.to_string()));
+    }
+
+    fn recover(&mut self) {
+        // On a full disk a reopen would succeed, wear the flash, and report a recovery that is none.
+        if let Some(batch) = self.unwritten.take_if(|_| self.needs_extension) {
+            let extended = self.extend_for(&batch);
+            self.unwritten = Some(batch);
+            if let Err(error) = extended {
+                return self.fail(&error);
+            }
+        }
+        self.reopen();
     }
 
     fn reopen(&mut self) {

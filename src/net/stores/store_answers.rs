@@ -6,7 +6,6 @@ use tokio::sync::mpsc;
 
 use super::store_thread::Answer;
 use crate::net::core::Core;
-use gatewayd_gateway::StoreAnswer;
 
 /// Takes the thread's answers until it has closed the store. Returns whether it closed cleanly.
 pub(in crate::net) async fn take_answers(core: Rc<Core>, mut answers: mpsc::Receiver<Answer>) -> bool {
@@ -17,9 +16,6 @@ pub(in crate::net) async fn take_answers(core: Rc<Core>, mut answers: mpsc::Rece
             Answer::Store(answer, lent) => {
                 if let Some(lent) = lent {
                     core.store().take(lent);
-                }
-                if matches!(answer, StoreAnswer::GaveUp) {
-                    core.store_gave_up.notify_one();
                 }
                 core.with_gateway(|gateway, now| answer.deliver(gateway, now));
             }
