@@ -90,7 +90,9 @@ impl OutputBuffer {
         }
     }
 
-    fn chunks(&self) -> impl Iterator<Item = &[u8]> {
+    /// The pieces of memory that it keeps, with the part of the first that has left already.
+    #[doc(hidden)]
+    pub fn chunks(&self) -> impl Iterator<Item = &[u8]> {
         let tail = Some(self.tail.as_slice()).filter(|tail| !tail.is_empty());
         self.closed.iter().map(|chunk| &**chunk).chain(tail)
     }

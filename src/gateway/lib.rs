@@ -19,6 +19,7 @@ mod logins;
 pub mod mosquitto_db;
 mod notice;
 mod operator;
+mod output_limit;
 mod policy;
 mod problem;
 mod protocols;
@@ -173,6 +174,8 @@ pub struct Gateway {
     insight: Insight,
     /// Bytes of input that connections keep.
     input_bytes: usize,
+    /// Bytes that were offered to the sockets since [`Gateway::limit_output`] last measured.
+    unmeasured_output_bytes: u64,
     #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
     lent_tallies: compat::LentTallies,
 }
@@ -218,6 +221,7 @@ impl Gateway {
             tickets: Tickets::default(),
             random: gatewayd_base::random::Random::new(seed),
             input_bytes: 0,
+            unmeasured_output_bytes: 0,
             #[cfg_attr(clippy, expect(deprecated, reason = "only `compat` reads it"))]
             lent_tallies: compat::LentTallies::default(),
         };
@@ -421,6 +425,7 @@ impl Gateway {
         let id = self.dirty.pop()?;
         if let Some(endpoint) = self.connections.get_mut(id) {
             endpoint.dirty = false;
+            self.unmeasured_output_bytes += endpoint.protocol.output_bytes() as u64;
         }
         Some(id)
     }

@@ -440,6 +440,7 @@ impl World {
         moved |= self.serve_series();
         loop {
             moved |= self.flush();
+            self.gateway.limit_output(self.now);
             let Some(output) = self.gateway.poll_output() else { return moved };
             self.act(output);
             moved = true;

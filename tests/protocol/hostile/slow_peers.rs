@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use gatewayd_test_support::driver::Setup;
+use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::packet;
 
 use crate::hostile::bystanders::{exchange, world};
@@ -168,4 +168,28 @@ fn a_slow_reader_is_not_disconnected() {
     assert!(world.is_connected("slow"));
     world.pass(Duration::from_secs(16));
     assert!(!world.is_connected("slow"), "one that takes nothing any more is silent");
+}
+
+#[test]
+fn the_output_of_stalled_subscribers_is_bounded_together_and_a_shared_body_counts_once() {
+    let mut world = world(Setup::with(|setup| setup.config.limits.memory_max = 32 << 20));
+    let [sharing, single] = ["sharing", "single"].map(|kind| (0..60).map(move |n| format!("{kind}{n}")));
+    let stall = |world: &mut World, name: &str, topic: &str| {
+        world.send(name, &format!("CONNECT client={name}"));
+        world.send(name, &format!("SUBSCRIBE id=1 filter={topic} qos=0"));
+        world.stall(name);
+    };
+
+    sharing.clone().for_each(|name| stall(&mut world, &name, "firmware"));
+    world.send("bob", "PUBLISH topic=firmware payload=x*2000000");
+    for name in single.clone() {
+        stall(&mut world, &name, &name);
+        world.send("bob", &format!("PUBLISH topic={name} payload=x*1000000"));
+    }
+
+    assert_eq!(sharing.filter(|name| world.is_connected(name)).count(), 60);
+    let left = single.filter(|name| world.is_connected(name)).count();
+    assert!((31..=40).contains(&left), "{left} hold a megabyte each");
+    assert!(world.lines().iter().any(|line| line.ends_with("closed out_of_memory")));
+    exchange(&mut world);
 }

@@ -1,0 +1,100 @@
+//! The bound on the unsent output of all connections together.
+//!
+//! Each connection's output is bounded, but by a whole message and more, which thousands of stalled clients
+//! multiply. An exact account would cost every delivery, so the output is measured only after enough was produced.
+
+use std::collections::BTreeMap;
+
+use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::output::OutputBuffer;
+use gatewayd_base::time::Now;
+use gatewayd_protocols::endpoint::Cause;
+
+use crate::Gateway;
+
+/// The bound is `memory_max`, but at least this, so that a low setting does not cut off a few slow readers.
+const BOUND_BYTES_MIN: u64 = 32 << 20;
+
+/// The output is measured whenever this much was offered to the sockets.
+const MEASURE_EVERY_BYTES: u64 = 8 << 20;
+
+impl Gateway {
+    /// Ends the connections with the most unsent output while all together hold more than `memory_max`. The driver
+    /// calls it after writing, so that only what the sockets have refused counts.
+    #[doc(hidden)]
+    #[inline]
+    pub fn limit_output(&mut self, now: Now) {
+        if self.unmeasured_output_bytes >= MEASURE_EVERY_BYTES {
+            self.unmeasured_output_bytes = 0;
+            self.shed_output(now);
+        }
+    }
+
+    #[cold]
+    fn shed_output(&mut self, now: Now) {
+        for id in self.connections_to_shed() {
+            self.end_for(now, id, Cause::OutOfMemory);
+            // The reason for the end lies behind all that the peer has not read, so it goes too.
+            if let Some(endpoint) = self.connections.live(id) {
+                *endpoint.protocol.output() = OutputBuffer::default();
+            }
+        }
+    }
+
+    fn connections_to_shed(&self) -> Vec<ConnectionId> {
+        let bytes_max = self.policy.memory_max.max(BOUND_BYTES_MIN);
+        let outputs = self.connections.iter().map(|(id, endpoint)| (id, &endpoint.protocol.peer().output));
+        let mut outputs: Vec<_> = outputs.filter(|(_, output)| !output.is_empty()).collect();
+        let mut memory = OutputMemory::default();
+        outputs.iter().for_each(|(_, output)| memory.add(output));
+        if memory.bytes <= bytes_max {
+            return Vec::new();
+        }
+
+        // A download that is nearly done ranks low, so that some finish however many begin.
+        outputs.sort_by_cached_key(|(_, output)| memory.share_of(output).min(output.len()));
+        let mut shed = Vec::new();
+        while let Some((id, output)) = outputs.pop_if(|_| memory.bytes > bytes_max) {
+            memory.remove(output);
+            shed.push(id);
+        }
+        shed
+    }
+}
+
+/// The memory of some outputs. A body that many receive, such as a firmware image, counts once.
+#[derive(Default)]
+struct OutputMemory {
+    /// How often each chunk occurs, by its address and length.
+    holders: BTreeMap<(*const u8, usize), usize>,
+    bytes: u64,
+}
+
+impl OutputMemory {
+    fn add(&mut self, output: &OutputBuffer) {
+        for chunk in output.chunks() {
+            *self.holders_of(chunk) += 1;
+            if *self.holders_of(chunk) == 1 {
+                self.bytes += chunk.len() as u64;
+            }
+        }
+    }
+
+    fn remove(&mut self, output: &OutputBuffer) {
+        for chunk in output.chunks() {
+            *self.holders_of(chunk) -= 1;
+            if *self.holders_of(chunk) == 0 {
+                self.bytes -= chunk.len() as u64;
+            }
+        }
+    }
+
+    /// The bytes of an output that was added, with each chunk divided among its holders.
+    fn share_of(&mut self, output: &OutputBuffer) -> usize {
+        output.chunks().map(|chunk| chunk.len() / *self.holders_of(chunk)).sum()
+    }
+
+    fn holders_of(&mut self, chunk: &[u8]) -> &mut usize {
+        self.holders.entry((chunk.as_ptr(), chunk.len())).or_default()
+    }
+}
