@@ -1,4 +1,4 @@
-//! What this process asks of the system: its figures from /proc, for the metrics, and a random seed.
+//! What this process asks of the system: its figures from /proc, for the metrics, a random seed, and an abort.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -54,4 +54,16 @@ pub(super) fn random_seed() -> std::io::Result<u64> {
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).map_err(|error| std::io::Error::other(error.to_string()))?;
     Ok(u64::from_le_bytes(seed))
+}
+
+/// Aborts the process when the thread or task that holds it panics. Without its store or its rounds the gateway
+/// would hold back every acknowledgement for ever, and a restart mends that.
+pub(super) struct AbortOnPanic;
+
+impl Drop for AbortOnPanic {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            std::process::abort();
+        }
+    }
 }

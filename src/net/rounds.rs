@@ -25,6 +25,7 @@ use super::heap::Purges;
 use super::http::followers::Followers;
 use super::loss_log::LossLog;
 use super::modbus::BusDriver;
+use super::process::AbortOnPanic;
 use super::socket::clients::ClientSockets;
 use super::stores::rules::run_rules;
 use super::stores::store_thread::Load;
@@ -83,6 +84,8 @@ impl Rounds {
 
     /// Runs a round whenever one is asked for or a deadline of the gateway has come. It never returns.
     pub async fn run(self: Rc<Self>) {
+        // The runtime would swallow a panic, and another task would go on feeding the watchdog.
+        let _guard = AbortOnPanic;
         let core = self.core();
         // The timer is set before it is first awaited.
         let timer = sleep_until(Instant::now() + Duration::from_secs(3600));
@@ -158,6 +161,7 @@ impl Rounds {
             while let Some(id) = self.next_dirty() {
                 self.sockets.send(id);
             }
+            core.gateway_mut().limit_output(now);
             let Some(output) = self.next_output() else { break };
             self.carry_out(output);
         }

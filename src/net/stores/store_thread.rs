@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use super::errors::RequestError;
 use crate::net::clock::Clock;
 use crate::net::notices;
+use crate::net::process::AbortOnPanic;
 use gatewayd_broker::BacklogRequest;
 use gatewayd_gateway::{StoreAnswer, StoreRequest, StoreWorker};
 use gatewayd_store::copy::{CopiedPage, CopiedState};
@@ -97,7 +98,7 @@ pub enum Answer {
 /// The core thread's handle on the store thread.
 #[derive(Debug)]
 pub struct StoreThread {
-    requests: mpsc::SyncSender<Request>,
+    requests: mpsc::Sender<Request>,
     /// The store, while it is lent.
     lent: RefCell<Option<Box<StoreWorker>>>,
     /// How many requests were sent, not counting pings.
@@ -117,9 +118,9 @@ impl StoreThread {
     /// # Errors
     /// When the system makes no thread.
     pub fn start(worker: StoreWorker, clock: Clock) -> std::io::Result<(Self, to_core::Receiver<Answer>)> {
-        // The channel has room for one batch, one change and one read of the backlog, and the few rare
-        // requests beside them.
-        let (requests, incoming) = mpsc::sync_channel(8);
+        // The thread reads no request while the flash fails, and the core must not block on that. The senders bound
+        // the channel: one batch, one change and one read of the backlog, and a few rare requests.
+        let (requests, incoming) = mpsc::channel();
         let (answers, outgoing) = to_core::channel(16);
         thread::Builder::new().name("store".into()).spawn(move || {
             let _guard = AbortOnPanic;
@@ -180,8 +181,7 @@ impl StoreThread {
         if self.is_pinged.get() {
             return;
         }
-        // A full queue needs no ping: its requests will be answered if the thread is alive.
-        let sent = self.requests.try_send(Request { store: None, work: Work::Ping });
+        let sent = self.requests.send(Request { store: None, work: Work::Ping });
         self.is_pinged.set(sent.is_ok());
     }
 
@@ -237,18 +237,6 @@ impl StoreThread {
     }
 }
 
-/// Aborts the process when the store thread panics. Without its store the gateway would hold back every
-/// acknowledgement for ever, and a restart mends that.
-struct AbortOnPanic;
-
-impl Drop for AbortOnPanic {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            std::process::abort();
-        }
-    }
-}
-
 /// The state of the store thread.
 struct StoreServer {
     /// `None` while the store is lent to the core thread.
@@ -299,6 +287,7 @@ impl StoreServer {
                     worker.handle(request);
                     let may_lend = load == Load::Light && self.waiting.is_empty() && worker.is_ready();
                     if may_lend && let Some(answer) = worker.poll_answer() {
+                        notices::log(worker.take_notices());
                         let lent = Lent { store: worker, received: self.received, took: begun.elapsed() };
                         self.answer(Answer::Store(answer, Some(lent)));
                         return false;

@@ -28,7 +28,8 @@ pub(crate) async fn run_periodic_tasks(core: Rc<Core>) {
         notify::status(&status_line(&core));
         tokio::time::sleep(CLOCK_INTERVAL).await;
         core.refresh_clock_trust();
-        if written.elapsed() >= ESSENTIALS_INTERVAL {
+        // A failing store takes no requests, so the copies would pile up in memory.
+        if written.elapsed() >= ESSENTIALS_INTERVAL && core.gateway().is_healthy() {
             written = tokio::time::Instant::now();
             core.store().write_essentials(core.gateway().essentials_file());
         }
