@@ -74,7 +74,7 @@ fn declare(now: Now, broker: &mut Broker, streams: &mut Streams, config: &Config
         annotated: containers::annotated,
     };
     // Nothing is exclusive and nothing is answered, so the connection's number has no effect.
-    let topology = Topology::new(&Peer::new(ConnectionId(0), now.mono, true, None));
+    let topology = Topology::for_configuration(&Peer::new(ConnectionId(0), now.mono, true, None));
     let mut declarer = Declarer { topology, context };
     let queues = || config.queues.named.iter().filter(|(_, queue)| queue.declare);
     let mut undeclared = Vec::new();

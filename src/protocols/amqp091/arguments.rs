@@ -6,6 +6,7 @@
 //! arguments.
 
 use bytes::Bytes;
+use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::message::{Value, swap_separators};
 use gatewayd_broker::{
     BindingArguments, DeadLetter, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, QueueOptions,
@@ -122,6 +123,17 @@ impl<'a> QueueArguments<'a> {
 /// The settings that a queue's arguments ask for.
 pub(super) fn queue_settings(queue: &str, arguments: FieldTable<'_>) -> Result<QueueSettings, Fault> {
     QueueArguments { queue, arguments }.settings()
+}
+
+/// Refuses a dead-letter exchange that cannot exist, and a routing key that no queue takes.
+pub(super) fn check_dead_letter_names(queue: &str, arguments: FieldTable<'_>) -> Result<(), Fault> {
+    let arguments = QueueArguments { queue, arguments };
+    for name in ["x-dead-letter-exchange", "x-dead-letter-routing-key"] {
+        if arguments.text(name)?.is_some_and(|text| text.len() > SHARED_ADDRESS_BYTES_MAX) {
+            return Err(arguments.refuse(name, "longer than 255 bytes"));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses to make a queue that could not keep its dead letters. RabbitMQ makes it and loses them.

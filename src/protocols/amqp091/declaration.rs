@@ -61,6 +61,9 @@ impl Channel {
         }
         let options = self.options(&name, declare)?;
         arguments::check_new_queue(&name, &options.settings)?;
+        if !transport.is_configuration {
+            arguments::check_dead_letter_names(&name, declare.arguments)?;
+        }
         may_dead_letter(&transport.peer, context, name_for_rights, &options.settings)?;
         let name = if name.is_empty() {
             let mark = context.random ^ transport.take_serial().rotate_left(32);

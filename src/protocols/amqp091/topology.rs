@@ -26,6 +26,16 @@ impl Topology {
         Self { channel: Channel::new(1, 0, &transport), transport }
     }
 
+    /// As [`Self::new`], but accepts dead-letter names of any length. A file with such names must still start and
+    /// get its queue, so it has a warning instead.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_configuration(peer: &Peer) -> Self {
+        let mut topology = Self::new(peer);
+        topology.transport.is_configuration = true;
+        topology
+    }
+
     pub fn queue(&mut self, context: &mut Context<'_>, method: &queue::Method<'_>) -> Result<Gate, Fault> {
         self.channel.handle_queue(&mut self.transport, context, method)?;
         Ok(self.transport.take_reply_gate())

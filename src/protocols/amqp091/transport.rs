@@ -35,6 +35,8 @@ struct AckRun {
 #[derive(Debug)]
 pub(super) struct Transport {
     pub peer: Peer,
+    /// The declarations come from the configuration, and from no client.
+    pub is_configuration: bool,
     /// How much more deliveries may add to the output.
     pub outlet: Rc<Outlet>,
     /// Octets of the largest frame, overhead included.
@@ -59,6 +61,7 @@ impl Transport {
         outlet.room.set(limits::OUTPUT_BYTES_HIGH as i64);
         Self {
             peer,
+            is_configuration: false,
             outlet: Rc::new(outlet),
             frame_bytes_max: FRAME_MAX_BYTES,
             cancel_notify: false,

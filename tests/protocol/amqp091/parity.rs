@@ -147,13 +147,17 @@ fn what_was_published_before_an_end_is_confirmed_before_it() {
 }
 
 #[test]
-fn a_dead_letter_key_that_is_too_long_for_queues_can_still_be_declared() {
-    let mut bench = Bench::new();
-    let id = bench.open();
-    let arguments = [
-        ("x-dead-letter-exchange", FieldValue::LongString(b"amq.fanout")),
-        ("x-dead-letter-routing-key", FieldValue::LongString(&[b'k'; 256])),
-    ];
-    let answered = bench.declare_with(id, "q", &arguments);
-    assert!(answered[0].contains("DeclareOk"), "{answered:?}");
+fn dead_letter_names_have_at_most_255_bytes() {
+    const REFUSED: &str = "longer than 255 bytes";
+    for (exchange_bytes, key_bytes, answer) in [(255, 255, "DeclareOk"), (256, 1, REFUSED), (1, 256, REFUSED)]
+    {
+        let mut bench = Bench::new();
+        let id = bench.open();
+        let arguments = [
+            ("x-dead-letter-exchange", FieldValue::LongString(&[b'e'; 256][..exchange_bytes])),
+            ("x-dead-letter-routing-key", FieldValue::LongString(&[b'k'; 256][..key_bytes])),
+        ];
+        let answered = bench.declare_with(id, "q", &arguments);
+        assert!(answered[0].contains(answer), "{answered:?}");
+    }
 }
