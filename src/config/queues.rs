@@ -40,6 +40,19 @@ table! {
     }
 }
 
+impl QueueBounds {
+    pub(super) fn is_stream(&self) -> bool {
+        self.text_argument("x-queue-type") == Some("stream")
+    }
+
+    pub(super) fn text_argument(&self, name: &str) -> Option<&str> {
+        match self.arguments.get(name)? {
+            Argument::Text(text) => Some(text),
+            Argument::Flag(_) | Argument::Integer(_) => None,
+        }
+    }
+}
+
 /// The policy for a message that finds its queue full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overflow {
@@ -114,7 +127,7 @@ pub(super) fn check(config: &mut Config, findings: &mut Findings) {
             findings.refuse(&key, "is false, but bind and arguments need a declared queue");
         }
         queue.declare |= asks_for_it;
-        if queue.arguments.get("x-queue-type") == Some(&Argument::Text("stream".to_owned())) {
+        if queue.is_stream() {
             // The limits of `[queue.default]` are for queues that are emptied.
             let is_inherited = |key| !findings.is_written(&join(&join("queue", name), key));
             if is_inherited("messages_max") {

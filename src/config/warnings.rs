@@ -3,13 +3,16 @@
 
 use std::path::Path;
 
+use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::topic::{TopicFilter, covers, doubt};
 use gatewayd_base::units::{MINUTE, show_bytes, show_duration};
 
 use super::findings::{KeyLocations, join};
 use super::ingest::{BUILT_IN_FILTER, BUILT_IN_ROUTE, Collection, readings_bytes_max};
+use super::queues::Overflow;
 use super::spelling::nearest;
+use super::table::Shape as _;
 use super::topology::Binding;
 use super::{ClientCert, Config, ConfigSource, DEFAULT_PATH, ListenerKind, drop_in_folder, is_drop_in};
 
@@ -28,6 +31,8 @@ pub fn warnings(
     super::rules::warnings(config, &mut warn);
     super::uplink::warnings(config, &mut warn);
     origins(config, &mut warn);
+    streams(config, &mut warn);
+    dead_letters(config, &mut warn);
     super::futile_keys::warnings(config, &mut warn);
     futile_bindings(config).into_iter().for_each(|(key, text)| warn(&key, text));
     for name in config.queues.named.keys() {
@@ -111,6 +116,57 @@ fn origins(config: &Config, warn: &mut dyn FnMut(&str, String)) {
             warn(&join("listener", &listener.name), text.to_owned());
         }
     }
+}
+
+/// A stream is never emptied, so one that refused messages would do so for ever.
+fn streams(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    for (name, queue) in &config.queues.named {
+        if queue.is_stream() && queue.overflow == Overflow::Reject {
+            let text = "\"reject\" has no effect on a stream, which drops its oldest messages when it is full: \
+                        write \"drop_oldest\", or use a queue";
+            warn(&join(&join("queue", name), "overflow"), text.to_owned());
+        }
+    }
+}
+
+fn dead_letters(config: &Config, warn: &mut dyn FnMut(&str, String)) {
+    const EXCHANGE: &str = "x-dead-letter-exchange";
+    for (name, queue) in config.queues.tables() {
+        let key = |key| join(&join("queue", name), key);
+
+        // What a table takes from `[queue.default]` is reported there.
+        let is_inherited =
+            config.queues.named.contains_key(name) && queue.dead_letter == config.queues.default.dead_letter;
+        let own = queue.dead_letter.as_deref().filter(|_| !is_inherited);
+        for (place, exchange) in [("dead_letter", own), ("arguments", queue.text_argument(EXCHANGE))] {
+            if let Some(text) = exchange.and_then(|exchange| undeclared_exchange(config, exchange)) {
+                warn(&key(place), text);
+            }
+        }
+
+        // A client's declaration is refused for this, but earlier releases start with such a file.
+        for argument in [EXCHANGE, "x-dead-letter-routing-key"] {
+            if queue.text_argument(argument).is_some_and(|text| text.len() > SHARED_ADDRESS_BYTES_MAX) {
+                let text = format!("{argument} is longer than 255 bytes, so no queue gets the dead letters");
+                warn(&key("arguments"), text);
+            }
+        }
+    }
+}
+
+/// The warning for a dead-letter exchange that is neither built in nor in the configuration.
+fn undeclared_exchange(config: &Config, name: &str) -> Option<String> {
+    const BUILT_IN: [&str; 6] =
+        ["amq.default", "amq.direct", "amq.fanout", "amq.headers", "amq.match", "amq.topic"];
+    let known: Vec<&str> = config.exchanges.iter().map(|one| one.name.as_str()).chain(BUILT_IN).collect();
+    if name.is_empty() || known.contains(&name) {
+        return None;
+    }
+    let hint = nearest(name, &known).map(|meant| format!("; did you mean \"{meant}\"?")).unwrap_or_default();
+    let name = excerpt(name);
+    Some(format!(
+        "no table declares the exchange \"{name}\", so dead letters are lost until a client does{hint}"
+    ))
 }
 
 fn routes(config: &Config, warn: &mut dyn FnMut(&str, String)) {

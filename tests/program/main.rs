@@ -25,6 +25,7 @@ mod manual;
 mod newcomer;
 mod parsers;
 mod polls;
+mod queue_warnings;
 mod released;
 mod reload;
 mod rules;
