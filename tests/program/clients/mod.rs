@@ -4,3 +4,4 @@ mod hostile;
 mod lifecycle;
 mod load;
 mod streams;
+mod unacknowledged;

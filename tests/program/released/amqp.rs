@@ -101,6 +101,17 @@ impl Channel {
         properties: &BasicProperties<'_>,
         body: &[u8],
     ) {
+        assert!(self.offer(exchange, routing_key, properties, body), "the message is refused");
+    }
+
+    /// Publishes, and tells whether the message is confirmed or refused.
+    pub fn offer(
+        &mut self,
+        exchange: &str,
+        routing_key: &str,
+        properties: &BasicProperties<'_>,
+        body: &[u8],
+    ) -> bool {
         let publish = basic::Publish {
             exchange: exchange.try_into().unwrap(),
             routing_key: routing_key.try_into().unwrap(),
@@ -113,7 +124,28 @@ impl Channel {
         let mut frames = Vec::new();
         encode_content(&mut frames, CHANNEL, &encoded, body, FRAME_BYTES_MAX as usize).unwrap();
         self.0.write_all(&frames).unwrap();
-        self.expect::<basic::Ack>();
+        match Method::decode(&self.read_payload()).unwrap() {
+            Method::Basic(basic::Method::Ack(_)) => true,
+            Method::Basic(basic::Method::Nack(_)) => false,
+            other => panic!("basic.publish was answered with {other:?}"),
+        }
+    }
+
+    /// Consumes without a prefetch. A thread reads until the connection ends, and acknowledges nothing.
+    pub fn consume_without_acknowledging(mut self, queue: &str) {
+        let consume = basic::Consume {
+            queue,
+            consumer_tag: "holder",
+            no_local: false,
+            no_ack: false,
+            exclusive: false,
+            no_wait: false,
+            arguments: FieldTable::EMPTY,
+        };
+        self.send(CHANNEL, &consume);
+        self.expect::<basic::ConsumeOk<'_>>();
+        self.0.set_read_timeout(None).unwrap();
+        std::thread::spawn(move || std::io::copy(&mut self.0, &mut std::io::sink()));
     }
 
     /// Takes the next message of `queue` and acknowledges it.
