@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, clippy::cast_possible_truncation, clippy::print_stdout, reason = "test code")]
 #![allow(clippy::disallowed_methods, reason = "the length of a run comes from the environment")]
 
+mod cases;
 mod costs;
 mod inspection;
 mod merges;
+mod model;
 mod property;
 mod rules;
 mod sessions;

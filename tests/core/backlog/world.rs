@@ -8,15 +8,29 @@ use gatewayd_base::ids::{ChunkNumber, ConnectionId, RowKey};
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{
-    BacklogRequest, Broker, Credit, CreditPool, Delivery, Envelope, Event, ExchangeIndex, Outlet, Overflow,
-    Policy, QueueBounds, QueueIndex, QueueOptions, QueueSettings, Recovered, Replay, SessionTerms,
-    SubscribeOptions, Subscriber,
+    BacklogRequest, BindingArguments, Broker, Credit, CreditPool, Delivery, Envelope, Event, ExchangeIndex,
+    Outlet, Overflow, Policy, QueueBounds, QueueIndex, QueueOptions, QueueSettings, ReadRules, Recovered,
+    Replay, SessionTerms, SubscribeOptions, Subscriber, Target,
 };
 use gatewayd_store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
 use gatewayd_store::{Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::SimDisk;
 
 pub const ME: ConnectionId = ConnectionId(7);
+pub const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
+/// Bounds that no test reaches.
+pub const ROOMY: QueueBounds =
+    QueueBounds { messages_max: 1_000_000, bytes_max: 1 << 30, overflow: Overflow::DropOldest };
+
+/// Read rules by which every user may read `open/#` only.
+#[derive(Debug)]
+pub struct OpenOnly;
+
+impl ReadRules for OpenOnly {
+    fn may_receive(&self, _: Option<&str>, message: &Message) -> bool {
+        message.address.starts_with("open/")
+    }
+}
 
 pub fn options() -> StoreOptions {
     StoreOptions {
@@ -57,15 +71,24 @@ impl World {
     }
 
     pub fn with(seed: u64, options: StoreOptions, change: impl FnOnce(&mut QueueBounds)) -> Self {
-        let mut bounds =
-            QueueBounds { messages_max: 1_000_000, bytes_max: 1 << 30, overflow: Overflow::DropOldest };
+        let mut bounds = ROOMY;
         change(&mut bounds);
-        let now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
-        Self::start(SimDisk::new(seed), now, bounds, options).unwrap()
+        Self::start(SimDisk::new(seed), START, bounds, options).unwrap()
     }
 
     /// `None` when the power went meanwhile.
     pub fn start(disk: SimDisk, now: Now, bounds: QueueBounds, options: StoreOptions) -> Option<Self> {
+        Self::start_with(disk, now, bounds, options, |_| {})
+    }
+
+    /// [`World::start`] with a changed policy, which holds for the recovery too.
+    pub fn start_with(
+        disk: SimDisk,
+        now: Now,
+        bounds: QueueBounds,
+        options: StoreOptions,
+        change: impl FnOnce(&mut Policy),
+    ) -> Option<Self> {
         let opened = Store::open(disk.disk(), options.clone());
         let Ok((mut store, found)) = opened else {
             assert!(disk.power_is_off(), "{:?}", opened.err());
@@ -93,7 +116,7 @@ impl World {
             }
         }
         let usage = store.usage();
-        let policy = Policy {
+        let mut policy = Policy {
             session_bounds: bounds,
             named_bounds: Vec::new(),
             queue_bounds: bounds,
@@ -110,6 +133,7 @@ impl World {
             flash_bytes_per_day: None,
             memory_max: 1 << 24,
         };
+        change(&mut policy);
         let (broker, summary) = recovered.finish(policy.clone(), 1, now, found.last_batch, found.boot);
         assert_eq!(summary.unreadable, 0);
         let outlet = Outlet::default();
@@ -225,6 +249,11 @@ impl World {
         }
         let options = QueueOptions { durable: true, settings, ..QueueOptions::default() };
         self.broker.create_queue(self.now, name, options, ME).unwrap().0
+    }
+
+    pub fn bind(&mut self, exchange: &str, queue: QueueIndex, key: &str) {
+        let exchange = self.broker.exchange(exchange).unwrap();
+        self.broker.bind(self.now, exchange, Target::Queue(queue), key, BindingArguments::default()).unwrap();
     }
 
     pub fn message(&self, address: &str, body: String, assurance: Assurance) -> Message {
