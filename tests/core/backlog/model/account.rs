@@ -138,6 +138,14 @@ impl Account {
         self.open.values().map(|open| open.item)
     }
 
+    /// The messages that were delivered before, and that no client has now.
+    pub fn repeats(&self) -> impl Iterator<Item = Item> {
+        self.open
+            .values()
+            .filter(|open| open.last.is_some() && !open.is_held && !open.is_rejected)
+            .map(|open| open.item)
+    }
+
     /// Once all is drained: checks the receipts, and returns how many messages they leave unexplained.
     pub fn close(&self, epoch: u64, lost: u64, expired: u64) -> Outcome<u64> {
         let missing = self.open.len() as u64;

@@ -212,11 +212,23 @@ impl<'a> Driver<'a> {
     }
 
     fn pass(&mut self, epochs: u64) -> Outcome {
+        // What waits for room in a full store may go on a moment later, which is still in this epoch.
+        self.step(PAUSE)?;
         let time = self.advance(epochs);
         self.step(time)
     }
 
     fn publish_run(&mut self, like: Item, count: usize, burst: usize) -> Outcome {
+        // Messages that come while a drop waits for a read count as having come together. That shows only where a
+        // later one can become the head, which `x-max-length` drops.
+        let drops_by_priority = |Subject { plan, .. }: &Subject| {
+            plan.topic == like.topic
+                && plan.priority_max > 0
+                && !plan.rejects()
+                && plan.ready_max.or(plan.ready_bytes_max).is_some()
+        };
+        let burst = if self.model.subjects.iter().any(drops_by_priority) { 1 } else { burst };
+
         for published in 1..=count {
             let first_epoch = self.model.epoch;
             while self.is_late() || like.is_persistent() && !self.await_room(PATIENCE)? {

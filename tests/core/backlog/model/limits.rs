@@ -8,6 +8,7 @@ use gatewayd_broker::{LossReason, Policy};
 use super::failure::{Outcome, ensure};
 use super::item::Item;
 use super::reference::Input;
+use super::scenario::Role;
 use super::subject::Subject;
 
 /// The memory that a message or a delivery takes beside its bytes, roughly.
@@ -77,8 +78,11 @@ impl Load {
 /// Whether so much is in flight to connected consumers that a queue may keep back further deliveries.
 pub fn may_withhold(subjects: &[Subject], items: &[Item], policy: &Policy) -> bool {
     let (mut flash_bytes, mut memory_bytes) = (0, 0);
-    for seen in subjects.iter().flat_map(|subject| &subject.held) {
-        let item = &items[seen.number];
+    let held = subjects.iter().flat_map(|subject| &subject.held).map(|seen| items[seen.number]);
+    // A session that comes back with a smaller window has more in flight than its client has been sent again.
+    let sessions =
+        subjects.iter().filter(|subject| subject.plan.role != Role::Named && !subject.held.is_empty());
+    for item in held.chain(sessions.flat_map(|subject| subject.account.repeats())) {
         memory_bytes += MEMORY_OVERHEAD_BYTES;
         if item.is_persistent() {
             flash_bytes += item.charge();

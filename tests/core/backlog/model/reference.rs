@@ -340,7 +340,7 @@ impl Reference {
 
     /// The declared limits drop the head, and come before the operator's bounds.
     fn trim(&mut self) {
-        while !self.plan.rejects() && self.is_too_long(0, 0) {
+        while self.must_drop(|queue| queue.is_too_long(0, 0)) {
             let entry = self.remove(self.head().unwrap());
             self.die(entry, DeathReason::QueueFull);
         }
@@ -349,13 +349,23 @@ impl Reference {
 
     /// The operator's bounds drop the oldest of any priority.
     fn keep_bounds(&mut self) {
-        while !self.plan.rejects()
-            && self.is_over(0, 0)
+        while self.must_drop(|queue| queue.is_over(0, 0))
             && let Some(place) = self.oldest()
         {
             let entry = self.remove(place);
             self.die(entry, DeathReason::QueueFull);
         }
+    }
+
+    /// The expired messages of a named queue make room before any that is still good.
+    fn must_drop(&mut self, is_over: impl Fn(&Self) -> bool) -> bool {
+        if self.plan.rejects() || !is_over(self) {
+            return false;
+        }
+        if self.is_named() {
+            self.expire();
+        }
+        is_over(self)
     }
 
     fn die(&mut self, entry: Entry, reason: DeathReason) {
