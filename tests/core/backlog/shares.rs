@@ -343,15 +343,32 @@ fn chunks_of_a_share_that_nobody_takes_are_passed_by() {
     assert_eq!(take_all(&mut world, a), in_order(400));
 }
 
-/// A clean start says what it costs others.
 #[test]
-fn cold_messages_of_a_share_leave_a_receipt_when_their_session_ends() {
+fn a_clean_start_of_the_last_member_discards_cold_messages_like_others() {
     let mut world = World::new(34);
     away_for_long(&mut world, 1_000);
     open(&mut world, "a", true, A, 10);
     world.settle();
-    let lost: u64 = world.broker.loss_receipts().map(|receipt| receipt.messages).sum();
     let counters = world.broker.status().counters;
-    assert!(lost > 500 && counters.lost == lost, "{lost} of {}", counters.lost);
-    assert_eq!(lost + counters.discarded, 1_000);
+    assert_eq!((counters.lost, counters.discarded), (0, 1_000));
+}
+
+#[test]
+fn cold_messages_of_an_ended_member_reach_the_other_across_a_cut() {
+    for reads in 0..4 {
+        let mut world = World::new(35);
+        away_for_long(&mut world, 1_000);
+        away(&mut world, "b");
+        open(&mut world, "a", true, A, 10);
+        (0..reads).for_each(|_| _ = world.serve().unwrap());
+        world.keep().unwrap();
+        world.restart();
+
+        let listed: Vec<_> = world.broker.queue_status().map(|queue| queue.name).collect();
+        assert_eq!(listed, ["b".into()]);
+        world.settle();
+        let b = open(&mut world, "b", false, B, 50);
+        assert_eq!(take_all(&mut world, b), in_order(1_000), "after {reads} reads");
+        assert_eq!(world.broker.loss_receipts().count(), 0);
+    }
 }

@@ -192,7 +192,7 @@ fn rows_that_were_read_for_an_expiry_cost_no_message() {
     world.declare("other", QueueSettings::default());
     world.pass(TIME_TO_LIVE);
     while world.serve().unwrap() {}
-    assert!(world.broker.status().memory_bytes > MEMORY_MAX);
+    assert!(world.broker.status().memory_bytes <= MEMORY_MAX);
     world.send("other", body(0, 10));
     for queue in queues {
         assert_eq!(world.drain(queue), ["0"]);

@@ -47,6 +47,20 @@ fn drain(world: &mut World) -> Vec<u32> {
     }
 }
 
+const GREEDY: u32 = 15;
+
+/// Offers 1.5 MB to clients that never acknowledge. One alone would be slowed down, but each gets its first message.
+fn hold_all_memory(world: &mut World) {
+    world.send("feed", "CONNECT client=feed version=5");
+    for id in 1..=GREEDY {
+        let name = format!("greedy{id}");
+        world.send(&name, &format!("CONNECT client={name}"));
+        world.send(&name, &format!("SUBSCRIBE id=1 filter=big/{id} qos=1"));
+        world.send("feed", &format!("PUBLISH topic=big/{id} qos=1 id={id} payload=x*100000"));
+    }
+    assert!(world.gateway.broker().status().memory_bytes < 1_200_000, "the last ones are refused");
+}
+
 #[test]
 fn settled_bodies_leave_memory_whether_they_were_written_or_not() {
     for written in [true, false] {
@@ -69,11 +83,7 @@ fn settled_bodies_leave_memory_whether_they_were_written_or_not() {
 #[test]
 fn a_small_queue_does_not_pay_for_a_consumer_that_never_acknowledges() {
     let mut world = world(|setup| setup.config.limits.memory_max = 1 << 20);
-    world.send("greedy", "CONNECT client=greedy");
-    world.send("greedy", "SUBSCRIBE id=1 filter=big qos=1");
-    for id in 1..=15 {
-        world.send("pub", &format!("PUBLISH topic=big qos=1 id={id} payload=x*100000"));
-    }
+    hold_all_memory(&mut world);
     publish(&mut world, 1..=5, 10);
     assert!(world.gateway.status(world.now).warnings.concat().contains("memory_max"));
     assert_eq!(drain(&mut world), [1, 2, 3, 4, 5]);
@@ -131,11 +141,7 @@ fn a_message_for_which_memory_has_no_room_is_not_acknowledged() {
         (5, 2, Some("PUBREC id=7 code=0x97")),
     ] {
         let mut world = world(|setup| setup.config.limits.memory_max = 1 << 20);
-        world.send("greedy", "CONNECT client=greedy");
-        world.send("greedy", "SUBSCRIBE id=1 filter=big qos=1");
-        for id in 1..=15 {
-            world.send("pub", &format!("PUBLISH topic=big qos=1 id={id} payload=x*100000"));
-        }
+        hold_all_memory(&mut world);
         let try_as = |world: &mut World, name: &str| {
             world.send(name, &format!("CONNECT client=sensor clean=0 version={version}"));
             world.lines();
@@ -143,7 +149,7 @@ fn a_message_for_which_memory_has_no_room_is_not_acknowledged() {
             world.lines_of(name).into_iter().find(|line| line.starts_with("PUB"))
         };
         assert_eq!(try_as(&mut world, "first").as_deref(), refusal);
-        world.send("greedy", "DISCONNECT");
+        (1..=GREEDY).for_each(|id| world.send(&format!("greedy{id}"), "DISCONNECT"));
         assert!(try_as(&mut world, "again").is_some_and(|line| line.ends_with("id=7")));
         assert_eq!(drain(&mut world), [7]);
     }
