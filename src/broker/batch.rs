@@ -9,7 +9,6 @@ use super::context::receipt::Losses;
 use super::ledger::rows::RecordKey;
 use super::ledger::view::{DurableQueue, LedgerView};
 use super::named::records::{BindingRecord, ExchangeRecord, QueueRecord, RecordedTarget};
-use super::queue::cold::put_cold_record;
 use super::queue::named::NamedKind;
 use super::queue::table::Queues;
 use super::routing::exchange::{Exchanges, Target};
@@ -92,10 +91,7 @@ impl LedgerView for BrokerView<'_> {
                 put_adopted(&mut out, self.backlog);
                 Some(out)
             }
-            RecordKey::Cold(id) => {
-                let queue = self.queues.by_id(id)?;
-                put_cold_record(queue.cold.as_ref()?)
-            }
+            RecordKey::Cold(id) => self.queues.by_id(id)?.waiting.cold_record(),
         }
     }
 

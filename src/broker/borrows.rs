@@ -10,6 +10,7 @@ use super::Broker;
 use super::backlog::BacklogContext;
 use super::backlog::gauges::Gauges;
 use super::context::QueueContext;
+use super::context::usage::Usage;
 use super::named::NamedContext;
 use super::queue::Queue;
 use super::queue::table::Queues;
@@ -27,6 +28,7 @@ macro_rules! queue_context {
             memory: &$broker.memory,
             ledger: &mut $broker.ledger,
             backlog: &mut $broker.backlog,
+            in_flight: &mut $broker.in_flight,
             losses: &mut $broker.losses,
             counters: &mut $broker.counters,
             events: &mut $broker.events,
@@ -87,14 +89,14 @@ impl Broker {
     }
 
     #[inline]
+    pub(super) fn usage(&self) -> Usage<'_> {
+        let Self { policy, memory, ledger, backlog, in_flight, .. } = self;
+        Usage { policy, memory, ledger, backlog, in_flight }
+    }
+
+    #[inline]
     pub(super) fn gauges(&self) -> Gauges<'_> {
-        Gauges {
-            backlog: &self.backlog,
-            ledger: &self.ledger,
-            queues: &self.queues,
-            policy: &self.policy,
-            memory: &self.memory,
-        }
+        Gauges { usage: self.usage(), queues: &self.queues }
     }
 
     pub(super) fn in_sessions<T>(&mut self, now: Now, act: impl FnOnce(&mut SessionContext<'_>) -> T) -> T {

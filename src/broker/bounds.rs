@@ -45,9 +45,10 @@ impl Broker {
             let changed = queue.bounds != bounds;
             queue.bounds = bounds;
             if changed && bounds.overflow == Overflow::DropOldest {
-                self.with_queue(now, index, Queue::apply_bounds);
+                self.with_queue(now, index, Queue::keep_bounds);
             }
         }
+        self.backlog.rejecting_bytes.take();
         self.route_dead_letters(now);
     }
 
@@ -59,9 +60,8 @@ impl Broker {
 
     /// Makes room after `newest` was routed. Answers how many of its own copies had to go.
     #[inline]
-    pub(super) fn keep_common_bounds(&mut self, now: Now, newest: &Rc<Held>) -> usize {
-        let is_over = self.ledger.bytes_to_keep() > self.policy.flash_quota_bytes
-            || self.memory.get() > self.policy.memory_max;
-        if is_over { self.backlog_context(now).keep_common_bounds(newest) } else { 0 }
+    pub(super) fn keep_common_bounds(&mut self, now: Now, newest: Option<&Rc<Held>>) -> usize {
+        let is_tight = self.usage().is_window_nearly_full() || self.usage().is_memory_nearly_full();
+        if is_tight { self.backlog_context(now).keep_common_bounds(newest) } else { 0 }
     }
 }

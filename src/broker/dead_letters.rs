@@ -14,6 +14,7 @@ use super::insight::trace::TraceStep;
 use super::ledger::held::Held;
 use super::queue::entry::Entry;
 use super::queue::exits::EXPIRED_MAX;
+use super::queue::{Crowding, Queue};
 use super::routing::Envelope;
 use super::routing::exchange::ExchangeIndex;
 use super::terms::counters::LossReason;
@@ -46,6 +47,7 @@ impl Broker {
     #[inline(never)]
     fn drain_dead_letters(&mut self, now: Now) {
         while let Some(dead) = self.agenda.dead_letters.pop_front() {
+            self.agenda.dead_letter_bytes -= dead.stored_bytes();
             let PendingDeadLetter { mut message, from, avoid, .. } = dead;
             let Some(exchange) = self.routing.exchanges.find(&dead.exchange) else {
                 self.lose_unrouted(now, &Held::new(message, &self.memory), &from);
@@ -60,7 +62,8 @@ impl Broker {
     /// first. If none of them finds a place, the later ones have their turn, some at each attempt.
     pub(super) fn forward_kept_dead(&mut self, now: Now, index: QueueIndex) {
         let Some(named) = self.queues.named_mut(index).filter(|named| !named.dead.is_empty()) else { return };
-        if named.forward_at <= now.mono {
+        if named.forward_at <= now.mono || named.is_forward_postponed {
+            named.is_forward_postponed = false;
             let is_stuck = self.offer_dead(now, index, 0) == 0 && self.offer_later_dead(now, index) == 0;
             let Some(named) = self.queues.named_mut(index) else { return };
             named.forward_at = match (named.dead.is_empty(), is_stuck) {
@@ -72,6 +75,7 @@ impl Broker {
         self.with_queue(now, index, |queue, context| {
             queue.set_timer(queue.named().map_or(NEVER, |named| named.forward_at), context.agenda);
             queue.dispatch_named(context);
+            queue.set_front_timer(context);
         });
     }
 
@@ -110,21 +114,24 @@ impl Broker {
     /// or one of them is full.
     fn forward(&mut self, now: Now, index: QueueIndex, tag: u64, reason: DeathReason) -> Option<()> {
         let (queues, context) = self.queue_context(now);
-        let queue = queues.get(index)?;
-        let entry = &queue.in_flight.get(queue.find_unsettled(tag)?)?.entry;
-        let dead = queue.dead_letter_of(&context, entry, reason);
+        let queue = queues
+            .get(index)
+            .filter(|queue| queue.named().is_some_and(|named| !named.is_forward_postponed))?;
+        let entry = queue.in_flight.get(queue.find_unsettled(tag)?)?.entry.clone();
+        let dead = queue.dead_letter_of(&context, &entry, reason);
         let is_routed = dead.is_some();
         if let Some(dead) = dead {
-            self.route_whole(now, dead)?;
+            self.route_whole(now, dead, index, &entry)?;
         }
         self.with_queue(now, index, |queue, context| {
-            let Some(kept) = queue.find_unsettled(tag).and_then(|at| queue.take_in_flight(at)) else {
+            let Some(kept) =
+                queue.find_unsettled(tag).and_then(|at| queue.take_in_flight(context.in_flight, at))
+            else {
                 return;
             };
             if is_routed {
                 context.counters.dead_lettered += 1;
-                context.trace(TraceStep::Dropped, &queue.name, &kept.entry.held, "dead_lettered");
-                queue.abandon(context, &kept.entry);
+                queue.settle_dead(context, &kept.entry);
             } else {
                 queue.lose(context, &kept.entry, LossReason::Unrouted);
             }
@@ -133,8 +140,14 @@ impl Broker {
     }
 
     /// Routes a dead letter if it has queues and all of them have room, so that another attempt gives none of them
-    /// a second copy.
-    fn route_whole(&mut self, now: Now, dead: PendingDeadLetter) -> Option<()> {
+    /// a second copy. It was made of `entry` of the queue at `index`.
+    fn route_whole(
+        &mut self,
+        now: Now,
+        dead: PendingDeadLetter,
+        index: QueueIndex,
+        entry: &Entry,
+    ) -> Option<()> {
         let PendingDeadLetter { mut message, exchange, from, avoid } = dead;
         let exchange = self.routing.exchanges.find(&exchange)?;
         message.exchange = self.exchange_of(exchange);
@@ -143,14 +156,23 @@ impl Broker {
         let also: Vec<_> = held.message.annotations.iter().flat_map(|a| a.further()).cloned().collect();
         let envelope = Envelope { also: &also, ..Envelope::to(exchange) };
         let matches = self.match_queues(&held.message, &envelope);
-        let charge = Entry::new(Rc::clone(&held), held.message.assurance).charge();
+        // The body of a stub is read only when the dead letter has a place.
+        let charge = (held.charge() + entry.held.charge() - entry.held.message.charge()) as u64;
         let mut queues = matches.iter().filter_map(|found| self.queues.get(found.queue));
-        let is_full =
-            queues.any(|queue| queue.bounds.overflow == Overflow::Reject && queue.would_overflow(charge));
+        let lacks_room = |queue: &Queue| {
+            let is_crowded = || self.queues.crowding(queue.index, charge, self.usage()) == Crowding::Full;
+            queue.bounds.overflow == Overflow::Reject && (queue.would_overflow(charge) || is_crowded())
+        };
+        let has_place = !matches.is_empty() && !queues.any(lacks_room);
         self.routing.matches = matches;
-        if is_full {
+        if !has_place {
             return None;
         }
+        if self.with_queue(now, index, |queue, context| queue.must_postpone(context, entry))? {
+            self.queues.named_mut(index)?.is_forward_postponed = true;
+            return None;
+        }
+
         let outcome = self.route(now, &held, &envelope, &avoid);
         self.ledger.request_commit_soon(now.mono);
         (outcome.queues > 0 && !outcome.refused).then_some(())
@@ -167,10 +189,14 @@ impl Broker {
     /// Routes the messages that an exchange held back and whose time has come, as if they came now.
     pub(super) fn route_due(&mut self, now: Now, index: QueueIndex, exchange: ExchangeIndex) {
         for _ in 0..EXPIRED_MAX {
-            let Some(queue) = self.queues.live_mut(index) else { return };
-            let due = queue.role.sure_named().and_then(|named| named.pop_expired(&mut queue.ready, now.mono));
-            let Some(entry) = due else { break };
-            queue.discharge(&entry);
+            let (queues, mut context) = self.queue_context(now);
+            let Some(queue) = queues.live_mut(index) else { return };
+            let Some(due) = queue.waiting.expired_front(now.mono) else { break };
+            if context.must_await_room(index, &queue.waiting.get(due).held) {
+                return;
+            }
+
+            let Some(entry) = queue.take(due) else { break };
             let mut message = entry.held.message.clone();
             if let Some(annotations) = &mut message.annotations {
                 annotations.delay_ms = None;
@@ -180,6 +206,7 @@ impl Broker {
             // No consumer has acknowledged the message, and its new copies are only in the open batch.
             self.with_queue(now, index, |queue, context| queue.abandon(context, &entry));
         }
+        self.with_queue(now, index, Queue::set_front_timer);
     }
 
     /// Routes a message that no publisher waits for. A queue that refuses it gets a loss receipt; if no queue

@@ -94,7 +94,7 @@ impl Broker {
         let by = Match { queue, options, share: 0 };
         let order = self.routing.publish_number;
         self.with_queue(now, queue, |queue, context| queue.offer_session(context, &held, &by, order));
-        self.keep_common_bounds(now, &held);
+        self.keep_common_bounds(now, Some(&held));
         self.route_dead_letters(now);
     }
 }

@@ -58,6 +58,7 @@ use context::agenda::Agenda;
 use context::ages::Ages;
 use context::chunks::Backlog;
 use context::receipt::Losses;
+use context::usage::InFlightTotals;
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::Timeline;
@@ -75,6 +76,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
+pub use calls::consumers::Polling;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};
@@ -134,6 +136,7 @@ pub struct Broker {
     ledger: Ledger,
     backlog: Backlog,
     peeks: Peeks,
+    in_flight: InFlightTotals,
     events: VecDeque<Event>,
     counters: Counters,
     traffic: Traffic,
@@ -152,6 +155,7 @@ impl Broker {
         Self {
             backlog,
             peeks: Peeks::default(),
+            in_flight: InFlightTotals::default(),
             policy,
             queues: Queues::new(seed),
             routing: Routing::new(seed),
@@ -300,6 +304,7 @@ impl Broker {
             self.with_queue(now, step.queue, |queue, context| queue.step_kept(context, step.tag));
         }
         self.show_kept_messages(now);
+        self.backlog_context(now).use_room();
         self.route_dead_letters(now);
     }
 

@@ -11,15 +11,17 @@ use gatewayd_base::time::{Mono, Now};
 use super::Broker;
 use super::context::QueueContext;
 use super::context::event::{Event, Published, Routed};
-use super::ledger::Urgency;
+use super::context::usage::Usage;
 use super::ledger::gate::Gate;
-use super::ledger::held::{Held, RETAINED};
-use super::queue::entry::expiry;
+use super::ledger::held::{Held, RETAINED, Stage};
+use super::ledger::{Urgency, stored_bytes_of};
+use super::queue::entry::{Entry, expiry};
 use super::queue::table::Queues;
 use super::queue::{Crowding, Offered, Queue, Visit};
 use super::routing::exchange::{ExchangeIndex, Hit, exchange_of, share_number};
 use super::routing::{Envelope, Match};
 use super::terms::client::Client;
+use super::terms::counters::LossReason;
 use super::terms::queue::{Overflow, QueueIndex, QueueKind};
 use super::terms::source::Source;
 
@@ -156,6 +158,8 @@ impl Broker {
         let mut queues = matches.len();
         self.counters.searched += queues as u64;
         let order = self.routing.publish_number;
+        let mut dropped = 0;
+        let is_tight = self.usage().is_tight(held.charge(), queues);
         let (mut table, mut context) = self.queue_context(now);
         for by in &matches {
             let Some(queue) = table.live_mut(by.queue) else { continue };
@@ -169,6 +173,10 @@ impl Broker {
                 table = new_table;
                 context = new_context;
                 offered
+            } else if is_tight && let Some(reason) = queue.lacks_shared_room(context.usage(), held, by) {
+                queue.lose_newcomer(&mut context, Entry::new(Rc::clone(held), Assurance::AtMostOnce), reason);
+                queue.entered = queue.entered.wrapping_add(1);
+                Some(Offered::NoRoom)
             } else if queue.bounds.overflow == Overflow::Reject {
                 offer_rejecting(table, &mut context, held, by, order, &mut refused)
             } else {
@@ -182,11 +190,17 @@ impl Broker {
                     refused = true;
                     refused_by = Some(by.queue);
                 }
+                Some(Offered::NoRoom) => {
+                    // The publisher's answer waits for the receipt.
+                    context.ledger.dropped(held);
+                    elision = Elision::Unlikely;
+                    dropped += 1;
+                }
                 None => queues -= 1,
             }
         }
         self.routing.matches = matches;
-        let dropped = self.keep_common_bounds(now, held);
+        dropped += self.keep_common_bounds(now, Some(held));
         // A refusal frees the identifier of an exactly-once publish, so a repeat would reach its other takers
         // twice.
         let crowded_out = dropped > 0
@@ -393,6 +407,42 @@ impl Queue {
             QueueKind::Collection => self.dispatch_collection(context),
         }
     }
+
+    /// Runs the rules that may have stopped for a read or for room. Limits come first: their messages would have
+    /// been dropped already if they had been in memory.
+    pub fn resume(&mut self, context: &mut QueueContext<'_>) {
+        self.continue_dying(context);
+        if !std::mem::take(&mut self.delivers_first) {
+            self.keep_bounds(context);
+        }
+        self.dispatch(context);
+        self.keep_bounds(context);
+        self.expire_heads_due_now(context);
+        self.set_front_timer(context);
+    }
+
+    /// The shared limit that has no room for this queue's copy of a message, whatever could be dropped for it.
+    #[cold]
+    fn lacks_shared_room(&self, usage: Usage<'_>, held: &Held, by: &Match) -> Option<LossReason> {
+        let is_stream = self.log().is_some();
+        let assurance = match self.kind() {
+            QueueKind::Session => held.message.assurance.min(by.options.assurance_max),
+            QueueKind::Named => held.message.assurance,
+            // Readings have their own part of the window, and their own bound.
+            QueueKind::Collection => return None,
+        };
+        let is_kept = assurance != Assurance::AtMostOnce;
+
+        if is_stream || self.durable && is_kept {
+            // The queues of a fan-out share one row, but a stream writes its own.
+            let needs_row = is_stream || held.stage.get() == Stage::Memory || held.is_settled();
+            let bytes = if needs_row { stored_bytes_of(held) } else { 0 };
+            let is_admitted = usage.window_admits(bytes, self.in_flight_bytes.min(self.window_bytes()));
+            return (!is_admitted).then_some(LossReason::FlashQuota);
+        }
+        let may_be_held = is_kept || self.kind() == QueueKind::Named;
+        (may_be_held && !usage.memory_admits(held.charge() as u64)).then_some(LossReason::MemoryBound)
+    }
 }
 
 /// Offers a copy to a queue that rejects, whose room depends on all such queues. A named queue decides
@@ -408,10 +458,9 @@ fn offer_rejecting(
     refused: &mut bool,
 ) -> Option<Offered> {
     let kind = table.live(by.queue)?.kind();
-    let policy = context.policy;
-    let memory = context.memory;
+
     let crowding = if kind == QueueKind::Named {
-        table.crowding(by.queue, held.charge() as u64, policy, memory.get())
+        table.crowding(by.queue, held.charge() as u64, context.usage())
     } else {
         Crowding::None
     };
@@ -419,7 +468,7 @@ fn offer_rejecting(
     if kind == QueueKind::Session
         && held.message.assurance.min(by.options.assurance_max) != Assurance::AtMostOnce
     {
-        let crowding = table.crowding(by.queue, 0, policy, memory.get());
+        let crowding = table.crowding(by.queue, 0, context.usage());
         *refused |= table.live_mut(by.queue)?.refuse_newest(context, crowding);
     }
     offered

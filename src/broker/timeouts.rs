@@ -8,8 +8,8 @@ use gatewayd_base::time::{Mono, Now, earliest};
 use super::Broker;
 use super::context::event::Event;
 use super::mutation::{Mutation, is_injected};
-use super::queue::Queue;
 use super::queue::named::NamedKind;
+use super::queue::{Ending, Queue};
 use super::terms::client::Settlement;
 use super::terms::queue::{NEVER, QueueIndex};
 
@@ -26,7 +26,7 @@ impl Broker {
             self.retained.next_expiry(),
             self.timekeeping_deadline(),
             self.gauges().backlog_deadline(),
-            (!self.sessions.replays.is_empty() || self.may_sweep()).then_some(Mono::ZERO),
+            self.has_work_now().then_some(Mono::ZERO),
         ])
     }
 
@@ -43,12 +43,19 @@ impl Broker {
         self.repeat_for_a_step(now, Self::expire_retained);
         self.repeat_for_a_step(now, Self::settle_deferred);
         self.repeat_for_a_step(now, Self::follow_timer);
+        if self.has_throttle_ended() {
+            self.agenda.to_resume.append(&mut self.agenda.throttled);
+        }
+        self.repeat_for_a_step(now, Self::resume_next);
         self.backlog_context(now).poll_backlog();
         self.session_context(now).continue_replay();
         if self.may_sweep() {
             self.named_context(now).sweep_bindings();
         }
         self.route_dead_letters(now);
+        if self.usage().needs_checkpoint() {
+            self.ledger.delete_dead_rows();
+        }
         self.save_time_if_due(now);
     }
 
@@ -61,6 +68,17 @@ impl Broker {
 
     fn may_sweep(&self) -> bool {
         self.routing.has_leftovers() && self.pending_records() < limits::PENDING_RECORDS_MAX
+    }
+
+    fn has_work_now(&self) -> bool {
+        !self.sessions.replays.is_empty()
+            || self.may_sweep()
+            || self.has_throttle_ended()
+            || self.usage().needs_checkpoint() && !self.ledger.awaits_checkpoint()
+    }
+
+    fn has_throttle_ended(&self) -> bool {
+        !self.agenda.throttled.is_empty() && self.usage().allows_delivery(u64::MAX)
     }
 
     /// Does `task` until it finds nothing due, or the work of a step is used up.
@@ -95,6 +113,43 @@ impl Broker {
         Some(())
     }
 
+    fn resume_next(&mut self, now: Now) -> Option<()> {
+        let index = self.agenda.to_resume.pop_first()?;
+        self.resume_queue(now, index);
+        Some(())
+    }
+
+    /// Runs all rules of a queue again, since one of them has stopped for a read or for room. The queue may be gone.
+    pub(super) fn resume_queue(&mut self, now: Now, index: QueueIndex) {
+        if self.queue(index).is_some_and(|queue| queue.session().is_some())
+            && !is_injected(Mutation::KeepExpired)
+        {
+            self.with_queue(now, index, Queue::expire_waiting);
+        }
+        self.resume_fronts(now, index);
+    }
+
+    /// [`Broker::resume_queue`] without the search through a whole session for expired messages.
+    pub(super) fn resume_fronts(&mut self, now: Now, index: QueueIndex) {
+        let Some(queue) = self.queue(index) else { return };
+        match queue.named().map(|named| &named.kind) {
+            Some(NamedKind::Stream(_)) => return,
+            None if queue.collection().is_some() => return,
+            Some(&NamedKind::Delay(exchange)) => self.route_due(now, index, exchange),
+            Some(NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Reader(_)) => {
+                self.with_queue(now, index, Queue::resume);
+                self.forward_kept_dead(now, index);
+            }
+            None => {
+                self.session_context(now).resume_replays(index);
+                self.with_queue(now, index, Queue::resume);
+                self.session_context(now).resume_share_moves(index);
+            }
+        }
+        self.route_dead_letters(now);
+        self.keep_common_bounds(now, None);
+    }
+
     fn handle_queue_timer(&mut self, now: Now, index: QueueIndex) {
         let (queues, mut context) = self.queue_context(now);
         let Some(queue) = queues.live_mut(index) else { return };
@@ -102,22 +157,21 @@ impl Broker {
         let Some(named) = queue.named() else {
             if !is_injected(Mutation::KeepExpired) {
                 queue.expire_waiting(&mut context);
-                queue.sift_expired(&mut context);
             }
             return;
         };
         match named.kind {
             NamedKind::Stream(_) => return queue.retain(&mut context),
             _ if named.unused_until() <= now.mono => {
-                self.named_context(now).end_queue(index);
+                self.named_context(now).end_as(index, Ending::Expired);
                 return;
             }
-            NamedKind::Delay(exchange) => self.route_due(now, index, exchange),
+            NamedKind::Delay(exchange) => return self.route_due(now, index, exchange),
             NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Reader(_) => {
                 queue.expire_heads_due_now(&mut context)
             }
         }
-        self.with_queue(now, index, Queue::await_expiry);
+        self.with_queue(now, index, Queue::set_front_timer);
         self.take_back_overdue(now, index);
         self.forward_kept_dead(now, index);
     }

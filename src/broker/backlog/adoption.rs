@@ -1,28 +1,31 @@
 //! Adoption: a chunk that has reached flash replaces its rows in their queues, unless a row changed since it
 //! was planned.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::ids::{ChunkNumber, RowKey};
-use gatewayd_base::invariant::Sure;
-use gatewayd_base::time::Mono;
 
 use super::BacklogContext;
-use super::plan::may_move;
 use crate::context::chunks::MovingChunk;
 use crate::ledger::Urgency;
-use crate::ledger::held::Stage;
+use crate::ledger::excerpt::Excerpt;
+use crate::ledger::held::{Held, Stage, TAKER_CONNECTED, Taker};
 use crate::ledger::rows::RecordKey;
 use crate::ledger::summary::Chunk;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::Queue;
-use crate::queue::cold::{ChunkRef, PositionCursor, RegionPosition};
-use crate::queue::cold_returns::{expiry_at, is_redelivered};
-use crate::queue::entry::Entry;
+use crate::queue::waiting::{ChunkRef, Movable, expiry_at};
 use crate::terms::queue::{NEVER, QueueIndex};
+
+/// What a queue keeps of the rows of an adopted chunk.
+#[derive(Clone, Copy)]
+enum Form {
+    Part,
+    Stubs,
+}
 
 impl BacklogContext<'_> {
     /// Adopts the chunks that the store has written, each with its charge.
@@ -53,101 +56,105 @@ impl BacklogContext<'_> {
         let now = self.context.now;
         let chunk_of_row = chunk_of_row(&moving);
         let involved = rows_by_queue(&moving);
-        // A row that was handed out and returned since the plan has other flags than its chunk.
-        let mut waiting: BTreeMap<(usize, QueueIndex, u8), usize> = BTreeMap::new();
-        for (index, rows) in &involved {
-            let Some(queue) = self.queues.get(*index) else { continue };
-            let beyond = queue.handed_out_order();
-            let entries = queue.levels().flat_map(|level| queue.movable_entries(level));
-            let movable = entries.filter(|entry| may_move(queue, entry, beyond));
-            let planned = movable.filter_map(|entry| Some((chunk_of_row.get(&entry.held.key())?, entry)));
-            for (at, entry) in planned.take(*rows) {
-                *waiting.entry((*at, *index, entry.taker_flags())).or_default() += 1;
-            }
-        }
-        let is_whole = |at: usize, moving: &MovingChunk| {
-            if is_injected(Mutation::AdoptUnseen) {
-                return charges.contains_key(&moving.chunk.number);
-            }
-            let owed = moving.queues.len();
-            charges.contains_key(&moving.chunk.number)
-                && moving
-                    .rows
-                    .iter()
-                    .all(|held| held.owed.get() as usize == owed && held.stage.get() == Stage::Written)
-                && moving.queues.iter().zip(moving.chunk.takers.borrow().iter()).all(|(index, taker)| {
-                    self.queues.get(*index).is_some_and(|queue| queue.id == taker.queue)
-                        && waiting.get(&(at, *index, taker.flags)) == Some(&moving.rows.len())
-                })
-        };
-        let whole: Vec<bool> = moving.iter().enumerate().map(|(at, moving)| is_whole(at, moving)).collect();
-        for (index, rows) in &involved {
-            let Some(queue) = self.queues.get_mut(*index) else { continue };
-            take_out(queue, *rows, |key| {
-                chunk_of_row.get(&key).is_some_and(|at| whole.get(*at) == Some(&true))
-            });
-        }
-        let mut records = BTreeSet::new();
-        for (moving, whole) in moving.into_iter().zip(whole) {
-            let number = moving.chunk.number;
-            if !whole {
-                self.make_void(number);
+        let forms = self.forms(&moving, &chunk_of_row, &involved);
+
+        // The chunks take the place of their rows in the accounts.
+        let mut parts: BTreeMap<QueueIndex, BTreeMap<usize, ChunkRef>> = BTreeMap::new();
+        let mut stubbed: BTreeMap<QueueIndex, BTreeMap<usize, Rc<Chunk>>> = BTreeMap::new();
+        for (at, (MovingChunk { chunk, rows, queues, .. }, forms)) in
+            moving.into_iter().zip(forms).enumerate()
+        {
+            let (Some(forms), Some(&charge)) = (forms, charges.get(&chunk.number)) else {
+                self.make_void(chunk.number);
                 continue;
+            };
+            let chunk = Rc::new(Chunk { charge, ..chunk });
+            for ((index, taker), form) in queues.into_iter().zip(chunk.takers.borrow().iter()).zip(forms) {
+                let Some(queue) = self.queues.live(index) else { continue };
+                match form {
+                    Form::Part => {
+                        parts.entry(index).or_default().insert(at, whole_part(&chunk, &rows, queue, *taker));
+                    }
+                    Form::Stubs => {
+                        stubbed.entry(index).or_default().insert(at, Rc::clone(&chunk));
+                    }
+                }
             }
-            let charge = charges.get(&number).copied().unwrap_or(0);
-            self.install_chunk(
-                MovingChunk { chunk: Chunk { charge, ..moving.chunk }, ..moving },
-                &mut records,
-            );
+            rows.iter().for_each(|held| self.context.ledger.move_out(held));
+            chunk.count_memory(self.context.memory);
+            self.context.backlog.insert(chunk);
         }
         let urgency =
             if self.gauges().is_pressed() { Urgency::Now } else { Urgency::Lazy(Duration::from_secs(1)) };
-        for record in records {
-            self.context.ledger.touch(now.mono, record, urgency);
-        }
         self.context.ledger.moved_out(now.mono, urgency);
-        for index in involved.into_keys() {
-            // The queue may have ended while the chunks were written.
-            if let Some(queue) = self.queues.get_mut(index) {
-                queue.close_empty_regions(&mut self.context);
+
+        for (index, parts) in parts {
+            let Some(queue) = self.queues.live_mut(index) else { continue };
+            let has_moved = |key| chunk_of_row.get(&key).is_some_and(|at| parts.contains_key(at));
+            queue.waiting.remove_moved(involved[&index], has_moved);
+            for part in parts.into_values() {
+                queue.waiting.add_part(queue.level_of(part.chunk.priority), part);
+            }
+            queue.set_front_timer(&mut self.context);
+            self.context.ledger.touch(now.mono, RecordKey::Cold(queue.id), urgency);
+        }
+
+        // The queues of a fan-out share a stub, as they shared the message.
+        let mut stubs: BTreeMap<RowKey, Rc<Held>> = BTreeMap::new();
+        for (index, chunks) in stubbed {
+            let Some(queue) = self.queues.live_mut(index) else { continue };
+            queue.take_stubs(|held| {
+                let chunk = chunks.get(chunk_of_row.get(&held.key())?)?;
+                let stub = stubs.entry(held.key()).and_modify(|stub| stub.owed.set(stub.owed.get() + 1));
+                let new_stub = || Held::cold(Excerpt::stub(&held.message), &held.memory, held.span(), chunk);
+                Some(Rc::clone(stub.or_insert_with(new_stub)))
+            });
+            self.context.ledger.touch(now.mono, RecordKey::Cold(queue.id), urgency);
+        }
+    }
+
+    /// For each chunk, the form in which each of its takers will hold it. `None` when its rows have changed.
+    fn forms(
+        &self,
+        moving: &[MovingChunk],
+        chunk_of_row: &Map<RowKey, usize>,
+        involved: &BTreeMap<QueueIndex, usize>,
+    ) -> Vec<Option<Vec<Form>>> {
+        // The rows that each queue still has of each chunk, by their flags if a part can stand for them. A row that
+        // was delivered and returned since the plan has other flags than its chunk.
+        let mut found: BTreeMap<(usize, QueueIndex, Option<u8>), usize> = BTreeMap::new();
+        for (index, rows) in involved {
+            let Some(queue) = self.queues.get(*index) else { continue };
+            let waiting = queue.waiting.levels().flat_map(|level| queue.movable_of(level));
+            let movable = queue.movable_unsettled().chain(waiting);
+            let planned = movable.filter_map(|one| Some((chunk_of_row.get(&one.entry.held.key())?, one)));
+            for (at, Movable { entry, needs_stub }) in planned.take(*rows) {
+                *found.entry((*at, *index, (!needs_stub).then(|| entry.taker_flags()))).or_default() += 1;
             }
         }
-    }
 
-    /// Puts an adopted chunk in the place of its rows.
-    fn install_chunk(&mut self, moving: MovingChunk, records: &mut BTreeSet<RecordKey>) {
-        for held in &moving.rows {
-            self.context.ledger.move_out(held);
-        }
-        let expires: Vec<Mono> =
-            moving.queues.iter().map(|index| self.first_expiry(*index, &moving)).collect();
-        let chunk = Rc::new(moving.chunk);
-        let takers = chunk.takers.borrow().clone();
-        for ((index, taker), expires_at) in moving.queues.iter().zip(takers).zip(expires) {
-            let Some(queue) = self.queues.live_mut(*index) else { continue };
-            let level = queue.level_of(chunk.priority);
-            let part = ChunkRef {
-                chunk: Rc::clone(&chunk),
-                from: chunk.first,
-                survivors: Vec::new(),
-                messages: chunk.messages,
-                bytes: chunk.bytes,
-                redelivered: is_redelivered(taker.flags),
-                flags: taker.flags,
-                expires_at,
+        let forms_of = |(at, MovingChunk { chunk, rows, queues, has_stubs }): (usize, &MovingChunk)| {
+            if is_injected(Mutation::AdoptUnseen) {
+                return Some(vec![Form::Part; queues.len()]);
+            }
+            let is_unchanged = |held: &Rc<Held>| {
+                held.owed.get() as usize == queues.len() && held.stage.get() == Stage::Written
             };
-            records.insert(RecordKey::Cold(queue.id));
-            queue.cold.get_or_insert_default().insert_chunk(level, part);
-        }
-        chunk.count_memory(self.context.memory);
-        self.context.backlog.insert(chunk);
-    }
-
-    /// When the first of the rows expires in a queue.
-    fn first_expiry(&self, index: QueueIndex, moving: &MovingChunk) -> Mono {
-        let Some(queue) = self.queues.live(index) else { return NEVER };
-        let expiries = moving.rows.iter().map(|held| expiry_at(&moving.chunk, queue, held));
-        expiries.min().unwrap_or(NEVER)
+            if rows.is_empty() || !rows.iter().all(is_unchanged) {
+                return None;
+            }
+            let form_of = |(&index, taker): (&QueueIndex, &Taker)| {
+                self.queues.get(index).filter(|queue| queue.id == taker.queue)?;
+                if found.get(&(at, index, Some(taker.flags))) == Some(&rows.len()) {
+                    return Some(Form::Part);
+                }
+                let counts =
+                    found.range((at, index, None)..=(at, index, Some(u8::MAX))).map(|(_, count)| count);
+                (*has_stubs && counts.sum::<usize>() == rows.len()).then_some(Form::Stubs)
+            };
+            queues.iter().zip(chunk.takers.borrow().iter()).map(form_of).collect()
+        };
+        moving.iter().enumerate().map(forms_of).collect()
     }
 }
 
@@ -172,59 +179,16 @@ fn rows_by_queue(moving: &[MovingChunk]) -> BTreeMap<QueueIndex, usize> {
     rows
 }
 
-/// Removes the entries whose row moved. Entries between those stay between the chunks, and later ones become
-/// the tail. The search ends once `rows_max` are found.
-fn take_out(queue: &mut Queue, rows_max: usize, moved: impl Fn(RowKey) -> bool) {
-    for level in queue.levels() {
-        let is_moved = |entry: &Entry| moved(entry.held.key()) && entry.held.stage.get() == Stage::Written;
-        let last_moved = |list: &VecDeque<Entry>| {
-            let found = list.iter().enumerate().filter(|(_, entry)| is_moved(entry));
-            found.take(rows_max).last().map(|(at, _)| at)
-        };
-        if let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) {
-            region.kept.retain(|(_, entry)| !is_moved(entry));
-            let Some(last) = last_moved(&region.tail) else { continue };
-            let front = take_front(&mut region.tail, last + 1);
-            keep_rest(&mut region.kept, front, is_moved);
-            continue;
-        }
-        let Some(list) = queue.level_mut(level).sure("the queue has this level") else { continue };
-        let (Some(first), Some(last)) = (list.iter().position(is_moved), last_moved(list)) else {
-            continue;
-        };
-        let order = list.get(first).map_or(0, |entry| entry.order.saturating_sub(1));
-        let mut tail = std::mem::take(list);
-        *list = take_front(&mut tail, first);
-        let front = take_front(&mut tail, last + 1 - first);
-        let region = queue.cold.get_or_insert_default().regions.entry(level).or_default();
-        region.order = order;
-        region.tail = tail;
-        keep_rest(&mut region.kept, front, is_moved);
+/// A queue's part of a chunk of which it has all `rows`.
+fn whole_part(chunk: &Rc<Chunk>, rows: &[Rc<Held>], queue: &Queue, taker: Taker) -> ChunkRef {
+    ChunkRef {
+        chunk: Rc::clone(chunk),
+        from: chunk.first,
+        survivors: Vec::new(),
+        messages: chunk.messages,
+        bytes: chunk.bytes,
+        redelivered: taker.flags & TAKER_CONNECTED != 0,
+        flags: taker.flags,
+        expires_at: rows.iter().map(|held| expiry_at(chunk, queue, held)).min().unwrap_or(NEVER),
     }
-}
-
-/// Takes the first entries of a list without copying the rest, which may be long.
-fn take_front(list: &mut VecDeque<Entry>, count: usize) -> VecDeque<Entry> {
-    let front = list.drain(..count).collect();
-    if list.len() < list.capacity() / 4 {
-        list.shrink_to_fit();
-    }
-    front
-}
-
-/// Keeps those entries of a run that did not move.
-fn keep_rest(
-    kept: &mut VecDeque<(RegionPosition, Entry)>,
-    run: VecDeque<Entry>,
-    is_moved: impl Fn(&Entry) -> bool,
-) {
-    let mut cursor = PositionCursor::behind(&run);
-    let mut rest = Vec::new();
-    for entry in run.into_iter().rev() {
-        let position = cursor.of(&entry);
-        if !is_moved(&entry) {
-            rest.push((position, entry));
-        }
-    }
-    kept.extend(rest.into_iter().rev());
 }

@@ -14,11 +14,10 @@ use gatewayd_store::chunk::{BacklogChanged, ChunkPlan};
 use super::BacklogContext;
 use super::gauges::PENDING_CLEANUPS_MAX;
 use super::plan::rows_bytes;
-use crate::context::chunks::{BacklogRequest, MovingChunk};
+use crate::context::chunks::{BacklogRequest, MovingChunk, Stuck};
 use crate::ledger::Urgency;
 use crate::ledger::held::HELD_BYTES;
 use crate::ledger::rows::RecordKey;
-use crate::queue::Queue;
 use crate::queue::entry::ENTRY_BYTES;
 
 /// A row older than this moves to the backlog even without pressure.
@@ -56,7 +55,7 @@ impl BacklogContext<'_> {
         let aged = self.context.backlog.tick_at <= now.mono;
         let old = if aged { self.old_batch() } else { None };
         let pressed = self.gauges().is_pressed();
-        if self.context.memory.get() > self.context.policy.memory_max / 4 {
+        if self.context.usage().is_memory_busy() {
             self.unload_read_rows();
         }
         let needs_cleanup = self.context.backlog.pending_cleanups() > PENDING_CLEANUPS_MAX;
@@ -68,8 +67,11 @@ impl BacklogContext<'_> {
         let until = if pressed { Some(self.context.ledger.persisted()) } else { old };
         let budget = CHANGE_BYTES_MAX.min(self.context.backlog.quota / 8);
         let moving = until.map_or_else(Vec::new, |until| self.plan(until, budget));
-        self.context.backlog.live_bytes_when_stuck =
-            (pressed && moving.is_empty()).then(|| self.context.ledger.live_bytes());
+        let stuck = Stuck {
+            bytes: self.context.ledger.persisted_bytes(),
+            was_crowded: self.context.usage().is_crowded(),
+        };
+        self.context.backlog.stuck = (pressed && moving.is_empty()).then_some(stuck);
         let is_small = !is_needed && !self.is_worthwhile(&moving);
         if is_small && self.context.ledger.small_changes.next_at() > now.mono {
             return;
@@ -79,6 +81,7 @@ impl BacklogContext<'_> {
         change.add = moving.iter().map(plan_of).collect();
         if change.is_empty() && !self.context.backlog.compacting {
             self.context.backlog.retry_at = None;
+            self.context.agenda.end_waits_for_room();
             return;
         }
         if is_small {
@@ -89,11 +92,29 @@ impl BacklogContext<'_> {
         self.context.backlog.requests.push_back(BacklogRequest::Change(change));
     }
 
-    /// Takes the rows that were read back for queues without a consumer out of memory.
+    /// The store has answered, and may have made room. The queues get it before the publishers that wait for it.
+    pub fn use_room(&mut self) {
+        self.review_stuck();
+        self.context.agenda.end_waits_for_room();
+        if self.context.backlog.has_reads_due() && self.context.usage().is_crowded() {
+            self.request_rows();
+        }
+    }
+
+    /// Allows another plan after one that found nothing to move, if enough has changed.
+    pub(super) fn review_stuck(&mut self) {
+        let Some(stuck) = self.context.backlog.stuck else { return };
+        let usage = self.context.usage();
+        let bytes = usage.ledger.persisted_bytes();
+        let step = (stuck.bytes / 8).min(usage.policy.flash_quota_bytes.min(usage.policy.memory_max) / 64);
+        let has_changed = bytes > stuck.bytes + step || !stuck.was_crowded && usage.is_crowded();
+        self.context.backlog.stuck = (!has_changed).then(|| Stuck { bytes: bytes.min(stuck.bytes), ..stuck });
+    }
+
+    /// Frees the memory of all messages that can be read again, and are not needed soon.
     pub(super) fn unload_read_rows(&mut self) {
         self.context.backlog.has_read_since_unload = false;
-        let has_open = |queue: &&mut Queue| queue.cold.as_ref().is_some_and(|cold| !cold.open.is_empty());
-        self.queues.iter_mut().filter(has_open).for_each(Queue::unload_cold_rows);
+        self.queues.iter_mut().for_each(|queue| queue.unload(self.context.usage()));
     }
 
     /// True when moving these rows frees enough memory to pay for the pages that any change writes.
@@ -188,7 +209,7 @@ impl BacklogContext<'_> {
         let now = self.context.now.mono;
         self.context.backlog.refused = true;
         self.context.backlog.not_before = now + RETRY;
-        self.context.backlog.retry_at = self.coldest_queue().map(|_| now + pause);
+        self.context.backlog.retry_at = self.can_drop_chunks().then(|| now + pause);
     }
 }
 

@@ -1,13 +1,9 @@
 //! How full the window and memory are, and what follows: when rows move, and when publishers wait.
 
-use std::cell::Cell;
-
 use gatewayd_base::time::{Mono, earliest};
 
-use crate::context::chunks::Backlog;
-use crate::ledger::Ledger;
+use crate::context::usage::{Usage, ceiling};
 use crate::queue::table::Queues;
-use crate::terms::policy::Policy;
 
 /// Live bytes of the window from which rows start to move, however large the window is: they take memory too.
 const HOT_BYTES_MAX: u64 = 1 << 20;
@@ -19,11 +15,6 @@ const READING_OVERHEAD_BYTES: u64 = 80;
 /// So many chunks that wait to be removed are worth a change of their own.
 pub(super) const PENDING_CLEANUPS_MAX: usize = 32;
 
-/// How far a bound may be passed while rows move to the backlog. The window's file has room for that.
-pub(super) const fn ceiling(bound: u64) -> u64 {
-    bound.saturating_add(bound / 8)
-}
-
 /// A bound that all queues share.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Bound {
@@ -33,21 +24,19 @@ pub(crate) enum Bound {
 
 /// A read-only view of the parts of the broker that tell how full it is.
 pub(crate) struct Gauges<'a> {
-    pub backlog: &'a Backlog,
-    pub ledger: &'a Ledger,
+    pub usage: Usage<'a>,
     pub queues: &'a Queues,
-    pub policy: &'a Policy,
-    pub memory: &'a Cell<u64>,
 }
 
 impl Gauges<'_> {
     /// When the backlog has something to do.
     pub fn backlog_deadline(&self) -> Option<Mono> {
-        let backlog = &self.backlog;
+        let backlog = self.usage.backlog;
         if backlog.quota == 0 {
             return None;
         }
-        let reads = (!backlog.is_reading() && backlog.has_reads_due()).then_some(backlog.read_not_before);
+        let reads = (!backlog.is_reading() && backlog.has_reads_due() && !self.are_reads_paused())
+            .then_some(backlog.read_not_before);
         // The first tick merges and counts the chunks that the start found.
         let awaits_first_tick = backlog.tick_at == Mono::ZERO && !backlog.chunks.is_empty();
         let changes = if backlog.changing.is_some() {
@@ -58,7 +47,8 @@ impl Gauges<'_> {
             Some(if self.is_urgent() { Mono::ZERO } else { backlog.not_before })
         } else if backlog.pending_cleanups() > PENDING_CLEANUPS_MAX || backlog.compacting {
             Some(backlog.not_before)
-        } else if self.ledger.has_live_messages() || backlog.pending_cleanups() > 0 || awaits_first_tick {
+        } else if self.usage.ledger.has_live_messages() || backlog.pending_cleanups() > 0 || awaits_first_tick
+        {
             Some(backlog.tick_at.max(backlog.not_before))
         } else {
             None
@@ -66,25 +56,45 @@ impl Gauges<'_> {
         earliest(&[reads, changes])
     }
 
-    /// Publishers of durable messages are to wait until rows have moved.
+    /// Publishers of durable messages are to wait until rows have moved, or dead ones are deleted.
+    #[inline]
     pub fn is_window_filling(&self) -> bool {
-        let backlog = &self.backlog;
-        // Waiting helps only while rows move or are about to. Dead rows and transient messages never move.
-        let moves = backlog.changing.is_some() || backlog.takes() && self.is_pressed();
-        if backlog.refused { self.awaits_room() } else { moves && self.is_nearly_full() }
+        // Waiting helps only while rows move or are about to. Transient messages never move.
+        let will_move = || if self.usage.backlog.refused { self.awaits_room() } else { self.do_rows_move() };
+        self.is_nearly_full() && (self.usage.needs_checkpoint() || will_move())
+    }
+
+    /// Rows that are read back take memory, and may become new rows. So reads wait with the publishers.
+    pub fn are_reads_paused(&self) -> bool {
+        !self.usage.backlog.refused && self.is_window_filling()
+    }
+
+    pub fn do_rows_move(&self) -> bool {
+        let backlog = self.usage.backlog;
+        backlog.is_usable()
+            && (!backlog.moving.is_empty() || self.is_pressed() || self.usage.has_many_unwritten_rows())
     }
 
     /// The backlog refuses rows and holds older messages than the window does: dropping in the window would
     /// leave a hole.
     pub fn awaits_room(&self) -> bool {
-        self.backlog.retry_at.is_some() && self.is_pressed() && self.is_nearly_full()
+        self.usage.backlog.retry_at.is_some() && self.is_pressed() && self.is_nearly_full()
     }
 
     /// True when the window holds so much that rows should move to the backlog.
     pub fn is_pressed(&self) -> bool {
-        let live = self.ledger.live_bytes();
-        let grown = self.backlog.live_bytes_when_stuck.is_none_or(|then| live > then + then / 8);
-        grown && (live > self.policy.flash_quota_bytes / 2 || self.is_hotter_than(HOT_BYTES_MAX))
+        let live = self.usage.ledger.live_bytes();
+        let is_due = || {
+            live > self.usage.policy.flash_quota_bytes / 2
+                || self.is_hotter_than(HOT_BYTES_MAX)
+                || self.would_free_memory()
+        };
+        self.usage.backlog.stuck.is_none() && is_due()
+    }
+
+    /// True when memory is short, and the rows of the window take a part of it that is worth a change.
+    const fn would_free_memory(&self) -> bool {
+        self.usage.is_memory_short() && self.usage.ledger.live_bytes() > self.usage.policy.memory_max / 16
     }
 
     /// One sentence for each resource that is short, for `status`.
@@ -92,7 +102,7 @@ impl Gauges<'_> {
         let (used, bound) = self.level(Bound::Memory);
         let memory = (used > bound)
             .then_some("messages take more than memory_max: the fullest queues lose their oldest");
-        let backlog = (self.backlog.refused && self.is_pressed())
+        let backlog = (self.usage.backlog.refused && self.is_pressed())
             .then_some("backlog.redb takes no more messages: the disk is full or fails");
         memory.into_iter().chain(backlog)
     }
@@ -100,37 +110,43 @@ impl Gauges<'_> {
     /// The bytes that live messages use of a bound, and the bound's size.
     pub fn level(&self, bound: Bound) -> (u64, u64) {
         match bound {
-            Bound::Window => (self.ledger.bytes_needed(), self.policy.flash_quota_bytes),
-            Bound::Memory => {
-                (self.memory.get().saturating_sub(self.ledger.elided_memory_bytes()), self.policy.memory_max)
-            }
+            Bound::Window => (self.usage.ledger.bytes_needed(), self.usage.policy.flash_quota_bytes),
+            Bound::Memory => (
+                self.usage.memory.get().saturating_sub(self.usage.ledger.elided_memory_bytes()),
+                self.usage.policy.memory_max,
+            ),
         }
     }
 
-    /// True when a bound is exceeded. While rows move, its [`ceiling`] counts.
+    /// True when messages have to be dropped for a bound. That is never for rows of the window that may yet move.
+    /// While rows move, the [`ceiling`] of memory counts.
     pub fn is_passed(&self, bound: Bound) -> bool {
         let (used, most) = self.level(bound);
-        let rows_move = self.backlog.takes() && self.backlog.changing.is_some();
-        used > if rows_move { ceiling(most) } else { most }
+        used > most
+            && match bound {
+                Bound::Window => {
+                    !self.usage.backlog.is_usable()
+                        || self.usage.backlog.stuck.is_some_and(|stuck| stuck.bytes > most)
+                }
+                Bound::Memory => used > ceiling(most) || !self.do_rows_move(),
+            }
     }
 
-    fn is_nearly_full(&self) -> bool {
-        let kept = self.ledger.bytes_to_keep();
-        let quota = self.policy.flash_quota_bytes;
-        self.backlog.quota > 0
-            && (kept > quota / 8 * 7 || self.memory.get() > self.policy.memory_max / 8 * 7)
-            && self.ledger.has_live_messages()
+    const fn is_nearly_full(&self) -> bool {
+        self.usage.is_window_nearly_full() || self.usage.is_memory_nearly_full()
     }
 
     fn is_urgent(&self) -> bool {
-        let fills_window = self.ledger.live_bytes() > self.policy.flash_quota_bytes / 4 * 3;
-        !self.backlog.refused && (fills_window || self.is_hotter_than(HOT_BYTES_MAX / 2 * 3))
+        let fills_window = self.usage.ledger.live_bytes() > self.usage.policy.flash_quota_bytes / 2;
+        !self.usage.backlog.refused
+            && (fills_window || self.is_nearly_full() || self.is_hotter_than(HOT_BYTES_MAX / 2 * 3))
     }
 
     /// True when the live rows have more than `bytes`. Readings count only while messages take much of the memory.
     fn is_hotter_than(&self, bytes: u64) -> bool {
-        let excess = self.ledger.live_bytes().saturating_sub(bytes);
-        excess > 0 && (self.memory.get() > self.policy.memory_max / 2 || excess > self.readings_bytes())
+        let excess = self.usage.ledger.live_bytes().saturating_sub(bytes);
+        excess > 0
+            && (self.usage.memory.get() > self.usage.policy.memory_max / 2 || excess > self.readings_bytes())
     }
 
     fn readings_bytes(&self) -> u64 {

@@ -92,9 +92,8 @@ impl BacklogContext<'_> {
             self.context.backlog.insert(chunk);
         }
         for index in involved {
-            let cold = self.queues.live_mut(index).and_then(|queue| queue.cold.as_mut());
-            if let Some(cold) = cold.sure("a taker has cold rows") {
-                cold.merge_parts(&merged_into);
+            if let Some(queue) = self.queues.live_mut(index) {
+                queue.waiting.merge_parts(&merged_into);
             }
         }
     }
@@ -111,7 +110,10 @@ impl BacklogContext<'_> {
 
     /// The chunks of which some queue has had a part. Settlement rows name them by their numbers.
     fn begun_chunks(&self) -> BTreeSet<ChunkNumber> {
-        self.queues.iter().filter_map(|queue| queue.cold.as_ref()).flat_map(|cold| cold.begun()).collect()
+        self.queues
+            .iter()
+            .flat_map(|queue| queue.waiting.open_chunks().chain(queue.waiting.begun_chunks()))
+            .collect()
     }
 
     /// How many of the first chunks of a group could become one; at least one.
@@ -169,7 +171,7 @@ impl BacklogContext<'_> {
             sources: sources.iter().map(|source| Rc::clone(source)).collect(),
             memory: ChunkMemory::default(),
         };
-        Some(MovingChunk { chunk, rows: Vec::new(), queues })
+        Some(MovingChunk { chunk, rows: Vec::new(), queues, has_stubs: false })
     }
 }
 

@@ -26,7 +26,6 @@ pub(crate) struct BacklogContext<'a> {
 
 impl BacklogContext<'_> {
     fn gauges(&self) -> Gauges<'_> {
-        let QueueContext { backlog, ledger, policy, memory, .. } = &self.context;
-        Gauges { backlog, ledger, queues: self.queues, policy, memory }
+        Gauges { usage: self.context.usage(), queues: self.queues }
     }
 }

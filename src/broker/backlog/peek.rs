@@ -5,16 +5,18 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
-use gatewayd_base::ids::RowKey;
+use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_base::message::Message;
 use gatewayd_store::chunk::{ChunkRead, ChunkRows};
 
 use crate::context::chunks::Backlog;
 use crate::ledger::rows::{self, RowKind};
+use crate::ledger::summary::Chunk;
 use crate::queue::Queue;
-use crate::queue::cold::{Behind, ChunkRef, RegionPosition};
 use crate::queue::entry::Entry;
+use crate::queue::waiting::{Behind, ChunkRef, Section};
 
 /// Bytes of rows that one read brings.
 const READ_BYTES: usize = 64 * 1024;
@@ -38,14 +40,6 @@ enum Position {
     Waiting(Reverse<u8>, Section),
 }
 
-/// The sections of one priority, as `queue/cold.rs` draws them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Section {
-    Ready,
-    Region(RegionPosition),
-    Tail,
-}
-
 /// One look at one queue.
 #[derive(Debug)]
 pub(crate) struct Peek {
@@ -56,44 +50,47 @@ pub(crate) struct Peek {
     is_full: bool,
     /// Copies of the queue's parts of chunks that are still to be read, each with its level.
     parts: Vec<(u8, ChunkRef)>,
+    /// The found messages whose bodies are still to be read, each with its chunk and its whole size.
+    stubs: BTreeMap<RowKey, (Rc<Chunk>, usize)>,
 }
 
 impl Peek {
     pub fn new(queue: &Queue, limit: usize) -> Self {
-        let mut peek = Self { limit, found: Vec::new(), is_full: false, parts: Vec::new() };
+        let mut peek =
+            Self { limit, found: Vec::new(), is_full: false, parts: Vec::new(), stubs: BTreeMap::new() };
         let in_flight = queue.in_flight.iter().map(|flight| (Position::HandedOut, &flight.entry));
         peek.add(in_flight, true);
         peek.add(queue.replays().map(|entry| (Position::HandedOut, entry)), false);
-        for level in queue.levels().rev() {
+        for level in queue.waiting.levels().rev() {
             if peek.is_full {
                 break;
             }
             let at = |section| Position::Waiting(Reverse(level), section);
-            peek.add(queue.ready_of(level).map(|entry| (at(Section::Ready), entry)), false);
-            let Some(region) = queue.cold.as_ref().and_then(|cold| cold.regions.get(&level)) else {
-                continue;
-            };
-            peek.add(region.kept.iter().map(|(place, entry)| (at(Section::Region(*place)), entry)), false);
-            peek.add(region.tail.iter().map(|entry| (at(Section::Tail), entry)), false);
-            peek.parts.extend(region.chunks().take(limit).map(|part| (level, part.clone())));
+            peek.add(queue.waiting.sections_of(level).map(|(section, entry)| (at(section), entry)), false);
+            peek.parts.extend(queue.waiting.parts_of(level).take(limit).map(|part| (level, part.clone())));
         }
         peek
     }
 
     /// True when no chunk is left that may hold one of the first messages.
     pub fn is_complete(&self) -> bool {
-        self.next_part().is_none()
+        self.next_row().is_none()
     }
 
     /// The first messages, up to the first one that has not been read.
     pub fn into_messages(self) -> Vec<Peeked> {
         let unread = self.parts.iter().map(position_of).min();
-        let known = self.found.into_iter().take_while(|(at, _)| unread.is_none_or(|unread| *at < unread));
+        let known = self.found.into_iter().take_while(|(at, peeked)| {
+            unread.is_none_or(|unread| *at < unread) && !self.stubs.contains_key(&peeked.key)
+        });
         known.map(|(_, peeked)| peeked).collect()
     }
 
     fn add<'a>(&mut self, entries: impl Iterator<Item = (Position, &'a Entry)>, in_flight: bool) {
         self.found.extend(entries.take(self.limit).map(|(position, entry)| {
+            if let Some(chunk) = entry.held.chunk().filter(|_| !entry.held.is_whole()) {
+                self.stubs.insert(entry.held.key(), (chunk, entry.held.charge()));
+            }
             let message = entry.held.message.clone();
             (position, Peeked { message, key: entry.held.key(), in_flight, redelivered: entry.redelivered })
         }));
@@ -105,7 +102,8 @@ impl Peek {
         let mut bytes = 0;
         let fitting = self.found.iter().take(self.limit).take_while(|(_, peeked)| {
             let fits = bytes < PEEK_BYTES_MAX;
-            bytes += peeked.message.charge();
+            bytes +=
+                self.stubs.get(&peeked.key).map_or_else(|| peeked.message.charge(), |(_, charge)| *charge);
             fits
         });
         let count = fitting.count();
@@ -120,8 +118,35 @@ impl Peek {
         (!is_behind).then_some(at)
     }
 
+    /// The row that is to be read next. Bodies come last, when it is known which messages are the first.
+    fn next_row(&self) -> Option<(ChunkNumber, RowKey)> {
+        let part = self.next_part().map(|at| &self.parts[at].1);
+        let stub = || {
+            self.found
+                .iter()
+                .find_map(|(_, peeked)| Some((self.stubs.get(&peeked.key)?.0.number, peeked.key)))
+        };
+        part.map(|part| (part.chunk.number, part.next())).or_else(stub)
+    }
+
+    fn take_bodies(&mut self, read: &ChunkRows) {
+        let Some((_, wanted)) = self.next_row() else { return };
+        for (_, peeked) in &mut self.found {
+            if let Ok(at) = read.rows.binary_search_by_key(&peeked.key, |(span, ..)| span.key)
+                && let Some((_, message)) = rows::read_message_row(&read.rows[at].2)
+            {
+                self.stubs.remove(&peeked.key);
+                peeked.message = message;
+            }
+        }
+        if self.stubs.remove(&wanted).is_some() {
+            // The row is damaged.
+            self.found.retain(|(_, peeked)| peeked.key != wanted);
+        }
+    }
+
     fn take_rows(&mut self, read: ChunkRows) {
-        let Some(at) = self.next_part() else { return };
+        let Some(at) = self.next_part() else { return self.take_bodies(&read) };
         let (level, mut part) = self.parts.swap_remove(at);
         for (span, kind, body) in read.rows {
             if RowKind::from_code(kind) == Some(RowKind::Message)
@@ -185,14 +210,14 @@ impl Peeks {
             let peek = self.open.get_mut(&number)?;
             // A chunk that was consumed meanwhile may be gone from the file.
             peek.parts.retain(|(_, part)| backlog.chunks.contains_key(&part.chunk.number));
-            if let Some((_, part)) = peek.next_part().and_then(|at| peek.parts.get(at)) {
+            let is_there = |key| {
+                peek.stubs.get(&key).is_none_or(|(chunk, _)| backlog.chunks.contains_key(&chunk.number))
+            };
+            peek.found.retain(|(_, peeked)| is_there(peeked.key));
+            if let Some((chunk, from)) = peek.next_row() {
                 backlog.peeking = Some(number);
                 self.was_served = true;
-                return Some(ChunkRead {
-                    number: part.chunk.number,
-                    from: part.next(),
-                    bytes_max: READ_BYTES,
-                });
+                return Some(ChunkRead { number: chunk, from, bytes_max: READ_BYTES });
             }
             self.finished.push(self.waiting.remove(0));
         }

@@ -8,18 +8,18 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, RowKey};
-use gatewayd_base::time::{Mono, Now};
+use gatewayd_base::time::Now;
 use gatewayd_store::chunk::{CHUNK_BYTES, PIECE_HEADER_BYTES};
 
 use super::BacklogContext;
 use super::room::TAKER_BYTES;
 use crate::context::chunks::MovingChunk;
-use crate::ledger::held::{Held, Stage, Taker};
+use crate::ledger::held::{Held, Taker};
 use crate::ledger::rows;
 use crate::ledger::summary::{Chunk, ChunkMemory};
 use crate::queue::Queue;
-use crate::queue::cold_returns::wall_expiry_us;
 use crate::queue::entry::Entry;
+use crate::queue::waiting::{Movable, wall_expiry_us};
 use crate::terms::queue::NEVER;
 
 /// Copies that one change takes out of queues: a row of a wide fan-out is little on flash and much work.
@@ -42,6 +42,7 @@ struct Claim<'q> {
     key: RowKey,
     queue: &'q Queue,
     entry: &'q Entry,
+    needs_stub: bool,
 }
 
 /// A row that may move, with the claims of all its takers in the order of their queues' numbers.
@@ -57,6 +58,8 @@ struct Group {
     takers: Vec<Taker>,
     priority: u8,
     lasting: u32,
+    /// Some taker keeps entries for the rows.
+    has_stubs: bool,
 }
 
 impl BacklogContext<'_> {
@@ -64,10 +67,34 @@ impl BacklogContext<'_> {
     pub fn plan(&self, until: BatchNumber, budget: u64) -> Vec<MovingChunk> {
         let now = self.context.now;
         let until = until.min(self.context.ledger.persisted());
-        let queues = self.queues.iter().filter(|queue| queue.has_movable_rows());
-        let levels = queues.flat_map(|queue| queue.levels().map(move |level| (queue, level)));
-        let lists = levels.map(|(queue, level)| claims_of(queue, level, until, now.mono + SOON)).collect();
-        let claims = oldest_whole_rows(in_key_order(lists), budget);
+        let queues = || self.queues.iter().filter(|queue| queue.has_movable_rows());
+        let levels = || queues().flat_map(|queue| queue.waiting.levels().map(move |level| (queue, level)));
+        // One row must not push all others out of a very small backlog.
+        let fits = |one: &Movable<'_>| one.entry.charge() <= self.context.backlog.quota / 2;
+
+        // Rows that are in flight, next in line or about to expire are likely to be settled soon.
+        let will_wait =
+            |one: &Movable<'_>| fits(one) && !one.needs_stub && one.entry.expires_at > now.mono + SOON;
+        let lists =
+            levels().map(|(queue, level)| claims_of(queue, queue.movable_of(level).filter(will_wait), until));
+        let (mut claims, bytes) = oldest_whole_rows(in_key_order(lists.collect()), budget);
+
+        // So they move only when room is needed, and the other rows do not make it.
+        if bytes < budget / 2 && self.context.usage().is_crowded() {
+            let mut lists: Vec<Box<dyn Iterator<Item = Claim<'_>>>> = Vec::new();
+            for (queue, level) in levels() {
+                // The readers of a stream take its entries as they are.
+                let movable = queue.movable_of(level).filter(|one| !one.needs_stub || queue.log().is_none());
+                lists.push(Box::new(claims_of(queue, movable.filter(fits), until)));
+            }
+            for queue in queues() {
+                let mut unsettled: Vec<_> = queue.movable_unsettled().filter(fits).collect();
+                unsettled.sort_unstable_by_key(|one| one.entry.held.key());
+                lists.push(Box::new(claims_of(queue, unsettled.into_iter(), until)));
+            }
+            (claims, _) = oldest_whole_rows(in_key_order(lists), budget);
+        }
+
         let mut moving = Vec::new();
         for (group, candidates) in groups(&claims) {
             let mut rest = candidates.as_slice();
@@ -98,6 +125,7 @@ impl Candidate<'_> {
         // A session drops an expired message at once, wherever it stands.
         let has_session_taker = || self.claims.iter().any(|claim| claim.queue.named().is_none());
         let taker = |claim: &Claim<'_>| Taker { queue: claim.queue.id, flags: claim.entry.taker_flags() };
+        group.has_stubs = self.claims.iter().any(|claim| claim.needs_stub);
         group.takers.clear();
         group.takers.extend(self.claims.iter().map(taker));
         group.priority = if self.claims[0].queue.log().is_some() { 0 } else { message.priority };
@@ -133,8 +161,8 @@ fn in_key_order<'q>(mut lists: Vec<impl Iterator<Item = Claim<'q>>>) -> impl Ite
 }
 
 /// The claims of the oldest rows that all their takers have claimed, up to `budget` bytes. A row that must stay
-/// costs nothing of the budget, so that it holds up none behind it.
-fn oldest_whole_rows<'q>(claims: impl Iterator<Item = Claim<'q>>, budget: u64) -> Vec<Claim<'q>> {
+/// costs nothing of the budget, so that it holds up none behind it. Also returns how much of the budget is used up.
+fn oldest_whole_rows<'q>(claims: impl Iterator<Item = Claim<'q>>, budget: u64) -> (Vec<Claim<'q>>, u64) {
     let mut claims = claims.peekable();
     let mut taken = Vec::new();
     let mut bytes = 0;
@@ -145,7 +173,7 @@ fn oldest_whole_rows<'q>(claims: impl Iterator<Item = Claim<'q>>, budget: u64) -
         taken.extend(std::iter::from_fn(|| claims.next_if(|claim| claim.key == first.key)));
         let held = &first.entry.held;
         if held.owed.get() as usize != taken.len() - row_start {
-            // The message is in flight for some taker, or is retained.
+            // Some taker needs the row in the window, or the message is retained.
             taken.truncate(row_start);
             continue;
         }
@@ -153,11 +181,11 @@ fn oldest_whole_rows<'q>(claims: impl Iterator<Item = Claim<'q>>, budget: u64) -
         let has_enough_copies = row_start >= CHANGE_COPIES_MAX && rows >= CHANGE_ROWS_MIN;
         if rows > 0 && (bytes > budget || has_enough_copies) {
             taken.truncate(row_start);
-            break;
+            return (taken, budget);
         }
         rows += 1;
     }
-    taken
+    (taken, bytes)
 }
 
 /// Sorts rows into their groups. The claims are in the order of their keys.
@@ -218,43 +246,31 @@ fn moving_of(now: Now, group: &Group, rows: &[Candidate<'_>]) -> Option<MovingCh
         memory: ChunkMemory::default(),
     };
     let queues = first.claims.iter().map(|claim| claim.queue.index).collect();
-    Some(MovingChunk { chunk, rows: rows.iter().map(|row| Rc::clone(row.held())).collect(), queues })
-}
-
-/// A claim for each movable row of one level of a queue, keys ascending.
-fn claims_of(
-    queue: &Queue,
-    level: u8,
-    until: BatchNumber,
-    expiring_by: Mono,
-) -> impl Iterator<Item = Claim<'_>> {
-    let beyond = queue.handed_out_order();
-    let is_too_new =
-        move |entry: &Entry| entry.held.stage.get() == Stage::Written && entry.held.key().batch() > until;
-    let mut last = RowKey(0);
-    queue.movable_entries(level).take_while(move |entry| !is_too_new(entry)).filter_map(move |entry| {
-        let key = entry.held.key();
-        // A chunk is read back in key order, so an entry that is out of that order stays in the window.
-        if !may_move(queue, entry, beyond) || key <= last || entry.expires_at <= expiring_by {
-            return None;
-        }
-        last = key;
-        Some(Claim { key, queue, entry })
+    Some(MovingChunk {
+        chunk,
+        rows: rows.iter().map(|row| Rc::clone(row.held())).collect(),
+        queues,
+        has_stubs: group.has_stubs,
     })
 }
 
-/// True for a message whose row may leave the window as far as this queue is concerned; `beyond` is
-/// [`Queue::handed_out_order`].
-pub(super) fn may_move(queue: &Queue, entry: &Entry, beyond: u64) -> bool {
-    entry.held.stage.get() == Stage::Written
-        && entry.is_durable(queue.durable)
-        // A chunk names its takers itself, whatever the row's own set says.
-        && (!entry.joined || entry.share != 0)
-        && !entry.twin
-        && !entry.retained
-        && entry.returns == 0
-        && entry.held.amended(queue.index).is_none()
-        && (queue.named().is_none() || entry.order > beyond)
+/// A claim for each of these entries of a queue whose row is of a batch up to `until`, keys ascending.
+fn claims_of<'q>(
+    queue: &'q Queue,
+    movable: impl Iterator<Item = Movable<'q>>,
+    until: BatchNumber,
+) -> impl Iterator<Item = Claim<'q>> {
+    let mut last = RowKey(0);
+    let old = movable.take_while(move |one| one.entry.held.key().batch() <= until);
+    old.filter_map(move |Movable { entry, needs_stub }| {
+        let key = entry.held.key();
+        // A chunk is read back in key order, so an entry that is out of that order waits for a later plan.
+        if key <= last {
+            return None;
+        }
+        last = key;
+        Some(Claim { key, queue, entry, needs_stub })
+    })
 }
 
 /// The class of a time to live: its power of two. Messages of one class expire roughly in key order, so their

@@ -7,32 +7,45 @@
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
-use gatewayd_base::invariant::Sure;
-
 use super::BacklogContext;
-use super::gauges::{Bound, ceiling};
+use super::gauges::Bound;
+use crate::context::QueueContext;
+use crate::context::usage::ceiling;
 use crate::ledger::held::Held;
-use crate::queue::Queue;
+use crate::queue::entry::Entry;
+use crate::queue::waiting::Lookup;
+use crate::queue::{DURABLE, Queue};
 use crate::terms::counters::LossReason;
 use crate::terms::queue::{Overflow, QueueIndex, QueueKind};
 
 /// Drops for one publish, beside two for each queue. The rest waits for the next publish.
 const DROPS_MAX: usize = 256;
 /// The part of a bound that waiting messages keep.
-const RESERVE_SHARE: u64 = 16;
+pub(super) const RESERVE_SHARE: u64 = 16;
 
 impl Bound {
     /// The bytes that a queue could free; 0 for one that loses nothing to others.
     fn weight_of(self, queue: &Queue) -> u64 {
         // Readings have their own part of the window, and their own bound.
         let may_lose = queue.kind() != QueueKind::Collection && queue.bounds.overflow == Overflow::DropOldest;
-        let (waiting, bytes) = queue.in_memory();
+
+        let has_entries = queue.ready_len() > queue.waiting.unread_len() as usize
+            || queue.is_away() && !queue.in_flight.is_empty();
         match self {
-            _ if !may_lose || waiting == 0 => 0,
-            Self::Window if !queue.durable => 0,
-            Self::Window => bytes + waiting as u64 * gatewayd_store::stored_bytes(0),
+            _ if !may_lose || !has_entries => 0,
+            Self::Window if queue.window_bytes() == 0 => 0,
+            Self::Window => queue.window_bytes() + queue.recent().0 * gatewayd_store::stored_bytes(0),
             Self::Memory => queue.memory_bytes(),
         }
+    }
+
+    /// Takes out the oldest message that frees some of the bound. The deliveries to an absent client come last.
+    fn take_from(self, queue: &mut Queue, context: &mut QueueContext<'_>) -> Option<Entry> {
+        let frees = |entry: &Entry| !entry.is_cold() && (self == Self::Memory || entry.is_durable(DURABLE));
+        let recent = if queue.recent().0 > 0 { queue.take_oldest(frees) } else { None };
+        let waiting =
+            recent.or_else(|| if self == Self::Memory { queue.take_oldest(|_| true) } else { None });
+        waiting.or_else(|| if queue.is_away() { queue.take_unsent(context, frees) } else { None })
     }
 
     const fn reason(self) -> LossReason {
@@ -46,15 +59,11 @@ impl Bound {
 impl BacklogContext<'_> {
     /// Makes room after `newest` was routed. Answers how many of its own copies had to go.
     #[cold]
-    pub fn keep_common_bounds(&mut self, newest: &Rc<Held>) -> usize {
-        let quota = self.context.policy.flash_quota_bytes;
-        let mut refused = 0;
-        if self.context.ledger.bytes_to_keep() > quota {
-            refused = self.relieve(Bound::Window, newest);
-            if self.context.ledger.bytes_to_keep() > quota + quota / RESERVE_SHARE {
-                self.context.ledger.delete_dead_rows();
-            }
-        }
+    pub fn keep_common_bounds(&mut self, newest: Option<&Rc<Held>>) -> usize {
+        self.review_stuck();
+        let mut refused = self.relieve(Bound::Window, newest);
+        self.context.hasten_room();
+
         if self.gauges().is_passed(Bound::Memory) {
             if self.context.backlog.has_read_since_unload {
                 // Rows that are in the backlog too make room without a loss.
@@ -67,7 +76,7 @@ impl BacklogContext<'_> {
 
     /// Drops messages until the bound holds. Answers how many were copies of `newest`.
     #[cold]
-    fn relieve(&mut self, bound: Bound, newest: &Rc<Held>) -> usize {
+    fn relieve(&mut self, bound: Bound, newest: Option<&Rc<Held>>) -> usize {
         if !self.gauges().is_passed(bound) {
             return 0;
         }
@@ -82,11 +91,14 @@ impl BacklogContext<'_> {
             }
             let Self { queues, context, .. } = self;
             let Some(queue) = queues.live_mut(index) else { break };
-            let Some(entry) = queue.pop_oldest_in_memory().sure("a message waits") else { break };
+            let Some(entry) = bound.take_from(queue, context) else {
+                total -= weight;
+                continue;
+            };
             let left = bound.weight_of(queue);
-            total -= weight - left;
+            total = total - weight + left;
             heaviest.extend((left > 0).then_some((left, index)));
-            refused += usize::from(Rc::ptr_eq(&entry.held, newest));
+            refused += usize::from(is_copy_of(&entry, newest));
             queue.lose(context, &entry, bound.reason());
             queue.set_front_timer(context);
         }
@@ -99,18 +111,24 @@ impl BacklogContext<'_> {
     }
 
     /// True when even the heaviest queue keeps its messages; all queues together weigh `total`.
-    fn is_spared(&self, bound: Bound, index: QueueIndex, total: u64, newest: &Rc<Held>) -> bool {
+    fn is_spared(&self, bound: Bound, index: QueueIndex, total: u64, newest: Option<&Rc<Held>>) -> bool {
         let Some(queue) = self.queues.live(index) else { return true };
         let (used, most) = self.gauges().level(bound);
         let is_reserve = total <= most / RESERVE_SHARE;
-        let is_newest = queue.waiting().next().is_some_and(|entry| Rc::ptr_eq(&entry.held, newest));
+        let is_newest = queue.waiting.entries().all(|entry| is_copy_of(entry, newest))
+            && queue.waiting.entries().next().is_some();
         // The queue's oldest messages are in the backlog, so a drop here would leave a hole. Publishers wait
         // for rows to move instead.
-        let leaves_hole = queue.awaits_rows() && self.gauges().is_window_filling();
-        if used <= ceiling(most) {
-            is_reserve || is_newest || leaves_hole
-        } else {
-            bound == Bound::Memory && is_reserve
-        }
+        let leaves_hole =
+            matches!(queue.waiting.oldest(), Lookup::Unread(_)) && self.gauges().is_window_filling();
+        // One large message and its dead letter can pass the ceiling before any publisher or read has had to wait.
+        let is_burst = bound == Bound::Memory
+            && self.gauges().do_rows_move()
+            && newest.is_none_or(|held| used <= ceiling(most) + 2 * held.charge() as u64);
+        is_reserve || is_burst || used <= ceiling(most) && (is_newest || leaves_hole)
     }
+}
+
+fn is_copy_of(entry: &Entry, message: Option<&Rc<Held>>) -> bool {
+    message.is_some_and(|held| Rc::ptr_eq(&entry.held, held))
 }

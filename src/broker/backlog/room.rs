@@ -6,10 +6,11 @@ use gatewayd_store::chunk::CHUNK_BYTES;
 
 use super::BacklogContext;
 use super::plan::rows_bytes;
-use crate::context::QueueContext;
+use super::pressure::RESERVE_SHARE;
 use crate::context::chunks::MovingChunk;
 use crate::ledger::summary::{CHUNK_MEMORY_BYTES, PART_MEMORY_BYTES};
 use crate::queue::Queue;
+use crate::queue::entry::Entry;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::{Overflow, QueueIndex};
 
@@ -64,25 +65,49 @@ impl BacklogContext<'_> {
         }
     }
 
-    /// The queue with most in the backlog loses its oldest, until chunks take `bytes_max` at most.
+    /// The queue with most in the backlog loses its oldest, until chunks take `bytes_max` at most. Messages that can be
+    /// dropped keep a reserve, so that a small queue does not pay for those that cannot.
     pub fn drop_oldest_chunks(&mut self, bytes_max: u64) {
+        if self.context.backlog.bytes <= bytes_max {
+            return;
+        }
+        let (mut largest, mut spare) = self.largest_queues();
         while self.context.backlog.bytes > bytes_max
-            && let Some(index) = self.coldest_queue()
+            && spare > 0
+            && let Some((bytes, index, pinned)) = largest.pop()
         {
-            let lost_chunk = self.lose_first_chunk(index, LossReason::FlashQuota);
-            if !lost_chunk {
-                break;
+            let has_lost = self.lose_first_chunk(index, LossReason::FlashQuota);
+            let left = self.queues.live(index).map_or(0, |queue| queue.waiting.in_backlog().1);
+            spare = spare.saturating_sub(bytes - left);
+            if has_lost && left > pinned {
+                largest.push((left, index, pinned));
             }
         }
     }
 
-    /// Of the queues that drop their oldest, the one with most bytes in the backlog.
-    pub fn coldest_queue(&self) -> Option<QueueIndex> {
-        let charged = self.queues.iter().filter(|queue| may_lose(queue)).filter_map(|queue| {
-            let bytes = queue.cold.as_ref()?.bytes();
-            (bytes > 0).then_some((bytes, queue.index))
-        });
-        charged.max().map(|(_, index)| index)
+    pub fn can_drop_chunks(&self) -> bool {
+        self.largest_queues().1 > 0
+    }
+
+    /// The queues that can drop messages of the backlog, each between its bytes there and those of them that it cannot
+    /// drop. Also returns how many bytes all of them can drop beyond the reserve.
+    fn largest_queues(&self) -> (BinaryHeap<(u64, QueueIndex, u64)>, u64) {
+        let mut largest = BinaryHeap::new();
+        let (mut all, mut droppable) = (0, 0u64);
+        for queue in self.queues.iter() {
+            let (_, bytes) = queue.waiting.in_backlog();
+            all += bytes;
+            if bytes == 0 || !may_lose(queue) {
+                continue;
+            }
+            let held = queue.unsettled().filter(|entry| entry.is_cold() && !queue.is_away());
+            let pinned: u64 = held.map(Entry::charge).sum();
+            if bytes > pinned {
+                droppable += bytes - pinned;
+                largest.push((bytes, queue.index, pinned));
+            }
+        }
+        (largest, droppable.saturating_sub(all / RESERVE_SHARE))
     }
 
     /// The queue with parts of most chunks loses its oldest, until chunks take `bytes_max` of memory at most.
@@ -94,37 +119,38 @@ impl BacklogContext<'_> {
         }
         let losers = self.queues.iter().filter(|queue| may_lose(queue));
         let mut longest: BinaryHeap<(usize, QueueIndex)> =
-            losers.filter_map(|queue| Some((queue.cold.as_ref()?.parts(), queue.index))).collect();
+            losers.map(|queue| (queue.waiting.part_count(), queue.index)).collect();
         while used > bytes_max
             && let Some((parts, index)) = longest.pop().filter(|(parts, _)| *parts > 0)
         {
             let chunks = self.context.backlog.chunks.len();
             let lost_chunk = self.lose_first_chunk(index, LossReason::MemoryBound);
-            if lost_chunk {
+            if lost_chunk && let Some(left) = self.queues.live(index).map(|queue| queue.waiting.part_count())
+            {
                 let ended = (chunks - self.context.backlog.chunks.len()) as u64;
-                used = used.saturating_sub(PART_MEMORY_BYTES + ended * CHUNK_MEMORY_BYTES);
-                longest.push((parts - 1, index));
+                used = used
+                    .saturating_sub((parts - left) as u64 * PART_MEMORY_BYTES + ended * CHUNK_MEMORY_BYTES);
+                longest.push((left, index));
             }
         }
         used
     }
 
-    /// Drops a queue's oldest chunk and the messages before it. False when the queue has no chunk.
+    /// Drops a queue's oldest messages, until it has less in the backlog. The deliveries to an absent client come last.
+    /// False when there are none.
     fn lose_first_chunk(&mut self, index: QueueIndex, reason: LossReason) -> bool {
-        let lose = |queue: &mut Queue, context: &mut QueueContext<'_>| {
-            // Without priorities, what is ready in memory is older than the first chunk.
-            while *queue.levels().end() == 0
-                && let Some(entry) = queue.pop_oldest()
-            {
-                queue.lose(context, &entry, reason);
-            }
-            queue.lose_front(context, reason)
-        };
-        let lost_chunk = self.queues.act(index, &mut self.context, lose) == Some(true);
-        if lost_chunk {
-            self.queues.act(index, &mut self.context, Queue::dispatch);
+        let Self { queues, context, .. } = self;
+        let Some(queue) = queues.live_mut(index) else { return false };
+        let before = queue.waiting.in_backlog();
+        if queue.waiting.unread_len() > 0 || queue.waiting.entries().any(Entry::is_cold) {
+            while queue.waiting.in_backlog() == before && queue.lose_oldest(context, reason) {}
+        } else if queue.is_away()
+            && let Some(entry) = queue.take_unsent(context, Entry::is_cold)
+        {
+            queue.lose(context, &entry, reason);
         }
-        lost_chunk
+        queue.set_front_timer(context);
+        queue.waiting.in_backlog() != before
     }
 }
 
@@ -135,5 +161,8 @@ fn may_lose(queue: &Queue) -> bool {
 /// The bytes of the quota that are set aside for a planned chunk.
 fn planned_charge(moving: &MovingChunk) -> u64 {
     let bytes = rows_bytes(&moving.chunk) + SUMMARIES_BYTES + moving.queues.len() as u64 * TAKER_BYTES;
-    (bytes * CHARGE_FACTOR_MAX).min(PLANNED_CHUNK_BYTES)
+    // A long row has a chunk of its own, in several values.
+    let values =
+        if moving.chunk.messages == 1 { (bytes + bytes / 128).div_ceil(CHUNK_BYTES as u64) } else { 1 };
+    (bytes * CHARGE_FACTOR_MAX).min(values * PLANNED_CHUNK_BYTES)
 }

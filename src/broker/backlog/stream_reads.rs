@@ -3,7 +3,6 @@
 use gatewayd_store::chunk::{ChunkRead, ChunkRows};
 
 use super::BacklogContext;
-use super::read_back::READ_RETRY;
 use crate::context::chunks::{BacklogRequest, PendingRead, ReadPurpose};
 use crate::ledger::rows;
 use crate::queue::stream::{Found, offset_of, without_offset};
@@ -21,7 +20,7 @@ impl BacklogContext<'_> {
                 let from = part.chunk.first;
                 let purpose = ReadPurpose::Stream(offset);
                 self.context.backlog.reading =
-                    Some(PendingRead { index, id, level: 0, number, from, purpose });
+                    Some(PendingRead { index, id, unread: part.unread(0), purpose });
                 let read = ChunkRead { number, from, bytes_max: usize::MAX };
                 self.context.backlog.requests.push_back(BacklogRequest::Read(read));
                 return;
@@ -35,7 +34,6 @@ impl BacklogContext<'_> {
     /// Takes the rows of a stream's chunk for the reader at `offset`; `None` when they cannot be read now.
     pub(super) fn take_stream_rows(&mut self, reading: PendingRead, offset: u64, read: Option<ChunkRows>) {
         let Some(read) = read else {
-            self.context.backlog.read_not_before = self.context.now.mono + READ_RETRY;
             self.context.agenda.stream_news.push_back(StreamNews::Fetched(None));
             return;
         };
@@ -49,7 +47,8 @@ impl BacklogContext<'_> {
     /// The messages of a chunk from an offset on. A chunk that lacks some is dropped, with a receipt.
     fn run_of(&mut self, reading: PendingRead, offset: u64, read: ChunkRows) -> Option<StreamRun> {
         let stream = self.queues.get_mut(reading.index).filter(|queue| queue.id == reading.id)?;
-        let offsets = stream.chunk_from(offset).filter(|part| part.chunk.number == reading.number)?.offsets();
+        let offsets =
+            stream.chunk_from(offset).filter(|part| part.chunk.number == reading.unread.number)?.offsets();
         let first = offsets.start.max(offset);
         let wanted = (offsets.start..).zip(&read.rows).skip_while(|(offset, _)| *offset < first);
         let messages = wanted.map_while(|(offset, (_, _, body))| {
@@ -60,9 +59,8 @@ impl BacklogContext<'_> {
         if first + messages.len() as u64 == offsets.end {
             return Some(StreamRun { first, messages, end: stream.log()?.kept_end });
         }
-        let part = stream.cold.as_mut()?.take_chunk(reading.level, reading.number)?;
-        stream.lose_part(&mut self.context, &part, LossReason::Damage);
-        stream.close_empty_regions(&mut self.context);
+        stream.lose_unread(&mut self.context, reading.unread, LossReason::Damage);
+        stream.set_front_timer(&mut self.context);
         None
     }
 }

@@ -86,8 +86,12 @@ impl Broker {
                 0 => Entry::new(Rc::clone(&delivery.held), Assurance::AtMostOnce),
                 tag => queue.take_sent(context, tag, None)?,
             };
-            let is_dead_lettered = queue.dead_letter_own(context, &entry, DeathReason::Rejected);
-            if !is_dead_lettered {
+            // The entry may have given up its body.
+            let whole = Entry::new(Rc::clone(&delivery.held), entry.assurance);
+            let is_dead_lettered = queue.dead_letter(context, &whole, DeathReason::Rejected);
+            if is_dead_lettered {
+                queue.settle_dead(context, &entry);
+            } else {
                 queue.lose(context, &entry, LossReason::PacketTooLarge);
             }
             Some(())

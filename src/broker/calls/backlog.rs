@@ -5,7 +5,8 @@ use gatewayd_store::chunk::{BacklogChanged, ChunkRows};
 
 use crate::Broker;
 use crate::backlog::peek::{Peek, Peeked};
-use crate::context::chunks::{BacklogRequest, ReadPurpose};
+use crate::context::chunks::{BacklogRequest, PendingRead, ReadPurpose};
+use crate::queue::waiting::Lookup;
 use crate::terms::queue::QueueIndex;
 
 impl Broker {
@@ -28,6 +29,7 @@ impl Broker {
     /// Takes the store's answer to a change of the backlog; `None` when it failed as a whole.
     pub fn backlog_changed(&mut self, now: Now, changed: Option<BacklogChanged>) {
         self.in_backlog(now, |backlog| backlog.backlog_changed(changed));
+        self.backlog_context(now).use_room();
     }
 
     /// Takes the rows that the store has read; `None` when they cannot be read now.
@@ -35,27 +37,39 @@ impl Broker {
         if let Some(number) = self.backlog.peeking.take() {
             return self.peeks.take_rows(number, read);
         }
-        let Some((reading, rows)) = self.backlog_context(now).end_read(read) else { return };
-        if reading.purpose == ReadPurpose::Sift {
-            self.in_sessions(now, |sessions| sessions.sift(reading.index, reading.number, rows));
+        let Some(PendingRead { index, purpose, .. }) = self.backlog_context(now).end_read(read) else {
+            return;
+        };
+        if purpose == ReadPurpose::Search {
+            self.resume_queue(now, index);
         } else {
-            self.in_backlog(now, |backlog| {
-                backlog.context.agenda.unjudged_level = Some(reading.level);
-                backlog.take_rows(reading.index, reading.level, reading.number, rows);
-                backlog.context.agenda.unjudged_level = None;
-            });
+            self.resume_fronts(now, index);
+        }
+
+        // What the rules have not taken leaves memory again, but for the message that a polling client is about to get.
+        let mut sessions = self.session_context(now);
+        if purpose == ReadPurpose::Search {
+            sessions.unload_searched(index);
+        }
+        let usage = sessions.context.usage();
+        if usage.is_memory_nearly_full()
+            && let Some(queue) = sessions.queues.get_mut(index)
+            && (purpose != ReadPurpose::Deliver || queue.session().is_some())
+        {
+            queue.unload(usage);
         }
     }
 
     /// True when the queue's next message is on flash only. Its rows are requested, and the caller asks again
     /// later.
     pub fn awaits_rows(&mut self, index: QueueIndex) -> bool {
-        let queue = self.queues.get_mut(index).filter(|queue| queue.awaits_rows() && queue.log().is_none());
-        let Some(queue) = queue else {
-            return false;
-        };
-        queue.need_rows(&mut self.backlog, self.policy.is_memory_short(self.memory.get()));
-        true
+        let Some(queue) = self.queues.get_mut(index) else { return false };
+        // With read rules the head may be a stub that nobody needs.
+        let next = if self.read_rules.is_some() { queue.waiting.head() } else { queue.waiting.next() };
+        if let Lookup::Unread(unread) = next {
+            queue.read(&mut self.backlog, unread, ReadPurpose::Deliver);
+        }
+        queue.waiting.awaited_for_delivery().next().is_some()
     }
 
     /// Begins to gather the first `limit` messages of a queue, under a number that the caller chooses.

@@ -167,7 +167,7 @@ impl Broker {
             return None;
         }
         let mut count = 0;
-        for entry in queue.ready.iter().take(handed) {
+        for entry in queue.waiting.readings().iter().take(handed) {
             if entry.is_durable(queue.durable) {
                 let key = entry.held.key();
                 if entry.held.stage.get() != Stage::Written || key.batch() > persisted {
@@ -181,7 +181,7 @@ impl Broker {
         // to `row_key`, so no reading that it leaves out may have such a key.
         let is_below =
             |entry: &Entry| entry.held.stage.get() == Stage::Written && entry.held.key() <= row_key;
-        if queue.ready.iter().skip(count).any(is_below) {
+        if queue.waiting.readings().iter().skip(count).any(is_below) {
             return None;
         }
         Some(Flushable { through: collection.popped + (count as u64).checked_sub(1)?, row_key })
@@ -196,12 +196,13 @@ impl Broker {
         let mut kept = false;
         let mut left = false;
         let unkept = |entry: &&mut Entry| entry.assurance == Assurance::AtMostOnce;
-        for entry in queue.ready.iter_mut().skip(skipped).filter(unkept) {
+        for entry in queue.waiting.readings_mut().iter_mut().skip(skipped).filter(unkept) {
             if self.ledger.is_bulky() || self.ledger.is_congested() {
                 left = true;
                 break;
             }
             entry.assurance = Assurance::AtLeastOnce;
+            queue.transient_bytes -= entry.charge();
             entry.joined = self.ledger.join_taker(now.mono, &entry.held, queue.id, entry.assurance.code());
             if entry.joined {
                 queue.joins.set(true);
@@ -266,7 +267,7 @@ impl Broker {
             collection.stored_key = key;
             collection.popped_key = collection.popped_key.max(key);
         }
-        let stored = queue.ready.iter().take_while(|entry| entry.held.key() <= key).count();
+        let stored = queue.waiting.readings().iter().take_while(|entry| entry.held.key() <= key).count();
         if let Some(last) = (stored as u64).checked_sub(1) {
             let through = queue.oldest_sequence() + last;
             self.settle_readings(now, index, through);
@@ -295,7 +296,7 @@ impl Broker {
     fn end_if_unwanted(&mut self, now: Now, index: QueueIndex) {
         let unwanted = self.queue(index).is_some_and(|queue| {
             queue.collection().is_some_and(|collection| collection.filters.is_empty())
-                && queue.ready.is_empty()
+                && queue.waiting.readings().is_empty()
         });
         if !unwanted {
             return;

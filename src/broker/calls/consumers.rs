@@ -5,20 +5,27 @@ use gatewayd_base::message::Message;
 use gatewayd_base::time::{Mono, Now};
 
 use crate::Broker;
-use crate::context::QueueContext;
 use crate::context::event::{Event, Got};
+use crate::ledger::excerpt::Omitted;
 use crate::queue::Queue;
 use crate::queue::named::ReadingUser;
+use crate::queue::waiting::Lookup;
 use crate::terms::access::{PassedOver, ReadRules};
 use crate::terms::client::{Client, ConsumeRefused, Credit, Settlement, Subscriber};
 use crate::terms::queue::{QueueIndex, QueueKind};
+
+/// A poll cannot be slowed down, only refused. That never happens while its queue has less than this in flight.
+const POLLED_MESSAGES_MIN: usize = 128;
+const POLLED_BYTES_MIN: u64 = 1 << 20;
 
 impl Broker {
     /// Takes the rules for [`Broker::consume_as`] and [`Broker::get_as`], and hands over what they allow now.
     pub fn set_read_rules(&mut self, now: Now, rules: Option<Box<dyn ReadRules>>) {
         self.read_rules = rules;
         let has_readers = |queue: &&Queue| {
-            queue.named().is_some_and(|named| named.consumers.iter().any(|one| one.reader.is_some()))
+            queue.named().is_some_and(|named| {
+                named.poller.is_some() || named.consumers.iter().any(|one| one.reader.is_some())
+            })
         };
         let indexes: Vec<_> = self.queues.iter().filter(has_readers).map(|queue| queue.index).collect();
         for index in indexes {
@@ -101,7 +108,9 @@ impl Broker {
         }
         self.with_queue(now, index, |queue, context| {
             queue.set_front_timer(context);
-            queue.unload_cold_rows();
+            if !queue.has_taker() {
+                queue.unload_entries(|_| true);
+            }
         });
         if let Some(active) = self
             .queues
@@ -150,30 +159,38 @@ impl Broker {
     /// Takes the next message for a client that polls (AMQP: basic.get). With `settled` no settlement is
     /// expected.
     pub fn get(&mut self, now: Now, index: QueueIndex, settled: bool) -> Option<Got> {
-        self.get_with(now, index, |queue, context| queue.fetch(context, settled))
+        self.get_with(now, index, settled, None)
     }
 
     /// [`Broker::get`] for a user, who is treated as by [`Broker::consume_as`].
     pub fn get_as(&mut self, now: Now, index: QueueIndex, settled: bool, user: Option<&str>) -> Option<Got> {
-        if self.read_rules.is_none() || !self.is_open_to_others(index) {
-            return self.get(now, index, settled);
-        }
-        self.get_with(now, index, |queue, context| queue.fetch_as(context, settled, user))
+        self.get_with(now, index, settled, self.poller(index, user))
     }
 
     fn get_with(
         &mut self,
         now: Now,
         index: QueueIndex,
-        fetch: impl FnOnce(&mut Queue, &mut QueueContext<'_>) -> Option<Got>,
+        settled: bool,
+        reader: Option<ReadingUser>,
     ) -> Option<Got> {
-        self.queues.named(index).filter(|named| named.kind.takes_consumers())?;
+        self.renew_queue(now, index);
+        let Lookup::Found(position) = self.find_for_poll(now, index, reader) else { return None };
+        self.with_queue(now, index, |queue, context| queue.fetch(context, position, settled))?
+    }
+
+    fn poller(&self, index: QueueIndex, user: Option<&str>) -> Option<ReadingUser> {
+        (self.read_rules.is_some() && self.is_open_to_others(index)).then(|| ReadingUser::new(user))
+    }
+
+    fn find_for_poll(&mut self, now: Now, index: QueueIndex, reader: Option<ReadingUser>) -> Lookup {
+        if !self.queues.named(index).is_some_and(|named| named.kind.takes_consumers()) {
+            return Lookup::Empty;
+        }
         self.with_queue(now, index, |queue, context| queue.expire_heads(context));
         self.route_dead_letters(now);
-        if self.awaits_rows(index) {
-            return None;
-        }
-        self.with_queue(now, index, fetch)?
+        self.with_queue(now, index, |queue, context| queue.find_for_poll(context, reader))
+            .unwrap_or(Lookup::Empty)
     }
 
     /// Settles deliveries, then hands over what that makes room for. Ignores numbers that are not in flight.
@@ -210,7 +227,7 @@ impl Broker {
     }
 
     /// Changes the properties with which its queue redelivers or dead-letters a delivery. False when they
-    /// would be more than `growth_bytes_max` longer than the publisher's, or pass `memory_max`.
+    /// would be more than `growth_bytes_max` longer than the publisher's, or memory has no room for them.
     pub fn amend(
         &self,
         (index, tag): (QueueIndex, u64),
@@ -220,6 +237,9 @@ impl Broker {
         // The queue may be gone.
         let in_flight = self.queue(index).and_then(|queue| queue.in_flight.get(queue.find_unsettled(tag)?));
         let Some(held) = in_flight.map(|in_flight| &in_flight.entry.held) else { return true };
+        if held.omitted() == Omitted::BodyAndProperties {
+            return false;
+        }
         let properties = change(&held.shown_by(index).message).into_boxed_slice();
         let fits = properties.len() <= held.message.properties.len() + growth_bytes_max
             && held.memory.get() + properties.len() as u64 <= self.policy.memory_max;
@@ -269,5 +289,27 @@ impl Broker {
             self.hand_over(now, index);
         }
         in_flight
+    }
+}
+
+/// What a protocol asks before [`Broker::get_as`]. These are not methods of [`Broker`], which is in the frozen library.
+pub trait Polling {
+    /// True when the answer needs a read of the backlog. That is requested, and the caller asks again later.
+    fn poll_awaits_rows(&mut self, now: Now, index: QueueIndex, user: Option<&str>) -> bool;
+
+    /// True when the queue has so many unsettled deliveries that a polling client gets no more.
+    fn holds_too_much(&self, index: QueueIndex) -> bool;
+}
+
+impl Polling for Broker {
+    fn poll_awaits_rows(&mut self, now: Now, index: QueueIndex, user: Option<&str>) -> bool {
+        matches!(self.find_for_poll(now, index, self.poller(index, user)), Lookup::Unread(_))
+    }
+
+    fn holds_too_much(&self, index: QueueIndex) -> bool {
+        let holds_much = |queue: &&Queue| {
+            queue.in_flight.len() >= POLLED_MESSAGES_MIN || queue.in_flight_bytes >= POLLED_BYTES_MIN
+        };
+        self.queue(index).filter(holds_much).is_some_and(|queue| queue.holds_too_much(self.usage()))
     }
 }

@@ -128,7 +128,7 @@ impl Broker {
     /// Figures of the whole broker.
     #[must_use]
     pub fn status(&self) -> BrokerStatus {
-        let queues = || self.queues.iter();
+        let queues = || self.queues.iter().filter(|queue| !queue.has_ended());
         BrokerStatus {
             counters: self.counters,
             sessions: self.queues.sessions.len(),
@@ -155,7 +155,7 @@ impl Broker {
 
     /// Figures of each queue.
     pub fn queue_status(&self) -> impl Iterator<Item = QueueStatus> {
-        self.queues.iter().map(status_of)
+        self.queues.iter().filter(|queue| !queue.has_ended()).map(status_of)
     }
 
     /// Figures of one queue.
@@ -181,7 +181,8 @@ impl Broker {
     pub fn peek(&self, index: QueueIndex) -> impl Iterator<Item = (&Held, bool, bool)> {
         let queue = self.queue(index);
         let in_flight = queue.map_or(0, |queue| queue.in_flight.len());
-        let entries = queue.into_iter().flat_map(Queue::entries).enumerate();
+        let entries =
+            queue.into_iter().flat_map(Queue::entries).enumerate().filter(|(_, entry)| entry.held.is_whole());
         entries.map(move |(at, entry)| (&**entry.held, at < in_flight, entry.redelivered))
     }
 
@@ -224,7 +225,7 @@ fn status_of(queue: &Queue) -> QueueStatus {
             let settings = named.settings();
             [
                 Some(queue.ready_len() as u64).zip(settings.ready_max),
-                Some(named.ready_bytes).zip(settings.ready_bytes_max),
+                Some(queue.ready_bytes()).zip(settings.ready_bytes_max),
             ]
         }),
         oldest_received_at: queue.oldest_received_at(),

@@ -4,7 +4,7 @@
 mod acknowledgements;
 mod backlog;
 mod collections;
-mod consumers;
+pub(crate) mod consumers;
 mod insight;
 mod inventory;
 pub(crate) mod memos;

@@ -56,8 +56,7 @@ impl Broker {
             return waiting + count <= u64::from(plan.bounds.messages_max)
                 && self.spool_has_room(spool, bytes + count * SERIAL_BYTES);
         }
-        queue.has_room_for_all(charges)
-            && self.queues.crowding(index, bytes, &self.policy, self.memory.get()) == Crowding::None
+        queue.has_room_for_all(charges) && self.queues.crowding(index, bytes, self.usage()) == Crowding::None
     }
 }
 

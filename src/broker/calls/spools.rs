@@ -75,7 +75,7 @@ impl Broker {
     /// True when [`Broker::park`] can put so many messages, of `bytes` in all, into `name` without a loss.
     #[must_use]
     pub fn parking_has_room(&self, name: &str, messages: usize, bytes: u64) -> bool {
-        self.queues.parking_has_room(name, messages as u64, bytes, &self.policy, self.memory.get())
+        self.queues.parking_has_room(name, messages as u64, bytes, self.usage())
     }
 
     /// Puts a message into the durable queue `name`, which is created if need be. Clients may consume from
@@ -117,7 +117,7 @@ impl Broker {
     /// True when a message of `bytes` fits without a loss.
     #[must_use]
     pub fn spool_has_room(&self, spool: SpoolIndex, bytes: u64) -> bool {
-        self.queues.spool_has_room(spool, bytes, &self.policy, self.memory.get())
+        self.queues.spool_has_room(spool, bytes, self.usage())
     }
 
     /// Has a spool remember the messages that `is_watched` accepts, also those for which it has no room.

@@ -123,7 +123,7 @@ impl Broker {
     #[must_use]
     pub fn reader_has_room(&self, index: QueueIndex, charge: u64) -> bool {
         self.queue(index).is_some_and(|queue| !queue.would_overflow(charge))
-            && self.queues.crowding(index, charge, &self.policy, self.memory.get()) == Crowding::None
+            && self.queues.crowding(index, charge, self.usage()) == Crowding::None
     }
 
     /// Like [`Broker::enqueue`], for a message that may be shared.
@@ -134,7 +134,7 @@ impl Broker {
 
     /// Asks for one [`StreamNews::Drained`], if messages wait in a reader's queue. False when none does.
     pub fn await_drained(&mut self, index: QueueIndex) -> bool {
-        let has_ready = self.queue(index).is_some_and(|queue| !queue.ready.is_empty());
+        let has_ready = self.queue(index).is_some_and(|queue| queue.ready_len() > 0);
         if has_ready {
             self.await_unsettled(index, u32::MAX);
         }

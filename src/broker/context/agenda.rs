@@ -3,11 +3,13 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
-use gatewayd_base::message::Message;
+use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Mono;
+use gatewayd_store::stored_bytes;
 
 use super::deferrals::Deferred;
 use crate::ledger::held::Held;
+use crate::ledger::rows::message_bytes;
 use crate::terms::access::PassedOver;
 use crate::terms::client::Client;
 use crate::terms::queue::{QueueIndex, QueueKind};
@@ -20,12 +22,18 @@ pub(crate) struct Agenda {
     pub timers: BTreeSet<(Mono, QueueIndex)>,
     /// A durable queue may hold a message that expires. It has no timer while it stands behind one that does not.
     pub has_expiring_messages: bool,
-    /// While a queue takes rows from the backlog: their level, until they are judged by their age.
-    pub unjudged_level: Option<u8>,
+    /// Queues whose rules have stopped for something that has come, or is not needed any more.
+    pub to_resume: BTreeSet<QueueIndex>,
+    /// Queues that wait for the store to make room in the window.
+    pub awaiting_room: BTreeSet<QueueIndex>,
+    /// Queues that have kept a delivery back because too much is in flight.
+    pub throttled: BTreeSet<QueueIndex>,
     /// Number of the newest delivery from a named queue.
     pub next_delivery: u64,
     pub deferred: Deferred,
     pub dead_letters: VecDeque<PendingDeadLetter>,
+    /// The bytes that those will take of the window.
+    pub dead_letter_bytes: u64,
     /// While dead letters are routed: how many more may die again.
     pub dying_again: Option<u32>,
     /// While a dead or delayed message is routed: the key of the row that it had.
@@ -53,7 +61,7 @@ pub(crate) struct Agenda {
 impl Agenda {
     /// The first timer or deferred settlement.
     pub fn deadline(&self) -> Option<Mono> {
-        if self.is_behind {
+        if self.is_behind || !self.to_resume.is_empty() {
             return Some(Mono::ZERO);
         }
         let timer = self.timers.first().map(|(at, _)| *at);
@@ -61,6 +69,11 @@ impl Agenda {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         }
+    }
+
+    /// The store has made room, or has turned out to make none.
+    pub fn end_waits_for_room(&mut self) {
+        self.to_resume.append(&mut self.awaiting_room);
     }
 
     /// A queue whose timer is due.
@@ -86,6 +99,17 @@ pub(crate) struct PendingDeadLetter {
     pub from: Origin,
     /// Queues that it must not reach again: it would go in circles for ever.
     pub avoid: Vec<Box<str>>,
+}
+
+impl PendingDeadLetter {
+    /// The bytes that it may take of the window.
+    pub fn stored_bytes(&self) -> u64 {
+        if self.message.assurance == Assurance::AtMostOnce {
+            0
+        } else {
+            stored_bytes(message_bytes(&self.message))
+        }
+    }
 }
 
 /// Where a message was before it is routed once more, for the receipt if nobody takes it.

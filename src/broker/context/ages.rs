@@ -1,7 +1,8 @@
 //! When something of an earlier run expires.
 
-use gatewayd_base::time::Mono;
+use gatewayd_base::message::Message;
 use gatewayd_base::time::timeline::{Arrival, Timeline};
+use gatewayd_base::time::{Mono, Wall};
 
 use crate::ledger::held::Held;
 use crate::terms::queue::NEVER;
@@ -38,4 +39,10 @@ impl Ages {
 
 pub(crate) fn arrival_of(held: &Held) -> Arrival {
     Arrival { key: held.key(), at: held.message.received_at, is_trusted: held.message.received_trusted }
+}
+
+/// When a message entered its queue, as far as its row tells: a dead letter did when it died.
+pub(crate) fn entered_at(message: &Message) -> Wall {
+    let deaths = message.annotations.iter().flat_map(|annotations| &annotations.deaths);
+    deaths.map(|death| death.died_at).fold(message.received_at, Wall::max)
 }

@@ -3,6 +3,7 @@
 //!
 //! `backlog/plan.rs` decides which rows become a chunk, and `backlog/read_back.rs` reads them back.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
@@ -32,6 +33,8 @@ pub(crate) struct MovingChunk {
     pub rows: Vec<Rc<Held>>,
     /// The queues, in the order of the chunk's takers.
     pub queues: Vec<QueueIndex>,
+    /// Queues may keep their entries for the rows, with stubs.
+    pub has_stubs: bool,
 }
 
 /// A read of a chunk that the store has not answered yet.
@@ -39,21 +42,44 @@ pub(crate) struct MovingChunk {
 pub(crate) struct PendingRead {
     pub index: QueueIndex,
     pub id: QueueId,
-    pub level: u8,
-    pub number: ChunkNumber,
-    /// Where the rows begin.
-    pub from: RowKey,
+    pub unread: Unread,
     pub purpose: ReadPurpose,
 }
 
-/// What becomes of the rows that are read.
+/// A row of the backlog that a queue needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Unread {
+    pub level: u8,
+    pub number: ChunkNumber,
+    pub key: RowKey,
+    /// The queue has an entry for the message, which lacks only the body.
+    pub has_entry: bool,
+}
+
+/// The state of the window when a plan found nothing to move.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Stuck {
+    /// The least that its rows have taken since then.
+    pub bytes: u64,
+    /// The plan has considered the rows in flight too.
+    pub was_crowded: bool,
+}
+
+/// Why rows are read, which decides how many are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ReadPurpose {
-    /// They return to their queue.
+    /// A consumer waits for them.
     Deliver,
-    /// The chunk is only *sifted*: searched for messages that have expired or go to another member of a
-    /// share. The rest stays on flash.
-    Sift,
+    /// A consumer will need them soon.
+    Ahead,
+    /// The first of them are to be dropped for a limit.
+    Remove,
+    /// The first of them may have expired.
+    Expire,
+    /// Dead letters are made of them.
+    Copy,
+    /// Any of them may have expired, or may go to another member of a shared subscription.
+    Search,
     /// A reader of a stream gets copies, from this offset on.
     Stream(u64),
 }
@@ -106,8 +132,10 @@ pub(crate) struct Backlog {
     /// After a refusal: when to try again for publishers that wait. `None` when they do not, as no chunk
     /// could be dropped.
     pub retry_at: Option<Mono>,
-    /// Live bytes of the window when the last plan found nothing to move.
-    pub live_bytes_when_stuck: Option<u64>,
+    /// Set from a plan that found nothing to move until another one is worth its time.
+    pub stuck: Option<Stuck>,
+    /// The bytes of the chunks that queues which reject have messages in, until a chunk or its takers change.
+    pub rejecting_bytes: Cell<Option<u64>>,
     /// Samples of the newest persisted batch with their times, which tell the age of rows.
     pub ages: VecDeque<(Mono, BatchNumber)>,
 }
@@ -127,6 +155,7 @@ impl Backlog {
     /// Takes `queue` off a chunk's takers, as batch `by` will say. True when no taker is left.
     pub fn settle(&mut self, chunk: &Rc<Chunk>, queue: QueueId, by: BatchNumber) -> bool {
         chunk.takers.borrow_mut().retain(|taker| taker.queue != queue);
+        self.rejecting_bytes.take();
         let number = chunk.number;
         self.done.entry(number).or_default().insert(queue);
         let over = chunk.takers.borrow().is_empty();
@@ -192,6 +221,7 @@ impl Backlog {
     /// Adds an adopted chunk.
     pub fn insert(&mut self, chunk: Rc<Chunk>) {
         self.bytes += chunk.charge;
+        self.rejecting_bytes.take();
         self.last = self.last.max(chunk.number);
         self.chunks.insert(chunk.number, chunk);
     }
@@ -206,9 +236,14 @@ impl Backlog {
         self.reading.is_some() || self.peeking.is_some()
     }
 
+    /// False when there is no backlog, or when it is full or fails.
+    pub const fn is_usable(&self) -> bool {
+        self.quota > 0 && !self.refused
+    }
+
     /// True while rows can leave the window.
     pub const fn takes(&self) -> bool {
-        self.quota > 0 && !self.refused && self.live_bytes_when_stuck.is_none()
+        self.is_usable() && self.stuck.is_none()
     }
 
     /// The lowest chunk that may be there.

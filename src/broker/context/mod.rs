@@ -8,25 +8,28 @@ pub(crate) mod chunks;
 pub(crate) mod deferrals;
 pub(crate) mod event;
 pub(crate) mod receipt;
+pub(crate) mod usage;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use gatewayd_base::message::Assurance;
 use gatewayd_base::time::Now;
 
 use super::insight::trace::{TraceStep, Traces};
-use super::ledger::Ledger;
 use super::ledger::held::Held;
+use super::ledger::{Ledger, stored_bytes_of};
 use super::terms::access::ReadRules;
 use super::terms::counters::{Counters, LossReason};
 use super::terms::policy::Policy;
-use super::terms::queue::QueueKind;
+use super::terms::queue::{QueueIndex, QueueKind};
 use agenda::Agenda;
 use ages::Ages;
 use chunks::Backlog;
 use event::{Delivery, Event};
 use receipt::{Losses, LostRun};
+use usage::{InFlightTotals, Usage};
 
 /// Everything outside itself that a queue may read or change during one call.
 pub(crate) struct QueueContext<'a> {
@@ -37,6 +40,7 @@ pub(crate) struct QueueContext<'a> {
     pub memory: &'a Rc<Cell<u64>>,
     pub ledger: &'a mut Ledger,
     pub backlog: &'a mut Backlog,
+    pub in_flight: &'a mut InFlightTotals,
     pub losses: &'a mut Losses,
     pub counters: &'a mut Counters,
     pub events: &'a mut VecDeque<Event>,
@@ -66,7 +70,40 @@ impl QueueContext<'_> {
         }
     }
 
-    pub fn is_memory_short(&self) -> bool {
-        self.policy.is_memory_short(self.memory.get())
+    #[inline]
+    pub fn usage(&self) -> Usage<'_> {
+        let Self { policy, memory, ledger, backlog, in_flight, .. } = self;
+        Usage { policy, memory, ledger, backlog, in_flight }
+    }
+
+    /// Has the open batch written at once if that makes room in the window, or lets rows move out of it.
+    pub fn hasten_room(&mut self) {
+        if self.usage().has_many_dead_rows() {
+            self.ledger.delete_dead_rows();
+        } else if self.usage().has_many_unwritten_rows() && self.ledger.has_work() {
+            self.ledger.demand_commit();
+        }
+    }
+
+    /// True when the queue at `index` has to wait before it routes this message anew. Publishers are slowed down by
+    /// not being read, and this does the same for dead letters and delayed messages. The queue is resumed later.
+    pub fn must_await_room(&mut self, index: QueueIndex, held: &Held) -> bool {
+        let bytes = self.agenda.dead_letter_bytes + stored_bytes_of(held);
+        if held.message.assurance == Assurance::AtMostOnce {
+            return false;
+        }
+        if self.usage().is_room_coming_for(bytes) {
+            self.hasten_room();
+            self.agenda.awaiting_room.insert(index);
+            return true;
+        }
+
+        // Whether room is coming shows only when the earlier dead letters have been routed.
+        let is_unknown = self.agenda.dead_letter_bytes > 0
+            && self.ledger.bytes_to_keep() + bytes > self.policy.flash_quota_bytes;
+        if is_unknown {
+            self.agenda.to_resume.insert(index);
+        }
+        is_unknown
     }
 }

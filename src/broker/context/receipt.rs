@@ -37,7 +37,7 @@ pub struct LossReceipt {
     /// names its batch. A collection's last key is the highest that it has lost.
     pub first_key: RowKey,
     pub last_key: RowKey,
-    /// When the gateway received the first and the last message lost.
+    /// The earliest and the latest time at which the gateway received one of the messages.
     pub first_received_at: Wall,
     pub last_received_at: Wall,
 }
@@ -118,9 +118,10 @@ impl Losses {
                 receipt.unacknowledged += run.messages;
             }
             receipt.bytes += run.bytes;
-            let (last_key, last_received_at) = run.last;
-            receipt.last_key = last_key;
-            receipt.last_received_at = last_received_at;
+            receipt.last_key = run.last.0;
+            // Messages are not lost in the order in which they came.
+            receipt.first_received_at = receipt.first_received_at.min(run.first.1).min(run.last.1);
+            receipt.last_received_at = receipt.last_received_at.max(run.first.1).max(run.last.1);
         }
         changed.push(RecordKey::Loss(number));
         changed
@@ -235,6 +236,7 @@ impl Losses {
             receipt.unacknowledged += old.unacknowledged;
             receipt.bytes += old.bytes;
             receipt.last_key = receipt.last_key.max(old.last_key);
+            receipt.first_received_at = receipt.first_received_at.min(old.first_received_at);
             receipt.last_received_at = receipt.last_received_at.max(old.last_received_at);
         }
         vec![RecordKey::Loss(number), RecordKey::Loss(rest)]

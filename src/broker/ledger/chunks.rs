@@ -10,15 +10,33 @@ use super::rows::RecordKey;
 use super::{LAZY_SETTLEMENT, Ledger, Urgency};
 use crate::terms::queue::QueueIndex;
 
+/// The bytes with which a row says that a queue has joined a message, roughly.
+const JOIN_BYTES: u64 = 16;
+
 impl Ledger {
     /// Bytes of rows that are on flash or will be, with the store's overhead.
     pub const fn bytes_to_keep(&self) -> u64 {
-        self.live_bytes + self.dead_bytes + self.pending_bytes as u64 + self.overhead_bytes
+        let pending_bytes = self.pending_stored_bytes + self.joined.len() as u64 * JOIN_BYTES;
+        self.live_bytes + self.dead_bytes + pending_bytes + self.overhead_bytes
     }
 
     /// [`Ledger::bytes_to_keep`] without the dead rows, which the next checkpoint deletes.
     pub const fn bytes_needed(&self) -> u64 {
         self.bytes_to_keep() - self.dead_bytes
+    }
+
+    /// Bytes of the messages that are not on flash yet, and so cannot move yet.
+    pub const fn unpersisted_bytes(&self) -> u64 {
+        self.pending_stored_bytes + self.in_flight_stored_bytes
+    }
+
+    /// [`Ledger::bytes_needed`] of the rows that are on flash.
+    pub const fn persisted_bytes(&self) -> u64 {
+        self.bytes_needed().saturating_sub(self.unpersisted_bytes())
+    }
+
+    pub const fn dead_bytes(&self) -> u64 {
+        self.dead_bytes
     }
 
     /// Makes the open batch a checkpoint and closes it at once, if there are dead rows.

@@ -3,7 +3,7 @@
 //! Normally the next batch leaves such messages out. While the flash stalls, a sweep frees them, so that fast
 //! consumers and their publishers can go on.
 
-use super::{Ledger, rows_of};
+use super::{Ledger, rows_of, stored_bytes_of};
 use crate::ledger::held::{HELD_BYTES, Held, Stage};
 
 /// A sweep is considered once more than this many pending messages are settled.
@@ -24,6 +24,7 @@ impl Ledger {
         self.settled_pending_bytes += charge;
         self.pending_bytes = self.pending_bytes.saturating_sub(charge);
         self.pending_rows = self.pending_rows.saturating_sub(rows_of(charge));
+        self.pending_stored_bytes = self.pending_stored_bytes.saturating_sub(stored_bytes_of(held));
         let many = self.settled_pending > SWEEP_MIN && self.settled_pending > self.pending.len() / 2;
         if many || self.settled_pending_bytes > SWEEP_BYTES {
             self.sweep();
@@ -36,12 +37,14 @@ impl Ledger {
         self.settled_pending = self.settled_pending.saturating_sub(1);
         self.settled_pending_bytes = self.settled_pending_bytes.saturating_sub(charge);
         self.pending_bytes += charge;
+        self.pending_stored_bytes += stored_bytes_of(held);
         self.pending_rows += rows_of(charge);
     }
 
     /// Counts the pending messages and their bytes anew.
     pub(super) fn count_pending(&mut self) {
         let needed = self.pending.iter().filter(|held| !held.is_settled());
+        self.pending_stored_bytes = needed.clone().map(|held| stored_bytes_of(held)).sum();
         let charges = needed.map(|held| held.charge());
         self.pending_bytes = charges.clone().sum();
         self.pending_rows = charges.map(rows_of).sum();

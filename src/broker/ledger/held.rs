@@ -7,11 +7,12 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use gatewayd_base::ids::{ChunkNumber, QueueId, RowKey};
+use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
 use gatewayd_base::message::Message;
 use gatewayd_base::short_list::ShortList;
 use gatewayd_store::batch::RowSpan;
 
+use super::excerpt::{Excerpt, Omitted};
 use super::summary::Chunk;
 use crate::terms::client::Client;
 use crate::terms::queue::QueueIndex;
@@ -53,8 +54,8 @@ pub(crate) enum Stage {
     Pending,
     /// In a batch that was handed to the store, or on flash.
     Written,
-    /// Read back from a chunk of the backlog, where its row stays.
-    Cold,
+    /// Its row is in a chunk of the backlog. If something is omitted in memory, it is a *stub*.
+    Cold(Omitted),
 }
 
 /// A set of takers shared by the messages of one batch, stored once.
@@ -93,7 +94,7 @@ pub struct Held {
     pieces: Cell<u16>,
     /// The length of its row's body. It is 0 for a row of more than 64 KiB, and for one of an earlier run.
     pub(crate) row_len: Cell<u16>,
-    /// The key of its taker set; 0 when it has none.
+    /// The key of its taker set; 0 when it has none. Until it is written, see [`Held::note_arrival`].
     pub(crate) set: Cell<RowKey>,
     /// A taker lost the message to a bound, or ended. The publisher's acknowledgement then waits for the
     /// batch with the receipt, even when no taker is left.
@@ -182,12 +183,19 @@ impl Held {
 
     /// Holds a message and adds it to `memory`, the count of bytes that all messages take.
     pub(crate) fn new(message: Message, memory: &Rc<Cell<u64>>) -> Rc<Self> {
-        Self::in_chunk(message, memory, None)
+        let charge = message.charge();
+        Self::in_chunk(message, (charge, Omitted::Nothing), memory, None)
     }
 
-    fn in_chunk(message: Message, memory: &Rc<Cell<u64>>, chunk: Option<Rc<Chunk>>) -> Rc<Self> {
-        let charge = u32::try_from(message.charge()).unwrap_or(u32::MAX);
-        memory.set(memory.get() + memory_bytes(charge));
+    #[inline(always)] // Otherwise the message is copied for the call.
+    fn in_chunk(
+        message: Message,
+        (charge, omitted): (usize, Omitted),
+        memory: &Rc<Cell<u64>>,
+        chunk: Option<Rc<Chunk>>,
+    ) -> Rc<Self> {
+        let charge = u32::try_from(charge).unwrap_or(u32::MAX);
+        memory.set(memory.get() + memory_bytes(&message, charge, omitted));
         Rc::new(Self {
             message,
             memory: Rc::clone(memory),
@@ -208,15 +216,15 @@ impl Held {
         })
     }
 
-    /// A message that was read back from a chunk for one of its takers.
+    /// A message of a chunk, or its stub, for one of its takers.
     pub(crate) fn cold(
-        message: Message,
+        Excerpt { message, charge, omitted }: Excerpt,
         memory: &Rc<Cell<u64>>,
         span: RowSpan,
         chunk: &Rc<Chunk>,
     ) -> Rc<Self> {
-        let held = Self::in_chunk(message, memory, Some(Rc::clone(chunk)));
-        held.stage.set(Stage::Cold);
+        let held = Self::in_chunk(message, (charge, omitted), memory, Some(Rc::clone(chunk)));
+        held.stage.set(Stage::Cold(omitted));
         held.owed.set(1);
         held.set_span(span);
         held
@@ -230,6 +238,38 @@ impl Held {
     /// The number of the chunk that its row lies in.
     pub(crate) fn chunk_number(&self) -> Option<ChunkNumber> {
         self.chunk.as_ref().map(|chunk| chunk.number)
+    }
+
+    /// False for a stub.
+    #[inline]
+    pub(crate) fn is_whole(&self) -> bool {
+        self.omitted() == Omitted::Nothing
+    }
+
+    /// What `message` lacks.
+    #[inline]
+    pub(crate) const fn omitted(&self) -> Omitted {
+        if let Stage::Cold(omitted) = self.stage.get() { omitted } else { Omitted::Nothing }
+    }
+
+    /// True when its row is in a chunk of the backlog.
+    #[inline]
+    pub(crate) const fn is_cold(&self) -> bool {
+        self.chunk.is_some()
+    }
+
+    /// Notes the batch that is open when the message comes, which tells its age even if it never gets a row.
+    pub(crate) fn note_arrival(&self, open: BatchNumber) {
+        self.set.set(RowKey::new(open, 0));
+    }
+
+    /// Its place among the rows, by arrival. Without a row it stands before the rows of its batch, or last if no batch
+    /// was noted.
+    pub(crate) fn arrival_key(&self) -> RowKey {
+        match self.key().max(self.set.get()) {
+            RowKey(0) => RowKey(u64::MAX),
+            key => key,
+        }
     }
 
     /// Resets the message to "never written", so that its takers can be counted again.
@@ -261,7 +301,11 @@ impl Drop for Held {
                 .map(converted_bytes)
                 .sum()
         });
-        self.memory.set(self.memory.get().saturating_sub(memory_bytes(self.charge) + forms));
+        self.memory.set(
+            self.memory
+                .get()
+                .saturating_sub(memory_bytes(&self.message, self.charge, self.omitted()) + forms),
+        );
     }
 }
 
@@ -269,6 +313,7 @@ const fn converted_bytes(properties_bytes: usize) -> u64 {
     (properties_bytes + size_of::<Converted>()) as u64
 }
 
-fn memory_bytes(charge: u32) -> u64 {
-    u64::from(charge) + HELD_BYTES
+#[inline]
+fn memory_bytes(message: &Message, charge: u32, omitted: Omitted) -> u64 {
+    HELD_BYTES + if omitted == Omitted::Nothing { charge.into() } else { message.charge() as u64 }
 }

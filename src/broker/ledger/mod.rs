@@ -8,6 +8,7 @@ pub(crate) mod budget;
 mod chunks;
 mod elision;
 mod encoding;
+pub(crate) mod excerpt;
 pub(crate) mod gate;
 pub(crate) mod held;
 mod key_set;
@@ -122,6 +123,10 @@ pub(crate) struct Ledger {
     settled_pending_bytes: usize,
     pending_bytes: usize,
     pending_rows: usize,
+    /// What the pending messages will take of the quota, which may be twice their bytes.
+    pending_stored_bytes: u64,
+    /// The same for those of the batch that is under way.
+    in_flight_stored_bytes: u64,
     /// Rows handed to the store and not yet on flash.
     in_flight_bytes: usize,
     settled: BTreeMap<QueueIndex, Vec<Mention>>,
@@ -189,6 +194,8 @@ impl Ledger {
             settled_pending_bytes: 0,
             pending_bytes: 0,
             pending_rows: 0,
+            pending_stored_bytes: 0,
+            in_flight_stored_bytes: 0,
             in_flight_bytes: 0,
             settled: BTreeMap::new(),
             unretained: Vec::new(),
@@ -245,6 +252,7 @@ impl Ledger {
             held.stage.set(Stage::Pending);
             let charge = held.charge();
             self.pending_bytes += charge;
+            self.pending_stored_bytes += stored_bytes_of(held);
             self.pending_rows += rows_of(charge);
             self.pending.push(Rc::clone(held));
         } else if held.stage.get() == Stage::Pending && held.is_settled() {
@@ -276,7 +284,7 @@ impl Ledger {
     /// waits for it.
     pub fn settle(&mut self, now: Mono, index: QueueIndex, held: &Rc<Held>) -> bool {
         let elided = self.release(held);
-        if !matches!(held.stage.get(), Stage::Memory | Stage::Cold) {
+        if !matches!(held.stage.get(), Stage::Memory | Stage::Cold(_)) {
             let mentions = self.settled.entry(index).or_default();
             mentions.push(Mention::of(held));
             if mentions.len() >= SETTLEMENTS_WORTHWHILE || held.dropped.get() {
@@ -516,8 +524,9 @@ impl Ledger {
         self.commits += 1;
         let mut batch = builder.finish();
         batch.min_live_key = (checkpoint && !self.spread).then(|| self.oldest_live_key());
-        let before = self.pending_bytes;
+        let (before, stored_before) = (self.pending_bytes, self.pending_stored_bytes);
         self.count_pending();
+        self.in_flight_stored_bytes = stored_before.saturating_sub(self.pending_stored_bytes);
         self.in_flight_bytes = before.saturating_sub(self.pending_bytes);
         self.urgent = self.spread;
         self.in_flight = Some(self.open);
@@ -537,6 +546,7 @@ impl Ledger {
         }
         self.in_flight = None;
         self.in_flight_bytes = 0;
+        self.in_flight_stored_bytes = 0;
         self.set_overhead(persisted.overhead_bytes);
         self.budget.commit(now.mono, persisted.bytes_written);
     }
@@ -598,7 +608,7 @@ impl Ledger {
             return false;
         }
         if held.stage.get() == Stage::Written {
-            self.mark_dead(held.span(), stored_bytes(rows::held_bytes(held)));
+            self.mark_dead(held.span(), stored_bytes_of(held));
             self.live.remove(held.key());
             self.leave_set(held.set.take());
         } else if held.stage.get() == Stage::Pending {
@@ -629,4 +639,10 @@ impl Ledger {
 /// Rows that a message may need: its pieces, and a taker set of its own.
 const fn rows_of(charge: usize) -> usize {
     3 + charge / limits::ROW_BYTES_MAX
+}
+
+/// The bytes that a message's row takes of the window's quota.
+#[inline]
+pub(crate) fn stored_bytes_of(held: &Held) -> u64 {
+    stored_bytes(rows::held_bytes(held))
 }

@@ -3,19 +3,22 @@
 
 use std::rc::Rc;
 
+use gatewayd_base::ids::RowKey;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
-use gatewayd_base::message::{Assurance, DeathReason};
+use gatewayd_base::message::{Assurance, DeathReason, Message};
 
-use super::readers::may_receive;
+use super::readers::{first_readable, may_receive};
 use crate::context::QueueContext;
+use crate::context::chunks::ReadPurpose;
 use crate::context::event::{Delivery, Event, Got};
 use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::held::{Held, TAKER_CONNECTED};
 use crate::mutation::{Mutation, is_injected};
-use crate::queue::entry::{Entry, Flight, InFlight, make_room};
-use crate::queue::named::ReadyOverflow;
+use crate::queue::entry::{Entry, Flight, InFlight};
+use crate::queue::named::{ReadingUser, ReadyOverflow};
+use crate::queue::waiting::{Lookup, Position};
 use crate::queue::{Crowding, Offered, Queue};
 use crate::terms::client::Settlement;
 use crate::terms::counters::LossReason;
@@ -34,6 +37,9 @@ impl Queue {
     ) -> Option<Offered> {
         let is_spooled = || held.message.annotations.as_ref().is_some_and(|notes| notes.serial.is_some());
         if held.message.address.len() > limits::SHARED_ADDRESS_BYTES_MAX && !is_spooled() {
+            if let Some(shortened) = with_short_address(held) {
+                return self.offer_named(context, &shortened, crowding);
+            }
             context.counters.address_too_long += 1;
             context.trace(TraceStep::Dropped, &self.name, held, "address_too_long");
             return None;
@@ -57,7 +63,9 @@ impl Queue {
             context.ledger.add_taker(held, self.id, flags);
             context.agenda.has_expiring_messages |= entry.expires_at != NEVER;
         }
-        make_room(&mut self.ready, self.index);
+        if held.key() == RowKey(0) {
+            held.note_arrival(context.ledger.open_batch());
+        }
         self.push_named(entry);
         context.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);
@@ -72,14 +80,16 @@ impl Queue {
         Some(Offered::TakenDurably { likely: connected && fast && self.ready_len() == 0 })
     }
 
+    /// Puts a message behind all that came before it. A queue that delays goes by the time at which it is due.
     #[inline]
-    fn push_named(&mut self, entry: Entry) {
-        let priority = entry.held.message.priority;
+    pub fn push_named(&mut self, mut entry: Entry) {
         self.charge(&entry);
         let Some(named) = self.role.sure_named() else { return };
-        named.push(&mut self.ready, entry);
-        if self.cold.is_some() {
-            self.move_behind_cold(priority);
+        entry.order = named.take_order();
+        if named.kind.is_delay() {
+            self.waiting.insert_by_time(entry);
+        } else {
+            self.waiting.push(named.settings().level_of(entry.held.message.priority), entry, self.index);
         }
     }
 
@@ -90,7 +100,7 @@ impl Queue {
         }
         self.messages >= self.bounds.messages_max
             || self.bytes + charge > self.bounds.bytes_max
-            || self.named().is_some_and(|named| named.would_overflow(self.ready_len() as u64, charge))
+            || self.would_pass_declared(1, charge)
     }
 
     /// Refuses a newcomer. It counts as lost when the gateway has promised to keep it.
@@ -98,57 +108,67 @@ impl Queue {
         context.counters.refused += 1;
         context.trace(TraceStep::Refused, &self.name, &entry.held, "");
         let overflow = self.named().and_then(|named| named.settings().overflow);
+        let rerouted_key = context.agenda.rerouted_key;
+        let is_promised = rerouted_key.is_some() || entry.held.is_refusal_a_loss.get();
         if overflow == Some(ReadyOverflow::RejectDeadLetter) {
+            // Other queues may yet write the message, and its dead letter is a second row. That can wait for room
+            // only if nobody counts on it, since this queue keeps nothing on flash meanwhile.
+            if !is_promised
+                && self.has_dead_letters(context.policy)
+                && (!self.dying.is_empty() || context.usage().is_tight(entry.held.charge(), 2))
+            {
+                let unkept = Entry::new(Rc::clone(&entry.held), Assurance::AtMostOnce);
+                self.dying.push_back((unkept, DeathReason::QueueFull));
+                context.agenda.to_resume.insert(self.index);
+                return;
+            }
             let is_dead_lettered = self.dead_letter(context, entry, DeathReason::QueueFull);
             if is_dead_lettered {
                 return;
             }
         }
-        let rerouted_key = context.agenda.rerouted_key;
-        if rerouted_key.is_some() || entry.held.is_refusal_a_loss.get() {
+        if is_promised {
             let key = rerouted_key.unwrap_or_else(|| entry.held.key());
             self.count_lost(context, LossReason::QueueBound, LostRun::of(&entry.held.message, key));
         }
-    }
-
-    /// Applies all bounds after messages came or came back, and sets the timer for the front.
-    pub fn trim(&mut self, context: &mut QueueContext<'_>) {
-        self.keep_ready_bounds(context);
-        let lost_chunk = self.keep_bounds(context);
-        if lost_chunk {
-            self.dispatch_named(context);
-        }
-        self.set_front_timer(context);
     }
 
     /// Hands over what credit, output and bounds allow.
     pub fn dispatch_named(&mut self, context: &mut QueueContext<'_>) {
         self.expire_heads(context);
         let mut handed_over = false;
-        if self.cold.is_some()
-            && let Some(named) = self.role.sure_named()
-        {
-            named.is_passed_over = false;
-        }
-        while self.in_flight_bytes < self.bounds.bytes_max
-            && !(self.cold.is_some() && self.awaits_rows())
-            && let Some(named) = self.role.sure_named()
+        while let Some(named) = self.named()
             && !named.consumers.is_empty()
-            && let Some(front) = named.front(&self.ready)
         {
+            let position = match self.waiting.next() {
+                Lookup::Empty => break,
+                _ if !self.may_deliver(context) => break,
+                Lookup::Found(position) => position,
+                Lookup::Unread(unread) => {
+                    if context.read_rules.is_some() {
+                        // The body of the head is not needed if no consumer may read it.
+                        handed_over = true;
+                        self.dispatch_to_readers(context);
+                    } else if named.has_free_consumer() {
+                        self.read(context.backlog, unread, ReadPurpose::Deliver);
+                    }
+                    break;
+                }
+            };
+
+            let front = self.waiting.get(position);
             if front.expires_at < context.now.mono {
                 // The expired message stood behind one that lasts longer.
                 self.expire_heads(context);
-            } else if let Some(at) = named.next_consumer() {
+            } else if let Some(named) = self.role.named_mut()
+                && let Some(at) = named.next_consumer()
+            {
                 handed_over = true;
-                if context.read_rules.is_some()
-                    && let Some(front) = named.front(&self.ready)
-                    && !may_receive(context, named.consumers[at].reader.as_ref(), front)
-                {
+                if !may_receive(context, named.consumers[at].reader.as_ref(), front) {
                     self.dispatch_to_readers(context);
                     break;
                 }
-                let Some(entry) = named.pop(&mut self.ready).sure("there is a front") else { break };
+                let Some(entry) = self.waiting.remove(position).sure("there is a front") else { break };
                 self.hand_to(context, at, entry);
             } else {
                 context.counters.credit_stalls += u64::from(handed_over);
@@ -157,9 +177,7 @@ impl Queue {
         }
         if handed_over && self.messages as usize > self.in_flight.len() {
             self.set_front_timer(context);
-        }
-        if self.cold.is_some() {
-            self.want_rows(context.backlog, context.is_memory_short());
+            self.read_ahead(context);
         }
         self.report_drained(context);
     }
@@ -210,27 +228,44 @@ impl Queue {
         }
         context.agenda.next_delivery += 1;
         let tag = context.agenda.next_delivery;
-        self.in_flight_bytes += entry.charge();
-        self.in_flight.push_back(InFlight { tag, entry, flight: Flight::Sent(context.now.mono), consumer });
+        self.add_in_flight(
+            context,
+            InFlight { tag, entry, flight: Flight::Sent(context.now.mono), consumer },
+        );
         self.await_settlement(context, context.now.mono);
         tag
     }
 
-    /// Takes the front message for a client that asks for one.
-    pub fn fetch(&mut self, context: &mut QueueContext<'_>, settled: bool) -> Option<Got> {
-        let named = self.role.sure_named()?;
-        named.used_at = context.now.mono;
-        let entry = named.pop(&mut self.ready)?;
-        self.fetched(context, entry, settled)
+    /// The message that a polling client gets next. `reader` is `None` for one that may read all.
+    pub fn find_for_poll(&mut self, context: &mut QueueContext<'_>, reader: Option<ReadingUser>) -> Lookup {
+        let Some(named) = self.role.sure_named() else { return Lookup::Empty };
+        let lookup = match reader {
+            None => self.waiting.next(),
+            Some(reader) => {
+                let mut reader = named
+                    .poller
+                    .take()
+                    .filter(|last| last.user == reader.user)
+                    .unwrap_or_else(|| reader.into());
+                let lookup = first_readable(&mut self.waiting, self.index, context, Some(&mut reader));
+                named.poller = Some(reader);
+                lookup
+            }
+        };
+        if let Lookup::Unread(unread) = lookup {
+            self.read(context.backlog, unread, ReadPurpose::Deliver);
+        }
+        lookup
     }
 
     /// Delivers an entry that was ready to a client that asked for one.
-    pub(super) fn fetched(
+    pub fn fetch(
         &mut self,
         context: &mut QueueContext<'_>,
-        entry: Entry,
+        position: Position,
         settled: bool,
     ) -> Option<Got> {
+        let entry = self.waiting.remove(position)?;
         let named = self.role.sure_named()?;
         let held = entry.held.shown_by(self.index);
         let redelivered = entry.redelivered;
@@ -239,7 +274,7 @@ impl Queue {
         context.counters.delivered += 1;
         context.counters.fetched += 1;
         context.trace(TraceStep::Delivered, &self.name, &held, "asked for");
-        self.need_rows(context.backlog, context.is_memory_short());
+        self.read_ahead(context);
         self.set_front_timer(context);
         Some(Got { number, held, redelivered, returns, ready: self.ready_len() })
     }
@@ -263,7 +298,7 @@ impl Queue {
     /// Acts on a consumer's settlement. The delivery may be gone.
     pub fn settle_delivery(&mut self, context: &mut QueueContext<'_>, tag: u64, settlement: Settlement) {
         let Some(InFlight { mut entry, flight, .. }) =
-            self.leave_window(tag).and_then(|at| self.take_in_flight(at))
+            self.leave_window(tag).and_then(|at| self.take_in_flight(context.in_flight, at))
         else {
             return;
         };
@@ -304,7 +339,7 @@ impl Queue {
     }
 
     /// Returns an entry to its place, unless it came back too often.
-    fn put_back(&mut self, context: &mut QueueContext<'_>, entry: Entry) {
+    fn put_back(&mut self, context: &mut QueueContext<'_>, mut entry: Entry) {
         let returns_max = self.named().and_then(|named| named.settings().delivery_limit());
         let counts_returns = self.named().is_some_and(|named| named.settings().counts_returns());
         if returns_max.is_some_and(|max| u32::from(entry.returns) > max) {
@@ -316,7 +351,22 @@ impl Queue {
         }
         self.charge(&entry);
         if let Some(named) = self.role.sure_named() {
-            named.put_back(&mut self.ready, entry);
+            named.rewind_readers();
+            if is_injected(Mutation::RequeueBehind) {
+                entry.order = named.take_order();
+            }
+            self.waiting.requeue(named.settings().level_of(entry.held.message.priority), entry);
         }
     }
+}
+
+/// A copy of a session's dead letter whose topic is cut to the length of a routing key. The record of its death has
+/// the whole topic. `None` for any other message.
+#[cold]
+fn with_short_address(held: &Held) -> Option<Rc<Held>> {
+    let message = &held.message;
+    message.annotations.as_ref()?.deaths.first()?;
+    let address =
+        message.address.get(..message.address.floor_char_boundary(limits::SHARED_ADDRESS_BYTES_MAX))?;
+    Some(Held::new(Message { address: address.into(), ..message.clone() }, &held.memory))
 }

@@ -36,7 +36,7 @@ impl NamedContext<'_> {
     /// Offers a copy to one named queue, which may be gone.
     pub fn offer_named(&mut self, index: QueueIndex, held: &Rc<Held>) -> Option<Offered> {
         let charge = held.charge() as u64;
-        let crowding = self.queues.crowding(index, charge, self.context.policy, self.context.memory.get());
+        let crowding = self.queues.crowding(index, charge, self.context.usage());
         let queue = self.queues.get_mut(index).filter(|queue| queue.kind() == QueueKind::Named)?;
         queue.offer_named(&mut self.context, held, crowding)
     }

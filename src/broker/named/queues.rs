@@ -12,9 +12,11 @@ use crate::ledger::gate::Gate;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::SPOOL_PREFIX;
-use crate::queue::{DURABLE, Queue, Role};
+use crate::queue::waiting::Lookup;
+use crate::queue::{DURABLE, Ending, Queue, Role};
 use crate::routing::exchange::{Binding, BindingArguments, ExchangeIndex, Target};
 use crate::terms::client::Client;
+use crate::terms::counters::LossReason;
 use crate::terms::policy::Policy;
 use crate::terms::queue::{Overflow, QueueBounds, QueueIndex, TopologyRefused, UNBOUNDED};
 use crate::terms::stream::StreamNews;
@@ -124,6 +126,11 @@ impl NamedContext<'_> {
 
     /// Ends a named queue: its consumers are told, its bindings and messages go with it.
     pub fn end_queue(&mut self, index: QueueIndex) -> Gate {
+        self.end_as(index, Ending::Discarded)
+    }
+
+    /// [`NamedContext::end_queue`], with a receipt for the messages of a queue that has expired.
+    pub fn end_as(&mut self, index: QueueIndex, ending: Ending) -> Gate {
         let Some(queue) = self.queues.remove(index).sure("the queue exists") else { return Gate::Open };
         let Some(named) = queue.named().sure("the queue is a named one") else { return Gate::Open };
         queue.in_flight.iter().for_each(|unsettled| self.context.agenda.deferred.remove(unsettled.tag));
@@ -138,7 +145,11 @@ impl NamedContext<'_> {
             self.allowance.refund(queue_bytes(&queue.name, &named.options));
         }
         self.unbind_deleted_queue(index);
-        self.context.counters.discarded += queue.held_copies() as u64;
+        if ending == Ending::Expired {
+            queue.count_all_lost(&mut self.context, LossReason::Expired);
+        } else {
+            self.context.counters.discarded += queue.held_copies() as u64;
+        }
         let gate = queue.end(&mut self.context, Urgency::Now).map_or(Gate::Open, Gate::Batch);
         self.context.ledger.note_removal(&gate);
         gate
@@ -167,7 +178,7 @@ impl NamedContext<'_> {
         let mut gate = Gate::Open;
         let Self { queues, context, .. } = self;
         let Some(queue) = queues.get_mut(index) else { return (count, gate) };
-        while let Some(entry) = queue.pop_oldest_in_memory() {
+        for entry in queue.take_waiting(|_| true) {
             count += 1;
             context.counters.searched += 2;
             context.counters.discarded += 1;
@@ -178,7 +189,12 @@ impl NamedContext<'_> {
             }
         }
         let is_durable = queue.durable;
-        let cold = queue.purge_cold(context);
+        let mut cold = 0;
+        while let Lookup::Unread(unread) = queue.waiting.head()
+            && let Some(run) = queue.discard_unread(context, unread)
+        {
+            cold += run.messages;
+        }
         queue.write_floor(context);
         queue.report_drained(context);
         if cold > 0 {

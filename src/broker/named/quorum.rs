@@ -27,10 +27,12 @@ impl Queue {
             return false;
         }
         self.charge(entry);
-        let tag = self.put_in_flight(context, entry.clone(), 0, false);
-        if let Some(in_flight) = self.in_flight.back_mut() {
-            in_flight.flight = Flight::Unsent;
-        }
+        context.agenda.next_delivery += 1;
+        let tag = context.agenda.next_delivery;
+        self.add_in_flight(
+            context,
+            InFlight { tag, entry: entry.clone(), flight: Flight::Unsent, consumer: 0 },
+        );
         let Some(named) = self.role.sure_named() else { return true };
         named.dead.push_back((tag, reason));
         // While others wait, a timer for the next attempt is set.

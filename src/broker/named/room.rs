@@ -33,11 +33,11 @@ impl Queue {
         let copy = |one: &Consumer| Consumer { subscriber: one.subscriber.clone(), reader: None, ..*one };
         let mut consumers = consumers.iter().map(copy).peekable();
         let (mut messages, mut bytes) = (self.messages, self.bytes);
-        let (mut ready, mut added_ready_bytes) = (self.ready_len() as u64, 0);
+        let (mut added_ready, mut added_ready_bytes) = (0, 0);
         for charge in charges {
             let is_full = messages >= self.bounds.messages_max
                 || bytes + charge > self.bounds.bytes_max
-                || self.named().is_some_and(|named| named.would_overflow(ready, added_ready_bytes + charge));
+                || self.would_pass_declared(added_ready + 1, added_ready_bytes + charge);
             if is_full {
                 return false;
             }
@@ -48,7 +48,7 @@ impl Queue {
                     continue;
                 }
             } else {
-                ready += 1;
+                added_ready += 1;
                 added_ready_bytes += charge;
             }
             messages += 1;

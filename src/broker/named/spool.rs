@@ -22,9 +22,9 @@ use super::NamedContext;
 use super::charges::queue_bytes;
 use super::spool_accounts::oldest_received_at;
 use crate::context::receipt::LostRun;
-use crate::ledger::Urgency;
 use crate::ledger::held::Held;
 use crate::ledger::rows::RecordKey;
+use crate::ledger::{Urgency, stored_bytes_of};
 use crate::queue::entry::Entry;
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::{
@@ -233,6 +233,10 @@ impl NamedContext<'_> {
             self.count_rejected(spool, Rc::clone(held), LossReason::MemoryBound);
             return Some(Offered::Taken);
         }
+        if !self.context.usage().window_admits(stored_bytes_of(held), 0) {
+            self.count_rejected(spool, Rc::clone(held), LossReason::FlashQuota);
+            return Some(Offered::NoRoom);
+        }
         let copy = Message { annotations: None, ..held.message.clone() };
         let is_taken = self.enter_spool(spool, SpoolLane::Live, copy);
         if !is_taken {
@@ -263,12 +267,7 @@ impl NamedContext<'_> {
         };
         let is_refused = lane == SpoolLane::Live
             && rejects
-            && !self.queues.spool_has_room(
-                spool,
-                held.charge() as u64,
-                self.context.policy,
-                self.context.memory.get(),
-            );
+            && !self.queues.spool_has_room(spool, held.charge() as u64, self.context.usage());
         let state = self.queues.spool_mut(spool);
         if state.is_watched.is_some_and(|is_watched| is_watched(&held.message)) {
             state.watched.push(((!is_refused).then_some(lane), held.message.clone()));
@@ -311,7 +310,7 @@ impl NamedContext<'_> {
             queue.bounds = left;
             left.messages_max = left.messages_max.saturating_sub(queue.messages);
             left.bytes_max = left.bytes_max.saturating_sub(queue.bytes);
-            self.queues.act(index, &mut self.context, Queue::apply_bounds);
+            self.queues.act(index, &mut self.context, Queue::keep_bounds);
         }
     }
 

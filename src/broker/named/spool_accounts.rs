@@ -2,13 +2,13 @@
 
 use gatewayd_base::time::Wall;
 
+use crate::context::usage::Usage;
 use crate::queue::named::Named;
 use crate::queue::spool::{
     PARKING_SUFFIX, SET_ASIDE_SUFFIX, SPOOL_PREFIX, Spool, SpoolAccount, SpoolIndex, SpoolQueues,
 };
 use crate::queue::table::Queues;
 use crate::queue::{Crowding, Queue};
-use crate::terms::policy::Policy;
 use crate::terms::queue::QueueIndex;
 
 impl Queues {
@@ -18,12 +18,12 @@ impl Queues {
     }
 
     /// True when a message of `bytes` fits without a loss.
-    pub fn spool_has_room(&self, spool: SpoolIndex, bytes: u64, policy: &Policy, memory_bytes: u64) -> bool {
+    pub fn spool_has_room(&self, spool: SpoolIndex, bytes: u64, usage: Usage<'_>) -> bool {
         let Spool { plan: Some(plan), queues, .. } = self.spool(spool) else { return false };
         let segments = || queues.segments.iter().map(|segment| self.spool_queue(*segment));
         segments().map(|queue| u64::from(queue.messages)).sum::<u64>() < u64::from(plan.bounds.messages_max)
             && segments().map(|queue| queue.bytes).sum::<u64>() + bytes <= plan.bounds.bytes_max
-            && self.crowding(queues.live(), bytes, policy, memory_bytes) == Crowding::None
+            && self.crowding(queues.live(), bytes, usage) == Crowding::None
     }
 
     /// The segment for messages that were set aside, if the spool has one.
@@ -39,16 +39,9 @@ impl Queues {
     }
 
     /// True when the parking queue `name` keeps so many more messages on flash, and drops none for them.
-    pub fn parking_has_room(
-        &self,
-        name: &str,
-        messages: u64,
-        bytes: u64,
-        policy: &Policy,
-        memory_bytes: u64,
-    ) -> bool {
+    pub fn parking_has_room(&self, name: &str, messages: u64, bytes: u64, usage: Usage<'_>) -> bool {
         let Some(index) = self.named_queue(name) else {
-            let bounds = policy.named_bounds_of(name);
+            let bounds = usage.policy.named_bounds_of(name);
             return messages <= u64::from(bounds.messages_max) && bytes <= bounds.bytes_max;
         };
         let Some(queue) = self.get(index) else { return false };
@@ -56,8 +49,8 @@ impl Queues {
         queue.durable
             && count <= u64::from(queue.bounds.messages_max)
             && queue.bytes + bytes <= queue.bounds.bytes_max
-            && queue.named().is_some_and(|named| !named.would_overflow(count.saturating_sub(1), bytes))
-            && self.crowding(index, bytes, policy, memory_bytes) == Crowding::None
+            && !queue.would_pass_declared(queue.in_flight.len() as u64 + messages, bytes)
+            && self.crowding(index, bytes, usage) == Crowding::None
     }
 
     /// The spool's figures.
@@ -97,6 +90,6 @@ impl Queues {
 
 /// When the gateway received the first message of a segment, which may be in flight, ready or on flash only.
 pub(crate) fn oldest_received_at(queue: &Queue) -> Option<Wall> {
-    let in_memory = queue.taken().next().map(|entry| entry.held.message.received_at);
-    in_memory.or_else(|| Some(queue.cold.as_ref()?.chunks().next()?.chunk.first_received_at))
+    let in_flight = queue.in_flight.front().map(|one| one.entry.held.message.received_at);
+    in_flight.or_else(|| queue.waiting.oldest_received_at())
 }

@@ -68,19 +68,17 @@ impl Queue {
             return;
         }
         let ages = context.ages;
-        let judge = |entry: &mut Entry| lifetimes.judge(ages, entry);
-        for level in self.levels() {
-            self.level_mut(level).into_iter().flatten().for_each(judge);
-        }
-        self.in_flight.iter_mut().map(|in_flight| &mut in_flight.entry).for_each(judge);
-        self.cold.iter_mut().flat_map(|cold| cold.entries_mut()).for_each(judge);
-        if let Some(session) = self.role.session_mut() {
-            session.replay.if_used().into_iter().flatten().for_each(judge);
-        }
+        self.entries_mut().for_each(|entry| lifetimes.judge(ages, entry));
         if matches!(lifetimes, Lifetimes::Delays) {
-            self.ready.make_contiguous().sort_by_key(|entry| entry.expires_at);
+            self.waiting.sort_by_time();
         }
-        let of_parts = self.judge_parts(ages);
+
+        // Of a chunk only the oldest message and the shortest lifetime are known.
+        let of_parts = self.waiting.limit_expiries(|chunk| {
+            let arrival =
+                Arrival { key: chunk.first, at: chunk.first_received_at, is_trusted: chunk.trusted };
+            ages.expiry(arrival, lifetimes.of(chunk.time_to_live_ms))
+        });
         let first = self.entries().map(|entry| entry.expires_at).fold(of_parts, Mono::min);
         context.agenda.has_expiring_messages |= first != NEVER;
         if self.named().is_some() {
@@ -88,38 +86,5 @@ impl Queue {
         } else {
             self.set_expiry_timer(context.now.mono, context.agenda, first);
         }
-    }
-
-    /// Judges the rows of a level that were read back just now.
-    #[cold]
-    pub fn judge_read_rows(&mut self, ages: &Ages, level: u8) {
-        let lifetimes = self.lifetimes();
-        let judge = |entry: &mut Entry| lifetimes.judge(ages, entry);
-        self.level_mut(level).into_iter().flatten().for_each(judge);
-        let region = self.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level));
-        region.into_iter().flat_map(|region| &mut region.kept).map(|(_, entry)| entry).for_each(judge);
-    }
-
-    /// Judges each part of a chunk by the chunk's oldest message and shortest lifetime. Returns the first expiry.
-    fn judge_parts(&mut self, ages: &Ages) -> Mono {
-        let lifetimes = self.lifetimes();
-        let mut first = NEVER;
-        for level in self.levels() {
-            let Some(cold) = &mut self.cold else { break };
-            if let Some(region) = cold.regions.get_mut(&level) {
-                region.unloaded_front = None;
-            }
-            let parts: Vec<_> = std::iter::from_fn(|| cold.pop_chunk(level)).collect();
-            for mut part in parts {
-                let chunk = &part.chunk;
-                let arrival =
-                    Arrival { key: chunk.first, at: chunk.first_received_at, is_trusted: chunk.trusted };
-                part.expires_at =
-                    part.expires_at.min(ages.expiry(arrival, lifetimes.of(chunk.time_to_live_ms)));
-                first = first.min(part.expires_at);
-                cold.insert_chunk(level, part);
-            }
-        }
-        first
     }
 }

@@ -21,12 +21,8 @@ impl Queue {
     /// Trims each list that grows with the queue's messages.
     pub fn trim_lists(&mut self) {
         trim(&mut self.in_flight);
-        for level in self.levels() {
-            self.level_mut(level).into_iter().for_each(trim);
-        }
-        for region in self.cold.iter_mut().flat_map(|cold| cold.regions.values_mut()) {
-            region.trim_lists();
-        }
+        self.dying.if_used().into_iter().for_each(trim);
+        self.waiting.trim_lists();
         match &mut self.role {
             Role::Session(session) => {
                 session.replay.if_used().into_iter().for_each(trim);

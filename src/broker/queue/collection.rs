@@ -62,7 +62,7 @@ impl Queue {
             }
         }
         self.charge(&entry);
-        self.ready.push_back(entry);
+        self.waiting.readings_mut().push_back(entry);
         context.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);
         self.bound_collection(context);
@@ -83,8 +83,8 @@ impl Queue {
         }
     }
 
-    /// Counts a reading as lost that the collection has not taken.
-    fn lose_newcomer(&mut self, context: &mut QueueContext<'_>, mut entry: Entry, reason: LossReason) {
+    /// Counts a message as lost that the queue has not taken.
+    pub fn lose_newcomer(&mut self, context: &mut QueueContext<'_>, mut entry: Entry, reason: LossReason) {
         entry.assurance = Assurance::AtMostOnce;
         context.counters.queued += 1;
         self.lose(context, &entry, reason);
@@ -99,10 +99,10 @@ impl Queue {
         };
         let first = collection.handed.max(collection.popped);
         let seen = usize::try_from(first - collection.popped).unwrap_or(usize::MAX);
-        for (sequence, entry) in (first..).zip(self.ready.iter().skip(seen)) {
+        for (sequence, entry) in (first..).zip(self.waiting.readings().iter().skip(seen)) {
             context.events.push_back(Event::Deliver(entry.delivery(client, self.index, sequence)));
         }
-        collection.handed = collection.popped + self.ready.len() as u64;
+        collection.handed = collection.popped + self.waiting.readings().len() as u64;
     }
 
     pub fn oldest_sequence(&self) -> u64 {

@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::ops::Deref;
 use std::rc::Rc;
 
-use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_base::message::Assurance;
 use gatewayd_base::time::Mono;
 
 use crate::context::event::Delivery;
-use crate::ledger::held::{Held, Stage, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED};
+use crate::context::receipt::LostRun;
+use crate::ledger::held::{Held, TAKER_AS_PUBLISHED, TAKER_CONNECTED, TAKER_RETAIN, TAKER_SHARED};
 use crate::terms::client::Client;
 use crate::terms::queue::{NEVER, QueueIndex};
 
@@ -127,9 +128,14 @@ impl Entry {
         self.held.charge() as u64
     }
 
+    /// Its figures for a receipt.
+    pub fn lost_run(&self, key: RowKey) -> LostRun {
+        LostRun { bytes: self.charge(), ..LostRun::of(&self.held.message, key) }
+    }
+
     /// True when its row is in a chunk of the backlog.
     pub fn is_cold(&self) -> bool {
-        self.held.stage.get() == Stage::Cold
+        self.held.is_cold()
     }
 
     /// Its delivery to a session; `tag` is 0 when no settlement is expected.

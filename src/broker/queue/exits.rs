@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
-use gatewayd_base::message::{Death, DeathReason, Message, SHARED_EXCHANGE};
+use gatewayd_base::message::{Assurance, Death, DeathReason, Message, SHARED_EXCHANGE};
 use gatewayd_base::time::Mono;
 
 use super::entry::Entry;
@@ -13,12 +13,12 @@ use super::named::{DeadLetter, Named, NamedKind};
 use super::{Queue, Role};
 use crate::context::QueueContext;
 use crate::context::agenda::{Agenda, Origin, PendingDeadLetter};
+use crate::context::chunks::ReadPurpose;
 use crate::context::event::Event;
 use crate::context::receipt::LostRun;
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::ledger::held::{Held, Stage};
-use crate::mutation::{Mutation, is_injected};
 use crate::terms::counters::LossReason;
 use crate::terms::policy::Policy;
 use crate::terms::queue::{NEVER, Overflow, QueueKind};
@@ -51,7 +51,7 @@ impl Queue {
 
     /// A durable taker settled; a publisher that waited for the last one is told.
     pub fn settle_durable(&mut self, context: &mut QueueContext<'_>, held: &Rc<Held>) {
-        if held.stage.get() == Stage::Cold {
+        if held.is_cold() {
             self.settle_cold(context, held);
         }
         let is_awaited = context.ledger.settle(context.now.mono, self.index, held);
@@ -71,7 +71,7 @@ impl Queue {
                 key = RowKey::new(self.record_batch, 0);
             }
         }
-        self.count_lost(context, reason, LostRun::of(&entry.held.message, key));
+        self.count_lost(context, reason, entry.lost_run(key));
         self.abandon(context, entry);
     }
 
@@ -88,10 +88,54 @@ impl Queue {
     /// discarded or lost.
     pub fn die(&mut self, context: &mut QueueContext<'_>, entry: &Entry, reason: DeathReason) {
         context.counters.rejected += u64::from(reason == DeathReason::Rejected);
-        let is_dead_lettered =
-            self.keep_dead(context, entry, reason) || self.dead_letter_own(context, entry, reason);
-        if is_dead_lettered {
+        let is_kept = self.keep_dead(context, entry, reason);
+        if is_kept {
             return;
+        }
+        // Dead letters keep their order, so one that has to wait holds up the later ones.
+        if self.has_dead_letters(context.policy)
+            && (!self.dying.is_empty() || self.must_postpone(context, entry))
+        {
+            self.dying.push_back((entry.clone(), reason));
+            return;
+        }
+        self.finish_death(context, entry, reason);
+    }
+
+    /// Sends the dead letters that had to wait, as far as they can go now.
+    pub fn continue_dying(&mut self, context: &mut QueueContext<'_>) {
+        while let Some((entry, reason)) = self.dying.if_used().and_then(|dying| dying.pop_front()) {
+            if self.must_postpone(context, &entry) {
+                self.dying.push_front((entry, reason));
+                return;
+            }
+            self.finish_death(context, &entry, reason);
+            if self.dying.is_empty() {
+                context.agenda.to_resume.insert(self.index);
+            }
+        }
+    }
+
+    /// True when a dead letter lacks its body, or room in the window. The queue is resumed when it has them.
+    pub fn must_postpone(&mut self, context: &mut QueueContext<'_>, entry: &Entry) -> bool {
+        if context.must_await_room(self.index, &entry.held) {
+            return true;
+        }
+        entry.unread().inspect(|unread| self.read(context.backlog, *unread, ReadPurpose::Copy)).is_some()
+    }
+
+    pub fn has_dead_letters(&self, policy: &Policy) -> bool {
+        match &self.role {
+            Role::Named(named) => named.dead_letter().is_some(),
+            Role::Session(_) => policy.session_dead_letter.is_some(),
+            Role::Collection(_) => false,
+        }
+    }
+
+    fn finish_death(&mut self, context: &mut QueueContext<'_>, entry: &Entry, reason: DeathReason) {
+        let is_dead_lettered = self.dead_letter(context, entry, reason);
+        if is_dead_lettered {
+            return self.settle_dead(context, entry);
         }
         match reason {
             DeathReason::Rejected => {
@@ -115,19 +159,10 @@ impl Queue {
         age_max_ms.is_some_and(|max_ms| message.time_to_live_ms.is_none_or(|own_ms| own_ms > max_ms))
     }
 
-    /// Dead-letters an entry that has left the queue. False when there is no dead-letter exchange for it.
-    pub fn dead_letter_own(
-        &mut self,
-        context: &mut QueueContext<'_>,
-        entry: &Entry,
-        reason: DeathReason,
-    ) -> bool {
-        let goes = self.dead_letter(context, entry, reason);
-        if goes {
-            context.trace(TraceStep::Dropped, &self.name, &entry.held, "dead_lettered");
-            self.abandon(context, entry);
-        }
-        goes
+    /// Settles an entry whose dead letter is on its way.
+    pub fn settle_dead(&mut self, context: &mut QueueContext<'_>, entry: &Entry) {
+        context.trace(TraceStep::Dropped, &self.name, &entry.held, "dead_lettered");
+        self.abandon(context, entry);
     }
 
     fn dead_letter_target(&self, policy: &Policy, message: &Message) -> Option<DeadLetter> {
@@ -150,6 +185,8 @@ impl Queue {
                 None => return false,
             }
         }
+        debug_assert!(entry.held.is_whole(), "a dead letter has its body");
+        context.agenda.dead_letter_bytes += dead.stored_bytes();
         context.agenda.dead_letters.push_back(dead);
         context.counters.dead_lettered += 1;
         context.counters.searched += 16;
@@ -203,63 +240,9 @@ impl Queue {
         Some(PendingDeadLetter { message, exchange: target.exchange, from, avoid })
     }
 
-    /// Drops the oldest ready messages while the queue is over its bounds. One that rejects keeps what it
-    /// took: it is over only when they were lowered since. True when a chunk was lost, so that the messages
-    /// behind it may be ready.
-    #[inline]
-    pub fn keep_bounds(&mut self, context: &mut QueueContext<'_>) -> bool {
-        let must_drop = self.is_over() && self.bounds.overflow == Overflow::DropOldest;
-        if must_drop { self.drop_excess(context) } else { false }
-    }
-
-    /// [`Queue::keep_bounds`], and hands over what that makes ready.
-    pub fn apply_bounds(&mut self, context: &mut QueueContext<'_>) {
-        let lost_chunk = self.keep_bounds(context);
-        if lost_chunk {
-            self.dispatch(context);
-        }
-    }
-
-    fn drop_excess(&mut self, context: &mut QueueContext<'_>) -> bool {
-        let newest = is_injected(Mutation::DropNewest);
-        let mut shed = false;
-        while self.is_over() {
-            let dropped = if newest { self.pop_newest() } else { self.pop_oldest() };
-            if let Some(entry) = dropped {
-                self.die(context, &entry, DeathReason::QueueFull);
-                continue;
-            }
-            let lost_chunk = if newest { false } else { self.shed(context) };
-            if !lost_chunk {
-                break;
-            }
-            shed = true;
-        }
-        self.set_front_timer(context);
-        shed
-    }
-
-    /// Drops the oldest ready messages while there are more than a named queue's own settings allow. A queue
-    /// that refuses newcomers keeps what it took, also when what comes back makes it longer than that.
-    pub fn keep_ready_bounds(&mut self, context: &mut QueueContext<'_>) {
-        while self.bounds.overflow == Overflow::DropOldest
-            && self.named().is_some_and(|named| named.is_overflowing(self.ready_len() as u64))
-        {
-            let Some(entry) = self.pop_oldest() else {
-                self.need_rows(context.backlog, context.is_memory_short());
-                return;
-            };
-            self.die(context, &entry, DeathReason::QueueFull);
-        }
-    }
-
-    /// Takes the messages that expired before this moment from the front of a named queue. A queue of any kind
-    /// calls this first when it has read rows back, so those are judged here.
+    /// Takes the messages that expired before this moment from the front of a named queue.
     #[inline]
     pub fn expire_heads(&mut self, context: &mut QueueContext<'_>) {
-        if let Some(level) = context.agenda.unjudged_level.take() {
-            self.judge_read_rows(context.ages, level);
-        }
         let until = Mono(context.now.mono.0.saturating_sub(1));
         self.expire_heads_until(context, until, usize::MAX);
     }
@@ -272,12 +255,11 @@ impl Queue {
 
     fn expire_heads_until(&mut self, context: &mut QueueContext<'_>, until: Mono, mut left: usize) {
         while left > 0
-            && let Role::Named(named) = &mut self.role
-            && !named.kind.is_delay()
-            && let Some(entry) = named.pop_expired(&mut self.ready, until)
+            && let Some(position) = self.waiting.expired_front(until)
+            && self.named().is_some_and(|named| !named.kind.is_delay())
+            && let Some(entry) = self.take(position)
         {
             left -= 1;
-            self.discharge(&entry);
             self.die(context, &entry, DeathReason::Expired);
         }
     }
@@ -285,12 +267,21 @@ impl Queue {
     /// Takes the messages out of a session that have expired and were not sent. [MQTT-3.3.2-5]
     pub fn expire_waiting(&mut self, context: &mut QueueContext<'_>) {
         let now = context.now.mono;
-        context.counters.searched += self.ready.len() as u64;
+        if self.is_over() && self.bounds.overflow == Overflow::DropOldest && self.ready_len() > 0 {
+            // A drop waits for a read. It comes first, as it would have in memory.
+            return self.set_expiry_timer(now, context.agenda, now);
+        }
+
+        context.counters.searched += self.ready_len() as u64 - u64::from(self.waiting.unread_len());
         for entry in self.take_waiting(|entry| entry.expires_at <= now) {
             self.die(context, &entry, DeathReason::Expired);
         }
-        let next = self.waiting().map(|entry| entry.expires_at).min();
-        self.set_expiry_timer(now, context.agenda, next.unwrap_or(NEVER));
+
+        let (next, due) = self.waiting.any_expiry(now);
+        self.set_expiry_timer(now, context.agenda, next);
+        if let Some(unread) = due {
+            self.read(context.backlog, unread, ReadPurpose::Search);
+        }
     }
 
     /// Sets a named queue's timer for its front message and its own expiry. Needed whenever the front
@@ -300,9 +291,14 @@ impl Queue {
         match named.kind {
             NamedKind::Stream(_) => self.set_retention_timer(context),
             NamedKind::Plain | NamedKind::Delay(_) | NamedKind::Spool(_) | NamedKind::Reader(_) => {
-                let front =
-                    named.next_expiry(&self.ready).unwrap_or(NEVER).min(self.cold_expiry().unwrap_or(NEVER));
+                let (front, due) = self.waiting.front_expiry(context.now.mono);
                 let at = front.min(named.unused_until());
+                // While its dead letters find no place, more of them would only wait in memory.
+                if let Some(unread) = due
+                    && (named.dead.is_empty() || !context.usage().is_memory_short())
+                {
+                    self.read(context.backlog, unread, ReadPurpose::Expire);
+                }
                 if at != NEVER {
                     self.set_timer(at.max(context.now.mono) + PRECISION, context.agenda);
                 }
@@ -326,10 +322,32 @@ impl Queue {
         }
     }
 
+    /// Writes the receipt for all messages of a queue that has expired. Of a session's, those with QoS 0 need none.
+    pub fn count_all_lost(&self, context: &mut QueueContext<'_>, reason: LossReason) {
+        let replays = self.replays().filter(|entry| entry.assurance != Assurance::AtMostOnce);
+        for entry in self.in_flight.iter().map(|one| &one.entry).chain(replays).chain(self.waiting.entries())
+        {
+            context.trace(TraceStep::Dropped, &self.name, &entry.held, reason.name());
+            context.count_lost(&self.name, self.kind(), reason, entry.lost_run(entry.held.key()));
+        }
+        for part in self.waiting.parts() {
+            context.count_lost(&self.name, self.kind(), reason, part.run());
+        }
+    }
+
     /// Removes a queue that has left the table from flash, with its messages. Answers the batch that says so.
     pub fn end(&self, context: &mut QueueContext<'_>, urgency: Urgency) -> Option<BatchNumber> {
         context.counters.count_change();
-        context.counters.searched += 2 * self.ready.len() as u64;
+        context.counters.searched += 2 * self.recent().0;
+        self.uncount_in_flight(context.in_flight);
+        for (entry, _) in self.dying.iter() {
+            context.count_lost(
+                &self.name,
+                self.kind(),
+                LossReason::Unrouted,
+                entry.lost_run(entry.held.key()),
+            );
+        }
         context.agenda.timers.remove(&(self.timer_at, self.index));
         if !self.durable {
             return None;

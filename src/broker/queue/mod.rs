@@ -5,21 +5,20 @@
 
 mod ages;
 mod capacity;
-pub(crate) mod cold;
-pub(crate) mod cold_parts;
-pub(crate) mod cold_returns;
 mod collection;
 pub(crate) mod entry;
 pub(crate) mod exits;
+mod in_flight;
 pub(crate) mod lazy_box;
+mod limits;
 pub(crate) mod named;
-mod oldest;
 mod retention;
 pub(crate) mod session;
 pub(crate) mod settlements;
 pub(crate) mod spool;
 pub(crate) mod stream;
 pub(crate) mod table;
+pub(crate) mod waiting;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map};
@@ -27,8 +26,8 @@ use std::rc::Rc;
 
 use gatewayd_base::ids::{BatchNumber, ConnectionId, QueueId, RowKey};
 use gatewayd_base::invariant::Sure;
-use gatewayd_base::message::{Assurance, Message};
-use gatewayd_base::time::Mono;
+use gatewayd_base::message::{Assurance, DeathReason, Message};
+use gatewayd_base::time::{Mono, Wall};
 
 use super::ledger::gate::Gate;
 use super::ledger::held::{HELD_BYTES, Held, Stage};
@@ -36,10 +35,11 @@ use super::ledger::rows::RecordKey;
 use super::ledger::{Ledger, Urgency};
 use super::terms::queue::{NEVER, QueueBounds, QueueIndex, QueueKind};
 use super::terms::subscription::SubscribeOptions;
-use cold::Cold;
 use entry::{ENTRY_BYTES, Entry, InFlight, expiry};
+use lazy_box::LazyBox;
 use named::Named;
 use session::{Attached, Session};
+use waiting::{Lookup, Position, Waiting};
 
 /// The most messages whose count of returns is in a queue's record, so that the record stays small.
 const RETURNED_MAX: usize = 1000;
@@ -62,7 +62,7 @@ pub(crate) enum Role {
 pub(crate) struct Collection {
     /// The topic filters of its routes.
     pub filters: BTreeSet<Box<str>>,
-    /// Messages that left at the front of `ready`: the sequence of the oldest one that is there.
+    /// Messages that left at the front: the sequence of the oldest one that is there.
     pub popped: u64,
     /// Sequence of the first reading that was not handed over yet.
     pub handed: u64,
@@ -103,6 +103,8 @@ impl Role {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Offered {
     Refused,
+    /// A limit that all queues share has kept it out, and it has a receipt.
+    NoRoom,
     Taken,
     /// `likely`: its consumer may well answer before the batch closes.
     TakenDurably {
@@ -118,6 +120,14 @@ pub(crate) enum Crowding {
     None,
     /// The queues that reject hold as much as they may.
     Full,
+}
+
+/// Why a queue has ended, which decides whether its messages count as lost.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Ending {
+    /// At the wish of a client or of an operator.
+    Discarded,
+    Expired,
 }
 
 /// The publish that last matched a queue, so that overlapping filters deliver once.
@@ -139,14 +149,17 @@ pub(crate) struct Queue {
     pub name: Box<str>,
     /// It and its messages are kept on flash.
     pub durable: bool,
-    pub ready: VecDeque<Entry>,
-    /// The messages behind `ready`, while some of them are on flash only.
-    pub cold: Option<Box<Cold>>,
+    pub waiting: Waiting,
     /// Unsettled deliveries, in the order of sending.
     pub in_flight: VecDeque<InFlight>,
+    /// Messages that have died and count against no bound any more. Their dead letters wait for a read, or for room.
+    pub dying: LazyBox<VecDeque<(Entry, DeathReason)>>,
     pub bounds: QueueBounds,
+    /// The messages that wait or are in flight, and their bytes.
     pub messages: u32,
     pub bytes: u64,
+    /// Of those bytes, the ones that are not kept on flash.
+    pub transient_bytes: u64,
     /// One more than the highest key that this queue has settled.
     pub settled_below: Cell<RowKey>,
     /// Some message joined, and the settlement rows may have to say so; see [`Queue::names_keys_twice`].
@@ -162,23 +175,27 @@ pub(crate) struct Queue {
     pub entered: u32,
     /// Bytes in flight.
     pub in_flight_bytes: u64,
+    /// Its limits wait for the delivery of a requeued message whose body is being read.
+    pub delivers_first: bool,
     pub visit: Visit,
 }
 
 impl Queue {
     pub fn new(id: QueueId, name: Box<str>, durable: bool, bounds: QueueBounds, role: Role) -> Self {
+        let highest_level = if let Role::Named(named) = &role { named.settings().highest_level() } else { 0 };
         Self {
             id,
             index: QueueIndex(u32::MAX),
             role,
             name,
             durable,
-            ready: VecDeque::new(),
-            cold: None,
+            waiting: Waiting::new(highest_level),
+            dying: LazyBox::default(),
             in_flight: VecDeque::new(),
             bounds,
             messages: 0,
             bytes: 0,
+            transient_bytes: 0,
             settled_below: Cell::new(RowKey(0)),
             joins: Cell::new(false),
             record_batch: BatchNumber(0),
@@ -187,6 +204,7 @@ impl Queue {
             dropped: 0,
             entered: 0,
             in_flight_bytes: 0,
+            delivers_first: false,
             visit: Visit::default(),
         }
     }
@@ -194,11 +212,17 @@ impl Queue {
     pub fn charge(&mut self, entry: &Entry) {
         self.messages += 1;
         self.bytes += entry.charge();
+        if !entry.is_durable(self.durable) {
+            self.transient_bytes += entry.charge();
+        }
     }
 
     pub fn discharge(&mut self, entry: &Entry) {
         self.messages -= 1;
         self.bytes -= entry.charge();
+        if !entry.is_durable(self.durable) {
+            self.transient_bytes -= entry.charge();
+        }
     }
 
     /// For a queue that counts returns: the keys of requeued messages that have a row, each with its count
@@ -207,11 +231,12 @@ impl Queue {
         let Some(named) = self.named().filter(|named| named.settings().counts_returns()) else {
             return Vec::new();
         };
-        let all = self.taken().chain(self.cold_entries());
+        let all = self.taken();
         let returned = all.filter(|entry| entry.returns > 0 && entry.is_durable(self.durable));
         let keyed = returned.map(|entry| (entry.held.key(), entry.all_returns()));
         // Rows that were not read back since the start.
-        let unread = if self.cold.is_some() { named.returned.iter() } else { btree_map::Iter::default() };
+        let unread =
+            if self.waiting.unread_len() > 0 { named.returned.iter() } else { btree_map::Iter::default() };
         let unread = unread.map(|(key, count)| (*key, *count));
         keyed.chain(unread).filter(|(key, _)| key.0 != 0).take(RETURNED_MAX).collect()
     }
@@ -221,12 +246,10 @@ impl Queue {
         self.messages > self.bounds.messages_max || self.bytes > self.bounds.bytes_max
     }
 
-    /// Takes out the oldest ready message, which is the first to be dropped.
-    pub fn pop_oldest(&mut self) -> Option<Entry> {
-        let entry = match self.role.named_mut() {
-            None => self.ready.pop_front()?,
-            Some(named) => named.pop(&mut self.ready)?,
-        };
+    /// Takes a waiting message out of the queue and its account.
+    #[inline]
+    pub fn take(&mut self, position: Position) -> Option<Entry> {
+        let entry = self.waiting.remove(position).sure("the caller found the position")?;
         if let Role::Collection(collection) = &mut self.role {
             collection.popped += 1;
             if entry.is_durable(self.durable) && entry.held.stage.get() == Stage::Written {
@@ -237,71 +260,99 @@ impl Queue {
         Some(entry)
     }
 
-    /// Takes out the oldest message in memory that is not in flight.
-    pub fn pop_oldest_in_memory(&mut self) -> Option<Entry> {
-        if let Some(entry) = self.pop_oldest() {
-            return Some(entry);
-        }
-        let entry = self.cold.as_mut()?.pop_entry()?;
-        if let Some(named) = self.role.named_mut() {
-            named.ready_bytes -= entry.charge();
-        }
-        self.discharge(&entry);
-        Some(entry)
+    /// Takes out the oldest reading of a collection.
+    pub fn pop_oldest(&mut self) -> Option<Entry> {
+        if let Lookup::Found(position) = self.waiting.head() { self.take(position) } else { None }
+    }
+
+    /// Takes out the oldest of the wanted entries that wait.
+    pub fn take_oldest(&mut self, is_wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {
+        self.waiting.take_oldest(is_wanted).inspect(|entry| self.discharge(entry))
+    }
+
+    /// Takes out all the wanted entries that wait.
+    pub fn take_waiting(&mut self, is_wanted: impl FnMut(&Entry) -> bool) -> Vec<Entry> {
+        let taken = self.waiting.take_all(is_wanted);
+        taken.iter().for_each(|entry| self.discharge(entry));
+        taken
     }
 
     /// Takes the next retained value to replay, if the bounds have room for it: it must not push out
     /// acknowledged messages. An otherwise empty queue takes it regardless.
     pub fn pop_replay(&mut self) -> Option<Entry> {
         let front = self.session()?.replay.front()?;
-        if front.twin
-            && self.taken().chain(self.cold_entries()).any(|entry| Rc::ptr_eq(&entry.held, &front.held))
-        {
+        if front.twin && self.taken().any(|entry| Rc::ptr_eq(&entry.held, &front.held)) {
             return None;
         }
         let charge = front.charge();
         let fits = self.messages < self.bounds.messages_max && self.bytes + charge <= self.bounds.bytes_max;
-        let is_empty = self.in_flight.is_empty() && self.ready.is_empty();
-        if fits || is_empty { self.role.sure_session()?.replay.pop_front() } else { None }
+        if fits || self.messages == 0 { self.role.sure_session()?.replay.pop_front() } else { None }
     }
 
     /// Takes out the newest message, for a queue that rejects what does not fit.
     pub fn pop_newest(&mut self) -> Option<Entry> {
-        let newest = self.cold.as_mut().and_then(|cold| cold.pop_newest());
-        let entry = match (newest, self.role.named_mut()) {
-            (Some(entry), named) => {
-                if let Some(named) = named {
-                    named.ready_bytes -= entry.charge();
-                }
-                entry
-            }
-            (None, None) => self.ready.pop_back()?,
-            (None, Some(named)) => named.pop_newest(&mut self.ready)?,
-        };
+        let entry = self.waiting.pop_newest()?;
         if let Role::Collection(collection) = &mut self.role {
-            collection.handed = collection.handed.min(collection.popped + self.ready.len() as u64);
+            collection.handed =
+                collection.handed.min(collection.popped + self.waiting.readings().len() as u64);
         }
         self.discharge(&entry);
         Some(entry)
     }
 
     /// Messages that wait.
+    #[inline]
     pub fn ready_len(&self) -> usize {
-        self.ready.len()
-            + self.named().map_or(0, Named::overtaking_len)
-            + self.cold.as_ref().map_or(0, |cold| cold.waiting())
+        (self.messages as usize).saturating_sub(self.in_flight.len())
     }
 
-    /// Messages that wait and are in memory, and the bytes of all that is in memory.
-    pub fn in_memory(&self) -> (usize, u64) {
-        let (messages, bytes) = self.cold.as_ref().map_or((0, 0), |cold| (cold.messages(), cold.bytes()));
-        (self.ready_len() - messages as usize, self.bytes - bytes)
+    pub const fn ready_bytes(&self) -> u64 {
+        self.bytes.saturating_sub(self.in_flight_bytes)
     }
 
-    /// The memory that its waiting messages would take if no other queue shared them.
+    /// The level in which a message of this priority waits.
+    #[inline]
+    pub fn level_of(&self, priority: u8) -> u8 {
+        self.named().map_or(0, |named| named.settings().level_of(priority))
+    }
+
+    /// True when the queue has a consumer.
+    pub fn has_taker(&self) -> bool {
+        self.named().map_or_else(|| self.consumer().is_some(), |named| !named.consumers.is_empty())
+    }
+
+    /// When the gateway received the oldest message that waits. A session's deliveries in flight count too,
+    /// since they wait again when its client leaves.
+    pub fn oldest_received_at(&self) -> Option<Wall> {
+        let in_flight = self.session().and_then(|_| self.in_flight.front());
+        in_flight
+            .map(|one| one.entry.held.message.received_at)
+            .into_iter()
+            .chain(self.waiting.oldest_received_at())
+            .min()
+    }
+
+    /// The messages that are not in the backlog, and their bytes.
+    pub fn recent(&self) -> (u64, u64) {
+        let (messages, bytes) = self.waiting.in_backlog();
+        (self.messages.saturating_sub(messages).into(), self.bytes.saturating_sub(bytes))
+    }
+
+    /// The bytes of its messages in the window.
+    pub fn window_bytes(&self) -> u64 {
+        self.recent().1.saturating_sub(self.transient_bytes)
+    }
+
+    /// The memory that its messages would take if no other queue shared them. Bodies that can be read again from the
+    /// backlog do not count.
     pub fn memory_bytes(&self) -> u64 {
-        let (messages, bytes) = self.in_memory();
-        bytes + messages as u64 * (HELD_BYTES + ENTRY_BYTES)
+        let entries = (self.ready_len() as u64).saturating_sub(self.waiting.unread_len().into());
+        self.recent().1 + entries * (HELD_BYTES + ENTRY_BYTES)
+    }
+
+    /// True for a session that has ended, and only hands the messages of its shared subscriptions on.
+    pub fn has_ended(&self) -> bool {
+        self.session().is_some_and(|session| session.ending.is_some())
     }
 
     pub fn session(&self) -> Option<&Session> {
@@ -370,18 +421,6 @@ impl Queue {
         self.record_gate()
     }
 
-    /// Takes the delivery at this position out of flight and out of the queue's account.
-    #[inline(always)]
-    pub fn take_in_flight(&mut self, at: usize) -> Option<InFlight> {
-        let in_flight = if at == 0 { self.in_flight.pop_front() } else { self.in_flight.remove(at) };
-        let in_flight = in_flight.sure("the caller found the position")?;
-        let charge = in_flight.entry.charge();
-        self.messages -= 1;
-        self.bytes -= charge;
-        self.in_flight_bytes -= charge;
-        Some(in_flight)
-    }
-
     /// Deliveries that still fit the consumer's credit.
     pub fn credit(&self) -> usize {
         let Some(session) = self.session().sure("only a session has such credit") else { return 0 };
@@ -389,26 +428,31 @@ impl Queue {
         session.consumer.map_or(0, |c| (c.credit_max as usize).saturating_sub(used))
     }
 
-    /// Every message that is in memory, those in flight first.
+    /// Every entry, those in flight first.
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
-        let named = self.named().into_iter().flat_map(Named::entries);
-        self.in_flight
-            .iter()
-            .map(|f| &f.entry)
-            .chain(self.replays())
-            .chain(named)
-            .chain(&self.ready)
-            .chain(self.cold_entries())
+        self.unsettled().chain(self.replays()).chain(self.waiting.entries())
     }
 
-    /// Messages in memory that stand between or behind those that are not.
-    fn cold_entries(&self) -> impl Iterator<Item = &Entry> {
-        self.cold.iter().flat_map(|cold| cold.entries())
+    pub fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
+        let dying = self.dying.if_used().into_iter().flatten().map(|(entry, _)| entry);
+        let replays =
+            self.role.session_mut().and_then(|session| session.replay.if_used()).into_iter().flatten();
+        self.in_flight
+            .iter_mut()
+            .map(|one| &mut one.entry)
+            .chain(dying)
+            .chain(replays)
+            .chain(self.waiting.entries_mut())
+    }
+
+    /// The entries that wait no more and are not settled yet.
+    pub fn unsettled(&self) -> impl Iterator<Item = &Entry> {
+        self.in_flight.iter().map(|one| &one.entry).chain(self.dying.iter().map(|(entry, _)| entry))
     }
 
     /// How many messages it holds, wherever they are.
     pub fn held_copies(&self) -> usize {
-        self.entries().count() + self.cold.as_ref().map_or(0, |cold| cold.messages() as usize)
+        self.messages as usize + self.replays().len()
     }
 
     /// Which of these messages the queue holds, beside those that wait to be replayed.
@@ -416,14 +460,13 @@ impl Queue {
         if wanted.is_empty() {
             return BTreeSet::new();
         }
-        let taken = self.taken().chain(self.cold_entries());
+        let taken = self.taken();
         taken.map(|entry| Rc::as_ptr(&entry.held)).filter(|held| wanted.contains(held)).collect()
     }
 
-    /// Messages in flight and ready.
+    /// Every entry but the retained values that wait to be replayed.
     pub fn taken(&self) -> impl Iterator<Item = &Entry> {
-        let named = self.named().into_iter().flat_map(Named::entries);
-        self.in_flight.iter().map(|f| &f.entry).chain(named).chain(&self.ready)
+        self.unsettled().chain(self.waiting.entries())
     }
 
     /// Copies that a consumer has to settle: all but the at-most-once values that wait to be replayed.

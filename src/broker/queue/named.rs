@@ -1,10 +1,8 @@
-//! The state of a named queue: its declaration, its consumers in their round robin, and its messages of
-//! higher priority.
+//! The state of a named queue: its declaration, and its consumers in their round robin.
 //!
 //! This is plain data with its invariants. The module `named` acts on it.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Weak;
 
 use bytes::Bytes;
 use gatewayd_base::ids::RowKey;
@@ -15,7 +13,7 @@ use gatewayd_base::time::Mono;
 use super::entry::{Entry, Returns, expiry};
 use super::spool::Spool;
 use super::stream::{Log, Refill};
-use crate::ledger::held::Held;
+use super::waiting::Bookmark;
 use crate::mutation::{Mutation, is_injected};
 use crate::routing::exchange::ExchangeIndex;
 use crate::terms::client::{Client, Credit, Subscriber};
@@ -112,9 +110,8 @@ pub enum ReadyOverflow {
 pub(crate) struct ReadingUser {
     /// `None` for an anonymous client.
     pub user: Option<Box<str>>,
-    /// For each priority, the order and the message of the last entry that the reader passed over. The next
-    /// search begins behind that entry, if it is still there.
-    pub passed: BTreeMap<u8, (u64, Weak<Held>)>,
+    /// For each priority, how far the reader has searched.
+    pub passed: BTreeMap<u8, Bookmark>,
 }
 
 impl ReadingUser {
@@ -205,26 +202,26 @@ pub(crate) struct Named {
     /// Position of the consumer that is asked first for the next message.
     round_robin_at: usize,
     last_serial: u64,
-    /// Ready messages of priority 1 and up; those of priority 0 are the queue's own.
-    overtaking: Vec<VecDeque<Entry>>,
-    pub ready_bytes: u64,
     next_order: u64,
     pub used_at: Mono,
     /// Returns of messages that are being recovered.
     pub returned: BTreeMap<RowKey, Returns>,
-    /// A reader may have none of the messages in memory, and waits for those behind them.
-    pub is_passed_over: bool,
+    /// The user who has polled last, so that the next poll need not search from the front.
+    pub poller: Option<Box<ReadingUser>>,
+    /// It has passed the limits of its declaration, and has not dropped enough yet.
+    pub is_trimming: bool,
     /// The tags of the dead letters that it keeps in flight, oldest first, each with the reason of its death.
     pub dead: VecDeque<(u64, DeathReason)>,
     /// When they are offered to their dead-letter exchange again.
     pub forward_at: Mono,
+    /// One of them has a place, and waits for a read or for room. They are offered again right after that.
+    pub is_forward_postponed: bool,
     /// The position of those that are offered next while the oldest find no place.
     pub later_dead_at: usize,
 }
 
 impl Named {
     pub fn new(kind: NamedKind, options: QueueOptions, now: Mono) -> Self {
-        let levels = usize::from(options.settings.highest_level());
         Self {
             kind,
             options,
@@ -233,14 +230,14 @@ impl Named {
             consumers: Vec::new(),
             round_robin_at: 0,
             last_serial: 0,
-            overtaking: std::iter::repeat_with(VecDeque::new).take(levels).collect(),
-            ready_bytes: 0,
             next_order: 1,
             used_at: now,
             returned: BTreeMap::new(),
-            is_passed_over: false,
+            poller: None,
+            is_trimming: false,
             dead: VecDeque::new(),
             forward_at: NEVER,
+            is_forward_postponed: false,
             later_dead_at: 0,
         }
     }
@@ -278,44 +275,10 @@ impl Named {
         }
     }
 
-    /// Messages that overtake the queue's own.
-    pub fn overtaking_len(&self) -> usize {
-        self.overtaking.iter().map(VecDeque::len).sum()
-    }
-
-    /// Ready messages of a priority above 0.
-    pub fn overtaking(&self, level: u8) -> Option<&VecDeque<Entry>> {
-        self.overtaking.get(usize::from(level).checked_sub(1)?)
-    }
-
-    pub fn overtaking_mut(&mut self, level: u8) -> Option<&mut VecDeque<Entry>> {
-        self.overtaking.get_mut(usize::from(level).checked_sub(1)?)
-    }
-
-    /// Ready messages of a priority above 0.
-    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.overtaking.iter().flatten()
-    }
-
-    /// Ready messages of each priority, each in the order in which they came; `ready` is the queue's own.
-    pub fn levels<'a>(&'a self, ready: &'a VecDeque<Entry>) -> impl Iterator<Item = &'a VecDeque<Entry>> {
-        self.overtaking.iter().rev().chain(std::iter::once(ready))
-    }
-
-    /// Puts a message behind all that came before it. A queue that delays goes by the time at which it is due.
-    pub fn push(&mut self, ready: &mut VecDeque<Entry>, mut entry: Entry) {
-        entry.order = self.next_order;
+    /// The order of a new message.
+    pub const fn take_order(&mut self) -> u64 {
         self.next_order += 1;
-        self.ready_bytes += entry.charge();
-        match self.kind {
-            NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Stream(_) | NamedKind::Reader(_) => {
-                self.level(ready, &entry).push_back(entry)
-            }
-            NamedKind::Delay(_) => {
-                let at = ready.partition_point(|other| other.expires_at <= entry.expires_at);
-                ready.insert(at, entry);
-            }
-        }
+        self.next_order - 1
     }
 
     /// Leaves so many numbers out: for messages that are not in memory.
@@ -323,77 +286,11 @@ impl Named {
         self.next_order += count;
     }
 
-    /// Puts a message back to its place.
-    pub fn put_back(&mut self, ready: &mut VecDeque<Entry>, entry: Entry) {
-        self.rewind_readers();
-        self.ready_bytes += entry.charge();
-        let level = self.level(ready, &entry);
-        let at = level.partition_point(|other| other.order < entry.order);
-        let at = if is_injected(Mutation::RequeueBehind) { level.len() } else { at };
-        level.insert(at, entry);
-    }
-
     /// Makes all readers search from the front again.
     pub fn rewind_readers(&mut self) {
         let readers = self.consumers.iter_mut().filter_map(|consumer| consumer.reader.as_mut());
         readers.for_each(|reader| reader.passed.clear());
-    }
-
-    /// Takes out the message at a position of a priority.
-    pub fn remove(&mut self, ready: &mut VecDeque<Entry>, (level, at): (u8, usize)) -> Option<Entry> {
-        let entry = self.overtaking_mut(level).unwrap_or(ready).remove(at)?;
-        self.ready_bytes -= entry.charge();
-        Some(entry)
-    }
-
-    /// Takes out the next message: the oldest of the highest priority.
-    pub fn pop(&mut self, ready: &mut VecDeque<Entry>) -> Option<Entry> {
-        let entry = match self.overtaking.iter_mut().rev().find(|level| !level.is_empty()) {
-            Some(level) => level.pop_front()?,
-            None => ready.pop_front()?,
-        };
-        self.ready_bytes -= entry.charge();
-        Some(entry)
-    }
-
-    /// Takes out the newest message of the lowest priority.
-    pub fn pop_newest(&mut self, ready: &mut VecDeque<Entry>) -> Option<Entry> {
-        let mut levels = std::iter::once(ready).chain(&mut self.overtaking);
-        let entry = levels.find_map(VecDeque::pop_back)?;
-        self.ready_bytes -= entry.charge();
-        Some(entry)
-    }
-
-    /// The next message, without taking it out.
-    pub fn front<'a>(&'a self, ready: &'a VecDeque<Entry>) -> Option<&'a Entry> {
-        self.levels(ready).find_map(VecDeque::front)
-    }
-
-    /// Takes out a message that stands at the front of its priority and has expired by `now`.
-    pub fn pop_expired(&mut self, ready: &mut VecDeque<Entry>, now: Mono) -> Option<Entry> {
-        let expired =
-            |level: &&mut VecDeque<Entry>| level.front().is_some_and(|entry| entry.expires_at <= now);
-        let entry = self.overtaking.iter_mut().chain(std::iter::once(ready)).find(expired)?.pop_front()?;
-        self.ready_bytes -= entry.charge();
-        Some(entry)
-    }
-
-    /// When the next message at a front expires.
-    pub fn next_expiry(&self, ready: &VecDeque<Entry>) -> Option<Mono> {
-        let fronts = self.levels(ready).filter_map(VecDeque::front);
-        fronts.map(|entry| entry.expires_at).filter(|at| *at != NEVER).min()
-    }
-
-    /// True when one more message of `bytes` beside `count` ready ones makes it too full by its own settings.
-    pub fn would_overflow(&self, count: u64, bytes: u64) -> bool {
-        self.settings().ready_max.is_some_and(|max| count + 1 > max)
-            || self.settings().ready_bytes_max.is_some_and(|max| self.ready_bytes + bytes > max)
-    }
-
-    /// True when it is too full by its own settings.
-    pub fn is_overflowing(&self, count: u64) -> bool {
-        self.settings().ready_max.is_some_and(|max| count > max)
-            || self.settings().ready_bytes_max.is_some_and(|max| self.ready_bytes > max)
+        self.poller = None;
     }
 
     /// Position of the consumer that gets the next message: of those that can take one the highest priority,
@@ -425,6 +322,12 @@ impl Named {
         let (_, at) = best?;
         self.round_robin_at = (at + 1) % count;
         Some(at)
+    }
+
+    /// True when some consumer could take a message now. The round robin stays where it is.
+    pub fn has_free_consumer(&self) -> bool {
+        let active_max = if self.settings().single_active { 1 } else { usize::MAX };
+        self.consumers.iter().take(active_max).any(Self::takes)
     }
 
     /// Whether a consumer has credit and room for a message.
@@ -484,14 +387,6 @@ impl Named {
     /// The returns of a message that its consumer is told: not every queue counts them.
     pub fn told_returns(&self, entry: &Entry) -> u16 {
         if self.settings().counts_returns() { entry.returns } else { 0 }
-    }
-
-    fn level<'a>(&'a mut self, ready: &'a mut VecDeque<Entry>, entry: &Entry) -> &'a mut VecDeque<Entry> {
-        let priority = usize::from(self.settings().level_of(entry.held.message.priority));
-        match priority.checked_sub(1).and_then(|at| self.overtaking.get_mut(at)) {
-            Some(level) => level,
-            None => ready,
-        }
     }
 }
 

@@ -12,6 +12,7 @@ use gatewayd_base::time::{Mono, Now, Wall};
 use super::Queue;
 use super::exits::EXPIRED_MAX;
 use super::stream::Log;
+use super::waiting::Lookup;
 use crate::context::QueueContext;
 use crate::context::ages::{Lifetime, arrival_of};
 use crate::ledger::summary::Chunk;
@@ -73,13 +74,10 @@ impl Queue {
         for _ in 0..EXPIRED_MAX {
             let front = self.front().filter(|front| front.end <= end);
             let reason = front.and_then(|front| {
-                if front.end <= old_end { Some(LossReason::Expired) } else { self.excess(&front) }
+                if front.end <= old_end { Some(LossReason::Expired) } else { self.reason_to_remove(&front) }
             });
             let Some(reason) = reason else { return self.set_retention_timer(context) };
-            match self.pop_oldest() {
-                Some(entry) => self.lose(context, &entry, reason),
-                None => _ = self.lose_front(context, reason),
-            }
+            self.lose_oldest(context, reason);
         }
         self.set_timer(context.now.mono, context.agenda);
     }
@@ -88,7 +86,7 @@ impl Queue {
         let Some(front) = self.front() else { return };
         let age_max = self.log().and_then(|log| log.limits.age_max_ms).map(Duration::from_millis);
         let period = match age_max {
-            _ if self.excess(&front).is_some() => PERIOD_MIN,
+            _ if self.reason_to_remove(&front).is_some() => PERIOD_MIN,
             Some(age_max) => (age_max / AGE_STEPS).clamp(PERIOD_MIN, PERIOD_MAX),
             None => return,
         };
@@ -96,7 +94,8 @@ impl Queue {
     }
 
     fn front(&self) -> Option<Front> {
-        if let Some(entry) = self.ready.front() {
+        if let Lookup::Found(position) = self.waiting.head() {
+            let entry = self.waiting.get(position);
             return Some(Front { end: entry.offset().saturating_add(1), messages: 1, bytes: entry.charge() });
         }
         let part = self.chunks().next()?;
@@ -105,7 +104,7 @@ impl Queue {
 
     /// The reason to remove the front, if the stream is full without it. The retention that an application
     /// has asked for counts as expiry, which raises no alarm.
-    fn excess(&self, front: &Front) -> Option<LossReason> {
+    fn reason_to_remove(&self, front: &Front) -> Option<LossReason> {
         let bytes = self.bytes.saturating_sub(front.bytes);
         let messages = self.messages.saturating_sub(front.messages);
         if self.log()?.limits.bytes_max.is_some_and(|max| bytes >= max) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use gatewayd_base::ids::{BatchNumber, ConnectionId, RowKey};
 use gatewayd_base::time::Stamp;
 
+use super::Ending;
 use super::entry::{Entry, InFlight};
 use super::lazy_box::LazyBox;
 use crate::ledger::held::Held;
@@ -55,9 +56,11 @@ pub(crate) struct Session {
     pub owner: Option<ConnectionId>,
     pub consumer: Option<Attached>,
     pub user: SessionUser,
-    /// Last known values that a new subscription asked for, delivered before `ready`. They share the retained
+    /// Last known values that a new subscription asked for, delivered before all others. They share the retained
     /// values' memory and are bounded by their number, so they are charged only once they are in flight.
     pub replay: LazyBox<VecDeque<Entry>>,
+    /// The searches for retained values that go on when `replay` is empty: each filter with its next address.
+    pub paused_replays: LazyBox<VecDeque<(Box<str>, Box<str>)>>,
     /// Tags whose receipt is acknowledged and whose release is owed, in order.
     pub releasing: LazyBox<VecDeque<Releasing>>,
     /// Identifiers of exactly-once publishes that were routed and are not released yet.
@@ -87,6 +90,11 @@ pub(crate) struct Session {
     pub share_waits: LazyBox<BTreeSet<u32>>,
     /// Settlements that are left until this session takes over more of those messages.
     pub share_after: u32,
+    /// Since its client left, a message has gone to another member of a share as a new row. Later ones do so too, or
+    /// their older keys would overtake it.
+    pub hands_on_copies: bool,
+    /// Set when the session has ended. It stays, without a name, until other members have its shared messages.
+    pub ending: Option<Ending>,
 }
 
 impl Session {

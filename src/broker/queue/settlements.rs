@@ -26,7 +26,7 @@ impl DurableQueue for Queue {
     }
 
     fn part(&self, number: ChunkNumber) -> Settled {
-        self.part_of(number)
+        self.waiting.settlement_of(number)
     }
 
     fn put_snapshot(&self, row: &mut Vec<u8>, oldest: Option<RowKey>, dirty: &mut BTreeSet<RecordKey>) {
@@ -38,10 +38,10 @@ impl DurableQueue for Queue {
         if speaks && let Some(form) = self.settled_below_mark(usize::MAX) {
             rows::put_settled(row, self.id, &form);
         }
-        if let Some(cold) = &self.cold {
+        if self.waiting.in_backlog().0 > 0 {
             dirty.insert(RecordKey::Cold(self.id));
-            for number in cold.begun() {
-                rows::put_settled(row, self.id, &self.part_of(number));
+            for number in self.waiting.begun_chunks() {
+                rows::put_settled(row, self.id, &self.waiting.settlement_of(number));
             }
         }
     }
@@ -60,47 +60,28 @@ impl Queue {
     /// The `Below` form of its settlements, unless it needs more than `survivors_max` survivors.
     fn settled_below_mark(&self, survivors_max: usize) -> Option<Settled> {
         let mark = self.settled_below.get();
-        let mut survivors = Vec::new();
-        if let Some(named) = self.named() {
-            // A named queue never joins a message, and its entries stand in key order unless it is a delay
-            // queue. So the long tail above the mark is not visited.
-            let sorted = !named.kind.is_delay();
-            let below = |entry: &&Entry| {
-                let key = entry.held.key();
-                let is_written_below = key < mark && key != RowKey(0);
-                !entry.is_durable(self.durable) || is_written_below
-            };
-            let waiting =
-                named.levels(&self.ready).flat_map(|level| level.iter().take_while(|e| !sorted || below(e)));
-            let in_flight = self.in_flight.iter().map(|unsettled| &unsettled.entry);
-            let cold = self.cold.iter().flat_map(|cold| cold.entries_below(mark));
-            let in_window = |entry: &&Entry| entry.is_durable(self.durable) && !entry.is_cold();
-            for entry in in_flight.chain(waiting).chain(cold).filter(in_window) {
-                let key = entry.held.key();
-                if key == RowKey(0) || key >= mark {
-                    continue;
-                }
-                if survivors.len() == survivors_max {
-                    return None;
-                }
-                survivors.push(Survivor { key, flags: entry.taker_flags() });
-            }
-            return Some(Settled::Below(mark, survivors));
-        }
-        for entry in self.entries().filter(|e| e.is_durable(self.durable) && !e.is_cold()) {
+        // An entry without a key waits for a later batch, so its key will be above the mark.
+        let survives = |entry: &&Entry| {
             let key = entry.held.key();
-            if key == RowKey(0) {
-                // The message waits for a later batch, so its key will be above the mark.
-                continue;
-            }
-            if key >= mark && !entry.joined {
-                continue;
-            }
-            if survivors.len() == survivors_max {
-                return None;
-            }
-            survivors.push(Survivor { key, flags: entry.taker_flags() });
-        }
-        Some(Settled::Below(mark, survivors))
+            entry.is_durable(self.durable)
+                && !entry.is_cold()
+                && key != RowKey(0)
+                && (key < mark || entry.joined)
+        };
+        let survivor = |entry: &Entry| Survivor { key: entry.held.key(), flags: entry.taker_flags() };
+        let limit = survivors_max.saturating_add(1);
+
+        // A named queue never joins a message, and its entries stand in key order unless it is a delay queue.
+        let survivors: Vec<_> = if self.named().is_some_and(|named| !named.kind.is_delay()) {
+            self.unsettled()
+                .chain(self.waiting.entries_below(mark))
+                .filter(survives)
+                .map(survivor)
+                .take(limit)
+                .collect()
+        } else {
+            self.entries().filter(survives).map(survivor).take(limit).collect()
+        };
+        (survivors.len() <= survivors_max).then_some(Settled::Below(mark, survivors))
     }
 }

@@ -15,9 +15,9 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Annotations, Assurance, Message};
 use gatewayd_base::time::{Mono, Wall};
 
-use super::cold::ChunkRef;
-use super::entry::{Entry, make_room};
+use super::entry::Entry;
 use super::named::{Named, NamedKind};
+use super::waiting::ChunkRef;
 use super::{Offered, Queue};
 use crate::context::QueueContext;
 use crate::context::receipt::LostRun;
@@ -166,7 +166,7 @@ impl Queue {
 
     /// The stream's chunks of the backlog.
     pub fn chunks(&self) -> impl Iterator<Item = &ChunkRef> {
-        self.cold.iter().flat_map(|cold| cold.chunks())
+        self.waiting.parts()
     }
 
     /// Appends a copy of a message to the stream. It is written to flash whatever its publisher asked for.
@@ -194,10 +194,7 @@ impl Queue {
         context.counters.queued += 1;
         context.trace(TraceStep::Queued, &self.name, published, "");
         self.entered = self.entered.wrapping_add(1);
-        make_room(&mut self.ready, self.index);
-        self.charge(&entry);
-        self.role.sure_named()?.push(&mut self.ready, entry);
-        self.move_behind_cold(0);
+        self.push_named(entry);
         Some(Offered::Appended)
     }
 
@@ -245,7 +242,7 @@ impl Queue {
     /// The chunk that holds an offset or, if none does, the first behind it.
     pub fn chunk_from(&self, offset: u64) -> Option<&ChunkRef> {
         let is_before = |part: &ChunkRef| part.offsets().end <= offset;
-        let found = self.cold.as_ref()?.regions.get(&0)?.search(is_before);
+        let found = self.waiting.search_parts(is_before);
         // After a rewrite of damaged files the chunks need not be in the order of their offsets.
         let first_behind =
             || self.chunks().filter(|part| !is_before(part)).min_by_key(|part| part.offsets().start);
@@ -254,14 +251,7 @@ impl Queue {
 
     /// The stream's messages in memory from an offset on, in order.
     pub fn entries_from(&self, from: u64) -> impl Iterator<Item = &Entry> {
-        fn rest(list: &VecDeque<Entry>, from: u64) -> impl Iterator<Item = &Entry> {
-            list.range(list.partition_point(|entry| entry.offset() < from)..)
-        }
-        let regions = self.cold.iter().flat_map(|cold| cold.regions.values());
-        rest(&self.ready, from).chain(regions.flat_map(move |region| {
-            let first = region.kept.partition_point(|(_, entry)| entry.offset() < from);
-            region.kept.range(first..).map(|(_, entry)| entry).chain(rest(&region.tail, from))
-        }))
+        self.waiting.entries_from(move |entry| entry.offset() < from)
     }
 
     /// An offset from which on the stream has all its messages of this time or later.
@@ -316,7 +306,7 @@ impl Queue {
     pub fn report_drained(&mut self, context: &mut QueueContext<'_>) {
         let messages = self.messages;
         if let Some(Named { kind: NamedKind::Reader(refill), .. }) = self.role.named_mut()
-            && self.ready.is_empty()
+            && messages as usize == self.in_flight.len()
             && refill.unsettled_max.take_if(|max| messages <= *max).is_some()
         {
             context.agenda.stream_news.push_back(StreamNews::Drained(self.index));

@@ -13,6 +13,8 @@ use super::named::{Named, QueueFacts};
 use super::session::Session;
 use super::{Crowding, Queue, Role};
 use crate::context::QueueContext;
+use crate::context::chunks::Backlog;
+use crate::context::usage::Usage;
 use crate::ledger::gate::Gate;
 use crate::ledger::held::HELD_BYTES;
 use crate::terms::policy::Policy;
@@ -156,6 +158,7 @@ impl Queues {
         queue.index = index;
         let name = queue.name.clone();
         match &queue.role {
+            Role::Session(session) if session.ending.is_some() => None,
             Role::Session(_) => self.sessions.insert(name, index),
             Role::Collection(_) => self.collections.insert(name, index),
             // The queue of an exchange that delays is not found by name.
@@ -175,7 +178,8 @@ impl Queues {
     pub fn remove(&mut self, index: QueueIndex) -> Option<Queue> {
         let queue = self.slots.get_mut(index.0 as usize)?.take()?;
         match &queue.role {
-            Role::Session(_) => self.sessions.remove(&queue.name),
+            // A session has given up its name when it ended.
+            Role::Session(_) => None,
             Role::Collection(_) => self.collections.remove(&queue.name),
             Role::Named(named) if named.kind.is_delay() => None,
             Role::Named(_) => self.named.remove(&queue.name),
@@ -197,31 +201,50 @@ impl Queues {
 
     /// Whether a queue that rejects lacks the room for `charge` more. Such queues lose nothing to make
     /// room for others, so together they may hold half. Stream readers have a share of their own.
-    pub(crate) fn crowding(
-        &self,
-        index: QueueIndex,
-        charge: u64,
-        policy: &Policy,
-        memory_bytes: u64,
-    ) -> Crowding {
-        let rejects = |queue: &&Queue| queue.bounds.overflow == Overflow::Reject;
+    pub(crate) fn crowding(&self, index: QueueIndex, charge: u64, usage: Usage<'_>) -> Crowding {
+        let Usage { policy, backlog, .. } = usage;
         let Some(queue) = self.get(index).filter(rejects) else { return Crowding::None };
         if is_stream_reader(queue) {
             return self.crowding_of_readers(queue, charge, policy);
         }
-        let flash_half = if queue.durable { policy.flash_quota_bytes / 2 } else { u64::MAX };
+
+        // While rows can move, the window and memory are only on their way, and the backlog is the limit.
+        let flash_half = policy.flash_quota_bytes.max(backlog.quota) / 2;
+        let all_bytes = backlog.bytes + usage.ledger.bytes_needed() + charge;
+        let flash_room = match (queue.durable, backlog.is_usable()) {
+            (false, _) => u64::MAX,
+            (true, true) if all_bytes <= flash_half => u64::MAX,
+            (true, true) => flash_half.saturating_sub(self.rejecting_backlog_bytes(backlog)),
+            (true, false) => flash_half
+                .saturating_sub(self.rejecting_backlog_bytes(backlog))
+                .min(policy.flash_quota_bytes / 2),
+        };
         let memory_half = policy.memory_max / 2;
+
         // The queues are summed up only when all messages together could exceed a half.
-        if memory_bytes + charge <= flash_half.min(memory_half) {
+        if usage.memory.get() + charge <= flash_room.min(memory_half) {
             return Crowding::None;
         }
         let mut bytes = charge;
         let mut memory = charge;
         for queue in self.iter().filter(rejects).filter(|queue| !is_stream_reader(queue)) {
-            bytes += queue.in_memory().1;
-            memory += queue.memory_bytes();
+            bytes += queue.window_bytes();
+            memory += queue.memory_bytes() - if backlog.is_usable() { queue.window_bytes() } else { 0 };
         }
-        if bytes > flash_half || memory > memory_half { Crowding::Full } else { Crowding::None }
+        if bytes > flash_room || memory > memory_half { Crowding::Full } else { Crowding::None }
+    }
+
+    /// The bytes of the backlog's quota that cannot be freed because of queues that reject.
+    fn rejecting_backlog_bytes(&self, backlog: &Backlog) -> u64 {
+        let bytes = backlog.rejecting_bytes.get().unwrap_or_else(|| {
+            let ids: BTreeSet<QueueId> = self.iter().filter(rejects).map(|queue| queue.id).collect();
+            let chunks = backlog.chunks.values();
+            let held =
+                chunks.filter(|chunk| chunk.takers.borrow().iter().any(|taker| ids.contains(&taker.queue)));
+            held.map(|chunk| chunk.charge).sum()
+        });
+        backlog.rejecting_bytes.set(Some(bytes));
+        bytes
     }
 
     fn crowding_of_readers(&self, reader: &Queue, charge: u64, policy: &Policy) -> Crowding {
@@ -242,4 +265,8 @@ impl Queues {
 
 fn is_stream_reader(queue: &Queue) -> bool {
     queue.named().is_some() && queue.name.starts_with(STREAM_PREFIX)
+}
+
+fn rejects(queue: &&Queue) -> bool {
+    queue.bounds.overflow == Overflow::Reject
 }

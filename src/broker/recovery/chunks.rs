@@ -6,11 +6,10 @@
 
 mod copies;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
-use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_store::batch::RowSpan;
 
@@ -18,16 +17,17 @@ use super::Recovered;
 use crate::Broker;
 use crate::context::chunks::Adopted;
 use crate::context::receipt::LostRun;
-use crate::ledger::held::{Held, Taker};
+use crate::ledger::excerpt::Excerpt;
+use crate::ledger::held::{Held, TAKER_CONNECTED, Taker};
 use crate::ledger::rows;
 use crate::ledger::rows::{ColdPart, RecordKey, RowKind, StoredChange};
 use crate::ledger::summary::Chunk;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::Queue;
-use crate::queue::cold::{Behind, ChunkRef, read_cold_record};
-use crate::queue::cold_returns;
 use crate::queue::entry::Entry;
+use crate::queue::waiting::{ChunkRef, read_cold_record};
 use crate::session::records::SessionRecord;
+use crate::session::shares::Shares;
 use crate::terms::counters::LossReason;
 use crate::terms::queue::{NEVER, QueueIndex};
 use copies::Copies;
@@ -40,8 +40,8 @@ pub(crate) struct ColdRows {
     pub adopted: Adopted,
     /// The messages that each queue should find in the backlog, according to its cold record.
     expected: BTreeMap<QueueId, LostRun>,
-    /// Rows of chunks with messages whose exchange is under way: their bodies only where they are needed.
-    read: BTreeMap<ChunkNumber, BTreeMap<RowKey, (RowSpan, Vec<u8>)>>,
+    /// Rows of chunks with messages whose exchange is under way: with the stubs of those messages.
+    read: BTreeMap<ChunkNumber, BTreeMap<RowKey, (RowSpan, Option<Box<Excerpt>>)>>,
     /// Messages whose exchange is under way, by queue.
     tagged: BTreeSet<(RowKey, QueueId)>,
     copies: Copies,
@@ -101,7 +101,7 @@ impl ColdRows {
     /// Takes a row of a chosen chunk. It is kept only if the chunk has a message in a QoS 2 exchange, since a
     /// backlog may hold more rows than memory. True when it is a message, which a damaged window may hold
     /// too.
-    pub fn row(&mut self, number: ChunkNumber, span: RowSpan, kind: u8, body: Vec<u8>) -> bool {
+    pub fn row(&mut self, number: ChunkNumber, span: RowSpan, kind: u8, body: &[u8]) -> bool {
         if RowKind::from_code(kind) != Some(RowKind::Message) {
             return false;
         }
@@ -109,7 +109,8 @@ impl ColdRows {
         if let Some(rows) = self.read.get_mut(&number) {
             let range = (span.key, QueueId(0))..=(span.key, QueueId(u64::MAX));
             let needed = self.tagged.range(range).next().is_some();
-            rows.insert(span.key, (span, if needed { body } else { Vec::new() }));
+            let message = if needed { rows::read_message_row(body) } else { None };
+            rows.insert(span.key, (span, message.map(|(_, message)| Excerpt::stub(&message).into())));
         }
         true
     }
@@ -142,9 +143,6 @@ impl ColdRows {
                 continue;
             }
             self.recover_chunk(broker, now, chunk);
-        }
-        for index in broker.queues.durable.values().copied().collect::<Vec<_>>() {
-            broker.with_queue(now, index, Queue::set_cold_expiry_timer);
         }
         self.count_missing(broker, now);
         unreadable
@@ -197,26 +195,15 @@ impl ColdRows {
             bytes: part.map_or(chunk.bytes, |part| part.bytes),
             redelivered: queue.named().is_some()
                 || queue.session().is_some_and(|session| session.was_connected)
-                || cold_returns::is_redelivered(taker.flags),
+                || taker.flags & TAKER_CONNECTED != 0,
             flags: taker.flags,
             expires_at: first_expiry(now, queue, chunk),
         };
         queue.messages = queue.messages.saturating_add(part.messages);
         queue.bytes += part.bytes;
-        if let Some(named) = queue.role.named_mut() {
-            named.ready_bytes += part.bytes;
-        }
-        let level = queue.level_of(chunk.priority);
-        let under_way = self.take_under_way(&mut part, queue, &memory);
-        let cold = queue.cold.get_or_insert_default();
-        cold.enter_open(chunk, under_way.iter());
-        if part.messages > 0 {
-            cold.insert_chunk(level, part);
-        }
-        queue.ready.extend(under_way);
-        if let Some(region) = queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)) {
-            region.order = 0;
-        }
+        let unsettled_from = part.from;
+        let under_way = self.take_under_way(&mut part, queue, &broker.sessions.shares, &memory);
+        queue.waiting.recover_part(queue.level_of(chunk.priority), part, unsettled_from, under_way);
     }
 
     /// Takes the messages of a part that are in a QoS 2 exchange into memory.
@@ -224,6 +211,7 @@ impl ColdRows {
         &self,
         part: &mut ChunkRef,
         queue: &Queue,
+        shares: &Shares,
         memory: &Rc<std::cell::Cell<u64>>,
     ) -> Vec<Entry> {
         let Some(rows) = self.read.get(&part.chunk.number) else { return Vec::new() };
@@ -233,20 +221,23 @@ impl ColdRows {
         };
         let mut entries = Vec::new();
         let mut survivors = Vec::new();
-        let identifier = cold_returns::identifier_of(queue);
-        for (key, (span, body)) in rows.range(..=last) {
+        let identifier = queue.identifier_of_rows();
+        let numbers = shares.of(queue);
+        for (key, (span, stub)) in rows.range(..=last) {
             if !part.wants(*key) {
                 continue;
             }
-            let message = if is_tagged(*key) { rows::read_message_row(body) } else { None };
-            let Some((_, message)) = message else {
+            let Some(stub) = stub.as_deref().filter(|_| is_tagged(*key)) else {
                 survivors.push(*key);
                 continue;
             };
-            let held = Held::cold(message, memory, *span, &part.chunk);
+            let held = Held::cold(stub.clone(), memory, *span, &part.chunk);
             part.messages = part.messages.saturating_sub(1);
             part.bytes = part.bytes.saturating_sub(held.charge() as u64);
-            entries.push(Entry { identifier, ..cold_returns::entry_of(queue, part, held) });
+            entries.push(Entry {
+                identifier,
+                ..queue.entry_of(part, held, |address| shares.bringing(&numbers, address))
+            });
         }
         survivors.extend(part.survivors.iter().filter(|key| **key > last));
         part.survivors = survivors;
@@ -258,10 +249,7 @@ impl ColdRows {
     fn count_missing(&self, broker: &mut Broker, now: Now) {
         for (id, expected) in &self.expected {
             let Some(index) = broker.queues.durable.get(id).copied() else { continue };
-            let found = broker.queue(index).and_then(|queue| queue.cold.as_ref()).map_or(0, |cold| {
-                u64::from(cold.messages())
-                    + cold.open.values().map(|open| open.keys.len() as u64).sum::<u64>()
-            });
+            let found = broker.queue(index).map_or(0, |queue| u64::from(queue.waiting.in_backlog().0));
             if expected.messages > found && (found == 0 || self.backlog_damaged) {
                 let messages = expected.messages - found;
                 let bytes = expected.bytes / expected.messages.max(1) * messages;
@@ -361,7 +349,7 @@ impl Recovered {
 
     /// Takes a row of a chunk that [`Recovered::chunks_to_read`] named.
     pub fn chunk_row(&mut self, number: ChunkNumber, span: RowSpan, kind: u8, body: Vec<u8>) {
-        let is_message = self.cold.row(number, span, kind, body);
+        let is_message = self.cold.row(number, span, kind, &body);
         if is_message && self.cold.window_damaged {
             self.forget_message(span.key);
         }
@@ -371,47 +359,11 @@ impl Recovered {
 impl Broker {
     /// Puts the rows of the window in their places before, between and behind the chunks.
     pub(crate) fn merge_recovered_rows(&mut self) {
-        for index in self.queues.durable.values().copied().collect::<Vec<_>>() {
-            let Some(queue) = self.queues.live_mut(index).filter(|queue| queue.cold.is_some()) else {
-                continue;
-            };
-            queue.unload_cold_rows();
-            let offset = queue.cold.as_ref().map_or(0, |cold| u64::from(cold.messages()));
+        for queue in self.queues.iter_mut() {
             if let Some(named) = queue.role.named_mut() {
-                named.skip_orders(offset);
+                named.skip_orders(queue.waiting.unread_len().into());
             }
-            for level in queue.levels() {
-                split_level(queue, level, offset);
-            }
-        }
-    }
-}
-
-fn split_level(queue: &mut Queue, level: u8, offset: u64) {
-    let Some(region) = queue.cold.as_ref().and_then(|cold| cold.regions.get(&level)) else { return };
-    let Some(first) = region.front().map(ChunkRef::next) else { return };
-    let last = region.chunks().map(|part| part.chunk.last).max().unwrap_or(first);
-    let Some(list) = queue.level_mut(level).sure("the queue has this level") else { return };
-    let key = |entry: &Entry| entry.held.key();
-    let (ready, rest): (VecDeque<_>, VecDeque<_>) =
-        std::mem::take(list).into_iter().partition(|entry| key(entry) < first);
-    let order = ready.back().map_or(0, |entry| entry.order);
-    *list = ready;
-    let Some(region) =
-        queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&level)).sure("the level has its region")
-    else {
-        return;
-    };
-    region.order = order;
-    for mut entry in rest {
-        let at = key(&entry);
-        if at <= last {
-            // The entry keeps its order without `offset`: rows that are read back before it raise its order
-            // anyway. With both, the tail's orders would pass those of newcomers.
-            region.insert_kept((at, Behind::No), entry);
-        } else {
-            entry.order += offset;
-            region.tail.push_back(entry);
+            queue.waiting.arrange();
         }
     }
 }

@@ -35,7 +35,7 @@ use super::queue::session::{Releasing, Session};
 use super::queue::stream::Log;
 use super::queue::{DURABLE, Queue, Role};
 use super::session::publisher_window::window_bytes;
-use super::session::records::{SessionRecord, read_will};
+use super::session::records::{SessionRecord, read_name, read_will};
 use super::session::wills::Will;
 use super::terms::counters::LossReason;
 use super::terms::policy::Policy;
@@ -190,7 +190,7 @@ impl Recovered {
             if is_injected(Mutation::RecoverBeyondBounds) {
                 continue;
             }
-            broker.with_queue(now, index, Queue::apply_bounds);
+            broker.with_queue(now, index, Queue::keep_bounds);
             broker.with_queue(now, index, Queue::set_front_timer);
         }
         broker.route_dead_letters(now);
@@ -460,7 +460,7 @@ impl Recovered {
                 session.replay.push_back(entry);
             } else {
                 queue.charge(&entry);
-                queue.ready.push_back(entry);
+                queue.waiting.push(0, entry, index);
             }
         }
         broker.sessions.shares.attribute(queue);
@@ -493,14 +493,12 @@ impl Recovered {
             }
             session.sent_up_to = record.sent_up_to;
             let unsure = !self.stopped_cleanly && !is_injected(Mutation::ForgetSentMarks);
-            if unsure && (!queue.ready.is_empty() || queue.cold.is_some()) {
+            if unsure && queue.messages > 0 {
                 session.sent_up_to = RowKey::last_of(last);
                 broker.ledger.touch_soon(now.mono, RecordKey::Session(*id));
             }
 
-            if let Some(cold) = &mut queue.cold {
-                cold.may_be_sent(session.sent_up_to);
-            }
+            queue.waiting.mark_parts_sent(session.sent_up_to);
             broker.allowance.charge(window_bytes(session));
             tag_entries(queue, &tagged);
         }
@@ -540,12 +538,14 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
     if record.kind == QueueKind::Collection {
         return recover_collection(broker, id, record.name);
     }
-    if broker.queues.sessions.contains_key(&record.name) {
+    let (name, ending) = read_name(&record.name);
+    if ending.is_none() && broker.queues.sessions.contains_key(name) {
         return None;
     }
-    let bounds = broker.policy.bounds_of(&record.name);
+    let bounds = broker.policy.bounds_of(name);
     let mut session = Session::new(record.expiry_s);
     session.user = record.user;
+    session.ending = ending;
     session.window_batch = broker.ledger.persisted();
     // A session that was connected at the end has been away since this start.
     session.detached = Some(record.detached.unwrap_or_else(|| broker.ages.timeline.stamp(now)));
@@ -553,12 +553,15 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
     session.was_connected = was_connected;
 
     session.subscriptions.extend(record.subscriptions.iter().cloned());
-    let queue = broker.queues.insert(Queue::new(id, record.name, DURABLE, bounds, Role::Session(session)));
+    let queue = broker.queues.insert(Queue::new(id, name.into(), DURABLE, bounds, Role::Session(session)));
     queue.record_batch = broker.ledger.persisted();
     let index = queue.index;
     for (filter, options) in &record.subscriptions {
         broker.session_context(now).index_filter(index, filter, *options);
         broker.session_context(now).charge_filter(index, filter);
+    }
+    if ending.is_some() {
+        broker.agenda.to_resume.insert(index);
     }
     if was_connected {
         broker.ledger.touch_soon(now.mono, RecordKey::Session(id));
@@ -661,9 +664,7 @@ impl Broker {
             entry.redelivered = true;
             entry.set_returns(named.returned.remove(&entry.held.key()).unwrap_or_default());
             entry.expires_at = expiry(now.mono, named.lasts_ms(&entry.held.message));
-            queue.messages += 1;
-            queue.bytes += entry.charge();
-            named.push(&mut queue.ready, entry);
+            queue.push_named(entry);
         }
         self.with_queue(now, index, Queue::set_front_timer);
     }

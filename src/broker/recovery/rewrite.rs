@@ -69,20 +69,15 @@ impl Broker {
             queue.record_batch = batch;
             if let Some(session) = queue.role.session_mut() {
                 session.window_batch = batch;
-                for entry in session.replay.if_used().into_iter().flatten() {
-                    entry.joined = false;
-                }
                 for releasing in session.releasing.if_used().into_iter().flatten() {
                     releasing.kept_by = batch;
                 }
             }
-            let cold = queue.cold.iter_mut().flat_map(|cold| cold.entries_mut());
-            for entry in queue.ready.iter_mut().chain(cold) {
+            for entry in queue.entries_mut() {
                 entry.joined = false;
             }
 
             for in_flight in &mut queue.in_flight {
-                in_flight.entry.joined = false;
                 if let Flight::AwaitBatch(awaited) = &mut in_flight.flight {
                     *awaited = batch;
                 }

@@ -37,8 +37,8 @@ pub(super) fn tag_entries(queue: &mut Queue, tagged: &[(u32, RowKey)]) {
     for (tag, key) in tagged {
         session.tags_continue_after(*tag);
         let named = |e: &Entry| e.held.key() == *key;
-        let found = if let Some(position) = queue.ready.iter().position(named) {
-            queue.ready.remove(position)
+        let found = if let Some(entry) = queue.waiting.take_oldest(named) {
+            Some(entry)
         } else if let Some(position) = session.replay.iter().position(named) {
             let entry = session.replay.remove(position);
             if let Some(entry) = &entry {
@@ -63,7 +63,7 @@ pub(super) fn tag_entries(queue: &mut Queue, tagged: &[(u32, RowKey)]) {
     if let Some(tag) = session.releasing.iter().map(|r| r.tag).max() {
         session.tags_continue_after(tag.max(tagged.iter().map(|(t, _)| *t).max().unwrap_or(0)));
     }
-    for entry in &mut queue.ready {
+    for entry in queue.waiting.entries_mut() {
         // An exactly-once message without a tag was not sent.
         let may_be_sent = entry.assurance == Assurance::AtLeastOnce && entry.held.key() <= session.sent_up_to;
         entry.redelivered |= session.was_connected || may_be_sent;

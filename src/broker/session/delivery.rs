@@ -9,6 +9,7 @@ use gatewayd_base::time::Mono;
 
 use crate::context::QueueContext;
 use crate::context::agenda::Qos2Step;
+use crate::context::chunks::ReadPurpose;
 use crate::context::event::{Delivery, Event};
 use crate::insight::trace::TraceStep;
 use crate::ledger::gate::Gate;
@@ -18,6 +19,7 @@ use crate::ledger::{LAZY_SETTLEMENT, Urgency};
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::entry::{Entry, Flight, InFlight, expiry};
 use crate::queue::session::{Releasing, Session};
+use crate::queue::waiting::Lookup;
 use crate::queue::{Crowding, Offered, Queue};
 use crate::routing::Match;
 use crate::terms::counters::LossReason;
@@ -56,7 +58,7 @@ impl Queue {
             context.ledger.add_taker(held, self.id, flags);
         }
         self.charge(&entry);
-        self.push(entry);
+        self.waiting.push(0, entry, self.index);
         self.set_expiry_timer(context.now.mono, context.agenda, expires_at);
         context.counters.queued += 1;
         self.entered = self.entered.wrapping_add(1);
@@ -71,10 +73,7 @@ impl Queue {
         } else {
             Offered::Taken
         };
-        let lost_chunk = self.keep_bounds(context);
-        if lost_chunk {
-            self.dispatch_session(context);
-        }
+        self.keep_bounds(context);
         offered
     }
 
@@ -120,11 +119,10 @@ impl Queue {
     /// Hands over what credit, output and bounds allow.
     #[inline]
     pub fn dispatch_session(&mut self, context: &mut QueueContext<'_>) {
-        let repeats = |session: &Session| session.resending || !session.replay.is_empty();
-        if !self.ready.is_empty() && self.credit() > 0
-            || self.cold.is_some()
-            || self.session().is_some_and(repeats)
-        {
+        let repeats = |session: &Session| {
+            session.resending || !session.replay.is_empty() || !session.paused_replays.is_empty()
+        };
+        if self.ready_len() > 0 && self.credit() > 0 || self.session().is_some_and(repeats) {
             self.send_waiting(context);
         }
     }
@@ -154,27 +152,36 @@ impl Queue {
                 if !is_all_sent {
                     return;
                 }
-            } else if let Some(entry) = self.pop_within_window() {
+            } else if let Some(entry) = self.pop_within_window(context) {
                 self.send(context, connection, entry);
             } else {
                 break;
             }
         }
-        if self.cold.is_some() {
-            self.want_rows(context.backlog, context.is_memory_short());
+        self.read_ahead(context);
+        if self
+            .session()
+            .is_some_and(|session| !session.paused_replays.is_empty() && session.replay.is_empty())
+        {
+            context.agenda.to_resume.insert(self.index);
         }
     }
 
     #[inline]
-    fn pop_within_window(&mut self) -> Option<Entry> {
-        if self.credit() == 0 || self.in_flight_bytes >= self.bounds.bytes_max {
+    fn pop_within_window(&mut self, context: &mut QueueContext<'_>) -> Option<Entry> {
+        if self.credit() == 0 || !self.may_deliver(context) {
             return None;
         }
         if let Some(entry) = self.pop_replay() {
             self.charge(&entry);
             return Some(entry);
         }
-        self.ready.pop_front()
+        match self.waiting.next() {
+            Lookup::Found(position) => return self.waiting.remove(position),
+            Lookup::Unread(unread) => self.read(context.backlog, unread, ReadPurpose::Deliver),
+            Lookup::Empty => {}
+        }
+        None
     }
 
     /// Puts an entry in flight under a new tag, unless it has expired. [MQTT-3.3.2-5]
@@ -202,9 +209,8 @@ impl Queue {
             context.deliver(entry.delivery(connection.into(), self.index, tag.into()));
             Flight::Sent(context.now.mono)
         };
-        self.in_flight_bytes += entry.charge();
-        self.in_flight.push_back(InFlight { tag: tag.into(), entry, flight, consumer: 0 });
-        context.counters.credit_stalls += u64::from(!self.ready.is_empty() && self.credit() == 0);
+        self.add_in_flight(context, InFlight { tag: tag.into(), entry, flight, consumer: 0 });
+        context.counters.credit_stalls += u64::from(self.ready_len() > 0 && self.credit() == 0);
     }
 
     /// Sends the in-flight deliveries that this consumer has not had, in their original order, as far as its
@@ -217,8 +223,14 @@ impl Queue {
         let used = self.in_flight.len() - unsent + session.releasing.len();
         let credit = (consumer.credit_max as usize).saturating_sub(used);
         for in_flight in self.in_flight.iter_mut().filter(|f| f.flight == Flight::Unsent).take(credit) {
+            if let Some(unread) = in_flight.entry.unread() {
+                session.resending = true;
+                self.read(context.backlog, unread, ReadPurpose::Deliver);
+                return false;
+            }
             in_flight.flight = Flight::Sent(context.now.mono);
             context.deliver(in_flight.entry.delivery(consumer.connection.into(), self.index, in_flight.tag));
+            in_flight.entry.spare_memory(self.index, context.usage());
         }
         session.resending = unsent > credit;
         !session.resending
@@ -292,7 +304,7 @@ impl Queue {
                 && !matches!(f.flight, Flight::AwaitBatch(_))
                 && assurance.is_none_or(|assurance| f.entry.assurance == assurance)
         })?;
-        let in_flight = self.take_in_flight(at)?;
+        let in_flight = self.take_in_flight(context.in_flight, at)?;
         if let Flight::Sent(at) = in_flight.flight {
             self.settled_after(at, context.now.mono);
         }
@@ -333,12 +345,34 @@ impl Queue {
         Some(())
     }
 
+    /// Takes a delivery out of flight that cannot be sent again. The client may know the identifier of a QoS 2 message,
+    /// and would take the next message under it for a repeat. So that exchange is ended with a PUBREL.
+    pub fn cancel_delivery(&mut self, context: &mut QueueContext<'_>, tag: u64) -> Option<Entry> {
+        let entry = self.take_sent(context, tag, None)?;
+        if entry.assurance == Assurance::ExactlyOnce
+            && entry.redelivered
+            && let Ok(tag) = u32::try_from(tag)
+        {
+            let batch = self.owe_release(context, tag)?;
+            if !self.is_away() {
+                context.agenda.pending_qos2_steps.push_back(Qos2Step { batch, queue: self.index, tag });
+            }
+        }
+        Some(entry)
+    }
+
+    /// Keeps a tag in use until its PUBREL is confirmed. Returns the batch for which that packet waits.
+    fn owe_release(&mut self, context: &mut QueueContext<'_>, tag: u32) -> Option<BatchNumber> {
+        let kept_by = self.keep_step(context, WindowChange::Received(self.id, tag)).unwrap_or_default();
+        self.role.sure_session()?.releasing.push_back(Releasing { tag, kept_by });
+        Some(kept_by)
+    }
+
     /// Handles PUBREC. Answers the gate of PUBREL, and whether the tag is known.
     pub fn receive(&mut self, context: &mut QueueContext<'_>, tag: u32) -> Option<(Gate, bool)> {
         let acknowledged = self.acknowledge(context, tag, Assurance::ExactlyOnce);
         if acknowledged.is_some() {
-            let kept_by = self.keep_step(context, WindowChange::Received(self.id, tag)).unwrap_or_default();
-            self.role.sure_session()?.releasing.push_back(Releasing { tag, kept_by });
+            self.owe_release(context, tag)?;
         }
         let known = self.role.sure_session()?.releasing.iter().rev().any(|r| r.tag == tag);
         Some((self.window_gate(), known))

@@ -3,16 +3,12 @@
 use std::time::Duration;
 
 use gatewayd_base::limits;
-use gatewayd_base::message::Assurance;
 use gatewayd_base::time::Mono;
 use gatewayd_base::time::timeline::Timeline;
 
 use super::SessionContext;
-use crate::context::receipt::LostRun;
-use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
-use crate::queue::Queue;
-use crate::terms::counters::LossReason;
+use crate::queue::{Ending, Queue};
 use crate::terms::policy::Policy;
 use crate::terms::queue::QueueIndex;
 use crate::terms::subscription::EXPIRY_NEVER;
@@ -35,7 +31,7 @@ fn expiry_of(policy: &Policy, queue: &Queue) -> Option<Duration> {
 
 /// How much longer a session waits for its client; `None` while it is connected, or for ever.
 pub(crate) fn time_left(now: Mono, timeline: &Timeline, policy: &Policy, queue: &Queue) -> Option<Duration> {
-    let detached = queue.session()?.detached?;
+    let detached = queue.session().filter(|session| session.ending.is_none())?.detached?;
     let expiry = expiry_of(policy, queue)?;
     // The power cut may have come before the note that the client had come back.
     let grace = if timeline.is_present(detached) { Duration::ZERO } else { expiry.min(EXPIRY_GRACE) };
@@ -88,30 +84,17 @@ impl SessionContext<'_> {
     /// Ends the sessions that the start found and that do not outlive a connection.
     pub fn end_unkept_sessions(&mut self) {
         let unkept = |index: &QueueIndex| {
-            self.queues.get(*index).and_then(Queue::session).is_some_and(|session| session.expiry_s == 0)
+            self.queues
+                .get(*index)
+                .and_then(Queue::session)
+                .is_some_and(|session| session.expiry_s == 0 && session.ending.is_none())
         };
         for index in self.queues.durable.values().copied().filter(unkept).collect::<Vec<_>>() {
-            self.discard(index);
-            self.end(index, Urgency::Lazy(Duration::from_secs(1)));
+            self.end(index, Ending::Discarded, Urgency::Lazy(Duration::from_secs(1)));
         }
     }
 
     fn expire(&mut self, index: QueueIndex) {
-        let reason = LossReason::SessionExpired;
-        self.queues.act(index, &mut self.context, |queue, context| {
-            for entry in queue.entries().filter(|entry| entry.assurance != Assurance::AtMostOnce) {
-                context.trace(TraceStep::Dropped, &queue.name, &entry.held, reason.name());
-                context.count_lost(
-                    &queue.name,
-                    queue.kind(),
-                    reason,
-                    LostRun::of(&entry.held.message, entry.held.key()),
-                );
-            }
-            for part in queue.cold.iter().flat_map(|cold| cold.chunks()) {
-                context.count_lost(&queue.name, queue.kind(), reason, part.run());
-            }
-        });
-        self.end(index, Urgency::Lazy(Duration::from_secs(1)));
+        self.end(index, Ending::Expired, Urgency::Lazy(Duration::from_secs(1)));
     }
 }

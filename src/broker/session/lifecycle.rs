@@ -4,22 +4,17 @@
 //! [MQTT-3.1.4-2]
 
 use gatewayd_base::ids::{ConnectionId, QueueId};
-use gatewayd_base::invariant::Sure;
 
 use super::SessionContext;
-use super::publisher_window::window_bytes;
 use crate::context::event::{Event, Opened};
 use crate::ledger::Urgency;
 use crate::ledger::gate::Gate;
-use crate::ledger::held::TAKER_SHARED;
 use crate::ledger::rows::RecordKey;
-use crate::queue::cold::ChunkRef;
 use crate::queue::entry::Flight;
 use crate::queue::session::{Attached, Session};
-use crate::queue::{Queue, Role};
-use crate::terms::counters::LossReason;
+use crate::queue::{Ending, Queue, Role};
 use crate::terms::queue::QueueIndex;
-use crate::terms::subscription::{SessionRefused, SessionTerms, is_system};
+use crate::terms::subscription::{SessionRefused, SessionTerms};
 
 impl SessionContext<'_> {
     pub fn open_session(
@@ -43,8 +38,7 @@ impl SessionContext<'_> {
                 if !terms.clean_start {
                     return Ok(self.resume(index, connection, terms.expiry_s));
                 }
-                self.discard(index);
-                self.end(index, Urgency::Now);
+                self.end(index, Ending::Discarded, Urgency::Now);
             }
         }
         if let Some(batch) = self.sessions.ended.get(name) {
@@ -80,7 +74,11 @@ impl SessionContext<'_> {
             return;
         }
         session.consumer = Some(Attached { connection, credit_max, blocked: false });
-        self.queues.act(index, &mut self.context, |queue, context| queue.redeliver(context, connection));
+        session.hands_on_copies = false;
+        self.queues.act(index, &mut self.context, |queue, context| {
+            queue.count_in_flight(context.in_flight);
+            queue.redeliver(context, connection);
+        });
         self.on_member_attached(index);
         self.queues.act(index, &mut self.context, Queue::dispatch);
     }
@@ -91,12 +89,12 @@ impl SessionContext<'_> {
         let Some(queue) = self.queues.get_mut(index).filter(|queue| queue.owner() == Some(connection)) else {
             return;
         };
+        queue.uncount_in_flight(self.context.in_flight);
         let Some(session) = queue.role.sure_session() else { return };
         session.owner = None;
         session.consumer = None;
         if !queue.durable || session.expiry_s == 0 {
-            self.discard(index);
-            self.end(index, Urgency::Now);
+            self.end(index, Ending::Discarded, Urgency::Now);
             return;
         }
         for in_flight in &mut queue.in_flight {
@@ -107,7 +105,8 @@ impl SessionContext<'_> {
         }
         session.detached = Some(self.context.ages.timeline.stamp(now));
         self.context.ledger.touch_soon(now.mono, RecordKey::Session(queue.id));
-        queue.unload_cold_rows();
+        queue.unload_entries(|_| true);
+        queue.unload(self.context.usage());
         if let Some(expiry) = self.expiry_of(index) {
             self.expire_in(expiry);
         }
@@ -120,24 +119,7 @@ impl SessionContext<'_> {
         self.displace(index);
         // Displacing ends a session that does not outlive its connection.
         if self.queues.sessions.contains_key(name) {
-            self.discard(index);
-            self.end(index, Urgency::Now);
-        }
-    }
-
-    /// Counts the messages that are discarded with a session at its client's wish.
-    pub fn discard(&mut self, index: QueueIndex) {
-        let Some(queue) = self.queues.live(index) else { return };
-        let owed = queue.owed_copies();
-        // Cold messages of a share might have gone to other members, so they count as lost.
-        let parts = queue.cold.iter().flat_map(|cold| cold.chunks());
-        let shared = parts.filter(|part| part.flags & TAKER_SHARED != 0);
-        let runs: Vec<_> = shared.map(ChunkRef::run).collect();
-        self.context.counters.discarded += owed - runs.iter().map(|run| run.messages).sum::<u64>().min(owed);
-        for run in runs {
-            self.queues.act(index, &mut self.context, |queue, context| {
-                queue.count_lost(context, LossReason::SessionExpired, run)
-            });
+            self.end(index, Ending::Discarded, Urgency::Now);
         }
     }
 
@@ -166,23 +148,5 @@ impl SessionContext<'_> {
         self.context.ledger.touch_soon(self.context.now.mono, RecordKey::Session(id));
         self.cancel_delayed_will(&name);
         Opened { queue: index, id, present: true, gate }
-    }
-
-    /// Ends a session with all it holds.
-    pub fn end(&mut self, index: QueueIndex, urgency: Urgency) {
-        let Some(mut queue) = self.queues.remove(index).sure("the session exists") else { return };
-        self.allowance
-            .refund(queue.session().map_or(0, |session| session.kept.bytes + window_bytes(session)));
-        for filter in queue.subscriptions().keys() {
-            self.unindex_filter(index, filter);
-            self.figure_subscribers.subscriptions -= usize::from(is_system(filter));
-        }
-        self.on_member_ended(index, &mut queue);
-
-        self.context.agenda.pending_qos2_steps.retain(|step| step.queue != index);
-        if let Some(batch) = queue.end(&mut self.context, urgency) {
-            self.sessions.ended.insert(queue.name.clone(), batch);
-        }
-        self.end_will_delay(&queue.name);
     }
 }

@@ -1,7 +1,7 @@
 //! MQTT's side of the broker: sessions with their subscriptions, shares and wills, and retained values.
 
-mod cold_rows;
 mod delivery;
+mod ending;
 pub(crate) mod expiry;
 mod lifecycle;
 pub(crate) mod publisher_window;

@@ -20,11 +20,15 @@ use crate::terms::subscription::SubscribeOptions;
 
 /// Values that one slice looks at: all of them with the default `retained_max`.
 const SLICE_VALUES: usize = 10_000;
+/// While memory or the window is crowded, a search pauses when this many values wait for its session. Thousands of
+/// sessions that each held all values would fill both.
+const CROWDED_VALUES_MAX: usize = 128;
 
 impl SessionContext<'_> {
     /// Begins the replay for a subscription that was just made.
     pub fn replay_retained(&mut self, index: QueueIndex, filter: &str) {
         let Some(id) = self.queues.live(index).map(|queue| queue.id) else { return };
+        self.forget_paused_replay(index, filter);
         let replay = PendingReplay { index, id, filter: filter.into(), from: "".into() };
         let queues = &self.queues;
         let pending = &mut self.sessions.replays;
@@ -45,9 +49,38 @@ impl SessionContext<'_> {
         }
     }
 
+    /// Puts a session's paused replays in line again, if its client has had the earlier values.
+    pub fn resume_replays(&mut self, index: QueueIndex) {
+        let Some(Queue { id, role, .. }) = self.queues.get_mut(index) else { return };
+        let session = role.session_mut().filter(|session| session.replay.is_empty());
+        if let Some(paused) = session.and_then(|session| session.paused_replays.if_used()) {
+            self.sessions.replays.extend(paused.drain(..).map(|(filter, from)| PendingReplay {
+                index,
+                id: *id,
+                filter,
+                from,
+            }));
+        }
+    }
+
+    pub fn forget_paused_replay(&mut self, index: QueueIndex, filter: &str) {
+        if let Some(paused) =
+            self.queues.live_session(index).and_then(|session| session.paused_replays.if_used())
+        {
+            paused.retain(|(other, _)| **other != *filter);
+        }
+    }
+
     fn replay_slice(&mut self, replay: PendingReplay) {
         let Some(options) = replay.options(self.queues.get(replay.index)) else { return };
-        let (entries, next) = self.search_slice(&replay, options);
+        let Some(session) = self.queues.live_session(replay.index) else { return };
+        let values_max = if self.context.usage().is_crowded() { CROWDED_VALUES_MAX } else { usize::MAX };
+        let room = values_max.saturating_sub(session.replay.len());
+        if room == 0 {
+            return session.paused_replays.push_back((replay.filter, replay.from));
+        }
+
+        let (entries, next) = self.search_slice(&replay, options, room);
         self.queues.act(replay.index, &mut self.context, |queue, context| {
             let order = replay_order(&replay.filter);
             if replay.from.is_empty() && next.is_some() {
@@ -64,6 +97,7 @@ impl SessionContext<'_> {
         &mut self,
         replay: &PendingReplay,
         options: SubscribeOptions,
+        entries_max: usize,
     ) -> (Vec<Entry>, Option<Box<str>>) {
         let order = replay_order(&replay.filter);
         let identifier = options.identifier;
@@ -89,7 +123,8 @@ impl SessionContext<'_> {
                     ..Entry::new(Rc::clone(held), assurance)
                 }
             });
-        let entries = entries.filter(|entry| entry.expires_at > self.context.now.mono).collect();
+        let entries =
+            entries.filter(|entry| entry.expires_at > self.context.now.mono).take(entries_max).collect();
         self.context.counters.searched += searched;
         (entries, candidates.next().map(|(held, _)| held.message.address.clone()))
     }

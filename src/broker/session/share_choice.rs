@@ -63,9 +63,9 @@ impl Sessions {
                 continue;
             }
             let waits = match queue.consumer() {
-                Some(consumer) if !consumer.blocked && queue.ready.is_empty() && queue.credit() > 0 => 0,
-                Some(_) => 1 + queue.ready.len(),
-                None if queue.durable && kept => usize::MAX,
+                Some(consumer) if !consumer.blocked && queue.ready_len() == 0 && queue.credit() > 0 => 0,
+                Some(_) => 1 + queue.ready_len(),
+                None if queue.durable && kept && !queue.has_ended() => usize::MAX,
                 None => continue,
             };
             if best.is_none_or(|(least, _)| waits < least) {

@@ -2,22 +2,22 @@
 //! have room. Those of a session that ended go to the remaining members.
 //!
 //! A member takes over [`MOVED_MAX`] messages at once, and more as it settles. A durable message stays with
-//! its member until another durable member has taken it over. Handing on messages from a chunk is called
-//! *lending*.
+//! its member until another durable member has taken it over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use gatewayd_base::ids::RowKey;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message};
 
 use super::SessionContext;
-use crate::ledger::held::Held;
-use crate::queue::cold::Behind;
-use crate::queue::entry::{Entry, Flight};
+use crate::context::chunks::ReadPurpose;
+use crate::ledger::held::{Held, Stage};
+use crate::ledger::{Urgency, stored_bytes_of};
+use crate::queue::entry::Entry;
 use crate::queue::lazy_box::LazyBox;
 use crate::queue::{Crowding, Queue};
+use crate::terms::counters::LossReason;
 use crate::terms::queue::{Overflow, QueueIndex};
 
 /// Messages that a member takes over at once.
@@ -64,7 +64,6 @@ impl SessionContext<'_> {
         }
         let Some(queue) = self.queues.live(index) else { return };
         let numbers = self.sessions.shares.of(queue);
-        numbers.iter().for_each(|number| self.lends_anew(*number));
         if let Some(session) = self.queues.live_session(index) {
             session.share_waits.extend(numbers);
             self.take_over(index);
@@ -77,7 +76,6 @@ impl SessionContext<'_> {
         else {
             return;
         };
-        self.lends_anew(number);
         if self.takes_over(index)
             && let Some(session) = self.queues.live_session(index)
         {
@@ -91,8 +89,38 @@ impl SessionContext<'_> {
         let Some(queue) = self.queues.live_mut(index) else { return };
         let Some(session) = queue.role.sure_session() else { return };
         session.share_after = session.share_after.saturating_sub(1);
-        if session.share_after == 0 || queue.ready.is_empty() {
+        if session.share_after == 0 || queue.ready_len() == 0 {
             self.take_over(index);
+        }
+    }
+
+    /// Goes on with the moves that have waited for a read of this session, or for room.
+    pub fn resume_share_moves(&mut self, index: QueueIndex) {
+        let Some(queue) = self.queues.live(index).filter(|queue| queue.is_away()) else { return };
+        if queue.has_ended() {
+            return self.continue_ending(index, Urgency::Now);
+        }
+        for number in self.sessions.shares.of(queue) {
+            self.share_waits(number);
+            for member in self.members(number).filter(|one| self.wants_more(*one)).collect::<Vec<_>>() {
+                self.take_over(member);
+            }
+        }
+    }
+
+    /// After a search through a chunk: unloads the session's messages, but for those that are about to move.
+    pub fn unload_searched(&mut self, index: QueueIndex) {
+        let Some(queue) = self.queues.get(index) else { return };
+        let mut moving = self.sessions.shares.of(queue);
+        moving.retain(|number| {
+            if queue.has_ended() {
+                self.has_members(*number)
+            } else {
+                queue.is_away() && self.is_taken_over(*number)
+            }
+        });
+        if let Some(queue) = self.queues.get_mut(index) {
+            queue.unload_entries(|entry| !moving.contains(&entry.share));
         }
     }
 
@@ -109,6 +137,12 @@ impl SessionContext<'_> {
     /// True when this member may take over the messages of another: it is connected and durable.
     fn takes_over(&self, index: QueueIndex) -> bool {
         self.queues.get(index).is_some_and(|queue| queue.durable && queue.consumer().is_some())
+    }
+
+    /// False also for a member that has enough to do. It comes back as it settles.
+    fn wants_more(&self, index: QueueIndex) -> bool {
+        self.takes_over(index)
+            && self.queues.get(index).is_some_and(|queue| queue.ready_len() < usize::from(MOVED_MAX) / 2)
     }
 
     fn take_over(&mut self, index: QueueIndex) {
@@ -133,7 +167,7 @@ impl SessionContext<'_> {
                 session.share_after = u32::from(MOVED_MAX);
             }
             // If all moved messages have expired, no settlement will follow, so the loop must go on here.
-            let idle = queue.in_flight.is_empty() && queue.ready.is_empty();
+            let idle = queue.messages == 0;
             if moved == 0 || !idle || session.share_waits.is_empty() {
                 return;
             }
@@ -141,130 +175,104 @@ impl SessionContext<'_> {
     }
 
     fn is_away(&self, index: QueueIndex) -> bool {
-        self.queues.get(index).is_some_and(|queue| queue.consumer().is_none())
+        self.queues.get(index).is_some_and(|queue| queue.is_away() && !queue.has_ended())
     }
 
     /// Moves up to `max` waiting messages of a member to connected members, and answers how many. When more
     /// wait, those members come back for them as they settle.
     fn move_share(&mut self, number: u32, from: QueueIndex, max: usize) -> usize {
         let Some(queue) = self.queues.live(from) else { return 0 };
-        let durable = queue.durable;
-        let cold = queue.lendable_part().map(|(_, key)| key);
-        // Entries behind a chunk must wait for that chunk, to keep the order.
-        let moves = |entry: &Entry| {
-            let key = entry.held.key();
-            entry.share == number && cold.is_none_or(|cold| key != RowKey(0) && key < cold)
-        };
-        let Some(first) = queue.waiting().find(|entry| moves(entry)) else {
-            if cold.is_some() {
-                self.ask_to_lend(number, from, max);
-            }
+        let (count, unread) = queue.waiting.count_shared(max + 1, |share| share == number);
+        if count == 0 && unread.is_none() {
             return 0;
-        };
-        let message = Some(&first.held.message);
-        let charge = first.charge();
-        if max == 0 || self.best_member(number, message, MemberFilter::Taking { from, charge }).is_none() {
+        }
+
+        // Nothing is taken out or read unless the first message has somewhere to go.
+        let first = queue.waiting.entries().find(|entry| entry.share == number).filter(|_| count > 0);
+        let taking = MemberFilter::Taking { from, charge: first.map_or(0, Entry::charge) };
+        if max == 0 || self.best_member(number, first.map(|entry| &entry.held.message), taking).is_none() {
             self.share_waits(number);
             return 0;
         }
-        let mut left = max;
-        let taken = self.queues.live_mut(from).map(|queue| {
-            queue.take_waiting(|entry| {
-                let takes = moves(entry) && left > 0;
-                left -= usize::from(takes);
-                takes
-            })
-        });
-        let mut taken = taken.unwrap_or_default().into_iter();
-        let mut moves = Moves::default();
-        let mut moved = 0;
-        let mut back = None;
-        for entry in taken.by_ref() {
-            let held = Rc::clone(&entry.held);
-            let charge = entry.charge();
-            let was_durable = entry.is_durable(durable);
-            back = self.hand_on(entry, MemberFilter::Taking { from, charge }, &mut moves);
-            if back.is_some() {
-                break;
-            }
-            moved += 1;
-            if was_durable {
-                self.queues
-                    .act(from, &mut self.context, |queue, context| queue.settle_durable(context, &held));
-            }
+
+        let moved = self.move_first(
+            from,
+            count.min(max),
+            |share| share == number,
+            |this, entry, moves| {
+                let is_taken =
+                    this.hand_on(from, entry, MemberFilter::Taking { from, charge: entry.charge() }, moves);
+                if is_taken {
+                    this.queues.act(from, &mut this.context, |queue, context| queue.settle(context, entry));
+                }
+                is_taken
+            },
+        );
+        if moved < count || unread.is_some() {
+            self.share_waits(number);
         }
-        if let Some(queue) = self.queues.live_mut(from) {
-            for entry in back.into_iter().chain(taken) {
-                queue.charge(&entry);
-                put_in_place(queue, entry);
-            }
-            if cold.is_some() || queue.waiting().any(|entry| entry.share == number) {
-                self.share_waits(number);
-            }
-        }
-        for member in moves.members {
-            self.queues.act(member, &mut self.context, Queue::dispatch);
+        if let Some(unread) = unread.filter(|_| moved == count)
+            && self.members(number).any(|one| self.wants_more(one))
+        {
+            self.queues.act(from, &mut self.context, |queue, context| {
+                queue.read(context.backlog, unread, ReadPurpose::Search)
+            });
         }
         moved
     }
 
-    /// Asks for the chunk that holds a member's next messages, to hand them on as far as there is room.
-    fn ask_to_lend(&mut self, number: u32, from: QueueIndex, max: usize) {
-        self.share_waits(number);
-        let taking = MemberFilter::Taking { from, charge: 0 };
-        if max > 0
-            && self.best_member(number, None, taking).is_some()
-            && let Some(cold) = self.queues.get_mut(from).and_then(|queue| queue.cold.as_mut())
-        {
-            cold.lending = true;
-            self.queues.act(from, &mut self.context, Queue::ask_for_rows);
+    /// Offers a member's first `count` messages of the wanted shares to `moves_on`, until that is false or a new row
+    /// has to wait for room. Returns how many have left.
+    fn move_first(
+        &mut self,
+        from: QueueIndex,
+        count: usize,
+        is_wanted: impl Fn(u32) -> bool,
+        moves_on: impl Fn(&mut Self, &Entry, &mut Moves) -> bool,
+    ) -> usize {
+        let Some(queue) = self.queues.live_mut(from).filter(|_| count > 0) else { return 0 };
+        let mut left = count;
+        let mut taken = queue.take_waiting(|entry| {
+            let takes = left > 0 && is_wanted(entry.share);
+            left -= usize::from(takes);
+            takes
+        });
+
+        let mut moves = Moves::default();
+        let stays = |entry: &Entry| {
+            let needs_row = self.moves_as_copy(from, entry) || entry.held.stage.get() == Stage::Memory;
+            needs_row && self.context.must_await_room(from, &entry.held) || !moves_on(self, entry, &mut moves)
+        };
+        let moved = taken.iter().position(stays).unwrap_or(taken.len());
+        if let Some(queue) = self.queues.live_mut(from) {
+            for entry in taken.drain(moved..) {
+                queue.charge(&entry);
+                queue.waiting.insert_as_published(entry, queue.durable);
+            }
         }
+
+        for member in moves.members {
+            self.queues.act(member, &mut self.context, Queue::dispatch);
+            self.queues.act(member, &mut self.context, Queue::keep_bounds);
+        }
+        moved
+    }
+
+    /// A row of the backlog has the takers that its chunk has. So another member gets a new row, in the batch that
+    /// settles the old one.
+    fn moves_as_copy(&self, from: QueueIndex, entry: &Entry) -> bool {
+        entry.is_cold()
+            || self.queues.get(from).and_then(Queue::session).is_some_and(|session| session.hands_on_copies)
+    }
+
+    /// True when the share has a member that has not ended.
+    fn has_members(&self, number: u32) -> bool {
+        self.members(number).any(|member| self.queues.get(member).is_some_and(|queue| !queue.has_ended()))
     }
 
     /// True when some connected member may take over messages of the share.
-    pub fn is_taken_over(&self, number: u32) -> bool {
+    fn is_taken_over(&self, number: u32) -> bool {
         self.members(number).any(|member| self.takes_over(member))
-    }
-
-    /// Hands messages that were read from a chunk on to connected members. Answers those that went and those
-    /// that stay.
-    pub fn lend(&mut self, from: QueueIndex, entries: Vec<Entry>) -> (Vec<Entry>, Vec<Entry>) {
-        let mut moves = Moves::default();
-        let mut lent = Vec::new();
-        let mut staying = Vec::new();
-        let mut full = BTreeSet::new();
-        for entry in entries {
-            let share = entry.share;
-            let charge = entry.charge();
-            let taking = MemberFilter::Taking { from, charge };
-            // Once a message of a share stays, all later ones stay too, to keep the order.
-            let mut stays = share == 0 || full.contains(&share);
-            if !stays {
-                stays = self.hand_on(entry.clone(), taking, &mut moves).is_some();
-            }
-            if stays {
-                full.insert(share);
-                staying.push(entry);
-            } else {
-                lent.push(entry);
-            }
-        }
-        for share in full.into_iter().chain(lent.iter().map(|entry| entry.share)) {
-            self.share_waits(share);
-        }
-        for member in moves.members {
-            self.queues.act(member, &mut self.context, Queue::dispatch);
-        }
-        (lent, staying)
-    }
-
-    /// Makes all chunks of a share's members worth sifting again: a new member may take what no other did.
-    fn lends_anew(&mut self, number: u32) {
-        for member in self.members(number).collect::<Vec<_>>() {
-            if let Some(cold) = self.queues.get_mut(member).and_then(|queue| queue.cold.as_mut()) {
-                cold.lends_from = RowKey(0);
-            }
-        }
     }
 
     /// Notes that more messages of a share wait, so that its connected members come back for them.
@@ -278,70 +286,94 @@ impl SessionContext<'_> {
         }
     }
 
-    /// The shared messages of a session that ended go to their other members, but for exactly-once deliveries
-    /// that were begun. [MQTT-4.8.2-5]
-    pub fn on_member_ended(&mut self, index: QueueIndex, queue: &mut Queue) {
-        let begun = queue.in_flight.iter().filter(|f| {
-            f.entry.assurance != Assurance::ExactlyOnce || matches!(f.flight, Flight::AwaitBatch(_))
-        });
-        let waiting = begun.map(|f| &f.entry).chain(queue.waiting());
-        let moving: Vec<_> = waiting.filter(|entry| entry.share != 0).cloned().collect();
-        let mut moves = Moves::default();
-        for entry in moving {
+    /// Gives the shared messages of a session that has ended to their other members. False when some have to wait for a
+    /// read or for room.
+    pub fn hand_on_all(&mut self, from: QueueIndex) -> bool {
+        let Some(queue) = self.queues.live(from) else { return true };
+        let is_durable = queue.durable;
+        // An entry remembers its share also after the session has unsubscribed.
+        let mut shares: BTreeSet<u32> = self.sessions.shares.of(queue).into_iter().collect();
+        shares.extend(queue.waiting.entries().map(|entry| entry.share));
+        shares.retain(|number| self.has_members(*number));
+        if shares.is_empty() {
+            return true;
+        }
+
+        let is_wanted = |share| shares.contains(&share);
+        let (count, unread) = queue.waiting.count_shared(usize::MAX, is_wanted);
+        let moved = self.move_first(from, count, is_wanted, |this, entry, moves| {
             let charge = entry.charge();
-            let keeping =
-                entry.is_durable(queue.durable).then_some(MemberFilter::Keeping { but: index, charge });
-            let mut left = Some(entry);
-            // A message that no member takes over ends with its session.
-            for among in keeping.into_iter().chain([MemberFilter::But { but: index, charge }]) {
-                left = left.and_then(|entry| self.hand_on(entry, among, &mut moves));
-            }
+            let keeping = entry.is_durable(is_durable).then_some(MemberFilter::Keeping { but: from, charge });
+            let mut filters = keeping.into_iter().chain([MemberFilter::But { but: from, charge }]);
+            let is_taken = filters.any(|among| this.hand_on(from, entry, among, moves));
+            this.settle_ended(from, entry, is_taken);
+            true
+        });
+        if let Some(unread) = unread.filter(|_| moved == count) {
+            self.queues.act(from, &mut self.context, |queue, context| {
+                queue.read(context.backlog, unread, ReadPurpose::Search)
+            });
         }
-        for member in moves.members {
-            self.queues.act(member, &mut self.context, Queue::dispatch);
-            self.queues.act(member, &mut self.context, Queue::apply_bounds);
-        }
+        moved == count && unread.is_none()
     }
 
-    /// Puts a message into the queue of another member, in the order of publishing. Gives it back when there
+    /// Puts a message into the queue of another member, in the order of publishing. False when there
     /// is none.
-    fn hand_on(&mut self, entry: Entry, among: MemberFilter, moves: &mut Moves) -> Option<Entry> {
+    fn hand_on(&mut self, from: QueueIndex, entry: &Entry, among: MemberFilter, moves: &mut Moves) -> bool {
         let now = self.context.now;
         let share = entry.share;
         let best = self.best_member(share, Some(&entry.held.message), among);
         let Some((member, options)) = best.and_then(|at| self.sessions.shares.choose_member(share, at))
         else {
-            return Some(entry);
+            return false;
         };
-        let Some(queue) = self.queues.live_mut(member) else { return Some(entry) };
+        let is_copied = self.moves_as_copy(from, entry);
+        if let Some(session) = self.queues.live_session(from) {
+            session.hands_on_copies = is_copied;
+        }
+
+        let Some(queue) = self.queues.live_mut(member) else { return false };
         let assurance = entry.held.message.assurance.min(options.assurance_max);
-        let holds = moves.held.entry(member).or_insert_with(|| {
-            queue.taken().chain(queue.waiting()).map(|one| Rc::as_ptr(&one.held)).collect()
-        });
+        let holds = moves
+            .held
+            .entry(member)
+            .or_insert_with(|| queue.taken().map(|one| Rc::as_ptr(&one.held)).collect());
         if holds.contains(&Rc::as_ptr(&entry.held)) {
-            return None;
+            return true;
         }
         if assurance == Assurance::AtMostOnce {
             queue.send_once(&mut self.context, &entry.held, options, entry.expires_at);
-            return None;
+            return true;
         }
         holds.insert(Rc::as_ptr(&entry.held));
         moves.members.insert(member);
         let id = queue.id;
         let durable = queue.durable;
         let expires_at = entry.expires_at;
-        // A row of the backlog has the takers that its chunk has: a new one is written, in the batch that
-        // settles the old.
-        let held = if entry.is_cold() {
+        let held = if is_copied {
             Held::new(entry.held.message.clone(), self.context.memory)
         } else {
             Rc::clone(&entry.held)
         };
+        if durable
+            && held.stage.get() == Stage::Memory
+            && !self.context.usage().window_admits(stored_bytes_of(&held), 0)
+        {
+            // The message stays with its member if it can, and else is lost with a receipt.
+            let can_stay = matches!(among, MemberFilter::Taking { .. });
+            if can_stay {
+                self.context.agenda.awaiting_room.insert(from);
+            } else {
+                queue.lose_newcomer(&mut self.context, Entry::new(held, assurance), LossReason::FlashQuota);
+            }
+            return !can_stay;
+        }
         let mut moved = Entry {
             as_published: options.retain_as_published && held.message.retain,
             identifier: options.identifier,
             share,
-            order: entry.order,
+            // A copy is the member's newest row.
+            order: if is_copied { self.routing.publish_number } else { entry.order },
             expires_at,
             redelivered: false,
             ..Entry::new(held, assurance)
@@ -354,10 +386,10 @@ impl SessionContext<'_> {
             queue.joins.set(true);
         }
         queue.charge(&moved);
-        put_in_place(queue, moved);
+        queue.waiting.insert_as_published(moved, durable);
         self.context.counters.queued += 1;
         queue.set_expiry_timer(now.mono, self.context.agenda, expires_at);
-        None
+        true
     }
 
     fn best_member(&self, number: u32, message: Option<&Message>, among: MemberFilter) -> Option<usize> {
@@ -388,35 +420,7 @@ impl SessionContext<'_> {
             queue.messages < queue.bounds.messages_max
                 && queue.bytes.saturating_add(charge) <= queue.bounds.bytes_max
         };
-        let crowding = || self.queues.crowding(index, charge, self.context.policy, self.context.memory.get());
+        let crowding = || self.queues.crowding(index, charge, self.context.usage());
         self.queues.get(index).is_some_and(fits) && crowding() == Crowding::None
     }
-}
-
-/// Inserts an entry into a session's queue in the order of publishing. In a durable queue that is the order
-/// of keys, and an entry without a key is the newest.
-fn put_in_place(queue: &mut Queue, entry: Entry) {
-    let durable = queue.durable;
-    let rank_of = |entry: &Entry| {
-        let key = entry.held.key();
-        let key_rank = if !durable {
-            RowKey(0)
-        } else if key == RowKey(0) {
-            RowKey(u64::MAX)
-        } else {
-            key
-        };
-        (key_rank, entry.order)
-    };
-    let rank = rank_of(&entry);
-    let list = match queue.cold.as_mut().and_then(|cold| cold.regions.get_mut(&0)) {
-        Some(region) if region.holds(rank.0) => {
-            region.insert_kept((rank.0, Behind::No), entry);
-            return;
-        }
-        Some(region) if region.begins_before(rank.0) => &mut region.tail,
-        Some(_) | None => &mut queue.ready,
-    };
-    let at = list.partition_point(|other| rank_of(other) <= rank);
-    list.insert(at, entry);
 }

@@ -94,7 +94,7 @@ impl Shares {
     /// Finds the share of each recovered message that one brought: one of the session's whose filter matches.
     pub fn attribute(&self, queue: &mut Queue) {
         let numbers = self.of(queue);
-        for entry in queue.ready.iter_mut().filter(|entry| entry.share != 0) {
+        for entry in queue.waiting.entries_mut().filter(|entry| entry.share != 0) {
             entry.share = self.bringing(&numbers, &entry.held.message.address);
         }
     }

@@ -58,6 +58,7 @@ impl SessionContext<'_> {
         }
         self.unindex_filter(index, filter);
         self.refund_filter(index, filter);
+        self.forget_paused_replay(index, filter);
         (self.queues.write_record(index, &mut self.context), true)
     }
 

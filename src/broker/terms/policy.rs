@@ -62,11 +62,6 @@ impl Policy {
         (*policy != QueuePolicy::default()).then(|| Box::new(policy.clone()))
     }
 
-    /// True when rows are to be read back sparingly.
-    pub(crate) const fn is_memory_short(&self, memory_bytes: u64) -> bool {
-        memory_bytes > self.memory_max / 2
-    }
-
     pub(crate) fn bounds_of(&self, name: &str) -> QueueBounds {
         self.bounds_naming(name).unwrap_or(self.session_bounds)
     }

@@ -17,7 +17,7 @@ use gatewayd_base::invariant::Sure;
 use gatewayd_base::limits;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::mutation::{Mutation, is_injected};
-use gatewayd_broker::{Broker, Delivery};
+use gatewayd_broker::{Broker, Delivery, Polling};
 
 use super::channel::Channel;
 use super::codec::method::{basic, channel, connection, tx};
@@ -424,7 +424,8 @@ impl Connection {
             Method::Basic(basic::Method::Get(get)) if !is_injected(Mutation::EmptyWithRows) => {
                 let queue =
                     self.channels.get(&number)?.queue_for_use(&self.transport, context, get.queue).ok()?;
-                context.broker.awaits_rows(queue).then_some(Next::AwaitRows)
+                let user = self.transport.peer.account().username;
+                context.broker.poll_awaits_rows(context.now, queue, user).then_some(Next::AwaitRows)
             }
             _ => None,
         }

@@ -4,7 +4,9 @@ use std::rc::Rc;
 
 use gatewayd_auth::{Resource, Right, Shown};
 use gatewayd_base::interface::Interface;
-use gatewayd_broker::{Broker, ConsumeRefused, Credit, QueueIndex, QueueOptions, Settlement, Subscriber};
+use gatewayd_broker::{
+    Broker, ConsumeRefused, Credit, Polling, QueueIndex, QueueOptions, Settlement, Subscriber,
+};
 
 use super::arguments;
 use super::channel::Channel;
@@ -122,6 +124,10 @@ impl Channel {
         if context.broker.queue_facts(queue).as_ref().is_some_and(single) {
             let text = "cannot obtain a message from a queue with a single active consumer";
             return Err(Fault::new(ReplyCode::ResourceLocked, text));
+        }
+        if !get.no_ack && context.broker.holds_too_much(queue) {
+            // A consumer would wait, but this client could not acknowledge anything meanwhile.
+            return Err(Fault::precondition("too many messages of this queue are unacknowledged"));
         }
         let user = transport.peer.account().username;
         let got = loop {
