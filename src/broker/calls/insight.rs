@@ -140,7 +140,7 @@ impl Broker {
             retained_bytes: self.retained.bytes(),
             waiting: queues()
                 .filter(|queue| queue.kind() != QueueKind::Collection && queue.log().is_none())
-                .map(Queue::owed_copies)
+                .map(|queue| queue.owed_copies() + queue.dying.len() as u64)
                 .sum(),
             memory_bytes: self.memory.get(),
             commits: self.ledger.commits,

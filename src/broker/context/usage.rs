@@ -121,8 +121,14 @@ impl Usage<'_> {
         self.memory.get() <= max || self.in_flight.memory_bytes + bytes + bytes / MARGIN_SHARE <= ceiling(max)
     }
 
+    /// True when [`Usage::allows_delivery`] holds for every queue, by a test that is cheap enough for each delivery.
+    #[inline(always)]
+    pub const fn is_little_in_flight(self) -> bool {
+        self.in_flight.memory_bytes <= self.policy.memory_max / 2
+            && self.in_flight.flash_bytes <= self.policy.flash_quota_bytes / 2
+    }
+
     /// Whether a queue whose deliveries take `own_bytes` may have another one.
-    #[inline]
     pub fn allows_delivery(self, own_bytes: u64) -> bool {
         // The totals count a message once for each of its queues, so what is really in use may be less.
         let allows = |total: u64, used: u64, max: u64| {

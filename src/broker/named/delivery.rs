@@ -137,7 +137,8 @@ impl Queue {
     pub fn dispatch_named(&mut self, context: &mut QueueContext<'_>) {
         self.expire_heads(context);
         let mut handed_over = false;
-        while let Some(named) = self.named()
+        while self.has_waiting()
+            && let Some(named) = self.named()
             && !named.consumers.is_empty()
         {
             let position = match self.waiting.next() {
@@ -175,7 +176,7 @@ impl Queue {
                 break;
             }
         }
-        if handed_over && self.messages as usize > self.in_flight.len() {
+        if handed_over && self.has_waiting() {
             self.set_front_timer(context);
             self.read_ahead(context);
         }

@@ -244,13 +244,17 @@ impl Queue {
     #[inline]
     pub fn expire_heads(&mut self, context: &mut QueueContext<'_>) {
         let until = Mono(context.now.mono.0.saturating_sub(1));
-        self.expire_heads_until(context, until, usize::MAX);
+        if self.has_waiting() {
+            self.expire_heads_until(context, until, usize::MAX);
+        }
     }
 
     /// Also takes those that expire at this moment, for which no consumer was free; [`EXPIRED_MAX`] at most.
     #[inline]
     pub fn expire_heads_due_now(&mut self, context: &mut QueueContext<'_>) {
-        self.expire_heads_until(context, context.now.mono, EXPIRED_MAX);
+        if self.has_waiting() {
+            self.expire_heads_until(context, context.now.mono, EXPIRED_MAX);
+        }
     }
 
     fn expire_heads_until(&mut self, context: &mut QueueContext<'_>, until: Mono, mut left: usize) {

@@ -24,18 +24,24 @@ impl InFlightTotals {
 
 impl Queue {
     /// Whether the queue's own bound and the shared limits allow one more delivery.
-    #[inline]
+    #[inline(always)]
     pub fn may_deliver(&self, context: &mut QueueContext<'_>) -> bool {
-        if self.holds_too_much(context.usage()) {
-            context.agenda.throttled.insert(self.index);
-            return false;
-        }
         self.in_flight_bytes < self.bounds.bytes_max
+            && (context.usage().is_little_in_flight() || !self.is_throttled(context))
+    }
+
+    /// [`Queue::holds_too_much`], and has the queue resumed when the others have settled enough.
+    #[cold]
+    fn is_throttled(&self, context: &mut QueueContext<'_>) -> bool {
+        let holds_too_much = self.holds_too_much(context.usage());
+        if holds_too_much {
+            context.agenda.throttled.insert(self.index);
+        }
+        holds_too_much
     }
 
     /// True when its consumers have to settle a delivery before they get another one. So no queue waits for another
     /// queue's consumers.
-    #[inline]
     pub fn holds_too_much(&self, usage: Usage<'_>) -> bool {
         let own_bytes = self.in_flight_bytes.saturating_add(self.in_flight.len() as u64 * DELIVERY_BYTES);
         !usage.allows_delivery(own_bytes) && !self.is_of_spool()
@@ -43,13 +49,14 @@ impl Queue {
 
     /// Puts a message in flight that is on the queue's account.
     #[inline(always)]
-    pub fn add_in_flight(&mut self, context: &mut QueueContext<'_>, mut delivery: InFlight) {
-        if matches!(delivery.flight, Flight::Sent(_)) {
-            delivery.entry.spare_memory(self.index, context.usage());
-        }
-        context.in_flight.count(&delivery.entry, self, u64::saturating_add);
+    pub fn add_in_flight(&mut self, context: &mut QueueContext<'_>, delivery: InFlight) {
+        let may_spare = delivery.entry.is_cold() && matches!(delivery.flight, Flight::Sent(_));
+        context.in_flight.count(&delivery.entry, self, u64::wrapping_add);
         self.in_flight_bytes += delivery.entry.charge();
         self.in_flight.push_back(delivery);
+        if may_spare && let Some(delivery) = self.in_flight.back_mut() {
+            delivery.entry.spare_memory(self.index, context.usage());
+        }
     }
 
     /// Takes the delivery at this position out of flight and out of the queue's account.
@@ -58,7 +65,7 @@ impl Queue {
         let delivery = if at == 0 { self.in_flight.pop_front() } else { self.in_flight.remove(at) };
         let delivery = delivery.sure("the caller found the position")?;
         if !self.is_away() {
-            totals.count(&delivery.entry, self, u64::saturating_sub);
+            totals.count(&delivery.entry, self, subtract);
         }
         self.discharge(&delivery.entry);
         self.in_flight_bytes -= delivery.entry.charge();
@@ -88,13 +95,19 @@ impl Queue {
 
     /// Adds the deliveries to the totals, when the session's client has come.
     pub fn count_in_flight(&self, totals: &mut InFlightTotals) {
-        self.in_flight.iter().for_each(|one| totals.count(&one.entry, self, u64::saturating_add));
+        self.in_flight.iter().for_each(|one| totals.count(&one.entry, self, u64::wrapping_add));
     }
 
     /// Takes the deliveries off the totals, before the session's client leaves or the queue ends.
     pub fn uncount_in_flight(&self, totals: &mut InFlightTotals) {
         if !self.is_away() {
-            self.in_flight.iter().for_each(|one| totals.count(&one.entry, self, u64::saturating_sub));
+            self.in_flight.iter().for_each(|one| totals.count(&one.entry, self, subtract));
         }
     }
+}
+
+#[inline(always)]
+fn subtract(total: u64, bytes: u64) -> u64 {
+    debug_assert!(bytes <= total, "only a delivery that was counted is taken off");
+    total.wrapping_sub(bytes)
 }

@@ -279,6 +279,7 @@ impl Queue {
 
     /// Takes the next retained value to replay, if the bounds have room for it: it must not push out
     /// acknowledged messages. An otherwise empty queue takes it regardless.
+    #[cold]
     pub fn pop_replay(&mut self) -> Option<Entry> {
         let front = self.session()?.replay.front()?;
         if front.twin && self.taken().any(|entry| Rc::ptr_eq(&entry.held, &front.held)) {
@@ -304,6 +305,11 @@ impl Queue {
     #[inline]
     pub fn ready_len(&self) -> usize {
         (self.messages as usize).saturating_sub(self.in_flight.len())
+    }
+
+    #[inline]
+    pub fn has_waiting(&self) -> bool {
+        self.messages as usize > self.in_flight.len()
     }
 
     pub const fn ready_bytes(&self) -> u64 {

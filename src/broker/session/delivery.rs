@@ -19,7 +19,6 @@ use crate::ledger::{LAZY_SETTLEMENT, Urgency};
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::entry::{Entry, Flight, InFlight, expiry};
 use crate::queue::session::{Releasing, Session};
-use crate::queue::waiting::Lookup;
 use crate::queue::{Crowding, Offered, Queue};
 use crate::routing::Match;
 use crate::terms::counters::LossReason;
@@ -119,12 +118,17 @@ impl Queue {
     /// Hands over what credit, output and bounds allow.
     #[inline]
     pub fn dispatch_session(&mut self, context: &mut QueueContext<'_>) {
+        if self.may_send_more() {
+            self.send_waiting(context);
+        }
+    }
+
+    #[inline(always)]
+    fn may_send_more(&self) -> bool {
         let repeats = |session: &Session| {
             session.resending || !session.replay.is_empty() || !session.paused_replays.is_empty()
         };
-        if self.ready_len() > 0 && self.credit() > 0 || self.session().is_some_and(repeats) {
-            self.send_waiting(context);
-        }
+        self.has_waiting() && self.credit() > 0 || self.session().is_some_and(repeats)
     }
 
     fn send_waiting(&mut self, context: &mut QueueContext<'_>) {
@@ -154,6 +158,9 @@ impl Queue {
                 }
             } else if let Some(entry) = self.pop_within_window(context) {
                 self.send(context, connection, entry);
+                if !self.may_send_more() {
+                    break;
+                }
             } else {
                 break;
             }
@@ -172,16 +179,17 @@ impl Queue {
         if self.credit() == 0 || !self.may_deliver(context) {
             return None;
         }
-        if let Some(entry) = self.pop_replay() {
+        if self.session().is_some_and(|session| !session.replay.is_empty())
+            && let Some(entry) = self.pop_replay()
+        {
             self.charge(&entry);
             return Some(entry);
         }
-        match self.waiting.next() {
-            Lookup::Found(position) => return self.waiting.remove(position),
-            Lookup::Unread(unread) => self.read(context.backlog, unread, ReadPurpose::Deliver),
-            Lookup::Empty => {}
+        if let Some(unread) = self.waiting.next_unread() {
+            self.read(context.backlog, unread, ReadPurpose::Deliver);
+            return None;
         }
-        None
+        self.waiting.pop_next()
     }
 
     /// Puts an entry in flight under a new tag, unless it has expired. [MQTT-3.3.2-5]
@@ -210,7 +218,7 @@ impl Queue {
             Flight::Sent(context.now.mono)
         };
         self.add_in_flight(context, InFlight { tag: tag.into(), entry, flight, consumer: 0 });
-        context.counters.credit_stalls += u64::from(self.ready_len() > 0 && self.credit() == 0);
+        context.counters.credit_stalls += u64::from(self.has_waiting() && self.credit() == 0);
     }
 
     /// Sends the in-flight deliveries that this consumer has not had, in their original order, as far as its
@@ -299,11 +307,13 @@ impl Queue {
         tag: u64,
         assurance: Option<Assurance>,
     ) -> Option<Entry> {
-        let at = self.in_flight.iter().position(|f| {
+        let is_it = |f: &InFlight| {
             f.tag == tag
                 && !matches!(f.flight, Flight::AwaitBatch(_))
                 && assurance.is_none_or(|assurance| f.entry.assurance == assurance)
-        })?;
+        };
+        // Clients mostly acknowledge in order.
+        let at = if is_it(self.in_flight.front()?) { 0 } else { self.in_flight.iter().position(is_it)? };
         let in_flight = self.take_in_flight(context.in_flight, at)?;
         if let Flight::Sent(at) = in_flight.flight {
             self.settled_after(at, context.now.mono);

@@ -93,7 +93,7 @@ impl Waiting {
     // Adding and removing.
 
     /// Appends a new message to a level of the queue at `index`.
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, level: u8, entry: Entry, index: QueueIndex) {
         let list = match self.region_mut(level) {
             Some(region) => &mut region.tail,
@@ -142,7 +142,7 @@ impl Waiting {
         &self.list(level)[at]
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn remove(&mut self, Position { level, at }: Position) -> Option<Entry> {
         let list = self.list_mut(level);
         if at == 0 { list.pop_front() } else { list.remove(at) }
@@ -159,18 +159,44 @@ impl Waiting {
     // The fronts.
 
     /// The oldest message of the highest priority.
-    #[inline]
+    #[inline(always)]
     pub fn head(&self) -> Lookup {
         if self.overtaking.is_empty() {
             return self.front(0);
         }
+        self.highest_front()
+    }
+
+    #[inline(never)]
+    fn highest_front(&self) -> Lookup {
         self.fronts().next_back().unwrap_or(Lookup::Empty)
     }
 
     /// [`Waiting::head`] for a delivery, which needs the body.
-    #[inline]
+    #[inline(always)]
     pub fn next(&self) -> Lookup {
+        if self.cold.is_none() && self.overtaking.is_empty() {
+            return if self.ready.is_empty() {
+                Lookup::Empty
+            } else {
+                Lookup::Found(Position { level: 0, at: 0 })
+            };
+        }
         self.with_body(self.head())
+    }
+
+    /// The read that [`Waiting::next`] needs, if any.
+    #[inline(always)]
+    pub fn next_unread(&self) -> Option<Unread> {
+        self.cold.as_ref()?;
+        if let Lookup::Unread(unread) = self.next() { Some(unread) } else { None }
+    }
+
+    /// Removes [`Waiting::next`] of a queue without priorities, which needs no read.
+    #[inline(always)]
+    pub fn pop_next(&mut self) -> Option<Entry> {
+        debug_assert_eq!(self.next_unread(), None);
+        self.ready.pop_front()
     }
 
     /// The oldest message, whatever its priority.
@@ -219,7 +245,7 @@ impl Waiting {
         entries.map(|entry| entry.held.message.received_at).chain(unread).min()
     }
 
-    #[inline]
+    #[inline(always)]
     fn front(&self, level: u8) -> Lookup {
         if self.list(level).is_empty() {
             self.behind_ready(level)
@@ -240,7 +266,7 @@ impl Waiting {
         self.levels().map(|level| self.front(level)).filter(|front| !matches!(front, Lookup::Empty))
     }
 
-    #[inline]
+    #[inline(always)]
     fn with_body(&self, lookup: Lookup) -> Lookup {
         match lookup {
             Lookup::Found(position) if self.cold.is_some() => {
@@ -333,12 +359,15 @@ impl Waiting {
 
     #[inline]
     fn list(&self, level: u8) -> &VecDeque<Entry> {
-        self.overtaking.get(usize::from(level).wrapping_sub(1)).unwrap_or(&self.ready)
+        level.checked_sub(1).and_then(|at| self.overtaking.get(usize::from(at))).unwrap_or(&self.ready)
     }
 
     #[inline]
     fn list_mut(&mut self, level: u8) -> &mut VecDeque<Entry> {
-        self.overtaking.get_mut(usize::from(level).wrapping_sub(1)).unwrap_or(&mut self.ready)
+        level
+            .checked_sub(1)
+            .and_then(|at| self.overtaking.get_mut(usize::from(at)))
+            .unwrap_or(&mut self.ready)
     }
 
     #[inline]

@@ -78,8 +78,15 @@ impl Queue {
     }
 
     /// Asks for the rows that a consumer will need soon.
-    #[inline]
+    #[inline(always)]
     pub fn read_ahead(&mut self, context: &mut QueueContext<'_>) {
+        if self.waiting.cold.is_some() {
+            self.read_if_low(context);
+        }
+    }
+
+    #[inline(never)]
+    fn read_if_low(&mut self, context: &mut QueueContext<'_>) {
         let Some(cold) = self.waiting.cold.as_ref().filter(|cold| !cold.is_in_line) else { return };
         let Some((level, region)) = cold.regions.last_key_value() else { return };
         let ready = self.waiting.list(*level);
