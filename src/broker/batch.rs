@@ -71,7 +71,7 @@ impl LedgerView for BrokerView<'_> {
                 };
                 let mut out = Vec::new();
                 let returned = queue.returned();
-                QueueRecord::put(&mut out, &queue.name, named, delays, &returned);
+                QueueRecord::put(&mut out, &queue.recorded_name(), named, delays, &returned);
                 Some(out)
             }
             RecordKey::Exchange(number) => {

@@ -76,7 +76,7 @@ use session::wills::Wills;
 use terms::allowance::Allowance;
 
 pub use backlog::peek::Peeked;
-pub use calls::consumers::Polling;
+pub use calls::consumers::BacklogWaits;
 pub use context::chunks::BacklogRequest;
 pub use context::event::{Delivery, Event, Got, Opened, Published, Routed};
 pub use context::receipt::{LossReceipt, RETAINED_RECEIPT};

@@ -25,6 +25,9 @@ use super::terms::counters::LossReason;
 use super::terms::queue::{Overflow, QueueIndex, QueueKind};
 use super::terms::source::Source;
 
+/// A persistent message whose topic and properties have no more bytes is never refused for lack of memory.
+const USUAL_HEADER_BYTES: u64 = 4096;
+
 /// How the takers of one message bear on its batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Elision {
@@ -438,7 +441,12 @@ impl Queue {
             let needs_row = is_stream || held.stage.get() == Stage::Memory || held.is_settled();
             let bytes = if needs_row { stored_bytes_of(held) } else { 0 };
             let is_admitted = usage.window_admits(bytes, self.in_flight_bytes.min(self.window_bytes()));
-            return (!is_admitted).then_some(LossReason::FlashQuota);
+            if !is_admitted {
+                return Some(LossReason::FlashQuota);
+            }
+            let fills_memory =
+                held.header_bytes() > USUAL_HEADER_BYTES && !usage.memory_admits(held.header_bytes());
+            return fills_memory.then_some(LossReason::MemoryBound);
         }
         let may_be_held = is_kept || self.kind() == QueueKind::Named;
         (may_be_held && !usage.memory_admits(held.charge() as u64)).then_some(LossReason::MemoryBound)

@@ -64,6 +64,7 @@ impl Broker {
     #[doc(hidden)]
     pub fn trim_queues(&mut self) {
         self.queues.iter_mut().for_each(Queue::trim_lists);
+        self.backlog.shared_bodies.forget_unused();
     }
 
     fn may_sweep(&self) -> bool {
@@ -78,7 +79,7 @@ impl Broker {
     }
 
     fn has_throttle_ended(&self) -> bool {
-        !self.agenda.throttled.is_empty() && self.usage().allows_delivery(u64::MAX)
+        !self.agenda.throttled.is_empty() && self.usage().allows_all_deliveries()
     }
 
     /// Does `task` until it finds nothing due, or the work of a step is used up.
@@ -139,6 +140,7 @@ impl Broker {
             Some(NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Reader(_)) => {
                 self.with_queue(now, index, Queue::resume);
                 self.forward_kept_dead(now, index);
+                self.named_context(now).continue_ending(index);
             }
             None => {
                 self.session_context(now).resume_replays(index);

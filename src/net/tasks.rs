@@ -19,10 +19,13 @@ use super::stores::series_thread::SeriesThread;
 use super::stores::store_answers;
 use super::stores::store_thread::{Load, StoreThread};
 use super::uplink::Dialer;
+use gatewayd_broker::BacklogWaits;
 use gatewayd_gateway::Started;
 
 /// How long a clean stop waits for the last readings to be stored.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a stop waits for dead letters. The messages of those that are left stay in their queues.
+const DEAD_LETTERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause between two looks at whether the store has taken a batch, during a stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -72,6 +75,7 @@ impl Tasks {
         core.gateway_mut().shut_down(core.now());
         self.rounds.run_one();
         core.guard().audit.flush().await;
+        drop(timeout(DEAD_LETTERS_TIMEOUT, send_dead_letters(core)).await);
         write_remaining_batches(core).await;
         let flushed = timeout(FLUSH_TIMEOUT, collections::flush_all(&self.rounds)).await;
         if flushed.is_err() {
@@ -104,5 +108,12 @@ async fn write_remaining_batches(core: &Core) {
         while core.gateway().persisted_batch() < number {
             sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+/// Waits while the rounds read rejected messages from the backlog, and make dead letters of them.
+async fn send_dead_letters(core: &Core) {
+    while core.gateway().broker().has_waiting_dead_letters() {
+        sleep(POLL_INTERVAL).await;
     }
 }

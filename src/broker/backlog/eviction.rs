@@ -115,6 +115,7 @@ impl BacklogContext<'_> {
     pub(super) fn unload_read_rows(&mut self) {
         self.context.backlog.has_read_since_unload = false;
         self.queues.iter_mut().for_each(|queue| queue.unload(self.context.usage()));
+        self.context.backlog.shared_bodies.forget_unused();
     }
 
     /// True when moving these rows frees enough memory to pay for the pages that any change writes.

@@ -45,7 +45,13 @@ impl Bound {
         let recent = if queue.recent().0 > 0 { queue.take_oldest(frees) } else { None };
         let waiting =
             recent.or_else(|| if self == Self::Memory { queue.take_oldest(|_| true) } else { None });
-        waiting.or_else(|| if queue.is_away() { queue.take_unsent(context, frees) } else { None })
+        waiting.or_else(|| {
+            if queue.is_away() {
+                queue.take_unsent(context, |entry| self == Self::Memory || frees(entry))
+            } else {
+                None
+            }
+        })
     }
 
     const fn reason(self) -> LossReason {

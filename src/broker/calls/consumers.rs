@@ -6,7 +6,6 @@ use gatewayd_base::time::{Mono, Now};
 
 use crate::Broker;
 use crate::context::event::{Event, Got};
-use crate::ledger::excerpt::Omitted;
 use crate::queue::Queue;
 use crate::queue::named::ReadingUser;
 use crate::queue::waiting::Lookup;
@@ -227,7 +226,7 @@ impl Broker {
     }
 
     /// Changes the properties with which its queue redelivers or dead-letters a delivery. False when they
-    /// would be more than `growth_bytes_max` longer than the publisher's, or memory has no room for them.
+    /// would be more than `growth_bytes_max` longer than the publisher's, or pass `memory_max`.
     pub fn amend(
         &self,
         (index, tag): (QueueIndex, u64),
@@ -237,9 +236,7 @@ impl Broker {
         // The queue may be gone.
         let in_flight = self.queue(index).and_then(|queue| queue.in_flight.get(queue.find_unsettled(tag)?));
         let Some(held) = in_flight.map(|in_flight| &in_flight.entry.held) else { return true };
-        if held.omitted() == Omitted::BodyAndProperties {
-            return false;
-        }
+
         let properties = change(&held.shown_by(index).message).into_boxed_slice();
         let fits = properties.len() <= held.message.properties.len() + growth_bytes_max
             && held.memory.get() + properties.len() as u64 <= self.policy.memory_max;
@@ -292,16 +289,19 @@ impl Broker {
     }
 }
 
-/// What a protocol asks before [`Broker::get_as`]. These are not methods of [`Broker`], which is in the frozen library.
-pub trait Polling {
-    /// True when the answer needs a read of the backlog. That is requested, and the caller asks again later.
+/// What has to wait for the backlog. These are not methods of [`Broker`], which is in the frozen library.
+pub trait BacklogWaits {
+    /// True when [`Broker::get_as`] needs a read of the backlog. That is requested, and the caller asks again later.
     fn poll_awaits_rows(&mut self, now: Now, index: QueueIndex, user: Option<&str>) -> bool;
 
     /// True when the queue has so many unsettled deliveries that a polling client gets no more.
     fn holds_too_much(&self, index: QueueIndex) -> bool;
+
+    /// True while dead letters wait for a read or for room. A stop now would undo their rejection.
+    fn has_waiting_dead_letters(&self) -> bool;
 }
 
-impl Polling for Broker {
+impl BacklogWaits for Broker {
     fn poll_awaits_rows(&mut self, now: Now, index: QueueIndex, user: Option<&str>) -> bool {
         matches!(self.find_for_poll(now, index, self.poller(index, user)), Lookup::Unread(_))
     }
@@ -311,5 +311,9 @@ impl Polling for Broker {
             queue.in_flight.len() >= POLLED_MESSAGES_MIN || queue.in_flight_bytes >= POLLED_BYTES_MIN
         };
         self.queue(index).filter(holds_much).is_some_and(|queue| queue.holds_too_much(self.usage()))
+    }
+
+    fn has_waiting_dead_letters(&self) -> bool {
+        self.queues.iter().any(|queue| !queue.dying.is_empty())
     }
 }

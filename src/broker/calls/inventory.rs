@@ -29,7 +29,7 @@ impl Broker {
     }
 
     fn view_of<'a>(&self, now: Now, queue: &'a Queue) -> Option<SessionView<'a>> {
-        let session = queue.session().filter(|session| session.ending.is_none())?;
+        let session = queue.session().filter(|_| !queue.has_ended())?;
         Some(SessionView {
             index: queue.index,
             client_identifier: &queue.name,

@@ -13,6 +13,7 @@ use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::time::Mono;
 use gatewayd_store::chunk::{BacklogChange, ChunkRead};
 
+use super::shared_bodies::SharedBodies;
 use crate::ledger::held::Held;
 use crate::ledger::summary::Chunk;
 use crate::terms::queue::QueueIndex;
@@ -104,6 +105,7 @@ pub(crate) struct Backlog {
     pub moving: Vec<MovingChunk>,
     /// The change that is under way.
     pub changing: Option<SentChange>,
+    pub shared_bodies: SharedBodies,
     pub reading: Option<PendingRead>,
     /// The peek whose read is under way instead.
     pub peeking: Option<u64>,

@@ -8,6 +8,7 @@ pub(crate) mod chunks;
 pub(crate) mod deferrals;
 pub(crate) mod event;
 pub(crate) mod receipt;
+mod shared_bodies;
 pub(crate) mod usage;
 
 use std::cell::Cell;

@@ -114,7 +114,7 @@ impl Usage<'_> {
             <= ceiling(quota).max(quota.saturating_add((quota / 4).saturating_sub(FILE_RESERVE_BYTES)))
     }
 
-    /// Whether memory has room for a transient message of `bytes`. Waiting messages make room by being dropped, so
+    /// Whether memory has room for `bytes` that cannot move to flash. Waiting messages make room by being dropped, so
     /// only deliveries can keep it out: each of thousands of queues may have one.
     pub const fn memory_admits(self, bytes: u64) -> bool {
         let max = self.policy.memory_max;
@@ -128,16 +128,26 @@ impl Usage<'_> {
             && self.in_flight.flash_bytes <= self.policy.flash_quota_bytes / 2
     }
 
-    /// Whether a queue whose deliveries take `own_bytes` may have another one.
-    pub fn allows_delivery(self, own_bytes: u64) -> bool {
+    /// Whether a queue whose deliveries hold so much of their `own` may have another one.
+    pub fn allows_delivery(self, own: &InFlightTotals) -> bool {
         // The totals count a message once for each of its queues, so what is really in use may be less.
-        let allows = |total: u64, used: u64, max: u64| {
+        let allows = |own_bytes: u64, total: u64, used: u64, max: u64| {
             total <= max / 2
                 || used <= max / 2
                 || own_bytes <= max.saturating_sub(total.min(used)) / IN_FLIGHT_SHARE
         };
         let flash_max = self.policy.flash_quota_bytes.saturating_add(self.backlog.quota);
-        allows(self.in_flight.memory_bytes, self.memory.get(), self.policy.memory_max)
-            && allows(self.in_flight.flash_bytes, self.ledger.bytes_needed() + self.backlog.bytes, flash_max)
+        allows(own.memory_bytes, self.in_flight.memory_bytes, self.memory.get(), self.policy.memory_max)
+            && allows(
+                own.flash_bytes,
+                self.in_flight.flash_bytes,
+                self.ledger.bytes_needed() + self.backlog.bytes,
+                flash_max,
+            )
+    }
+
+    /// True when no queue is kept from delivering, however much it holds.
+    pub fn allows_all_deliveries(self) -> bool {
+        self.allows_delivery(&InFlightTotals { flash_bytes: u64::MAX, memory_bytes: u64::MAX })
     }
 }

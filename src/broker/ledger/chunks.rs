@@ -7,11 +7,8 @@ use gatewayd_base::time::Mono;
 
 use super::held::Held;
 use super::rows::RecordKey;
-use super::{LAZY_SETTLEMENT, Ledger, Urgency};
+use super::{JOIN_BYTES, LAZY_SETTLEMENT, Ledger, Urgency};
 use crate::terms::queue::QueueIndex;
-
-/// The bytes with which a row says that a queue has joined a message, roughly.
-const JOIN_BYTES: u64 = 16;
 
 impl Ledger {
     /// Bytes of rows that are on flash or will be, with the store's overhead.

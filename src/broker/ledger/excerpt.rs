@@ -5,15 +5,12 @@ use gatewayd_base::message::Message;
 
 /// A body up to this size takes less memory than the rest of a stub, and is not worth a read.
 const BODY_BYTES_MAX: usize = 256;
-/// Properties up to this size stay, so that a consumer can still amend them.
-const PROPERTIES_BYTES_MAX: usize = 4096;
 
 /// What is left out of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Omitted {
     Nothing,
     Body,
-    BodyAndProperties,
 }
 
 /// A whole message or its stub.
@@ -28,7 +25,7 @@ pub(crate) struct Excerpt {
 impl Excerpt {
     /// True when the stub would be smaller than the message.
     pub const fn is_worthwhile(message: &Message) -> bool {
-        message.body.len() > BODY_BYTES_MAX || message.properties.len() > PROPERTIES_BYTES_MAX
+        message.body.len() > BODY_BYTES_MAX
     }
 
     /// The stub of a whole message. It has all that the rules of a queue look at.
@@ -36,12 +33,9 @@ impl Excerpt {
         let mut stub = Self::from(whole.clone());
         if Self::is_worthwhile(whole) {
             stub.message.body = Bytes::new();
-            (stub.omitted, stub.message.properties) = if whole.properties.len() > PROPERTIES_BYTES_MAX {
-                (Omitted::BodyAndProperties, Bytes::new())
-            } else {
-                // They may share their buffer with the body.
-                (Omitted::Body, Bytes::copy_from_slice(&whole.properties))
-            };
+            stub.omitted = Omitted::Body;
+            // They may share their buffer with the body.
+            stub.message.properties = Bytes::copy_from_slice(&whole.properties);
         }
         stub
     }

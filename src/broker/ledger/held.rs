@@ -246,6 +246,12 @@ impl Held {
         self.omitted() == Omitted::Nothing
     }
 
+    /// The bytes of the message that stay in memory in a stub.
+    #[inline]
+    pub(crate) fn header_bytes(&self) -> u64 {
+        (self.message.address.len() + self.message.properties.len()) as u64
+    }
+
     /// What `message` lacks.
     #[inline]
     pub(crate) const fn omitted(&self) -> Omitted {

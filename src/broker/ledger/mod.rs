@@ -60,6 +60,8 @@ const LAZY_OTHER: Duration = Duration::from_secs(1);
 const PENDING_ROWS_MAX: usize = 40_000;
 /// Deleted retained values that a snapshot names at most. It is the default of `retained_max`.
 const DELETED_VALUES_MAX: usize = 10_000;
+/// The bytes with which a row says that a queue has joined a message, roughly.
+pub(crate) const JOIN_BYTES: u64 = 16;
 
 /// When the open batch must close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

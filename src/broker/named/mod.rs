@@ -2,6 +2,7 @@
 
 mod charges;
 mod delivery;
+mod ending;
 mod exchanges;
 pub(crate) mod queues;
 mod quorum;

@@ -5,18 +5,15 @@ use gatewayd_base::invariant::Sure;
 
 use super::NamedContext;
 use super::charges::queue_bytes;
-use crate::context::event::Event;
 use crate::insight::trace::TraceStep;
 use crate::ledger::Urgency;
 use crate::ledger::gate::Gate;
 use crate::mutation::{Mutation, is_injected};
 use crate::queue::named::{Named, NamedKind, QueueOptions, ReadyOverflow};
 use crate::queue::spool::SPOOL_PREFIX;
-use crate::queue::waiting::Lookup;
 use crate::queue::{DURABLE, Ending, Queue, Role};
 use crate::routing::exchange::{Binding, BindingArguments, ExchangeIndex, Target};
 use crate::terms::client::Client;
-use crate::terms::counters::LossReason;
 use crate::terms::policy::Policy;
 use crate::terms::queue::{Overflow, QueueBounds, QueueIndex, TopologyRefused, UNBOUNDED};
 use crate::terms::stream::StreamNews;
@@ -131,25 +128,17 @@ impl NamedContext<'_> {
 
     /// [`NamedContext::end_queue`], with a receipt for the messages of a queue that has expired.
     pub fn end_as(&mut self, index: QueueIndex, ending: Ending) -> Gate {
+        if self.queues.get(index).is_some_and(|queue| !queue.dying.is_empty()) {
+            return self.keep_for_dead_letters(index, ending);
+        }
         let Some(queue) = self.queues.remove(index).sure("the queue exists") else { return Gate::Open };
         let Some(named) = queue.named().sure("the queue is a named one") else { return Gate::Open };
-        queue.in_flight.iter().for_each(|unsettled| self.context.agenda.deferred.remove(unsettled.tag));
-        for consumer in &named.consumers {
-            self.context.events.push_back(Event::ConsumerEnded {
-                client: consumer.subscriber.client,
-                consumer: consumer.subscriber.handle,
-            });
-        }
         self.end_reading(index, &named.kind);
         if !named.kind.is_delay() {
             self.allowance.refund(queue_bytes(&queue.name, &named.options));
         }
         self.unbind_deleted_queue(index);
-        if ending == Ending::Expired {
-            queue.count_all_lost(&mut self.context, LossReason::Expired);
-        } else {
-            self.context.counters.discarded += queue.held_copies() as u64;
-        }
+        queue.announce_end(&mut self.context, ending);
         let gate = queue.end(&mut self.context, Urgency::Now).map_or(Gate::Open, Gate::Batch);
         self.context.ledger.note_removal(&gate);
         gate
@@ -189,12 +178,7 @@ impl NamedContext<'_> {
             }
         }
         let is_durable = queue.durable;
-        let mut cold = 0;
-        while let Lookup::Unread(unread) = queue.waiting.head()
-            && let Some(run) = queue.discard_unread(context, unread)
-        {
-            cold += run.messages;
-        }
+        let cold = queue.discard_all_unread(context);
         queue.write_floor(context);
         queue.report_drained(context);
         if cold > 0 {

@@ -344,14 +344,7 @@ impl Queue {
         context.counters.count_change();
         context.counters.searched += 2 * self.recent().0;
         self.uncount_in_flight(context.in_flight);
-        for (entry, _) in self.dying.iter() {
-            context.count_lost(
-                &self.name,
-                self.kind(),
-                LossReason::Unrouted,
-                entry.lost_run(entry.held.key()),
-            );
-        }
+        debug_assert!(self.dying.is_empty(), "a queue stays until its dead letters have left");
         context.agenda.timers.remove(&(self.timer_at, self.index));
         if !self.durable {
             return None;

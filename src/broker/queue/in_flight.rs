@@ -15,10 +15,13 @@ impl InFlightTotals {
     /// Adds a delivery or takes it off, as `change` does to a total.
     #[inline(always)]
     fn count(&mut self, entry: &Entry, queue: &Queue, change: fn(u64, u64) -> u64) {
-        self.memory_bytes = change(self.memory_bytes, DELIVERY_BYTES);
-        let total =
-            if entry.is_durable(queue.durable) { &mut self.flash_bytes } else { &mut self.memory_bytes };
-        *total = change(*total, entry.charge());
+        let kept_bytes = if entry.is_durable(queue.durable) {
+            self.flash_bytes = change(self.flash_bytes, entry.charge());
+            entry.held.header_bytes()
+        } else {
+            entry.charge()
+        };
+        self.memory_bytes = change(self.memory_bytes, DELIVERY_BYTES + kept_bytes);
     }
 }
 
@@ -43,8 +46,13 @@ impl Queue {
     /// True when its consumers have to settle a delivery before they get another one. So no queue waits for another
     /// queue's consumers.
     pub fn holds_too_much(&self, usage: Usage<'_>) -> bool {
-        let own_bytes = self.in_flight_bytes.saturating_add(self.in_flight.len() as u64 * DELIVERY_BYTES);
-        !usage.allows_delivery(own_bytes) && !self.is_of_spool()
+        // The queue counts these bytes for all its messages. Those in flight have at most as many.
+        let kept_bytes = (self.transient_bytes + self.waiting.stub_bytes()).min(self.in_flight_bytes);
+        let own = InFlightTotals {
+            flash_bytes: self.bytes.saturating_sub(self.transient_bytes).min(self.in_flight_bytes),
+            memory_bytes: kept_bytes + self.in_flight.len() as u64 * DELIVERY_BYTES,
+        };
+        !usage.allows_delivery(&own) && !self.is_of_spool()
     }
 
     /// Puts a message in flight that is on the queue's account.

@@ -6,6 +6,7 @@
 mod ages;
 mod capacity;
 mod collection;
+mod ending;
 pub(crate) mod entry;
 pub(crate) mod exits;
 mod in_flight;
@@ -35,6 +36,7 @@ use super::ledger::rows::RecordKey;
 use super::ledger::{Ledger, Urgency};
 use super::terms::queue::{NEVER, QueueBounds, QueueIndex, QueueKind};
 use super::terms::subscription::SubscribeOptions;
+pub(crate) use ending::{Ending, read_name};
 use entry::{ENTRY_BYTES, Entry, InFlight, expiry};
 use lazy_box::LazyBox;
 use named::Named;
@@ -122,14 +124,6 @@ pub(crate) enum Crowding {
     Full,
 }
 
-/// Why a queue has ended, which decides whether its messages count as lost.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Ending {
-    /// At the wish of a client or of an operator.
-    Discarded,
-    Expired,
-}
-
 /// The publish that last matched a queue, so that overlapping filters deliver once.
 #[derive(Debug, Default)]
 pub(crate) struct Visit {
@@ -177,6 +171,7 @@ pub(crate) struct Queue {
     pub in_flight_bytes: u64,
     /// Its limits wait for the delivery of a requeued message whose body is being read.
     pub delivers_first: bool,
+    pub ending: Option<Ending>,
     pub visit: Visit,
 }
 
@@ -205,6 +200,7 @@ impl Queue {
             entered: 0,
             in_flight_bytes: 0,
             delivers_first: false,
+            ending: None,
             visit: Visit::default(),
         }
     }
@@ -353,12 +349,7 @@ impl Queue {
     /// backlog do not count.
     pub fn memory_bytes(&self) -> u64 {
         let entries = (self.ready_len() as u64).saturating_sub(self.waiting.unread_len().into());
-        self.recent().1 + entries * (HELD_BYTES + ENTRY_BYTES)
-    }
-
-    /// True for a session that has ended, and only hands the messages of its shared subscriptions on.
-    pub fn has_ended(&self) -> bool {
-        self.session().is_some_and(|session| session.ending.is_some())
+        self.recent().1 + self.waiting.stub_bytes() + entries * (HELD_BYTES + ENTRY_BYTES)
     }
 
     pub fn session(&self) -> Option<&Session> {

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use gatewayd_base::ids::{BatchNumber, ConnectionId, RowKey};
 use gatewayd_base::time::Stamp;
 
-use super::Ending;
 use super::entry::{Entry, InFlight};
 use super::lazy_box::LazyBox;
 use crate::ledger::held::Held;
@@ -93,8 +92,6 @@ pub(crate) struct Session {
     /// Since its client left, a message has gone to another member of a share as a new row. Later ones do so too, or
     /// their older keys would overtake it.
     pub hands_on_copies: bool,
-    /// Set when the session has ended. It stays, without a name, until other members have its shared messages.
-    pub ending: Option<Ending>,
 }
 
 impl Session {

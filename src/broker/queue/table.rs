@@ -11,7 +11,7 @@ use gatewayd_base::invariant::Sure;
 use super::entry::ENTRY_BYTES;
 use super::named::{Named, QueueFacts};
 use super::session::Session;
-use super::{Crowding, Queue, Role};
+use super::{Crowding, Ending, Queue, Role};
 use crate::context::QueueContext;
 use crate::context::chunks::Backlog;
 use crate::context::usage::Usage;
@@ -124,7 +124,7 @@ impl Queues {
 
     /// A read-only view of a named queue.
     pub fn queue_facts(&self, index: QueueIndex) -> Option<QueueFacts<'_>> {
-        let queue = self.get(index)?;
+        let queue = self.get(index).filter(|queue| !queue.has_ended())?;
         let named = queue.named()?;
         Some(QueueFacts {
             name: &queue.name,
@@ -158,7 +158,6 @@ impl Queues {
         queue.index = index;
         let name = queue.name.clone();
         match &queue.role {
-            Role::Session(session) if session.ending.is_some() => None,
             Role::Session(_) => self.sessions.insert(name, index),
             Role::Collection(_) => self.collections.insert(name, index),
             // The queue of an exchange that delays is not found by name.
@@ -174,16 +173,24 @@ impl Queues {
         self.slots[index.0 as usize].insert(queue)
     }
 
-    /// Takes a queue out. The next queue may get its position.
-    pub fn remove(&mut self, index: QueueIndex) -> Option<Queue> {
-        let queue = self.slots.get_mut(index.0 as usize)?.take()?;
+    /// Frees the name of a queue, unless it has ended before.
+    pub fn mark_ended(&mut self, index: QueueIndex, ending: Ending) {
+        let Some(Some(queue @ Queue { ending: None, .. })) = self.slots.get_mut(index.0 as usize) else {
+            return;
+        };
+        queue.ending = Some(ending);
         match &queue.role {
-            // A session has given up its name when it ended.
-            Role::Session(_) => None,
+            Role::Session(_) => self.sessions.remove(&queue.name),
             Role::Collection(_) => self.collections.remove(&queue.name),
             Role::Named(named) if named.kind.is_delay() => None,
             Role::Named(_) => self.named.remove(&queue.name),
         };
+    }
+
+    /// Takes a queue out. The next queue may get its position.
+    pub fn remove(&mut self, index: QueueIndex) -> Option<Queue> {
+        self.mark_ended(index, Ending::Discarded);
+        let queue = self.slots.get_mut(index.0 as usize)?.take()?;
         self.durable.remove(&queue.id);
         self.readers.remove(&index);
         self.free.push(index);

@@ -33,9 +33,9 @@ use super::queue::entry::{Entry, expiry};
 use super::queue::named::{Named, NamedKind};
 use super::queue::session::{Releasing, Session};
 use super::queue::stream::Log;
-use super::queue::{DURABLE, Queue, Role};
+use super::queue::{DURABLE, Queue, Role, read_name};
 use super::session::publisher_window::window_bytes;
-use super::session::records::{SessionRecord, read_name, read_will};
+use super::session::records::{SessionRecord, read_will};
 use super::session::wills::Will;
 use super::terms::counters::LossReason;
 use super::terms::policy::Policy;
@@ -527,7 +527,13 @@ fn recover_named(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -> 
     };
     let mut named = Named::new(kind, record.options, now.mono);
     named.returned = record.returned.into_iter().collect();
-    let index = broker.named_context(now).recover_queue(id, &record.name, named)?;
+    let (name, ending) = read_name(&record.name, id);
+    let index = broker.named_context(now).recover_queue(id, name, named)?;
+    if let Some(ending) = ending {
+        // A new queue of this name has a higher id, and so is recovered later.
+        broker.named_context(now).hide_ended(index, ending);
+        broker.agenda.to_resume.insert(index);
+    }
     broker.with_queue(now, index, Queue::set_front_timer);
     Some(())
 }
@@ -538,14 +544,13 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
     if record.kind == QueueKind::Collection {
         return recover_collection(broker, id, record.name);
     }
-    let (name, ending) = read_name(&record.name);
-    if ending.is_none() && broker.queues.sessions.contains_key(name) {
+    let (name, ending) = read_name(&record.name, id);
+    if broker.queues.sessions.contains_key(name) {
         return None;
     }
     let bounds = broker.policy.bounds_of(name);
     let mut session = Session::new(record.expiry_s);
     session.user = record.user;
-    session.ending = ending;
     session.window_batch = broker.ledger.persisted();
     // A session that was connected at the end has been away since this start.
     session.detached = Some(record.detached.unwrap_or_else(|| broker.ages.timeline.stamp(now)));
@@ -560,7 +565,9 @@ fn recover_session(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -
         broker.session_context(now).index_filter(index, filter, *options);
         broker.session_context(now).charge_filter(index, filter);
     }
-    if ending.is_some() {
+    if let Some(ending) = ending {
+        // A new session of this name has a higher id, and so is recovered later.
+        broker.queues.mark_ended(index, ending);
         broker.agenda.to_resume.insert(index);
     }
     if was_connected {

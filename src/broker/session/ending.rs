@@ -1,7 +1,6 @@
 //! The end of a session.
 //!
-//! The messages of its shared subscriptions go to the other members, and its dead letters to their exchange. Where
-//! that needs reads, the queue stays until they are done, also across a restart. Its client identifier is free at once.
+//! The messages of its shared subscriptions go to the other members, and its dead letters to their exchange.
 
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::Assurance;
@@ -9,8 +8,8 @@ use gatewayd_base::message::Assurance;
 use super::SessionContext;
 use super::publisher_window::window_bytes;
 use crate::ledger::Urgency;
+use crate::queue::Ending;
 use crate::queue::entry::{Entry, Flight};
-use crate::queue::{Ending, Queue};
 use crate::terms::counters::LossReason;
 use crate::terms::queue::QueueIndex;
 use crate::terms::subscription::{is_system, shared_filter};
@@ -19,8 +18,7 @@ impl SessionContext<'_> {
     /// Ends a session that has no connection.
     pub fn end(&mut self, index: QueueIndex, ending: Ending, urgency: Urgency) {
         let Some(queue) = self.queues.live_mut(index) else { return };
-        let Some(session) = queue.role.sure_session() else { return };
-        session.ending = Some(ending);
+
         let name = queue.name.clone();
         if queue.durable {
             let batch = self.context.ledger.touch(self.context.now.mono, queue.record_key(), urgency);
@@ -41,7 +39,7 @@ impl SessionContext<'_> {
             }
         }
 
-        self.queues.sessions.remove(&name);
+        self.queues.mark_ended(index, ending);
         self.context.agenda.pending_qos2_steps.retain(|step| step.queue != index);
         self.continue_ending(index, urgency);
 
@@ -61,7 +59,7 @@ impl SessionContext<'_> {
         }
 
         let Some(queue) = self.queues.remove(index).sure("the session exists") else { return };
-        if has_expired(&queue) {
+        if queue.ending == Some(Ending::Expired) {
             queue.count_all_lost(&mut self.context, LossReason::SessionExpired);
         } else {
             self.context.counters.discarded += queue.owed_copies();
@@ -79,15 +77,11 @@ impl SessionContext<'_> {
     /// the session's own messages do.
     pub fn settle_ended(&mut self, index: QueueIndex, entry: &Entry, is_taken: bool) {
         let Some(queue) = self.queues.live_mut(index) else { return };
-        if has_expired(queue) && !is_taken {
+        if queue.ending == Some(Ending::Expired) && !is_taken {
             queue.lose(&mut self.context, entry, LossReason::SessionExpired);
         } else {
             self.context.counters.discarded += 1;
             queue.abandon(&mut self.context, entry);
         }
     }
-}
-
-fn has_expired(queue: &Queue) -> bool {
-    queue.session().is_some_and(|session| session.ending == Some(Ending::Expired))
 }

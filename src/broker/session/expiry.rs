@@ -31,7 +31,7 @@ fn expiry_of(policy: &Policy, queue: &Queue) -> Option<Duration> {
 
 /// How much longer a session waits for its client; `None` while it is connected, or for ever.
 pub(crate) fn time_left(now: Mono, timeline: &Timeline, policy: &Policy, queue: &Queue) -> Option<Duration> {
-    let detached = queue.session().filter(|session| session.ending.is_none())?.detached?;
+    let detached = queue.session().filter(|_| !queue.has_ended())?.detached?;
     let expiry = expiry_of(policy, queue)?;
     // The power cut may have come before the note that the client had come back.
     let grace = if timeline.is_present(detached) { Duration::ZERO } else { expiry.min(EXPIRY_GRACE) };
@@ -86,8 +86,9 @@ impl SessionContext<'_> {
         let unkept = |index: &QueueIndex| {
             self.queues
                 .get(*index)
+                .filter(|queue| !queue.has_ended())
                 .and_then(Queue::session)
-                .is_some_and(|session| session.expiry_s == 0 && session.ending.is_none())
+                .is_some_and(|session| session.expiry_s == 0)
         };
         for index in self.queues.durable.values().copied().filter(unkept).collect::<Vec<_>>() {
             self.end(index, Ending::Discarded, Urgency::Lazy(Duration::from_secs(1)));

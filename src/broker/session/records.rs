@@ -6,7 +6,7 @@ use gatewayd_base::message::record::{Reader, put_bytes, put_integer, put_message
 use gatewayd_base::time::{Mono, Stamp, Wall};
 
 use super::wills::Will;
-use crate::queue::{Ending, Queue};
+use crate::queue::Queue;
 use crate::terms::access::SessionUser;
 use crate::terms::queue::QueueKind;
 use crate::terms::subscription::{EXPIRY_NEVER, SubscribeOptions};
@@ -32,7 +32,7 @@ pub(crate) struct SessionRecord {
 
 impl SessionRecord {
     pub fn of(queue: &Queue) -> Self {
-        let bare = Self::bare(queue.kind(), recorded_name(queue));
+        let bare = Self::bare(queue.kind(), queue.recorded_name());
         // A collection's filters come from the configuration.
         let Some(session) = queue.session() else { return bare };
         let exactly_once = queue.in_flight.iter().filter(|f| f.entry.assurance == Assurance::ExactlyOnce);
@@ -120,26 +120,6 @@ impl SessionRecord {
         }
         record.user = SessionUser::read(&mut reader)?;
         reader.is_empty().then_some(record)
-    }
-}
-
-/// The name in a queue's record. That of an ended session is one that no client can have: a zero byte, `d` or `e`
-/// for its [`Ending`], its id, a slash, and its client identifier.
-fn recorded_name(queue: &Queue) -> Box<str> {
-    let letter = match queue.session().and_then(|session| session.ending) {
-        None => return queue.name.clone(),
-        Some(Ending::Discarded) => 'd',
-        Some(Ending::Expired) => 'e',
-    };
-    format!("\0{letter}{}/{}", queue.id.0, queue.name).into()
-}
-
-/// The client identifier in a recorded name, and how its session has ended.
-pub(crate) fn read_name(name: &str) -> (&str, Option<Ending>) {
-    match name.split_once('/') {
-        Some((mark, client)) if mark.starts_with("\0d") => (client, Some(Ending::Discarded)),
-        Some((mark, client)) if mark.starts_with("\0e") => (client, Some(Ending::Expired)),
-        _ => (name, None),
     }
 }
 

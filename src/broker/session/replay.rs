@@ -12,15 +12,16 @@ use gatewayd_base::message::{Assurance, Message};
 use super::SessionContext;
 use super::state::PendingReplay;
 use crate::context::QueueContext;
+use crate::ledger::JOIN_BYTES;
 use crate::ledger::held::{Held, TAKER_RETAIN};
 use crate::queue::Queue;
-use crate::queue::entry::Entry;
+use crate::queue::entry::{ENTRY_BYTES, Entry};
 use crate::terms::queue::QueueIndex;
 use crate::terms::subscription::SubscribeOptions;
 
 /// Values that one slice looks at: all of them with the default `retained_max`.
 const SLICE_VALUES: usize = 10_000;
-/// While memory or the window is crowded, a search pauses when this many values wait for its session. Thousands of
+/// While replays fill memory or the window, a search pauses when this many values wait for its session. Thousands of
 /// sessions that each held all values would fill both.
 const CROWDED_VALUES_MAX: usize = 128;
 
@@ -73,8 +74,8 @@ impl SessionContext<'_> {
 
     fn replay_slice(&mut self, replay: PendingReplay) {
         let Some(options) = replay.options(self.queues.get(replay.index)) else { return };
+        let values_max = if self.has_too_many_replays() { CROWDED_VALUES_MAX } else { usize::MAX };
         let Some(session) = self.queues.live_session(replay.index) else { return };
-        let values_max = if self.context.usage().is_crowded() { CROWDED_VALUES_MAX } else { usize::MAX };
         let room = values_max.saturating_sub(session.replay.len());
         if room == 0 {
             return session.paused_replays.push_back((replay.filter, replay.from));
@@ -90,6 +91,15 @@ impl SessionContext<'_> {
             queue.dispatch(context);
         });
         self.sessions.replays.extend(next.map(|from| PendingReplay { from, ..replay }));
+    }
+
+    /// True when the values that wait for all sessions take a quarter of memory, or of the window.
+    fn has_too_many_replays(&self) -> bool {
+        let policy = self.context.policy;
+        let values_max = (policy.memory_max / ENTRY_BYTES).min(policy.flash_quota_bytes / JOIN_BYTES) / 4;
+        // The sessions are summed up only if memory could hold so many entries.
+        self.context.memory.get() / ENTRY_BYTES > values_max
+            && self.queues.iter().map(|queue| queue.replays().len() as u64).sum::<u64>() > values_max
     }
 
     /// The entries of a slice, and the address at which the next one begins.

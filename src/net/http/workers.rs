@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::task::Waker;
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::caller::Caller;
 use super::error::ApiError;
@@ -22,6 +22,8 @@ const LEASE_DEFAULT_MS: u64 = 30_000;
 
 /// Even without `wait`, a request waits this long for messages that are being read from flash.
 const READ_BACK_WAIT: Duration = Duration::from_secs(1);
+/// How often a request looks whether the rest of its messages have been read.
+const FILL_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Gives the messages of a take back when it is dropped. hyper drops a request's future when its connection
 /// closes.
@@ -59,6 +61,15 @@ pub(super) async fn take(state: &HttpState, call: &Call, caller: &Caller) -> Res
         // When the time is up, the answer is an empty list.
         drop(timeout(wait, poll_fn(|context| poll(context.waker()))).await);
     }
+
+    // The backlog is read a chunk at a time, and an answer should be as full as one from memory.
+    let fill = async {
+        while core.with_services(|services, context| services.workers.awaits_more(context.broker, id)) {
+            sleep(FILL_POLL_INTERVAL).await;
+        }
+    };
+    drop(timeout(READ_BACK_WAIT, fill).await);
+
     let lease = duration(call, "lease", LEASE_DEFAULT_MS);
     let messages = core.with_services(|services, context| services.workers.finish_take(context, id, lease));
     Ok(ok(&messages?))

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use gatewayd_auth::{Resource, Right, Shown};
 use gatewayd_base::interface::Interface;
 use gatewayd_broker::{
-    Broker, ConsumeRefused, Credit, Polling, QueueIndex, QueueOptions, Settlement, Subscriber,
+    BacklogWaits, Broker, ConsumeRefused, Credit, QueueIndex, QueueOptions, Settlement, Subscriber,
 };
 
 use super::arguments;

@@ -1,6 +1,8 @@
 //! Single situations in which rows cannot leave the window, or in which a rule meets rows of the backlog.
 //! Sizes are scaled to a store of 1 MiB.
 
+mod stubs;
+
 use std::ops::Range;
 use std::time::Duration;
 

@@ -3,5 +3,6 @@
 mod hostile;
 mod lifecycle;
 mod load;
+mod polling;
 mod streams;
 mod unacknowledged;

@@ -161,6 +161,34 @@ impl Channel {
         Some(delivery)
     }
 
+    /// Sends so many `basic.get` at once, and acknowledges nothing. Returns how many brought a message, or the code
+    /// with which the channel is closed.
+    pub fn get_at_once(&mut self, queue: &str, count: usize) -> Result<usize, u16> {
+        let mut frames = Vec::new();
+        (0..count)
+            .for_each(|_| encode_method(&mut frames, CHANNEL, &basic::Get { queue, no_ack: false }).unwrap());
+        self.0.write_all(&frames).unwrap();
+
+        let mut got = 0;
+        for _ in 0..count {
+            match Method::decode(&self.read_payload()).unwrap() {
+                Method::Basic(basic::Method::GetOk(_)) => {
+                    self.read_content("line");
+                    got += 1;
+                }
+                Method::Basic(basic::Method::GetEmpty(_)) => {}
+                Method::Channel(channel::Method::Close(close)) => return Err(close.reply_code),
+                other => panic!("basic.get was answered with {other:?}"),
+            }
+        }
+        Ok(got)
+    }
+
+    /// Rejects all that it has not acknowledged.
+    pub fn reject_all(&mut self) {
+        self.send(CHANNEL, &basic::Nack { delivery_tag: 0, multiple: true, requeue: false });
+    }
+
     pub fn drain(&mut self, queue: &str) -> Vec<Delivery> {
         std::iter::from_fn(|| self.take(queue)).collect()
     }

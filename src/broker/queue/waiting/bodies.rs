@@ -61,20 +61,26 @@ impl Queue {
             return;
         };
         let chunk = Rc::clone(&open.chunk);
-        let count = open.keys.len();
-        let row_of = |key| {
+        let keys = unread.key..=read.rows.last().map_or(unread.key, |(span, ..)| span.key);
+        let count = open.keys.iter().filter(|key| keys.contains(key)).count();
+        let mut row_of = |key| {
             let (span, _, body) =
                 &read.rows[read.rows.binary_search_by_key(&key, |(span, ..)| span.key).ok()?];
-            Some(Held::cold(rows::read_message_row(body)?.1.into(), context.memory, *span, &chunk))
+            let (_, mut message) = rows::read_message_row(body)?;
+            context.backlog.shared_bodies.share(key, &mut message.body);
+            Some(Held::cold(message.into(), context.memory, *span, &chunk))
         };
 
-        // The count ends the search, which mostly finds all entries of the chunk near a front.
+        // The count ends the search, which mostly finds all these entries near a front. What a named queue has in flight
+        // may be much, and is rarely wanted.
         let dying = self.dying.if_used().into_iter().flatten().map(|(entry, _)| (entry, true));
         let in_flight =
             self.in_flight.iter_mut().map(|one| (&mut one.entry, !matches!(one.flight, Flight::Sent(_))));
-        let entries = dying.chain(in_flight).chain(self.waiting.entries_mut().map(|entry| (entry, true)));
-        let of_chunk =
-            entries.filter(|(entry, _)| entry.held.chunk_number() == Some(unread.number)).take(count);
+        let waiting = self.waiting.entries_mut().map(|entry| (entry, true));
+        let is_read = |entry: &Entry| {
+            entry.held.chunk_number() == Some(unread.number) && keys.contains(&entry.held.key())
+        };
+        let of_chunk = dying.chain(waiting).chain(in_flight).filter(|(entry, _)| is_read(entry)).take(count);
         let mut is_damaged = false;
         for (entry, _) in of_chunk.filter(|(entry, is_needed)| *is_needed && !entry.held.is_whole()) {
             match row_of(entry.held.key()) {

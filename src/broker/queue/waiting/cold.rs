@@ -37,6 +37,8 @@ pub(super) struct Cold {
     /// The entries of all open chunks, and their bytes.
     open_messages: u32,
     open_bytes: u64,
+    /// Of those bytes, the ones that stubs keep in memory.
+    pub header_bytes: u64,
     /// The reads that the queue waits for, at most one for each level and purpose.
     pub wanted: VecDeque<(Unread, ReadPurpose)>,
     /// The queue is in line for a read, or its read is under way.
@@ -91,6 +93,7 @@ impl Cold {
             open.keys.push_back(entry.held.key());
             open.bytes += entry.charge();
             self.open_messages += 1;
+            self.header_bytes += entry.held.header_bytes();
             self.open_bytes += entry.charge();
         }
         open.keys.make_contiguous().sort_unstable();
@@ -104,6 +107,7 @@ impl Cold {
         let Some(position) = position.ok().sure("an open chunk has the keys of its messages") else { return };
         open.keys.remove(position);
         self.open_messages -= 1;
+        self.header_bytes -= held.header_bytes();
         self.open_bytes -= held.charge() as u64;
         open.bytes = open.bytes.saturating_sub(held.charge() as u64);
         if open.keys.is_empty() {

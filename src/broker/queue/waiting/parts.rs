@@ -49,6 +49,11 @@ impl Waiting {
         self.cold.as_ref().map_or((0, 0), |cold| cold.total())
     }
 
+    /// The bytes of those messages that have to stay in memory.
+    pub fn stub_bytes(&self) -> u64 {
+        self.cold.as_ref().map_or(0, |cold| cold.header_bytes)
+    }
+
     /// The chunks that the queue has begun to consume.
     pub fn begun_chunks(&self) -> Vec<ChunkNumber> {
         self.cold.as_ref().map(|cold| cold.begun()).unwrap_or_default()

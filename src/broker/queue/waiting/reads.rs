@@ -162,8 +162,9 @@ impl Queue {
         for (span, kind, body) in read.rows {
             if RowKind::from_code(kind) == Some(RowKind::Message)
                 && part.wants(span.key)
-                && let Some((_, message)) = rows::read_message_row(&body)
+                && let Some((_, mut message)) = rows::read_message_row(&body)
             {
+                context.backlog.shared_bodies.share(span.key, &mut message.body);
                 let held = Held::cold(message.into(), context.memory, span, &part.chunk);
                 let mut entry = Entry { identifier, ..self.entry_of(&part, held, &share_of) };
                 if let Some(named) = self.role.named_mut() {

@@ -165,6 +165,14 @@ impl Workers {
         queue.is_some_and(|queue| queue.ready > 0)
     }
 
+    /// True when the request has room for more than it has collected, and the next message is being read from flash.
+    pub fn awaits_more(&self, broker: &mut Broker, id: TakeId) -> bool {
+        let Some(Take { queue: Some(queue), deliveries, .. }) = self.takes.get(&id.0) else { return false };
+        let has_credit =
+            matches!(broker.credit(*queue, broker::Service::Workers, id.0), Some(Credit::Granted(1..)));
+        has_credit && fitting(deliveries) == deliveries.len() && broker.awaits_rows(*queue)
+    }
+
     /// Ends the wait, and leases the request's messages to its user.
     ///
     /// # Errors
