@@ -1,5 +1,8 @@
 # shellcheck shell=bash
-# The parts of the release tier, and what each needs. scripts/test sources this file.
+# The parts of the release tier, and what each reads and needs. scripts/test sources this file.
+
+# shellcheck source=scripts/passes.sh
+. scripts/passes.sh
 
 # In the order of a run. Those after `programs` test what it has left in dist/.
 release_parts=(crates advisories peers activemq clients go wear mistakes simulations fuzz programs kills package board)
@@ -21,15 +24,18 @@ run_part() {
         wear) step cargo_test --test program -- --ignored ;;
         mistakes) step tests/mistakes ;;
         simulations)
-            SIM_SEEDS=${SIM_SEEDS:-5000} step cargo_test --profile sim --test sim
+            SIM_SEEDS=${SIM_SEEDS:-${full_length[SIM_SEEDS]}} step cargo_test --profile sim --test sim
             PAGE_FLIPS=200 step cargo_test --test store redb_pages
             SITE_EFFORT_MAX=100000 SITE_DAYS=365 step cargo_test --profile sim --test site -- of_the_list a_year
             SITE_EFFORT_MAX=100000 SITE_STORIES=300 step cargo_test --profile sim --test site fresh
             ;;
         fuzz) step tests/fuzz/run ;;
-        programs) step packaging/release ;;
+        programs) step packaging/release ${again:+--again} ;;
         # The profile makes the load fast, and the simulations have built most of it.
-        kills) GATEWAYD_PROGRAM=$shipped CRASH_ROUNDS=${CRASH_ROUNDS:-200} step cargo_test --profile sim --test crash ;;
+        kills)
+            GATEWAYD_PROGRAM=$shipped CRASH_ROUNDS=${CRASH_ROUNDS:-${full_length[CRASH_ROUNDS]}} \
+                step cargo_test --profile sim --test crash
+            ;;
         package)
             step as_root packaging/test-units "$shipped"
             step as_root packaging/test-in-systemd dist/gatewayd_*_amd64.deb
@@ -40,40 +46,115 @@ run_part() {
     esac
 }
 
-# Notes what the current part lacks if the command fails.
+# What a part reads; scripts/passes.sh explains the variables. A source too many costs a run, and one too few hides a fault.
+describe_part() {
+    describe_check "$1"
+    sources+=("${product_sources[@]}" scripts/{test,setup,release-tier.sh,steps.sh,toolchain.sh})
+    case $1 in
+        crates | advisories) sources+=(deny.toml) ;;
+        peers | activemq | clients | go)
+            sources+=(bench examples tests/{interop,peers,program,protocol,support})
+            variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|UPDATE_GOLDEN|UPLINK_.*'
+            ;;
+        wear)
+            sources+=(bench tests/{program,support})
+            variables='GATEWAYD_PROGRAM|UPDATE_GOLDEN|(WEAR|TRICKLE)_.*'
+            ;;
+        mistakes)
+            sources+=(bench examples tests)
+            variables='PYTEST_ADDOPTS|UPDATE_GOLDEN|(SIM|SITE|CRASH)_.*'
+            ;;
+        simulations)
+            sources+=(tests/{sim,site,store,support}) pages=(docs/guides/notify.md)
+            variables='UPDATE_GOLDEN|(SIM|SITE|UPLINK|MODBUS|CARGO_PROFILE_SIM)_.*'
+            ;;
+        fuzz) sources+=(tests/{fuzz,protocol,support}) variables='CARGO_PROFILE_FUZZ_.*' ;;
+        programs)
+            sources+=(cross packaging LICENSE) pages=(CHANGELOG.md docs/reference/install.md)
+            made=(dist) variables=$build_variables
+            ;;
+        kills)
+            sources+=(bench tests/{crash.rs,program/support,support}) variables='CRASH_.*'
+            tested=("${shipped#"$PWD/"}") builds=(target-x86_64-unknown-linux-musl)
+            ;;
+        package)
+            sources+=(cross packaging)
+            tested=("${shipped#"$PWD/"}" 'dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
+            ;;
+        board)
+            sources+=(board cross packaging tests/board) variables='BOARD_.*'
+            tested=("${shipped#"$PWD/"}" "${shipped_for_arm#"$PWD/"}") builds=(target-{x86_64,aarch64}-unknown-linux-musl)
+            ;;
+    esac
+}
+
+part_is_current() { # PART
+    describe_part "$1"
+    # New advisories appear without a commit.
+    if [[ $1 == advisories && -n $(find "$passes/$1" -mtime +6 2>/dev/null) ]]; then
+        because "its pass is more than a week old"
+    else
+        is_current
+    fi
+}
+
+# A part whose variables are set runs even if it is current, since they ask for another run than the recorded one.
+can_skip() { # PART
+    part_is_current "$1" && [[ -z $again && -z $(overrides) ]]
+}
+
+# Notes what the current part lacks if the command fails. The subshell contains the `exit` in as_root.
 needs() { # WHAT COMMAND...
-    "${@:2}" >/dev/null || lacking+=("$part needs $1")
+    ("${@:2}") >/dev/null || lacking[$part]+="${lacking[$part]:+; }needs $1"
 }
 
-needs_built() { # FILE
-    [[ " ${parts[*]} " == *' programs '* ]] || needs "${1#"$PWD/"}, which the part \`programs\` makes" compgen -G "$1"
-}
-
-# Gets what a part needs beyond scripts/setup, so that a lack shows now and not after hours.
+# Gets what a part needs, and looks for its tools, since scripts/setup may have installed only some.
+# shellcheck disable=SC2154  # scripts/steps.sh sets `servers`.
 prepare_part() {
+    needs "the crates of Cargo.lock" cargo fetch --locked --quiet
+    case $1 in
+        crates | advisories) needs cargo-deny cargo deny --version ;;
+        wear | simulations | kills) ;;
+        fuzz) needs "a C++ compiler" hash c++ ;;
+        *) needs "what scripts/setup installs" test -n "$has_tools" ;;
+    esac
     case $1 in
         advisories) needs "RustSec's database" cargo deny fetch db ;;
+        peers) needs "the RabbitMQ of Debian 12" test -x "$servers/bookworm/usr/bin/bash" ;;
         activemq)
+            needs "a JDK" hash javac
             needs "ACTIVEMQ_HOME, an unpacked ActiveMQ 5 with its AMQP module" \
                 grep -qr --include='activemq-amqp*.jar' '' "${ACTIVEMQ_HOME:-/dev/null}"
             ;;
         clients) needs "the crates of fe2o3" env -C tests/interop/programs/fe2o3 cargo fetch --locked --quiet ;;
-        go) needs "Go's module proxy" env -C tests/interop/programs/go go mod download ;;
-        programs) needs "the cross compilers" cross/setup all ;;
-        kills) needs_built "$shipped" ;;
+        go) needs "Go and its module proxy" env -C tests/interop/programs/go go mod download ;;
+        programs)
+            needs Lintian hash lintian
+            needs "the cross compilers" cross/setup all
+            ;;
         package)
-            needs_built "$shipped"
-            needs_built 'dist/gatewayd_*_amd64.deb'
+            needs systemd-nspawn hash systemd-nspawn
             needs "the previous release in git" packaging/build-previous --needs
             needs "root and namespaces" as_root unshare --mount --net --pid --fork true
             ;;
         board)
-            needs_built "$shipped"
-            needs_built "$shipped_for_arm"
+            needs "QEMU and ssh" hash qemu-system-aarch64 qemu-system-x86_64 ssh
+            needs "the tools that build an image" board/build --tools
             needs "Debian's packages for amd64" board/unpack amd64
             needs "Debian's packages for arm64" board/unpack arm64
             ;;
     esac
+}
+
+prepare_once() { # PART
+    [[ ! -v lacking[$1] ]] || return 0
+    if ((${#lacking[@]} == 0)); then
+        ensure_toolchain
+        step scripts/setup --release || step scripts/setup || has_tools=
+    fi
+    lacking[$1]=
+    prepare_part "$1"
+    [[ -z ${lacking[$1]} ]] || echo "scripts/test: $1 will not run: it ${lacking[$1]}" >&2
 }
 
 # Sorts the parts into `parts` and `left_out`.
@@ -93,22 +174,85 @@ choose_parts() { # [--without] PART...
     done
 }
 
-release_tier() {
-    local part parts=() left_out=() lacking=()
-    choose_parts "$@"
-    export TEST_EFFORT=full
-    step scripts/setup --release
+print_row() { # PART STATE DETAIL
+    printf '%-12s %-13s %s\n' "$@"
+}
+
+# Fails unless all chosen parts are current.
+show_status() {
+    local part detail status=0
     for part in "${parts[@]}"; do
-        prepare_part "$part"
+        if detail=$(part_is_current "$part"); then
+            print_row "$part" current "$detail"
+        else
+            [[ ! -f $passes/$part.last ]] || detail+=" (last attempt: $(<"$passes/$part.last"))"
+            print_row "$part" 'not current' "$detail"
+            status=1
+        fi
     done
-    if ((${#lacking[@]})); then
-        printf 'scripts/test: %s\n' "${lacking[@]}" "no test has run; --release --without PART... leaves parts out" >&2
-        exit 1
+    return "$status"
+}
+
+# Sets `outcome` and `detail`, and keeps them for --status if the part did not pass.
+attempt_part() { # PART
+    prepare_once "$1"
+    describe_part "$1"
+    if [[ -n ${lacking[$1]} ]]; then
+        outcome='not run' detail=${lacking[$1]}
+    elif ! detail=$(files_exist "${tested[@]}"); then
+        outcome='not run' detail+="; the part \`programs\` makes it"
+    else
+        run_check run_part "$1"
     fi
+    mkdir -p "$passes"
+    rm -f "$passes/$1.last"
+    [[ $outcome == passed ]] || echo "$outcome, $detail" >"$passes/$1.last"
+}
+
+run_parts() {
+    local part outcome detail has_tools=yes status=0
+    local -A lacking=() outcomes=() details=()
+    export TEST_EFFORT=full
+    # pytest turns Ctrl-C into an exit status, after which the next part would start.
+    trap 'exit 130' INT
+
+    # A lack shows now, and not after hours.
     for part in "${parts[@]}"; do
-        run_part "$part"
+        can_skip "$part" >/dev/null || prepare_once "$part"
     done
-    echo
-    echo "Passed in $SECONDS s: ${parts[*]}"
-    ((${#left_out[@]} == 0)) || echo "NOT RUN: ${left_out[*]}"
+
+    for part in "${parts[@]}"; do
+        if detail=$(can_skip "$part"); then outcome=current; else attempt_part "$part"; fi
+        outcomes[$part]=$outcome details[$part]=$detail
+        echo "== $part: $outcome, $detail"
+    done
+
+    printf '\nAfter %s s:\n' "$SECONDS"
+    for part in "${parts[@]}"; do
+        outcome=${outcomes[$part]}
+        # A change during a later part may have outdated this one.
+        if [[ $outcome =~ ^(passed|current)$ ]] && ! detail=$(part_is_current "$part"); then
+            outcome='not current' details[$part]=$detail
+        fi
+        print_row "$part" "$outcome" "${details[$part]}"
+        case $outcome in
+            failed) status=1 ;;
+            not*) ((status)) || status=3 ;;
+        esac
+    done
+    ((${#left_out[@]} == 0)) || echo "Left out: ${left_out[*]}"
+    return "$status"
+}
+
+release_tier() { # [--status] [--again] [--without] PART...
+    local word action=run_parts again='' choice=() parts=() left_out=()
+    for word; do
+        case $word in
+            --status) action=show_status ;;
+            --again) again=yes ;;
+            *) choice+=("$word") ;;
+        esac
+    done
+    choose_parts "${choice[@]}"
+    "$action"
 }

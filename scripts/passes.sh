@@ -1,0 +1,177 @@
+# shellcheck shell=bash
+# Records of the release checks that have passed. scripts/test and packaging/release source this file from the root of
+# the repository. A record is one line in .passes/NAME: the commit, the hash of the sources, and the hash of the artifacts.
+#
+# The functions work on the check that was described last, in these variables:
+#   check       its name
+#   sources     Git pathspecs of what it reads; Markdown files among them are left out
+#   pages       the Markdown files that it does read
+#   tested      the files in dist/ that it reads, as patterns
+#   made        the files in dist/ that it writes, as patterns
+#   builds      the checks that make what it reads in dist/, as target-TARGET or deb-ARCHITECTURE
+#   variables   a regular expression for the environment variables that change what it does
+
+passes=.passes
+product_sources=(src '*Cargo.toml' Cargo.lock .cargo 'rust-toolchain*' config systemd)
+build_variables='CARGO_PROFILE_(DIST|RELEASE)_.*'
+# A run counts with these values or higher ones.
+declare -A full_length=([SIM_SEEDS]=5000 [CRASH_ROUNDS]=200 [BOARD_CUTS]=3)
+
+describe_check() { # NAME
+    check=$1 sources=(scripts/passes.sh) pages=() tested=() made=() builds=() variables=
+}
+
+describe_build() { # target-TARGET|deb-ARCHITECTURE
+    local target
+    describe_check "$1"
+    sources+=("${product_sources[@]}" cross packaging/release)
+    variables=$build_variables
+    case $1 in
+        target-*) made=("dist/${1#target-}") ;;
+        deb-*)
+            # shellcheck source=/dev/null
+            target=$(. cross/targets.sh && target_of_architecture "${1#deb-}")
+            sources+=(packaging/{build-deb,debian,third-party} LICENSE)
+            pages=(CHANGELOG.md) builds=("target-$target") tested=("dist/$target/gatewayd")
+            made=("dist/gatewayd_*_${1#deb-}.deb")
+            ;;
+    esac
+}
+
+git_on_sources() { # ARGUMENT...
+    git --no-optional-locks "$@" -- "${sources[@]}" ':!*.md' || return
+    ((${#pages[@]} == 0)) || git --no-optional-locks "$@" -- "${pages[@]}"
+}
+
+digest() {
+    sha256sum | cut -d' ' -f1
+}
+
+# This hashes the index, so it means something only after `sources_are_committed`.
+hash_sources() {
+    git_on_sources ls-files --stage -z | digest
+}
+
+# Lists the files in and below the patterns, each ended by a NUL.
+files_of() { # PATTERN...
+    local pattern
+    for pattern; do
+        compgen -G "$pattern" || true
+    done | xargs -r -d '\n' -I{} find -L {} -type f -print0 | LC_ALL=C sort -z
+}
+
+hash_artifacts() {
+    files_of "${tested[@]}" "${made[@]}" | xargs -r0 sha256sum | digest
+}
+
+# Changes with every write to an input, even one that is undone again.
+stamp_inputs() {
+    { git_on_sources ls-files -z && files_of "${tested[@]}"; } | { xargs -r0 stat -c '%n %i %z' 2>&1 || true; } | digest
+}
+
+stamp_scripts() {
+    stat -c '%n %i %z' scripts/test scripts/*.sh packaging/release cross/targets.sh | digest
+}
+
+# This shell goes on with the scripts that it has loaded, even if newer ones are committed between two checks.
+loaded_scripts=$(stamp_scripts)
+
+# Each condition below prints the reason when it fails.
+because() {
+    echo "$1"
+    return 1
+}
+
+sources_are_committed() {
+    local changes
+    changes=$(git_on_sources status --porcelain --untracked-files=all) || because "git cannot list its sources" || return
+    changes=${changes%%$'\n'*}
+    [[ -z $changes ]] || because "${changes:3} has uncommitted changes"
+}
+
+files_exist() { # PATTERN...
+    local pattern
+    for pattern; do
+        compgen -G "$pattern" >/dev/null || because "$pattern is missing" || return
+    done
+}
+
+builds_are_current() {
+    local build
+    for build in "${builds[@]}"; do
+        (describe_build "$build" && is_current >/dev/null) ||
+            because "dist/ has no current build by packaging/release for ${build#*-}" || return
+    done
+}
+
+overrides() {
+    compgen -e | grep -Ex "$variables" || true
+}
+
+is_full_run() {
+    local name
+    for name in $(overrides); do
+        [[ -v full_length[$name] ]] || because "$name is set" || return
+        [[ ${!name} =~ ^[1-9][0-9]*$ && ${!name} -ge ${full_length[$name]} ]] ||
+            because "$name is ${!name}, and a pass needs at least ${full_length[$name]}" || return
+    done
+}
+
+# Prints the commit of the pass, or why no pass holds.
+is_current() {
+    local commit source_hash artifact_hash
+    [[ -f $passes/$check ]] && read -r commit source_hash artifact_hash <"$passes/$check" ||
+        because "no pass is recorded" || return
+    sources_are_committed || return
+    [[ $source_hash == "$(hash_sources)" ]] || because "its sources have changed since ${commit:0:8}" || return
+    files_exist "${tested[@]}" "${made[@]}" || return
+    [[ $artifact_hash == "$(hash_artifacts)" ]] || because "dist/ has changed since the pass on ${commit:0:8}" || return
+    builds_are_current || return
+    echo "passed on ${commit:0:8}"
+}
+
+can_count() {
+    is_full_run && sources_are_committed && builds_are_current
+}
+
+is_undisturbed() { # STAMP
+    [[ $1 == "$(stamp_inputs)" ]] || because "its inputs changed during the run" || return
+    [[ $loaded_scripts == "$(stamp_scripts)" ]] || because "the scripts changed during the run"
+}
+
+# Runs the check, and records a pass if it counts. Sets `outcome` to passed, failed or "not recorded", and `detail`.
+# shellcheck disable=SC2034
+run_check() { # COMMAND...
+    local stamp commit status counts=yes was_committed=yes
+    stamp=$(stamp_inputs) || counts=
+    commit=$(git rev-parse HEAD) || counts=
+    detail=$(can_count) || { counts= && echo "$check: this run will not be recorded: $detail"; }
+    sources_are_committed >/dev/null || was_committed=
+
+    # Anywhere below an `if`, `!`, `&&` or `||`, Bash ignores `set -e`, and a command would go on after a failed step.
+    # So the subshell is a statement of its own, and a probe first proves that no caller is such a condition.
+    set +e
+    (set -e; false; true)
+    status=$?
+    ((status)) || { echo "run_check must not be called in a condition" >&2 && exit 2; }
+    (
+        set -e
+        shopt -s inherit_errexit
+        "$@"
+    )
+    status=$?
+    set -e
+
+    if ((status)); then
+        # A failure withdraws an earlier pass, unless it was an experiment with uncommitted sources.
+        [[ -z $was_committed ]] || rm -f "$passes/$check"
+        outcome=failed detail="exit status $status"
+    elif [[ -n $counts ]] && detail=$(is_undisturbed "$stamp" && can_count && files_exist "${made[@]}"); then
+        mkdir -p "$passes"
+        echo "$commit $(hash_sources) $(hash_artifacts)" >"$passes/$check.$$"
+        mv "$passes/$check.$$" "$passes/$check"
+        outcome=passed detail="on ${commit:0:8}"
+    else
+        outcome='not recorded'
+    fi
+}

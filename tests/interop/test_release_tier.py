@@ -1,0 +1,151 @@
+"""The records of the release tier: the real scripts in a scratch repository, with stand-ins for all builds and tests."""
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+X86 = "x86_64-unknown-linux-musl"
+ARM = "aarch64-unknown-linux-musl"
+COPIED = """scripts/test scripts/release-tier.sh scripts/passes.sh scripts/steps.sh packaging/release cross/targets.sh
+    .gitignore""".split()
+EMPTY = """scripts/setup cross/setup cross/check .venv/bin/python bin/cargo bin/lintian bin/c++ tests/fuzz/run src/lib.rs
+    config/a systemd/a CHANGELOG.md docs/reference/install.md packaging/Containerfile packaging/gatewayd.init""".split()
+STAND_INS = dict.fromkeys(EMPTY, "") | {
+    "cross/build": "mkdir -p dist/$1 && cp src/lib.rs dist/$1/gatewayd",
+    "packaging/build-deb": "git rev-parse HEAD >dist/gatewayd_1_$1.deb",
+}
+# Each stand-in logs its call, and runs $DO if the call contains $ON.
+PROLOGUE = '#!/bin/bash\necho "$0 $*" >>.git/calls\n[[ -z $ON || "$0 $*" != *"$ON"* ]] || eval "$DO"\n'
+COMMIT = "git add -A && git -c user.name=test -c user.email=test@example.org commit -qm change"
+
+
+class Repository:
+    def __init__(self, folder):
+        self.folder = folder
+        for name in [*COPIED, *STAND_INS]:
+            path = folder / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            if name in COPIED:
+                shutil.copy(ROOT / name, path)
+            else:
+                path.write_text(f"{PROLOGUE}{STAND_INS[name]}\n")
+                path.chmod(0o755)
+        (folder / "scripts/toolchain.sh").write_text("ensure_toolchain() { :; }\n")
+        self.run(f"git init -q && {COMMIT}")
+
+    def run(self, command, status=0, **variables):
+        """Returns the output with single spaces, and leaves the calls of stand-ins in `calls`."""
+        log = self.folder / ".git/calls"
+        log.unlink(missing_ok=True)
+        variables |= {"PATH": f"{self.folder}/bin:{os.environ['PATH']}", "HOME": str(self.folder)}
+        done = subprocess.run(command, shell=True, cwd=self.folder, env=variables, capture_output=True, text=True)
+        assert done.returncode == status, done.stdout + done.stderr
+        self.calls = log.read_text() if log.exists() else ""
+        return " ".join(done.stdout.split())
+
+    def tier(self, arguments, status=0, **variables):
+        return self.run(f"scripts/test --release {arguments}", status, **variables)
+
+    def change(self, *names):
+        self.run(f"echo | tee -a {' '.join(names)} && {COMMIT}")
+
+
+@pytest.fixture
+def repository(tmp_path):
+    return Repository(tmp_path)
+
+
+def test_a_pass_holds_until_its_sources_change(repository):
+    commit = repository.run("git rev-parse HEAD")[:8]
+    repository.tier("--status", 1)
+    assert not repository.calls
+    repository.tier("crates fuzz")
+    repository.change("README.md", "tests/fuzz/README.md")
+    assert f"fuzz current passed on {commit}" in repository.tier("--status crates fuzz")
+    repository.change("tests/fuzz/lib.rs")
+    repository.tier("crates fuzz")
+    assert "fuzz/run" in repository.calls and "deny" not in repository.calls
+    repository.run("touch src/new.rs")
+    assert "src/new.rs has uncommitted changes" in repository.tier("--status crates", 1)
+    assert "crates not recorded" in repository.tier("crates", 3)
+
+
+def test_parts_are_chosen_by_name(repository):
+    assert "fuzz" not in repository.tier("--status --without fuzz", 1)
+    repository.tier("unknown", 2)
+
+
+def test_a_failed_first_step_withdraws_the_pass_and_the_others_go_on(repository):
+    repository.tier("crates")
+    output = repository.tier("--again crates fuzz", 1, ON="deny check", DO="exit 7")
+    assert "crates failed exit status 7" in output and "fuzz passed" in output
+    assert "cargo check" not in repository.calls
+    repository.tier("--status crates", 1)
+
+
+def test_a_check_is_refused_where_bash_ignores_errexit(repository):
+    repository.run("bash -c '. scripts/passes.sh; describe_check a; run_check true || true'", 2)
+
+
+def test_an_interrupted_run_resumes(repository):
+    command = "exec env --default-signal=INT setsid -w scripts/test --release crates wear fuzz"
+    repository.run(command, 130, ON="--ignored", DO="kill -INT 0")
+    output = repository.tier("crates wear fuzz")
+    assert "crates current" in output and "wear passed" in output and "fuzz passed" in output
+
+
+@pytest.mark.parametrize(("part", "call", "why"), [("advisories", "fetch db", "RustSec"), ("mistakes", "setup", "what")])
+def test_a_part_that_lacks_something_is_not_run(repository, part, call, why):
+    output = repository.tier(f"{part} fuzz", 3, ON=call, DO="exit 1")
+    assert f"{part} not run needs {why}" in output and "fuzz passed" in output
+    assert f"not run, needs {why}" in repository.tier(f"--status {part}", 1)
+
+
+def test_advisories_expire(repository):
+    repository.tier("advisories")
+    repository.run("touch -d '8 days ago' .passes/advisories")
+    repository.tier("--status advisories", 1)
+
+
+@pytest.mark.parametrize("then", ["true", COMMIT, "git checkout src"])
+def test_a_change_during_the_run_does_not_count(repository, then):
+    assert "during the run" in repository.tier("fuzz", 3, ON="fuzz/run", DO=f"echo >>src/lib.rs && {then}")
+    repository.tier("--status fuzz", 1)
+
+
+def test_a_shortened_run_does_not_count(repository):
+    for variables in [{"SIM_SEEDS": "10"}, {"SIM_SEEDS": "many"}, {"SIM_SEED": "17"}]:
+        assert "simulations not recorded SIM_SEED" in repository.tier("simulations", 3, **variables)
+    repository.tier("--status simulations", 1)
+    repository.tier("simulations", SIM_SEEDS="6000")
+
+
+def test_only_the_released_program_counts(repository):
+    assert "kills not run" in repository.tier("kills", 3)
+    repository.tier("programs kills")
+    repository.run(f"echo other >dist/{X86}/gatewayd")
+    assert repository.tier("--status programs kills", 1).count("not current") == 2
+    assert "kills not recorded" in repository.tier("kills", 3)
+    repository.tier("programs kills")
+    assert repository.calls.count("cross/build") == 1
+    repository.run(f"rm dist/{X86}/gatewayd")
+    assert repository.tier("--status programs kills", 1).count("not current") == 2
+
+
+def test_a_release_keeps_only_current_targets(repository):
+    repository.run(f"packaging/release {X86} {ARM}", 1, ON=f"cross/check {ARM}", DO="exit 1")
+    repository.change("README.md")
+    assert f"{X86}/gatewayd" in repository.run(f"packaging/release {ARM}")
+    assert f"cross/build {ARM}" in repository.calls
+    repository.change("CHANGELOG.md")
+    repository.run(f"packaging/release {X86}")
+    assert "build-deb amd64" in repository.calls and "cross/build" not in repository.calls
+    repository.run(f"packaging/release --again {X86}")
+    assert "cross/build" in repository.calls
+    repository.change("src/lib.rs")
+    output = repository.run(f"touch dist/stray && packaging/release {X86}")
+    assert "cross/build" in repository.calls and ARM not in output and "stray" not in output
