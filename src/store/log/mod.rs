@@ -196,6 +196,8 @@ impl Log {
 
     /// Opens the file anew, which gives redb the whole of it again.
     pub(super) fn reopen(&mut self) -> Result<(), StoreError> {
+        // After a failed write redb repairs the file as it opens, and that commit may shrink it again.
+        self.reopen_with_cap(self.backend.cap())?;
         self.reopen_with_cap(self.backend.cap())
     }
 
