@@ -31,7 +31,15 @@ pub trait Daemon {
         let has_written = batch.is_some();
         match batch.map(|batch| world.store.append(batch)) {
             Some(Ok(persisted)) => world.broker.persisted(world.now, persisted),
-            Some(Err(error)) => fail!(Exit, "the store answers {error:?}"),
+            Some(Err(error)) => {
+                let (counted, overhead) =
+                    (world.broker.status().flash_bytes_live, world.store.overhead_bytes());
+                fail!(
+                    Exit,
+                    "{error:?} for {counted} live bytes and {overhead} of overhead: {:?}",
+                    world.store.usage()
+                )
+            }
             None => {}
         }
 

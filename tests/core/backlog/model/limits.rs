@@ -67,7 +67,11 @@ impl Load {
     pub fn reaches(self, policy: &Policy, limit: LossReason, divisor: u64) -> bool {
         if limit == LossReason::MemoryBound {
             // The last quarter is for persistent messages on their way to and from the backlog.
-            self.memory_bytes >= policy.memory_max / 4 * 3 / divisor
+            // When that is full, they stay in the window, and so in memory.
+            let is_backlog_full = self.reaches(policy, LossReason::FlashQuota, divisor);
+            let staying_bytes =
+                if is_backlog_full { self.flash_bytes.min(policy.flash_quota_bytes) } else { 0 };
+            self.memory_bytes + staying_bytes >= policy.memory_max / 4 * 3 / divisor
         } else {
             self.flash_bytes * CHARGE_FACTOR
                 >= policy.backlog_quota_bytes.max(policy.flash_quota_bytes) / divisor
