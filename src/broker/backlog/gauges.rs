@@ -132,7 +132,7 @@ impl Gauges<'_> {
             }
     }
 
-    const fn is_nearly_full(&self) -> bool {
+    fn is_nearly_full(&self) -> bool {
         self.usage.is_window_nearly_full() || self.usage.is_memory_nearly_full()
     }
 

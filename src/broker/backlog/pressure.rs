@@ -63,14 +63,15 @@ impl Bound {
 }
 
 impl BacklogContext<'_> {
-    /// Makes room after `newest` was routed. Answers how many of its own copies had to go.
+    /// Makes room after `newest` was routed, or after a read. Answers how many of its own copies had to go.
     #[cold]
     pub fn keep_common_bounds(&mut self, newest: Option<&Rc<Held>>) -> usize {
         self.review_stuck();
         let mut refused = self.relieve(Bound::Window, newest);
         self.context.hasten_room();
 
-        if self.gauges().is_passed(Bound::Memory) {
+        // After a read, unloading would take away the rows that a polling client is about to get.
+        if newest.is_some() && self.gauges().is_passed(Bound::Memory) {
             if self.context.backlog.has_read_since_unload {
                 // Rows that are in the backlog too make room without a loss.
                 self.unload_read_rows();
@@ -130,7 +131,7 @@ impl BacklogContext<'_> {
         // One large message and its dead letter can pass the ceiling before any publisher or read has had to wait.
         let is_burst = bound == Bound::Memory
             && self.gauges().do_rows_move()
-            && newest.is_none_or(|held| used <= ceiling(most) + 2 * held.charge() as u64);
+            && newest.is_some_and(|held| used <= ceiling(most) + 2 * held.charge() as u64);
         is_reserve || is_burst || used <= ceiling(most) && (is_newest || leaves_hole)
     }
 }

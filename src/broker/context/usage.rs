@@ -20,7 +20,9 @@ const WORTHWHILE_SHARE: u64 = 32;
 const ROW_OVERHEAD_BYTES_MAX: u64 = 1024;
 
 /// The pages that redb needs for itself and for deletions, which matter in a small file.
-const FILE_RESERVE_BYTES: u64 = 128 * 1024;
+const FILE_RESERVE_BYTES: u64 = 160 * 1024;
+/// What even the smallest file has room for beyond its quota.
+const HEADROOM_BYTES_MIN: u64 = 40 * 1024;
 
 /// How far a bound may be passed while rows move to the backlog.
 pub(crate) const fn ceiling(bound: u64) -> u64 {
@@ -65,8 +67,11 @@ impl Usage<'_> {
         self.memory.get() > ceiling(self.policy.memory_max)
     }
 
-    pub const fn is_window_nearly_full(self) -> bool {
-        self.ledger.bytes_to_keep() > self.policy.flash_quota_bytes / 8 * 7
+    /// In a tiny file this holds before seven eighths, since the largest message must still be admitted.
+    #[inline]
+    pub fn is_window_nearly_full(self) -> bool {
+        let (used, quota) = (self.ledger.bytes_to_keep(), self.policy.flash_quota_bytes);
+        used > quota / 2 && used > (quota / 8 * 7).min(self.window_limit() - quota / 4)
     }
 
     /// True when every row that can move to the backlog should, also one that is in flight.
@@ -79,7 +84,7 @@ impl Usage<'_> {
     }
 
     /// True when dead rows take room that new messages need.
-    pub const fn needs_checkpoint(self) -> bool {
+    pub fn needs_checkpoint(self) -> bool {
         self.is_window_nearly_full() && self.has_many_dead_rows()
     }
 
@@ -105,13 +110,18 @@ impl Usage<'_> {
             || self.memory.get() > self.policy.memory_max
     }
 
-    /// Whether the window has room for a row of `bytes` whose queue has `in_flight_bytes` there. The file holds a
-    /// third more than the quota. Messages may take most of that, and the rest is for the rows that settle them.
+    /// Whether the window has room for a row of `bytes` whose queue has `in_flight_bytes` there.
     pub fn window_admits(self, bytes: u64, in_flight_bytes: u64) -> bool {
+        self.ledger.bytes_to_keep() + bytes + (bytes + in_flight_bytes) / MARGIN_SHARE <= self.window_limit()
+    }
+
+    /// The file holds a third more than the quota. Messages may take most of that, and the rest is for the rows that
+    /// settle them.
+    fn window_limit(self) -> u64 {
         let quota = self.policy.flash_quota_bytes;
-        let needed = self.ledger.bytes_to_keep() + bytes;
-        needed + (bytes + in_flight_bytes) / MARGIN_SHARE
-            <= ceiling(quota).max(quota.saturating_add((quota / 4).saturating_sub(FILE_RESERVE_BYTES)))
+        quota.saturating_add(
+            (quota / 4).saturating_sub(FILE_RESERVE_BYTES).max(HEADROOM_BYTES_MIN.min(quota / 8)),
+        )
     }
 
     /// Whether memory has room for `bytes` that cannot move to flash. Waiting messages make room by being dropped, so

@@ -32,6 +32,9 @@ use crate::terms::counters::LossReason;
 use crate::terms::queue::{NEVER, QueueIndex};
 use copies::Copies;
 
+/// A row of a chunk, with the stub of its message if that is needed.
+type ReadRow = (RowSpan, Option<Box<Excerpt>>);
+
 /// The chunks of the backlog, and the window's rows about them, as a start collects them.
 #[derive(Default)]
 pub(crate) struct ColdRows {
@@ -41,7 +44,7 @@ pub(crate) struct ColdRows {
     /// The messages that each queue should find in the backlog, according to its cold record.
     expected: BTreeMap<QueueId, LostRun>,
     /// Rows of chunks with messages whose exchange is under way: with the stubs of those messages.
-    read: BTreeMap<ChunkNumber, BTreeMap<RowKey, (RowSpan, Option<Box<Excerpt>>)>>,
+    read: BTreeMap<ChunkNumber, BTreeMap<RowKey, ReadRow>>,
     /// Messages whose exchange is under way, by queue.
     tagged: BTreeSet<(RowKey, QueueId)>,
     copies: Copies,

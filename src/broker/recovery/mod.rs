@@ -184,6 +184,9 @@ impl Recovered {
         self.recover_windows(&mut broker, now, last);
         broker.merge_recovered_rows();
         broker.judge_ages(now);
+
+        // The store tells its overhead only after this. Until then dead letters must not count on the last of the room.
+        broker.ledger.set_overhead(broker.policy.flash_quota_bytes / 4);
         let was_damaged = self.cold.window_damaged || self.cold.backlog_damaged;
         for index in broker.queues.durable.values().copied().collect::<Vec<_>>() {
             broker.with_queue(now, index, |queue, context| queue.resume_log(context, was_damaged));
@@ -203,6 +206,8 @@ impl Recovered {
             broker.session_context(now).recover_will(number, will);
         }
         broker.session_context(now).end_unkept_sessions();
+        broker.ledger.set_overhead(0);
+        broker.agenda.end_waits_for_room();
         (broker, summary)
     }
 

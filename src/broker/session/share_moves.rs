@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::time::Now;
 
 use super::SessionContext;
 use crate::context::chunks::ReadPurpose;
@@ -55,6 +56,7 @@ impl SessionContext<'_> {
             let there = self.members(number).filter(|member| self.takes_over(*member)).count();
             self.move_share(number, index, usize::from(MOVED_MAX) * there);
         }
+        self.resume_share_moves(index);
     }
 
     /// Gives a member that has connected the messages that wait for members that are away.
@@ -96,6 +98,9 @@ impl SessionContext<'_> {
 
     /// Goes on with the moves that have waited for a read of this session, or for room.
     pub fn resume_share_moves(&mut self, index: QueueIndex) {
+        if self.wants_more(index) {
+            return self.take_over(index);
+        }
         let Some(queue) = self.queues.live(index).filter(|queue| queue.is_away()) else { return };
         if queue.has_ended() {
             return self.continue_ending(index, Urgency::Now);
@@ -161,13 +166,13 @@ impl SessionContext<'_> {
                 }
             }
             let Some(queue) = self.queues.live_mut(index) else { return };
+            // A member with credit left goes on at once. If all moved messages have expired, no settlement would follow.
+            let idle = !queue.has_waiting() && queue.credit() > 0;
             let Some(session) = queue.role.sure_session() else { return };
             session.share_waits.extend(waits);
             if !session.share_waits.is_empty() {
                 session.share_after = u32::from(MOVED_MAX);
             }
-            // If all moved messages have expired, no settlement will follow, so the loop must go on here.
-            let idle = queue.messages == 0;
             if moved == 0 || !idle || session.share_waits.is_empty() {
                 return;
             }
@@ -351,7 +356,7 @@ impl SessionContext<'_> {
         let durable = queue.durable;
         let expires_at = entry.expires_at;
         let held = if is_copied {
-            Held::new(entry.held.message.clone(), self.context.memory)
+            Held::new(copy_of(entry, now), self.context.memory)
         } else {
             Rc::clone(&entry.held)
         };
@@ -423,4 +428,15 @@ impl SessionContext<'_> {
         let crowding = || self.queues.crowding(index, charge, self.context.usage());
         self.queues.get(index).is_some_and(fits) && crowding() == Crowding::None
     }
+}
+
+/// The message of an entry for a new row. After a restart a row is no older than the run that wrote it, so a
+/// message that expires is dated now, with the time that it has left.
+fn copy_of(entry: &Entry, now: Now) -> Message {
+    let mut message = entry.held.message.clone();
+    if let Some(lasts_ms) = &mut message.time_to_live_ms {
+        *lasts_ms = entry.expires_at.0.saturating_sub(now.mono.0).div_ceil(1000);
+        (message.received_at, message.received_trusted) = (now.wall, now.wall_trusted);
+    }
+    message
 }

@@ -276,19 +276,21 @@ impl Waiting {
         }
     }
 
-    /// Orders two fronts by their arrival. The order of an entry that was read back holds only within its level,
-    /// so messages in the backlog are compared by their keys.
+    /// Orders two fronts by their arrival. The order of an entry that was read back or recovered holds only within its
+    /// level, so orders decide only where a message has no key yet.
     fn compare_ages(&self, one: Lookup, other: Lookup) -> Ordering {
         let age_of = |front| match front {
             Lookup::Found(position) => {
                 let entry = self.get(position);
-                (entry.held.arrival_key(), (!entry.is_cold()).then_some(entry.order))
+                (entry.held.arrival_key(), (!entry.is_cold()).then_some(entry))
             }
             Lookup::Unread(unread) => (unread.key, None),
             Lookup::Empty => (RowKey(u64::MAX), None),
         };
         match (age_of(one), age_of(other)) {
-            ((_, Some(one)), (_, Some(other))) => one.cmp(&other),
+            ((_, Some(one)), (_, Some(other))) if one.held.key().min(other.held.key()) == RowKey(0) => {
+                one.order.cmp(&other.order)
+            }
             ((one, _), (other, _)) => one.cmp(&other),
         }
     }

@@ -96,10 +96,16 @@ impl Waiting {
             left.survivors.extend(&part.survivors);
         }
         if let Some(open) = cold.open.get(&number) {
-            left.from = open.unsettled_from;
             left.messages += open.keys.len() as u64;
             left.bytes += open.bytes;
             left.survivors.extend(&open.keys);
+            // A start sorts the parts by this key, so it must be that of a row.
+            left.from = left
+                .survivors
+                .iter()
+                .copied()
+                .filter(|key| *key >= open.unsettled_from)
+                .fold(left.from, RowKey::min);
         }
 
         left.survivors.retain(|key| *key < left.from);
