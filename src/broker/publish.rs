@@ -411,15 +411,17 @@ impl Queue {
         }
     }
 
-    /// Runs the rules that may have stopped for a read or for room. Limits come first: their messages would have
-    /// been dropped already if they had been in memory.
-    pub fn resume(&mut self, context: &mut QueueContext<'_>) {
+    /// Runs the rules that may have stopped for a read or for room. Limits come first, since their messages would have
+    /// been dropped already if they had been in memory. But a client that has waited for the read gets its messages
+    /// before that, or a flood would drop everything that is read for it.
+    pub fn resume(&mut self, context: &mut QueueContext<'_>, is_awaited: bool) {
         self.continue_dying(context);
-        if !std::mem::take(&mut self.delivers_first) {
+        if !is_awaited {
             self.keep_bounds(context);
+        } else if self.owes_drops() {
+            context.agenda.to_resume.insert(self.index);
         }
         self.dispatch(context);
-        self.keep_bounds(context);
         self.expire_heads_due_now(context);
         self.set_front_timer(context);
     }

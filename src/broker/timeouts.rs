@@ -127,24 +127,25 @@ impl Broker {
         {
             self.with_queue(now, index, Queue::expire_waiting);
         }
-        self.resume_fronts(now, index);
+        let is_awaited = false;
+        self.resume_fronts(now, index, is_awaited);
     }
 
     /// [`Broker::resume_queue`] without the search through a whole session for expired messages.
-    pub(super) fn resume_fronts(&mut self, now: Now, index: QueueIndex) {
+    pub(super) fn resume_fronts(&mut self, now: Now, index: QueueIndex, is_awaited: bool) {
         let Some(queue) = self.queue(index) else { return };
         match queue.named().map(|named| &named.kind) {
             Some(NamedKind::Stream(_)) => return,
             None if queue.collection().is_some() => return,
             Some(&NamedKind::Delay(exchange)) => self.route_due(now, index, exchange),
             Some(NamedKind::Plain | NamedKind::Spool(_) | NamedKind::Reader(_)) => {
-                self.with_queue(now, index, Queue::resume);
+                self.with_queue(now, index, |queue, context| queue.resume(context, is_awaited));
                 self.forward_kept_dead(now, index);
                 self.named_context(now).continue_ending(index);
             }
             None => {
                 self.session_context(now).resume_replays(index);
-                self.with_queue(now, index, Queue::resume);
+                self.with_queue(now, index, |queue, context| queue.resume(context, is_awaited));
                 self.session_context(now).resume_share_moves(index);
             }
         }
@@ -164,7 +165,7 @@ impl Broker {
         };
         match named.kind {
             NamedKind::Stream(_) => return queue.retain(&mut context),
-            _ if named.unused_until() <= now.mono => {
+            _ if named.unused_until() <= now.mono && !queue.owes_dead_letters(now.mono) => {
                 self.named_context(now).end_as(index, Ending::Expired);
                 return;
             }

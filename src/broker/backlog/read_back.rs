@@ -61,7 +61,7 @@ impl BacklogContext<'_> {
         // A client may have begun to wait for rows that were asked for with another purpose.
         let is_awaited =
             queue.waiting.awaited_for_delivery().next().is_some() && read.purpose != ReadPurpose::Search;
-        let shares = self.shares.of(queue);
+        let shares = self.shares.sources_of(queue);
         queue.end_read(&mut self.context, read, rows, |address| self.shares.bringing(&shares, address));
         Some(if is_awaited { PendingRead { purpose: ReadPurpose::Deliver, ..read } } else { read })
     }

@@ -43,7 +43,7 @@ impl Broker {
         if purpose == ReadPurpose::Search {
             self.resume_queue(now, index);
         } else {
-            self.resume_fronts(now, index);
+            self.resume_fronts(now, index, purpose == ReadPurpose::Deliver);
         }
 
         // What the rules have not taken leaves memory again, but for the message that a polling client is about to get.

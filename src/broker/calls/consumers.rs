@@ -299,6 +299,10 @@ pub trait BacklogWaits {
 
     /// True while dead letters wait for a read or for room. A stop now would undo their rejection.
     fn has_waiting_dead_letters(&self) -> bool;
+
+    /// True when the broker is congested for lack of room. Even a message that has begun to arrive should wait then, or
+    /// it may be refused.
+    fn is_making_room(&self) -> bool;
 }
 
 impl BacklogWaits for Broker {
@@ -315,5 +319,10 @@ impl BacklogWaits for Broker {
 
     fn has_waiting_dead_letters(&self) -> bool {
         self.queues.iter().any(|queue| !queue.dying.is_empty())
+    }
+
+    #[inline]
+    fn is_making_room(&self) -> bool {
+        self.gauges().is_window_filling()
     }
 }

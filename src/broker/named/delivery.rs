@@ -114,6 +114,7 @@ impl Queue {
             // Other queues may yet write the message, and its dead letter is a second row. That can wait for room
             // only if nobody counts on it, since this queue keeps nothing on flash meanwhile.
             if !is_promised
+                && (self.dying.is_empty() || !context.usage().is_memory_short())
                 && self.has_dead_letters(context.policy)
                 && (!self.dying.is_empty() || context.usage().is_tight(entry.held.charge(), 2))
             {

@@ -21,7 +21,7 @@ use crate::ledger::Urgency;
 use crate::ledger::held::{Held, Stage};
 use crate::terms::counters::LossReason;
 use crate::terms::policy::Policy;
-use crate::terms::queue::{NEVER, Overflow, QueueKind};
+use crate::terms::queue::{NEVER, QueueKind};
 
 /// A named queue's timer fires this long after a message is due, so that many messages cost one wake-up.
 const PRECISION: Duration = Duration::from_millis(5);
@@ -92,8 +92,11 @@ impl Queue {
         if is_kept {
             return;
         }
-        // Dead letters keep their order, so one that has to wait holds up the later ones.
-        if self.has_dead_letters(context.policy)
+        // Dead letters keep their order, so one that has to wait holds up the later ones. Nothing slows down the
+        // publishers of transient messages, so those overtake before they fill memory.
+        let keeps_order = entry.is_durable(self.durable) || !context.usage().is_memory_short();
+        if keeps_order
+            && self.has_dead_letters(context.policy)
             && (!self.dying.is_empty() || self.must_postpone(context, entry))
         {
             self.dying.push_back((entry.clone(), reason));
@@ -130,6 +133,14 @@ impl Queue {
             Role::Session(_) => policy.session_dead_letter.is_some(),
             Role::Collection(_) => false,
         }
+    }
+
+    /// True when messages of a named queue may have expired and are still to be dead-lettered. The queue itself does not
+    /// expire before that.
+    pub fn owes_dead_letters(&self, now: Mono) -> bool {
+        let (next, due) = self.waiting.front_expiry(now);
+        (next <= now || due.is_some())
+            && self.named().is_some_and(|named| named.dead_letter().is_some() && named.dead.is_empty())
     }
 
     fn finish_death(&mut self, context: &mut QueueContext<'_>, entry: &Entry, reason: DeathReason) {
@@ -271,7 +282,7 @@ impl Queue {
     /// Takes the messages out of a session that have expired and were not sent. [MQTT-3.3.2-5]
     pub fn expire_waiting(&mut self, context: &mut QueueContext<'_>) {
         let now = context.now.mono;
-        if self.is_over() && self.bounds.overflow == Overflow::DropOldest && self.ready_len() > 0 {
+        if self.owes_drops() && self.has_waiting() {
             // A drop waits for a read. It comes first, as it would have in memory.
             return self.set_expiry_timer(now, context.agenda, now);
         }
@@ -296,7 +307,9 @@ impl Queue {
             NamedKind::Stream(_) => self.set_retention_timer(context),
             NamedKind::Plain | NamedKind::Delay(_) | NamedKind::Spool(_) | NamedKind::Reader(_) => {
                 let (front, due) = self.waiting.front_expiry(context.now.mono);
-                let at = front.min(named.unused_until());
+                // The read sets the timer again.
+                let is_end_postponed = due.is_some() && self.owes_dead_letters(context.now.mono);
+                let at = if is_end_postponed { front } else { front.min(named.unused_until()) };
                 // While its dead letters find no place, more of them would only wait in memory.
                 if let Some(unread) = due
                     && (named.dead.is_empty() || !context.usage().is_memory_short())

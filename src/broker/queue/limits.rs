@@ -66,17 +66,21 @@ impl Queue {
     /// its bounds were lowered since, or requeued messages make it too long.
     #[inline]
     pub fn keep_bounds(&mut self, context: &mut QueueContext<'_>) {
-        let is_trimming = self.named().is_some_and(|named| named.is_trimming);
-        if (is_trimming || self.is_over()) && self.bounds.overflow == Overflow::DropOldest {
+        if self.owes_drops() {
             self.drop_excess(context);
         }
     }
 
+    /// True when the queue is over a limit for which it drops messages.
+    #[inline]
+    pub fn owes_drops(&self) -> bool {
+        (self.is_over() || self.named().is_some_and(|named| named.is_trimming))
+            && self.bounds.overflow == Overflow::DropOldest
+    }
+
     fn drop_excess(&mut self, context: &mut QueueContext<'_>) {
         // A requeued message for which a consumer has credit is as good as delivered.
-        self.delivers_first =
-            self.named().is_some() && self.waiting.awaited_for_delivery().any(|unread| unread.has_entry);
-        if self.delivers_first {
+        if self.named().is_some() && self.waiting.awaited_for_delivery().any(|unread| unread.has_entry) {
             return;
         }
 
@@ -86,9 +90,11 @@ impl Queue {
                 _ if is_injected(Mutation::DropNewest) => self.pop_newest(),
                 Lookup::Found(position) => self.take(position),
                 Lookup::Unread(unread) => {
-                    // Messages that are all dropped, and of which nobody wants a copy, need no read.
+                    // Messages that are all dropped, and of which nobody wants a copy, need no read. In a named
+                    // queue those that have expired get another receipt.
+                    let expired_by = self.named().map(|_| context.now.mono);
                     if !self.has_dead_letters(context.policy)
-                        && self.waiting.is_within(unread, excess.messages, excess.bytes)
+                        && self.waiting.is_within(unread, excess.messages, excess.bytes, expired_by)
                     {
                         self.lose_unread(context, unread, LossReason::QueueBound);
                         has_skipped = true;

@@ -169,8 +169,6 @@ pub(crate) struct Queue {
     pub entered: u32,
     /// Bytes in flight.
     pub in_flight_bytes: u64,
-    /// Its limits wait for the delivery of a requeued message whose body is being read.
-    pub delivers_first: bool,
     pub ending: Option<Ending>,
     pub visit: Visit,
 }
@@ -199,7 +197,6 @@ impl Queue {
             dropped: 0,
             entered: 0,
             in_flight_bytes: 0,
-            delivers_first: false,
             ending: None,
             visit: Visit::default(),
         }

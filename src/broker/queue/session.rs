@@ -87,6 +87,8 @@ pub(crate) struct Session {
     pub sent_up_to: RowKey,
     /// Shares in which more messages wait for members that are away.
     pub share_waits: LazyBox<BTreeSet<u32>>,
+    /// Shares that it has left while it had messages. Those still go to the other members if it ends.
+    pub former_shares: LazyBox<BTreeSet<u32>>,
     /// Settlements that are left until this session takes over more of those messages.
     pub share_after: u32,
     /// Since its client left, a message has gone to another member of a share as a new row. Later ones do so too, or

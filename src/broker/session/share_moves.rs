@@ -116,7 +116,11 @@ impl SessionContext<'_> {
     /// After a search through a chunk: unloads the session's messages, but for those that are about to move.
     pub fn unload_searched(&mut self, index: QueueIndex) {
         let Some(queue) = self.queues.get(index) else { return };
-        let mut moving = self.sessions.shares.of(queue);
+        let mut moving = if queue.has_ended() {
+            self.sessions.shares.sources_of(queue)
+        } else {
+            self.sessions.shares.of(queue)
+        };
         moving.retain(|number| {
             if queue.has_ended() {
                 self.has_members(*number)
@@ -296,9 +300,7 @@ impl SessionContext<'_> {
     pub fn hand_on_all(&mut self, from: QueueIndex) -> bool {
         let Some(queue) = self.queues.live(from) else { return true };
         let is_durable = queue.durable;
-        // An entry remembers its share also after the session has unsubscribed.
-        let mut shares: BTreeSet<u32> = self.sessions.shares.of(queue).into_iter().collect();
-        shares.extend(queue.waiting.entries().map(|entry| entry.share));
+        let mut shares = self.sessions.shares.sources_of(queue);
         shares.retain(|number| self.has_members(*number));
         if shares.is_empty() {
             return true;

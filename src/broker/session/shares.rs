@@ -108,4 +108,11 @@ impl Shares {
         let names = names.take_while(|filter| filter.starts_with(SHARE_PREFIX));
         names.filter_map(|filter| self.numbers.get(filter).copied()).collect()
     }
+
+    /// The shares that may have brought a queue's messages: [`Shares::of`], and those that it has left.
+    pub(crate) fn sources_of(&self, queue: &Queue) -> Vec<u32> {
+        let mut numbers = self.of(queue);
+        numbers.extend(queue.session().into_iter().flat_map(|session| session.former_shares.iter()));
+        numbers
+    }
 }

@@ -56,10 +56,20 @@ impl SessionContext<'_> {
         if removed.is_none() {
             return (self.queues.record_gate(index), false);
         }
+        self.note_former_share(index, filter);
         self.unindex_filter(index, filter);
         self.refund_filter(index, filter);
         self.forget_paused_replay(index, filter);
         (self.queues.write_record(index, &mut self.context), true)
+    }
+
+    fn note_former_share(&mut self, index: QueueIndex, filter: &str) -> Option<()> {
+        let shares = &self.sessions.shares;
+        let number = *shares.numbers.get(filter)?;
+        let session = self.queues.live_mut(index).filter(|queue| queue.messages > 0)?.role.sure_session()?;
+        session.former_shares.retain(|former| shares.shares.contains_key(former));
+        session.former_shares.insert(number);
+        Some(())
     }
 
     /// Puts a subscription into the index. `filter` is valid.

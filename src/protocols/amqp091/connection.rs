@@ -498,6 +498,8 @@ impl Connection {
                 Ok(method) => Some(method),
                 Err(error) => return self.close_connection(context, &error.into()),
             }
+        } else if frame.frame_type == FrameType::Body && context.broker.is_making_room() {
+            return Next::Congested;
         } else {
             None
         };

@@ -377,3 +377,51 @@ fn a_receipt_spans_the_earliest_to_the_latest_message() {
         (4, times[0], times[3])
     );
 }
+
+#[test]
+fn a_flood_into_a_full_queue_does_not_starve_its_consumer() {
+    let mut case = Case::new();
+    case.dead_letter_queue();
+    let dead_letter = Some(DeadLetter { exchange: "amq.fanout".into(), address: None });
+    let queue = case.queue("q", QueueSettings { ready_max: Some(500), dead_letter, ..plain() });
+    case.send("q", 0..500, 2000);
+    case.push_out();
+
+    // More is to be dropped than one read brings.
+    (500..600).for_each(|number| case.publish("q", number, 100, |_| {}));
+    case.world.consume(queue, 1);
+    case.turn().unwrap();
+    assert_eq!(case.delivered.len(), 1);
+    case.rest().unwrap();
+    assert_eq!(case.world.ready(queue), 500);
+}
+
+#[test]
+fn a_queue_expires_only_after_its_expired_messages_are_dead_letters() {
+    let mut case = Case::new();
+    let dead = case.dead_letter_queue();
+    let dead_letter = Some(DeadLetter { exchange: "amq.fanout".into(), address: None });
+    case.queue(
+        "q",
+        QueueSettings { time_to_live_ms: Some(60_000), expires_ms: Some(70_000), dead_letter, ..plain() },
+    );
+    case.send("q", 0..100, 10_000);
+    case.push_out();
+
+    case.world.pass(2 * MINUTE);
+    case.wait(MINUTE);
+    assert_eq!(case.drain(dead), Vec::from_iter(0..100));
+    assert_eq!(case.world.broker.named_queue("q"), None);
+}
+
+#[test]
+fn a_member_that_has_unsubscribed_hands_its_rows_on_when_it_ends() {
+    let mut case = Case::new();
+    let [leaving, _] = ["leaving", "staying"].map(|name| case.world.subscribe(name, SHARE));
+    case.send("a", 0..10, 100);
+    case.push_out();
+    case.world.broker.unsubscribe(case.world.now, leaving, SHARE);
+    case.connect("leaving", "other", true);
+    case.connect("staying", SHARE, false);
+    assert_eq!(case.delivered.len(), 10);
+}

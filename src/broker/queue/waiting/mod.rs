@@ -4,7 +4,7 @@
 //! answer is a [`Lookup`]. If it is `Unread`, the rule hands that to [`Queue::read`] and stops, and
 //! [`Queue::resume`] runs the same rule again after the read. So no rule has a second version for the backlog.
 //!
-//! Only this module knows the three forms of a message:
+//! A message has one of three forms:
 //!
 //! | form | in memory | used for |
 //! |---|---|---|

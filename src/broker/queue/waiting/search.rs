@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 
 use gatewayd_base::ids::RowKey;
+use gatewayd_base::time::Mono;
 
 use super::{ChunkRef, Lookup, Position, Section, Waiting};
 use crate::context::chunks::Unread;
@@ -128,9 +129,12 @@ impl Waiting {
     }
 
     /// True when dropping so many messages, or so many bytes, from the fronts is sure to take all that would be read
-    /// together with `unread`.
-    pub fn is_within(&self, unread: Unread, messages: u64, bytes: u64) -> bool {
+    /// together with `unread`, and none of that may have expired by `expired_by`.
+    pub fn is_within(&self, unread: Unread, messages: u64, bytes: u64, expired_by: Option<Mono>) -> bool {
         let Some(front) = self.region(unread.level).and_then(|region| region.front()) else { return false };
+        if expired_by.is_some_and(|now| front.expires_at <= now) {
+            return false;
+        }
         let last = front.chunk.last;
 
         // Other chunks and entries may hold messages that are older than the last of this chunk.

@@ -174,3 +174,14 @@ fn retained_values_for_many_sessions_are_replayed_in_slices() {
     }
     assert_eq!(case.delivered.len(), 1000);
 }
+
+#[test]
+fn transient_dead_letters_do_not_pile_up_behind_a_read_that_never_ends() {
+    let (mut case, queue) = Case::holding(QueueSettings { ready_max: Some(1), ..plain() });
+    case.world.set_memory_max(2 << 20);
+    case.settle_all(queue, Settlement::Discard);
+    for number in 0..500 {
+        case.publish("q", number, BYTES, |message| message.assurance = Assurance::AtMostOnce);
+    }
+    assert!(case.world.broker.status().memory_bytes < 3 << 19);
+}
