@@ -1,6 +1,7 @@
 //! What is looked at in the gateway itself: bounds and conservation at all times, recovered state, the end's
 //! judgement.
 
+use gatewayd_base::time::Mono;
 use gatewayd_broker::{LossReason, LossReceipt, QueueKind, QueueStatus};
 
 use crate::client::Stage;
@@ -66,7 +67,10 @@ fn waits_for_rows(world: &World, queue: &QueueStatus) -> bool {
     let broker = world.machine.gateway.broker();
     let in_memory = broker.find_queue(&queue.name, Some(queue.kind)).map_or(0, |at| broker.peek(at).count());
     let cold = (queue.ready + queue.in_flight).saturating_sub(in_memory);
-    cold > 0 && queue.messages as usize <= queue.messages_max as usize + cold
+    // After a read for `basic.get`, the drop follows the answer in the next step.
+    let is_polled = world.machine.read_back > 0 && queue.kind == QueueKind::Named && queue.consumers == 0;
+    is_polled && broker.poll_timeout() == Some(Mono::ZERO)
+        || cold > 0 && queue.messages as usize <= queue.messages_max as usize + cold
 }
 
 /// What was found after a restart is what the batch's rows say: the state when it was closed.

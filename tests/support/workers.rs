@@ -35,6 +35,8 @@ pub struct Workers {
     page_requests: BTreeMap<ReaderId, (Mono, PageRequest)>,
     /// The flushes that the gateway has been told of.
     pub flushes: u64,
+    /// A file was salvaged since the start. The broker's accounts do not have the stale rows that this finds.
+    has_salvaged: bool,
 }
 
 impl Workers {
@@ -67,6 +69,7 @@ impl Workers {
             series_requests: VecDeque::new(),
             page_requests: BTreeMap::new(),
             flushes: 0,
+            has_salvaged: false,
         };
         Ok((gateway, workers))
     }
@@ -175,9 +178,10 @@ impl Workers {
 
     fn take_store_answers(&mut self) {
         // The extension that follows a refusal would hide a mistake in the broker's accounts.
-        assert_eq!(self.store().refusals(), 0, "the row log had no room for a batch");
+        assert!(self.store().refusals() == 0 || self.has_salvaged, "the row log had no room for a batch");
         self.store_mut().take_notices();
         while let Some(answer) = self.store_mut().poll_answer() {
+            self.has_salvaged |= matches!(answer, StoreAnswer::Damaged(_));
             self.store_answers.push_back(answer);
         }
     }
