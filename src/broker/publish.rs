@@ -418,10 +418,15 @@ impl Queue {
         self.continue_dying(context);
         if !is_awaited {
             self.keep_bounds(context);
-        } else if self.owes_drops() {
-            context.agenda.to_resume.insert(self.index);
         }
         self.dispatch(context);
+
+        // A polling client asks again only after this.
+        if is_awaited && self.owes_drops() && self.named().is_some_and(|named| named.consumers.is_empty()) {
+            context.agenda.to_resume.insert(self.index);
+        } else {
+            self.keep_bounds(context);
+        }
         self.expire_heads_due_now(context);
         self.set_front_timer(context);
     }
@@ -442,7 +447,9 @@ impl Queue {
             // The queues of a fan-out share one row, but a stream writes its own.
             let needs_row = is_stream || held.stage.get() == Stage::Memory || held.is_settled();
             let bytes = if needs_row { stored_bytes_of(held) } else { 0 };
-            let is_admitted = usage.window_admits(bytes, self.in_flight_bytes.min(self.window_bytes()));
+            let pinned_bytes =
+                if usage.backlog.is_usable() { 0 } else { self.in_flight_bytes.min(self.window_bytes()) };
+            let is_admitted = usage.window_admits(bytes, pinned_bytes);
             if !is_admitted {
                 return Some(LossReason::FlashQuota);
             }

@@ -164,6 +164,8 @@ impl Backlog {
         if over {
             if self.chunks.remove(&number).is_some() {
                 self.bytes -= chunk.charge;
+                // A backlog that was full of messages which could not be dropped has room again.
+                self.refused &= self.retry_at.is_some();
             }
             self.stale.remove(&number);
             self.dead.insert(number, by);

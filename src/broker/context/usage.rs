@@ -110,7 +110,7 @@ impl Usage<'_> {
             || self.memory.get() > self.policy.memory_max
     }
 
-    /// Whether the window has room for a row of `bytes` whose queue has `in_flight_bytes` there.
+    /// Whether the window has room for a row of `bytes` whose queue has `in_flight_bytes` there that cannot move.
     pub fn window_admits(self, bytes: u64, in_flight_bytes: u64) -> bool {
         self.ledger.bytes_to_keep() + bytes + (bytes + in_flight_bytes) / MARGIN_SHARE <= self.window_limit()
     }

@@ -3,6 +3,7 @@
 use gatewayd_base::message::DeathReason;
 
 use super::Queue;
+use super::named::Named;
 use super::waiting::Lookup;
 use crate::context::QueueContext;
 use crate::context::chunks::ReadPurpose;
@@ -80,7 +81,9 @@ impl Queue {
 
     fn drop_excess(&mut self, context: &mut QueueContext<'_>) {
         // A requeued message for which a consumer has credit is as good as delivered.
-        if self.named().is_some() && self.waiting.awaited_for_delivery().any(|unread| unread.has_entry) {
+        if self.named().is_some_and(Named::has_free_consumer)
+            && self.waiting.awaited_for_delivery().any(|unread| unread.has_entry)
+        {
             return;
         }
 

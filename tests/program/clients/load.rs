@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use gatewayd::amqp091::codec::BasicProperties;
+
 use gateway_bench::durable::{self, DurablePlan};
 use gateway_bench::idle::{self, IdlePlan};
 use gateway_bench::link::Link;
@@ -11,6 +13,7 @@ use gateway_bench::packet::ConnectOptions;
 use gateway_bench::process::written_bytes;
 
 use crate::daemon::Daemon;
+use crate::released::amqp::Channel;
 use crate::support::mqtt::{Client, leave_session};
 
 #[test]
@@ -120,4 +123,22 @@ fn the_kernel_charges_a_lone_message_about_one_page() {
         assert!(each <= 8 * 4096, "{each} bytes for each message in a {life} journal");
         daemon.kill_and_restart();
     }
+}
+
+#[test]
+fn large_amqp_messages_that_arrive_together_wait_for_room() {
+    let settings =
+        "gateway_bytes_max = '17MiB'\nbytes_per_day_budget = ''\n[limits]\nretained_bytes_max = '1MiB'\n";
+    let daemon = Daemon::started("large-together", settings);
+    let mut channels: Vec<_> = (0..12).map(|_| Channel::open(&daemon)).collect();
+    channels[0].declare_queue("images", None);
+
+    // Together they are twice what the store of recent messages holds.
+    let persistent = BasicProperties { delivery_mode: Some(2), ..BasicProperties::default() };
+    let body = vec![0; 2_000_000];
+    std::thread::scope(|scope| {
+        for channel in &mut channels {
+            scope.spawn(|| assert!(channel.offer("", "images", &persistent, &body), "it is refused"));
+        }
+    });
 }
