@@ -61,16 +61,15 @@ fn bounds(world: &World) -> Check {
     Ok(())
 }
 
-/// What is oldest may have to be read back before it can be dropped; a whole chunk too much is dropped at
-/// once.
+/// What is oldest may have to be read back before it can be dropped. The model in `tests/core/backlog`
+/// checks that the right messages are dropped then.
 fn waits_for_rows(world: &World, queue: &QueueStatus) -> bool {
     let broker = world.machine.gateway.broker();
     let in_memory = broker.find_queue(&queue.name, Some(queue.kind)).map_or(0, |at| broker.peek(at).count());
     let cold = (queue.ready + queue.in_flight).saturating_sub(in_memory);
     // After a read for `basic.get`, the drop follows the answer in the next step.
     let is_polled = world.machine.read_back > 0 && queue.kind == QueueKind::Named && queue.consumers == 0;
-    is_polled && broker.poll_timeout() == Some(Mono::ZERO)
-        || cold > 0 && queue.messages as usize <= queue.messages_max as usize + cold
+    is_polled && broker.poll_timeout() == Some(Mono::ZERO) || cold > 0
 }
 
 /// What was found after a restart is what the batch's rows say: the state when it was closed.

@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use gatewayd::amqp091::codec::BasicProperties;
-
 use gateway_bench::durable::{self, DurablePlan};
 use gateway_bench::idle::{self, IdlePlan};
 use gateway_bench::link::Link;
 use gateway_bench::load::{self, Amount, LoadPlan, Topology};
 use gateway_bench::packet::ConnectOptions;
 use gateway_bench::process::written_bytes;
+use gatewayd::amqp091::codec::BasicProperties;
 
 use crate::daemon::Daemon;
 use crate::released::amqp::Channel;
