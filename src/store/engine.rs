@@ -287,14 +287,16 @@ impl Store {
     /// # Errors
     /// See [`StoreError`]. Nothing that was persisted is lost by an error here.
     pub fn close(mut self, essentials: Option<&[u8]>) -> Result<(), StoreError> {
+        // After a failure the files are abandoned. Merely dropped, redb would commit, and panic if it met damage.
         if let Some(bytes) = essentials {
-            self.write_essentials(bytes)?;
+            self.write_essentials(bytes).inspect_err(|_| self.abandon())?;
         }
+        self.with_files(Files::apply)?;
+
         let boot = self.boot;
-        let Some(mut files) = self.open.take() else {
+        let Some(files) = self.open.take() else {
             return Err(StoreError::NotOpen);
         };
-        files.apply(boot)?;
         let Files { mut journal, log, last, .. } = files;
         let charged = log.marker().charged;
         log.close()?;
