@@ -233,7 +233,7 @@ impl Queues {
             return Crowding::None;
         }
         let mut bytes = charge;
-        let mut memory = charge;
+        let mut memory = if queue.durable && backlog.is_usable() { 0 } else { charge };
         for queue in self.iter().filter(rejects).filter(|queue| !is_stream_reader(queue)) {
             bytes += queue.window_bytes();
             memory += queue.memory_bytes() - if backlog.is_usable() { queue.window_bytes() } else { 0 };
