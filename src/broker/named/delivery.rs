@@ -114,12 +114,12 @@ impl Queue {
             // Other queues may yet write the message, and its dead letter is a second row. That can wait for room
             // only if nobody counts on it, since this queue keeps nothing on flash meanwhile.
             if !is_promised
-                && (self.dying.is_empty() || !context.usage().is_memory_short())
+                && !self.are_dead_letters_stuck(context)
                 && self.has_dead_letters(context.policy)
                 && (!self.dying.is_empty() || context.usage().is_tight(entry.held.charge(), 2))
             {
                 let unkept = Entry::new(Rc::clone(&entry.held), Assurance::AtMostOnce);
-                self.dying.push_back((unkept, DeathReason::QueueFull));
+                self.postpone_death(context.now.mono, unkept, DeathReason::QueueFull);
                 context.agenda.to_resume.insert(self.index);
                 return;
             }

@@ -29,6 +29,9 @@ const PRECISION: Duration = Duration::from_millis(5);
 /// A session's timer fires this long after a message has expired, so that many messages cost one scan.
 const SESSION_PRECISION: Duration = Duration::from_secs(1);
 
+/// For so long, dead letters keep their order even while memory is short.
+const DYING_PATIENCE: Duration = Duration::from_millis(200);
+
 /// The most expired messages that one timer takes out. The next timer follows at once.
 pub(crate) const EXPIRED_MAX: usize = 1000;
 
@@ -92,14 +95,13 @@ impl Queue {
         if is_kept {
             return;
         }
-        // Dead letters keep their order, so one that has to wait holds up the later ones. Nothing slows down the
-        // publishers of transient messages, so those overtake before they fill memory.
-        let keeps_order = entry.is_durable(self.durable) || !context.usage().is_memory_short();
+        // Dead letters keep their order, so one that has to wait holds up the later ones.
+        let keeps_order = entry.is_durable(self.durable) || !self.are_dead_letters_stuck(context);
         if keeps_order
             && self.has_dead_letters(context.policy)
             && (!self.dying.is_empty() || self.must_postpone(context, entry))
         {
-            self.dying.push_back((entry.clone(), reason));
+            self.postpone_death(context.now.mono, entry.clone(), reason);
             return;
         }
         self.finish_death(context, entry, reason);
@@ -117,6 +119,21 @@ impl Queue {
                 context.agenda.to_resume.insert(self.index);
             }
         }
+    }
+
+    pub fn postpone_death(&mut self, now: Mono, entry: Entry, reason: DeathReason) {
+        if self.dying.is_empty() {
+            self.dying_since = now;
+        }
+        self.dying.push_back((entry, reason));
+    }
+
+    /// True when transient dead letters are to overtake those that wait. Nothing slows down their publishers, so they
+    /// would fill memory behind a read that does not end.
+    pub fn are_dead_letters_stuck(&self, context: &QueueContext<'_>) -> bool {
+        !self.dying.is_empty()
+            && context.usage().is_memory_short()
+            && context.now.mono.since(self.dying_since) > DYING_PATIENCE
     }
 
     /// True when a dead letter lacks its body, or room in the window. The queue is resumed when it has them.

@@ -148,6 +148,8 @@ pub(crate) struct Queue {
     pub in_flight: VecDeque<InFlight>,
     /// Messages that have died and count against no bound any more. Their dead letters wait for a read, or for room.
     pub dying: LazyBox<VecDeque<(Entry, DeathReason)>>,
+    /// Since when `dying` has not been empty.
+    pub dying_since: Mono,
     pub bounds: QueueBounds,
     /// The messages that wait or are in flight, and their bytes.
     pub messages: u32,
@@ -184,6 +186,7 @@ impl Queue {
             durable,
             waiting: Waiting::new(highest_level),
             dying: LazyBox::default(),
+            dying_since: Mono::ZERO,
             in_flight: VecDeque::new(),
             bounds,
             messages: 0,

@@ -180,6 +180,7 @@ fn transient_dead_letters_do_not_pile_up_behind_a_read_that_never_ends() {
     let (mut case, queue) = Case::holding(QueueSettings { ready_max: Some(1), ..plain() });
     case.world.set_memory_max(2 << 20);
     case.settle_all(queue, Settlement::Discard);
+    case.world.pass(Duration::from_secs(1));
     for number in 0..500 {
         case.publish("q", number, BYTES, |message| message.assurance = Assurance::AtMostOnce);
     }
