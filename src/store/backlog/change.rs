@@ -14,6 +14,9 @@ use crate::log::{guarded, redb_error};
 /// Room that a commit takes beside its chunks.
 pub(super) const MARGIN_BYTES: u64 = 256 * 1024;
 
+/// New chunks leave this much of the file free. A removal needs free pages too, so a full file would stay full.
+const REMOVAL_RESERVE_BYTES: u64 = 512 * 1024;
+
 /// The chunks that were added, with their charges.
 type Added = Vec<(ChunkNumber, u64)>;
 
@@ -41,7 +44,7 @@ impl Backlog {
     ) -> Result<(Added, u64), StoreError> {
         let bytes: u64 = add.iter().flat_map(|new| &new.parts).map(|part| part.len() as u64).sum();
         let needed = if add.is_empty() { 0 } else { 2 * bytes + MARGIN_BYTES };
-        if needed <= self.room_bytes()? {
+        if needed <= self.room_bytes()? && self.bytes_beyond_reserve(add) == 0 {
             match self.commit(add, change) {
                 // redb may have shrunk: opened anew it has the whole file.
                 Err(StoreError::Full(_)) => {}
@@ -50,7 +53,7 @@ impl Backlog {
         }
         self.cancel_compaction();
         self.commit(&[], change)?;
-        match needed.saturating_sub(self.room_bytes()?) {
+        match needed.saturating_sub(self.room_bytes()?).max(self.bytes_beyond_reserve(add)) {
             0 => match self.commit(add, &BacklogChange::default()) {
                 Err(StoreError::Full(_)) => {
                     // A commit that fails may count all the same.
@@ -68,6 +71,14 @@ impl Backlog {
     fn room_bytes(&self) -> Result<u64, StoreError> {
         let usable = self.disk.free_bytes()?.saturating_sub(self.reserve_free);
         Ok(if self.cap == 0 { 0 } else { usable.saturating_add(self.unused_bytes()) })
+    }
+
+    /// The bytes that new chunks would take of the file's reserve. Only a small file gets there, with chunks that are
+    /// dropped and not removed yet.
+    fn bytes_beyond_reserve(&self, add: &[NewChunk]) -> u64 {
+        let charge: u64 = add.iter().flat_map(|new| &new.parts).map(|part| chunk::charge(part.len())).sum();
+        let limit = self.cap.saturating_sub(REMOVAL_RESERVE_BYTES).max(self.quota_bytes());
+        charge.saturating_sub(limit.saturating_sub(self.charged_bytes))
     }
 
     /// Blocks of the file beyond those of the chunks, and a sixteenth more for redb's trees.
