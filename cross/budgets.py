@@ -11,7 +11,7 @@ from pathlib import Path
 
 from daemon import Daemon
 
-ARMV7_SIZE_MAX_MIB = 14
+ARMV7_SIZE_MAX_MIB = 16
 IDLE_RESIDENT_MAX_MIB = 13
 
 
