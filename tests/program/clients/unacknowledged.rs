@@ -201,13 +201,22 @@ fn a_consumer_that_never_acknowledges_costs_only_its_own_queue() {
 
     let offered = site.scale.messages;
     let mut confirmed = BTreeSet::new();
-    for number in 0..offered {
-        if site.offer("held", &body(number, MESSAGE_BYTES)) {
-            confirmed.insert(number);
+    let mut publisher = Channel::open(&site.daemon);
+    let persistent = BasicProperties { delivery_mode: Some(2), ..BasicProperties::default() };
+    let mut answered = 0;
+    while answered < offered {
+        // Once the flash budget is spent each sync waits, so a gigabyte has to come in bursts.
+        let end = answered + offered / 100;
+        for number in answered..end {
+            publisher.send_message("", "held", &persistent, body(number, MESSAGE_BYTES).as_bytes());
         }
-        if number % 20 == 0 {
-            site.publish_to_bystander();
+        while answered < end {
+            let (last, is_confirmed) = publisher.read_confirm();
+            let last = usize::try_from(last).unwrap();
+            confirmed.extend((answered..last).filter(|_| is_confirmed));
+            answered = last;
         }
+        site.publish_to_bystander();
     }
 
     site.restart();

@@ -112,6 +112,18 @@ impl Channel {
         properties: &BasicProperties<'_>,
         body: &[u8],
     ) -> bool {
+        self.send_message(exchange, routing_key, properties, body);
+        self.read_confirm().1
+    }
+
+    /// Publishes without waiting for the confirm.
+    pub fn send_message(
+        &mut self,
+        exchange: &str,
+        routing_key: &str,
+        properties: &BasicProperties<'_>,
+        body: &[u8],
+    ) {
         let publish = basic::Publish {
             exchange: exchange.try_into().unwrap(),
             routing_key: routing_key.try_into().unwrap(),
@@ -124,9 +136,13 @@ impl Channel {
         let mut frames = Vec::new();
         encode_content(&mut frames, CHANNEL, &encoded, body, FRAME_BYTES_MAX as usize).unwrap();
         self.0.write_all(&frames).unwrap();
+    }
+
+    /// The next confirm: the number of the last message that it answers, and whether it is positive.
+    pub fn read_confirm(&mut self) -> (u64, bool) {
         match Method::decode(&self.read_payload()).unwrap() {
-            Method::Basic(basic::Method::Ack(_)) => true,
-            Method::Basic(basic::Method::Nack(_)) => false,
+            Method::Basic(basic::Method::Ack(ack)) => (ack.delivery_tag, true),
+            Method::Basic(basic::Method::Nack(nack)) => (nack.delivery_tag, false),
             other => panic!("basic.publish was answered with {other:?}"),
         }
     }
