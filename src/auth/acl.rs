@@ -21,6 +21,7 @@
 use std::collections::BTreeMap;
 
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::topic::{TopicFilter, covers, filters_overlap};
 
 use super::Shown;
@@ -114,7 +115,7 @@ impl Acl {
         let others = [(Whose::Nameless, &self.anonymous), (Whose::Everybody, &self.patterns)];
         let mut lines: Vec<AclLine<'_>> =
             of_users.chain(others).flat_map(|(whose, set)| set.lines(whose)).collect();
-        lines.sort_unstable();
+        lines.compact_sort();
         lines
     }
 

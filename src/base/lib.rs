@@ -1,6 +1,7 @@
 //! The basics that every other crate may use: identifiers, limits, time, topics, units, and the
 //! protocol-neutral message.
 
+pub mod authority;
 pub mod glob;
 pub mod greeting;
 pub mod hash_map;
@@ -13,6 +14,7 @@ pub mod output;
 pub mod percent;
 pub mod random;
 pub mod short_list;
+pub mod sort;
 pub mod text;
 pub mod time;
 pub mod topic;

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::path::{Component, Path, PathBuf};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_config::{Secret, SiteConfig};
 
 /// systemd makes the files below this folder for each start.
@@ -26,7 +27,7 @@ pub(super) fn named_by(config: &SiteConfig) -> (Vec<PathBuf>, Vec<String>) {
     let paths = paths.into_iter().filter(|path| !path.as_os_str().is_empty()).map(|path| normal(path));
     let (credentials, paths): (Vec<_>, Vec<_>) = paths.partition(|path| path.starts_with(CREDENTIALS));
     others.extend(credentials.iter().map(|path| format!("systemd credential {}", path.display())));
-    others.sort();
+    others.compact_sort();
     others.dedup();
     (paths, others)
 }

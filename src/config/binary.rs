@@ -1,5 +1,6 @@
 //! The keys of `[ingest.NAME]` that decode binary payloads.
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_ingest::binary::{Criterion, Encoding, Field, Fields, Layout, Layouts, Position};
 use gatewayd_ingest::route::{Path, PayloadFormat};
 use gatewayd_series::Condition;
@@ -48,7 +49,7 @@ impl SiteConfig {
     /// How the routes that have `fields` decode their payloads.
     #[must_use]
     pub fn layouts(&self) -> Layouts {
-        self.binary.iter().map(|(name, layout)| (name.to_owned(), layout.clone())).collect()
+        self.binary.iter().map(|(name, layout)| (name.to_owned(), layout.clone())).collect_tree()
     }
 }
 

@@ -72,6 +72,8 @@ pub use gatewayd_base::units::{show_bytes, show_duration};
 use findings::Findings;
 use source::SourceFile;
 
+use gatewayd_base::sort::CompactSort;
+
 /// The file that is read when none is named; it need not exist.
 pub const DEFAULT_PATH: &str = "/etc/gateway.toml";
 
@@ -199,7 +201,7 @@ fn drop_ins(main: &Path, source: &dyn ConfigSource, findings: &mut Findings) -> 
         }
     };
     files.retain(|path| is_drop_in(path));
-    files.sort();
+    files.compact_sort();
     files
 }
 
@@ -240,7 +242,7 @@ fn report_unreadable(path: &Path, error: &io::Error, findings: &mut Findings) {
 }
 
 fn sorted(mut errors: Vec<ConfigError>, paths: &[PathBuf]) -> Vec<ConfigError> {
-    errors.sort_by_key(|error| {
+    errors.compact_sort_by_key(|error| {
         let order = paths.iter().position(|path| *path == error.place.file);
         (order, error.place.line, error.place.column)
     });

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::units::{DAY, KIB, MIB, TIB, show_bytes};
 
 use super::Config;
@@ -79,7 +80,7 @@ impl QueueClasses {
     #[must_use]
     pub fn closest_first(&self) -> Vec<(&String, &QueueBounds)> {
         let mut named: Vec<_> = self.named.iter().collect();
-        named.sort_by_key(|(name, _)| {
+        named.compact_sort_by_key(|(name, _)| {
             (name.contains('*'), Reverse(name.chars().filter(|c| *c != '*').count()))
         });
         named
@@ -107,7 +108,10 @@ impl Shape for QueueClasses {
                     ..QueueBounds::default()
                 },
             ),
-            named: names.iter().map(|name| (name.clone(), reader.named(name, default.clone()))).collect(),
+            named: names
+                .iter()
+                .map(|name| (name.clone(), reader.named(name, default.clone())))
+                .collect_tree(),
             default,
         }
     }

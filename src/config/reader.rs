@@ -13,6 +13,7 @@ use super::schema::{Schema, schemas};
 use super::source::SourceFile;
 use super::spelling::nearest;
 use super::table::{Entry, Table, entries};
+use gatewayd_base::sort::CollectTree;
 
 /// A file that is valid TOML.
 pub(super) struct Document<'a> {
@@ -194,7 +195,7 @@ impl<'a> Reader<'a> {
     pub(super) fn later_named<T: Table>(&mut self) -> BTreeMap<String, T> {
         if !self.is_shared(Naming::Named) {
             let names = self.names(super::form::check_name).into_iter();
-            return names.map(|name| (name.clone(), self.named(&name, T::default()))).collect();
+            return names.map(|name| (name.clone(), self.named(&name, T::default()))).collect_tree();
         }
         let mut tables = BTreeMap::new();
         for &(file, value) in &self.layers {

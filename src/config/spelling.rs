@@ -1,6 +1,8 @@
 //! Suggests the key or word that was probably meant: after a typo, with its parts in another order, or in
 //! another broker's terms.
 
+use gatewayd_base::sort::CompactSort;
+
 /// Words of other brokers' files that are close to no word of ours, with the word that means it.
 const ELSEWHERE: [(&str, &str); 20] = [
     ("drop-head", "drop_oldest"),
@@ -32,7 +34,7 @@ pub(super) fn nearest<'k>(written: &str, known: &[&'k str]) -> Option<&'k str> {
     }
     let words = |name: &str| {
         let mut words: Vec<String> = name.to_lowercase().split(['_', '-']).map(str::to_owned).collect();
-        words.sort_unstable();
+        words.compact_sort();
         words
     };
     let meant = words(written);

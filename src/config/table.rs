@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 
 use super::form::Description;
 use super::reader::{Reader, Written};
+use gatewayd_base::sort::CollectTree;
 
 /// A structure that a TOML table fills. Implemented by `table!` and `keys!`.
 pub trait Table: Default + 'static {
@@ -100,7 +101,7 @@ impl<T: Table> Shape for BTreeMap<String, T> {
         } else {
             super::form::check_name
         });
-        names.into_iter().map(|name| (name.clone(), reader.named(&name, T::default()))).collect()
+        names.into_iter().map(|name| (name.clone(), reader.named(&name, T::default()))).collect_tree()
     }
 
     fn tables(&self) -> Vec<(&str, &T)> {

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::topic::{TopicFilter, covers, doubt};
 use gatewayd_base::units::{MINUTE, show_bytes, show_duration};
@@ -95,7 +96,7 @@ fn unread_files(config: &Config, main: &Path, source: &dyn ConfigSource) -> Vec<
         let ending = |file: &Path| format!("gateway.d/{}\"", file.file_name().unwrap_or_default().display());
         files.retain(|file| !values.contains(&ending(file)));
     }
-    files.sort();
+    files.compact_sort();
     files
         .iter()
         .map(|file| {

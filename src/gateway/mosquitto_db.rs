@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes};
 use gatewayd_base::message::{Assurance, Message, PROPERTIES_MQTT5};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{TopicFilter, TopicName};
 use gatewayd_broker::{Broker, Imported, SessionPart, SubscribeOptions};
@@ -59,7 +60,7 @@ pub fn read(file: &Bytes, now: Now) -> Result<Vec<Imported>, String> {
     }
     // Unreleased QoS 2 messages are routed when they are imported, so all subscriptions must come before
     // them.
-    reader.pieces.sort_by_key(|piece| matches!(piece, Imported::Of(_, SessionPart::Unreleased(..))));
+    reader.pieces.compact_sort_by_key(|piece| matches!(piece, Imported::Of(_, SessionPart::Unreleased(..))));
     Ok(reader.pieces)
 }
 

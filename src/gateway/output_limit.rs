@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::output::OutputBuffer;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_protocols::endpoint::Cause;
 
@@ -52,7 +53,7 @@ impl Gateway {
         }
 
         // A download that is nearly done ranks low, so that some finish however many begin.
-        outputs.sort_by_cached_key(|(_, output)| memory.share_of(output).min(output.len()));
+        outputs.compact_sort_by_cached_key(|(_, output)| memory.share_of(output).min(output.len()));
         let mut shed = Vec::new();
         while let Some((id, output)) = outputs.pop_if(|_| memory.bytes > bytes_max) {
             memory.remove(output);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::excerpt;
 use gatewayd_documents::{
     Caption, CaptionSet, CaptionsRemoved, Display, DisplayKey, Document, RuleConditions, Tile, TileAlarms,
@@ -217,7 +218,7 @@ pub(super) static ROUTES: &[Route] = &[
 /// A message about the parameter.
 pub fn tags(call: &Call) -> Result<BTreeMap<String, String>, String> {
     let pairs = call.parameter("tags").filter(|text| !text.is_empty()).map(tag_pairs).transpose();
-    Ok(pairs.map_err(|why| format!("tags: {why}"))?.into_iter().flatten().collect())
+    Ok(pairs.map_err(|why| format!("tags: {why}"))?.into_iter().flatten().collect_tree())
 }
 
 /// The parts of a parameter that stand between commas. `\,` is a comma within one.

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_ingest::DATABASE_TOPICS;
 use gatewayd_series::{FieldType, MEASUREMENT_TAG, Member, Origin, Query, Scan, Snapshot, field_types};
 
@@ -42,7 +43,7 @@ impl<'s> Series<'s> {
 
     /// Its tags by name. The topic is one, unless it only repeats database and measurement of a write.
     pub fn tags(&self) -> BTreeMap<&str, &str> {
-        self.each_tag().collect()
+        self.each_tag().collect_tree()
     }
 
     /// The value of a tag; empty where there is none.
@@ -67,7 +68,7 @@ pub(super) fn databases<'s>(
     let is_open = |name: &&str| {
         query.allowed.as_ref().is_none_or(|allowed| allowed.takes(&format!("{DATABASE_TOPICS}{name}")))
     };
-    let mut names: BTreeSet<&str> = snapshot.collections().filter(is_open).collect();
+    let mut names: BTreeSet<&str> = snapshot.collections().filter(is_open).collect_tree();
     // A snapshot has only the series that the caller may read, and the shared ones.
     let (own, shared): (Vec<_>, Vec<_>) =
         snapshot.members().iter().partition(|member| member.origin().is_some());
@@ -149,7 +150,8 @@ pub(super) fn narrowed<'s>(series: &[&Series<'s>], query: &Query) -> (Vec<&'s Me
     let mut members: Vec<&Member> = series.iter().map(|series| series.member).collect();
     members.dedup_by(|one, other| std::ptr::eq(*one, *other));
     let has_shared = members.iter().any(|member| member.origin().is_none());
-    let origins = has_shared.then(|| series.iter().map(|series| Origin::clone(&series.origin)).collect());
+    let origins =
+        has_shared.then(|| series.iter().map(|series| Origin::clone(&series.origin)).collect_tree());
     (members, Query { origins, ..query.clone() })
 }
 

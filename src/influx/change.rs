@@ -1,6 +1,7 @@
 //! `CREATE DATABASE`, `DELETE`, `DROP SERIES` and `DROP MEASUREMENT`. This crate works out what they mean,
 //! and the caller carries that out.
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{FieldRef, Margins, Origin, Query, Scan, Source, check_collection_name};
 
 use super::catalogue;
@@ -102,6 +103,6 @@ pub(super) fn delete(
         ));
     }
     let meant = series.iter().filter(|series| query.takes_all_of(&series.origin));
-    let origins = meant.map(|series| Origin::clone(&series.origin)).collect();
+    let origins = meant.map(|series| Origin::clone(&series.origin)).collect_tree();
     changes.delete_exactly(Query { origins: Some(origins), ..span }, margins).map_err(Error)
 }

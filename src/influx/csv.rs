@@ -1,5 +1,6 @@
 //! An answer as InfluxDB's CSV: a table for each statement, whose rows begin with their series' name and tags.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_series::{Value, line_name};
 
 /// Writes the tables of one answer.
@@ -16,7 +17,7 @@ pub(super) struct Csv {
 impl Csv {
     pub fn begin_series(&mut self, name: &str, tags: &[(&str, &str)], columns: &[&str]) {
         let mut tags: Vec<_> = tags.iter().filter(|(_, value)| !value.is_empty()).collect();
-        tags.sort_unstable();
+        tags.compact_sort();
         let pairs: Vec<_> = tags
             .into_iter()
             .map(|(name, value)| format!("{}={}", line_name(name), line_name(value)))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::catalogue::Series;
 use super::syntax::Paging;
+use gatewayd_base::sort::CompactSort;
 
 /// Series in the order of their groups. Thousands of groups cost no allocation each.
 pub(super) struct Groups<'s> {
@@ -23,7 +24,7 @@ impl<'s> Groups<'s> {
         }
         let key = |at: &usize| &keys[at * width..][..width];
         let mut order: Vec<usize> = (0..series.len()).collect();
-        order.sort_by_key(key);
+        order.compact_sort_by_key(key);
         let sizes = order.chunk_by(|one, other| key(one) == key(other)).map(<[usize]>::len).collect();
         Self { series: order.into_iter().map(|at| series[at]).collect(), sizes }
     }

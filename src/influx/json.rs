@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::json::{Object, put_array, quoted};
 use gatewayd_series::Value;
 
@@ -36,7 +37,7 @@ impl Json {
             head.string("name", name);
         }
         if !tags.is_empty() {
-            let sorted: BTreeMap<_, _> = tags.iter().copied().collect();
+            let sorted: BTreeMap<_, _> = tags.iter().copied().collect_tree();
             let mut object = Object::compact(head.member("tags"));
             for (name, value) in sorted {
                 object.string(name, value);

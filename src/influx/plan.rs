@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_series::condition::Arithmetic;
 use gatewayd_series::{ExactTime, FieldRef, FieldType, Function, Margins, Query, Value};
 
@@ -364,7 +365,7 @@ impl Schema {
             .map(|(key, _)| (key, Cast::Field))
             .chain(tags.into_iter().map(|key| (key, Cast::Tag)))
             .collect();
-        keys.sort_by_key(|(key, _)| *key);
+        keys.compact_sort_by_key(|(key, _)| *key);
         let column = |(key, cast): (&String, Cast)| {
             let name = if call.is_some() { format!("{name}_{key}") } else { key.clone() };
             (with_key(expression, Expression::Key(Names::One(key.clone()), Some(cast))), name)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{
     Alignment, Charge, ExactTime, FieldType, Margins, Member, Query, Scan, Snapshot, Source, Value,
 };
@@ -196,7 +197,7 @@ fn grouped(select: &Select, tags: &BTreeSet<String>) -> BTreeSet<String> {
         Names::One(name) => vec![name.clone()],
         _ => tags.iter().filter(|tag| names.has(tag)).cloned().collect(),
     };
-    select.tags.iter().flat_map(keys).collect()
+    select.tags.iter().flat_map(keys).collect_tree()
 }
 
 fn write_rows(

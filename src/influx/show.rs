@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{Query, Scan, Snapshot, Source, Value, line_name};
 
 use super::answer::Answer;
@@ -99,7 +100,7 @@ impl Table<'_, '_> {
         rows: impl Iterator<Item = [T; N]>,
     ) {
         self.answer.begin_series(name, &[], &columns);
-        for row in self.paging.of(rows.collect::<BTreeSet<_>>()) {
+        for row in self.paging.of(rows.collect_tree::<BTreeSet<_>>()) {
             self.answer.row(row.map(|text| Value::Text(text.as_ref().into())));
         }
     }

@@ -1,6 +1,7 @@
 //! Subqueries: the rows of an inner `SELECT` become series in memory, which the outer one reads like stored
 //! ones.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::json::Object;
 use gatewayd_ingest::DATABASE_TOPICS;
 use gatewayd_series::{Charge, ExactTime, MEASUREMENT_TAG, Member, Origin, Value};
@@ -74,7 +75,7 @@ impl Output for Derived<'_> {
             .chain([&(MEASUREMENT_TAG, name)])
             .map(|(key, value)| (Box::from(*key), Box::from(*value)))
             .collect();
-        tags.sort();
+        tags.compact_sort();
         // Under this topic a series has no tags but its own.
         let origin = Origin { topic: DATABASE_TOPICS.into(), tags };
         self.bytes += size_of::<Member>() + size_of_val(&*origin.tags) + origin.bytes();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{Aggregate, ExactTime, Function, Member, Query, Scan, Value};
 
 use super::budget::MemoryBudget;
@@ -144,7 +145,7 @@ impl Table<'_> {
     fn compute(&mut self, scan: &mut Scan<'_>, query: &Query) -> Result<(), Error> {
         let inputs = &self.plan.inputs;
         let plain = || (0..inputs.len()).filter(|at| matches!(inputs[*at].reducer, Some(Reducer::Plain(_))));
-        for lead in plain().map(|at| inputs[at].lead).collect::<BTreeSet<_>>() {
+        for lead in plain().map(|at| inputs[at].lead).collect_tree::<BTreeSet<_>>() {
             let columns: Vec<usize> = plain().filter(|at| inputs[*at].lead == lead).collect();
             let query = widened(query, lead);
             self.read(scan, &query, &columns)?;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::collector::Taken;
 use super::faults::{Noted, is_remark};
+use gatewayd_base::sort::CollectTree;
 
 /// Examples that a lane keeps.
 const EXAMPLES_MAX: usize = 16;
@@ -46,7 +47,7 @@ pub struct Lane {
 impl Lane {
     /// Counts a payload once for each kind of fault that it has.
     pub(super) fn note(&mut self, taken: &Taken, faults: &[Noted]) {
-        for name in faults.iter().map(|noted| noted.name).collect::<BTreeSet<_>>() {
+        for name in faults.iter().map(|noted| noted.name).collect_tree::<BTreeSet<_>>() {
             *self.counts.entry(name).or_default() += 1;
         }
         self.examples.extend(faults.iter().map(|noted| Example::of(taken, noted)));

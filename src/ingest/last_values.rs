@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{LatestReading, Page, Selection};
 use gatewayd_series::{Allowed, Item, Origin, SeriesStore, put_json};
 use serde_json::Value;
@@ -27,10 +28,12 @@ impl Latest {
         let series = store.series().filter(|(_, series)| *series.collection == *self.collection);
         let named = series.filter_map(|(id, series)| Some((id, series.origin.as_ref()?)));
         let mut rows: Vec<_> = named.filter(|(_, origin)| self.wants(&origin.topic)).collect();
-        rows.sort_by(|(_, a), (_, b)| a.topic.cmp(&b.topic));
+        rows.compact_sort_by(|(_, a), (_, b)| a.topic.cmp(&b.topic));
         match self.selection.order() {
-            Some("oldest") => rows.sort_by_cached_key(|(id, _)| store.extent_with_tail(*id).last),
-            Some("newest") => rows.sort_by_cached_key(|(id, _)| Reverse(store.extent_with_tail(*id).last)),
+            Some("oldest") => rows.compact_sort_by_cached_key(|(id, _)| store.extent_with_tail(*id).last),
+            Some("newest") => {
+                rows.compact_sort_by_cached_key(|(id, _)| Reverse(store.extent_with_tail(*id).last))
+            }
             _ => {}
         }
         let Page { rows, total } = self.selection.page(&rows, |(id, origin)| {

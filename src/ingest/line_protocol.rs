@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::json::Object;
 
 use super::number;
@@ -121,7 +122,7 @@ impl<'t> Line<'t> {
         self.put_fields(&mut fields);
         Point {
             measurement: self.measurement.to_string(),
-            tags: self.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            tags: self.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect_tree(),
             fields: String::from_utf8_lossy(&fields).into_owned(),
             time: self.time,
             untimed: self.untimed,

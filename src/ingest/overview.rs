@@ -1,5 +1,6 @@
 //! Collections as the HTTP API shows them: what each holds, series by series, and its error lane.
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Collection, ErrorLane, FailingRoute, MalformedPayload, Series};
 use gatewayd_series::{Extent, Limit, Outlook, SeriesStore};
 
@@ -28,7 +29,7 @@ pub fn collection(store: &SeriesStore, collector: &Collector, name: &str) -> Opt
         let tags = series.origin.iter().flat_map(|origin| &origin.tags);
         Series {
             topic: series.origin.as_ref().map(|origin| origin.topic.to_string()),
-            tags: tags.map(|(tag, value)| (tag.to_string(), value.to_string())).collect(),
+            tags: tags.map(|(tag, value)| (tag.to_string(), value.to_string())).collect_tree(),
             readings,
             unflushed: store.pending_in(id) as u64,
             bytes,
@@ -58,7 +59,7 @@ fn errors(collector: &Collector, name: &str) -> ErrorLane {
     let lane = collector.lane(name);
     let counts = lane.counts.iter().map(|(cause, count)| ((*cause).to_owned(), *count));
     ErrorLane {
-        counts: counts.collect(),
+        counts: counts.collect_tree(),
         examples: lane.examples.iter().map(malformed_payload).collect(),
         failing_routes: Some(failing_routes(collector, name)),
     }

@@ -21,6 +21,7 @@ mod visit;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_config::SiteConfig;
 use gatewayd_config::modbus as config;
@@ -229,7 +230,7 @@ impl Buses {
     #[must_use]
     pub fn status(&self, now: Mono) -> Vec<PollStatus> {
         let mut all: Vec<_> = self.buses.iter().flat_map(|bus| status::of_polls(now, bus)).collect();
-        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all.compact_sort_by(|a, b| a.name.cmp(&b.name));
         all
     }
 

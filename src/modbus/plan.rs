@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_codec::modbus::{Function, Request};
 use gatewayd_config::modbus::{DataTable, Poll};
 use gatewayd_ingest::binary::{Field, Value};
@@ -92,7 +93,7 @@ impl Plan {
                 |(table, address)| Slot { name: name.clone(), table, address, field: placed.field.clone() };
             slots.extend(placed.place.addresses().map(slot));
         }
-        slots.sort_by_key(|slot| (slot.table, slot.address, slot.count()));
+        slots.compact_sort_by_key(|slot| (slot.table, slot.address, slot.count()));
         let mut spans: Vec<Span> = Vec::new();
         let mut end = 0;
         for (index, slot) in slots.iter().enumerate() {
@@ -124,7 +125,7 @@ impl Plan {
     /// at which they met. The spans that were not read come last, in their order.
     pub fn merge(&self, spans: &mut Vec<Span>, was_read: impl Fn(&Span) -> bool) -> Vec<usize> {
         let (mut read, unread): (Vec<_>, Vec<_>) = spans.drain(..).partition(was_read);
-        read.sort_by_key(|span| span.start);
+        read.compact_sort_by_key(|span| span.start);
         let mut borders = Vec::new();
         for span in read {
             let is_planned = self.spans.binary_search_by_key(&span.start, |planned| planned.start).is_ok();

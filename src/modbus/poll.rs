@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_config::SiteConfig;
 use gatewayd_config::modbus as config;
@@ -160,9 +161,9 @@ impl Poll {
         let (mut probes, mut waiting): (Vec<_>, Vec<_>) =
             (0..units.len()).partition(|at| units[*at].is_silent());
         // A unit that may time out again must not delay the others.
-        waiting.sort_by_key(|at| units[*at].unanswered_visits);
+        waiting.compact_sort_by_key(|at| units[*at].unanswered_visits);
         probes.retain(|at| units[*at].probe_at <= due);
-        probes.sort_by_key(|at| units[*at].probe_at);
+        probes.compact_sort_by_key(|at| units[*at].probe_at);
         self.waiting = waiting.into();
         self.probes = probes.into();
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
 use gatewayd_documents::{PollStatus, PolledUnit};
@@ -123,7 +124,7 @@ fn of_poll(now: Mono, bus: &Bus, poll: &Poll) -> PollStatus {
         fields: poll.plan.slots.len(),
         published: poll.published,
         skipped: poll.skipped,
-        failures: KINDS.into_iter().map(str::to_owned).zip(poll.failures).collect(),
+        failures: KINDS.into_iter().map(str::to_owned).zip(poll.failures).collect_tree(),
         took_ms: poll.last_turn_took.map(milliseconds),
         error,
         advice,

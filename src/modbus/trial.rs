@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_codec::modbus::{Function, Request};
 use gatewayd_config::modbus::{Bus, DataTable};
@@ -87,7 +88,7 @@ impl Trial {
 
     fn choose_neighbours(&mut self) {
         let mut fields: Vec<_> = self.visit.values().enumerate().collect();
-        fields.sort_by_key(|(_, (slot, value))| is_plausible(slot, *value));
+        fields.compact_sort_by_key(|(_, (slot, value))| is_plausible(slot, *value));
         for (index, (slot, _)) in fields.into_iter().take(COMPARED_FIELDS_MAX) {
             let higher = slot.address.checked_add(slot.count()).map(|_| slot.address + 1);
             let addresses = [address_of_reference(slot), slot.address.checked_sub(1), higher];

@@ -25,6 +25,7 @@ use tokio_rustls::TlsConnector;
 use super::clock::Clock;
 use crate::cli::remote::Remote;
 use crate::tls::ClientCertificates;
+use gatewayd_base::authority::Authority;
 use gatewayd_base::text::replace_controls;
 use gatewayd_config::{ConfigSource, TlsFiles};
 use gatewayd_documents as documents;
@@ -100,12 +101,13 @@ impl Url {
             _ => return None,
         };
         let authority = uri.authority()?.as_str();
-        let host = uri.host().filter(|host| !host.is_empty())?;
+        // The host is left to the resolver, which also takes an IPv6 address with a zone.
+        let parts = Some(Authority::split(authority)).filter(|parts| !parts.host.is_empty())?;
         Some(Self {
             is_secure,
             authority: authority.to_owned(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: if authority == host { usual_port } else { uri.port_u16()? },
+            host: parts.host.to_owned(),
+            port: parts.port().ok()?.unwrap_or(usual_port),
             prefix: uri.path().trim_end_matches('/').to_owned(),
         })
     }

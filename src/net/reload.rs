@@ -26,6 +26,7 @@ use super::systemd::notify;
 use super::uplink::{Dialer, PreparedUplinks};
 use crate::cli::{self, Renewal};
 use crate::settings::{LoadedSettings, SettingsSource, needs_restart};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_base::units::HOUR;
 use gatewayd_config::{Config, ListenerKind, SiteConfig, schemas};
@@ -316,7 +317,7 @@ impl Reloader {
     fn warn_of_revocation_lists(&self, now: Now) {
         let settings = self.current.borrow();
         let doubts: BTreeSet<_> =
-            settings.certificates.values().flat_map(|one| one.revocation_doubts(now.wall)).collect();
+            settings.certificates.values().flat_map(|one| one.revocation_doubts(now.wall)).collect_tree();
         for doubt in doubts.difference(&self.doubts.borrow()) {
             tracing::warn!("{doubt}");
         }
@@ -409,7 +410,7 @@ fn stamps(config: &Config) -> Stamps {
             .into_iter()
             .flatten()
     });
-    files.map(|file| (file.clone(), stamp(file))).collect()
+    files.map(|file| (file.clone(), stamp(file))).collect_tree()
 }
 
 fn fingerprints(settings: &LoadedSettings) -> Vec<[u8; 32]> {

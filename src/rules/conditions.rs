@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::units::show_duration;
 use gatewayd_broker::Broker;
 use gatewayd_config::rules::RuleKind;
@@ -45,7 +46,7 @@ impl Rules {
     #[must_use]
     pub fn conditions(&self) -> Vec<RuleConditions> {
         let mut all: Vec<_> = self.rules().map(|(_, rule)| conditions_of(&rule.plan)).collect();
-        all.sort_by(|one, other| one.rule.cmp(&other.rule));
+        all.compact_sort_by(|one, other| one.rule.cmp(&other.rule));
         all
     }
 
@@ -54,7 +55,7 @@ impl Rules {
     #[must_use]
     pub fn alarms_by_series(&self) -> Vec<OpenAlarm<'_>> {
         let mut rules: Vec<&Rule> = self.rules().map(|(_, rule)| rule).collect();
-        rules.sort_by_key(|rule| &rule.plan.name);
+        rules.compact_sort_by_key(|rule| &rule.plan.name);
         let mut open = Vec::new();
         for rule in rules {
             let Machine::Alarms(alarms) = &rule.machine else { continue };
@@ -91,7 +92,7 @@ impl Rules {
                 && origins.last().is_some_and(|origin| plan.takes_series(origin))
         };
         let mut limits: Vec<AlarmLimit> = plans().filter(watches).flat_map(limits_of).collect();
-        limits.sort_by(|one, other| one.rule.cmp(&other.rule));
+        limits.compact_sort_by(|one, other| one.rule.cmp(&other.rule));
         let open = self.alarms_by_series();
         let mut spans = Vec::new();
         for origin in origins {
@@ -110,7 +111,7 @@ impl Rules {
                 && one.until_ms.is_none_or(|until_ms| until_ms >= span.start)
                 && !is_foreign(&one.rule)
         });
-        spans.sort_by_key(|span| span.since_ms);
+        spans.compact_sort_by_key(|span| span.since_ms);
         let oldest = broker.memos(Group::HISTORY.memos()).next().filter(|(memo, _)| Group::of(*memo).1 > 0);
         let oldest = oldest.and_then(|(_, content)| serde_json::from_slice::<Alarm>(content).ok());
         TileAlarms { limits, spans, known_since_ms: oldest.map(|change| change.time_ms) }

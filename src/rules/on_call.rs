@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::matches_text;
 use gatewayd_broker::Broker;
@@ -182,7 +183,7 @@ impl Rules {
             let visible = alarms.mutes.iter().filter(|mute| mute.series.is_within(allowed, alarms));
             all.extend(visible.map(|mute| mute_document(&rule.plan.name, alarms, mute)));
         }
-        all.sort_by_key(|mute| mute.until_ms);
+        all.compact_sort_by_key(|mute| mute.until_ms);
         all
     }
 
@@ -221,7 +222,7 @@ fn mute_document(rule: &str, alarms: &Alarms, mute: &Mute) -> documents::Mute {
     documents::Mute {
         rule: rule.to_owned(),
         topic: mute.series.topics.clone(),
-        tags: mute.series.tags.iter().cloned().collect(),
+        tags: mute.series.tags.iter().cloned().collect_tree(),
         exact: mute.series.is_exact,
         by: mute.by.clone(),
         until_ms: mute.until_ms,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::topic::{TopicName, matches_text};
 use gatewayd_config::SiteConfig;
 use gatewayd_config::rules::{
@@ -62,7 +63,7 @@ impl Plan {
             settings.expect.iter().map(|topic| (topic.as_str().into(), tagging.plain_series(topic)));
         let conditions =
             || [&settings.raise, &settings.clear].into_iter().flatten().map(|parsed| &parsed.value);
-        let condition_fields: BTreeMap<_, _> = conditions().flat_map(fields_of).collect();
+        let condition_fields: BTreeMap<_, _> = conditions().flat_map(fields_of).collect_tree();
         let written: String = entries(settings).iter().filter_map(|entry| entry.assignment()).collect();
         let collection = config.collections.get(&settings.collection).copied().unwrap_or_default();
         let mut constants = config.gateway.labels.clone();
@@ -82,7 +83,7 @@ impl Plan {
             feeds_rule: feeds_rule(config, name, settings),
             series_max: collection.series_max as usize,
             has_payload_tags: has_payload_tags(config, &settings.collection),
-            expected: expected.collect(),
+            expected: expected.collect_tree(),
             tagging,
             message_bytes_max: config.limits.message_bytes_max,
             time_fields: routes().flat_map(|route| &route.time).map(ToString::to_string).collect(),
@@ -182,7 +183,7 @@ impl Plan {
 fn fields_of(condition: &Condition) -> BTreeMap<String, FieldRef> {
     let fields =
         condition.field_refs().iter().filter(|field| matches!(field, FieldRef::At(_) | FieldRef::Field(_)));
-    fields.map(|field| (field.to_string(), field.clone())).collect()
+    fields.map(|field| (field.to_string(), field.clone())).collect_tree()
 }
 
 fn put_tags<'t>(topic: &mut String, tags: impl Iterator<Item = &'t Tag>) {

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_documents::{Alarm, Alarms, Page, RuleStatus, Selection};
@@ -48,7 +49,7 @@ impl Rules {
     #[must_use]
     pub fn status(&self, now: Now) -> Vec<RuleStatus> {
         let mut all: Vec<_> = self.rules().map(|(reader, rule)| self.status_of(now, reader, rule)).collect();
-        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all.compact_sort_by(|one, other| one.name.cmp(&other.name));
         all
     }
 
@@ -126,7 +127,7 @@ impl Rules {
                 ((Reverse(watch.changed_ms()), name, origin), rule, alarms, index)
             }));
         }
-        open.sort_unstable_by_key(|(order, ..)| *order);
+        open.compact_sort_by_key(|(order, ..)| *order);
         selection
             .page(&open, |(_, rule, alarms, index)| alarms.document(&rule.plan, *index).unwrap_or_default())
     }

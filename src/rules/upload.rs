@@ -4,6 +4,7 @@
 //! first of them, and its memo says how many are done.
 
 use gatewayd_base::message::record::{Reader, put_integer};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_series::StreamReading;
 
 use crate::resumption::Bookmark;
@@ -38,7 +39,7 @@ impl Upload {
     /// The positions of its readings, in the order of their times.
     pub fn order(self, readings: &[StreamReading]) -> Vec<usize> {
         let mut order: Vec<usize> = (0..self.readings).collect();
-        order.sort_by_key(|at| readings[*at].time);
+        order.compact_sort_by_key(|at| readings[*at].time);
         order
     }
 

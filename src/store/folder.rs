@@ -5,6 +5,7 @@ use std::io;
 
 use super::disk::Disk;
 use super::error::OpenError;
+use gatewayd_base::sort::CompactSort;
 
 /// The files that hold the state.
 pub const FILES: [&str; 5] =
@@ -34,7 +35,7 @@ pub fn set_aside(disk: &dyn Disk, name: &str) -> io::Result<String> {
     let prefix = format!("{name}.damaged-");
     let mut numbers: Vec<u64> =
         disk.list()?.iter().filter_map(|found| found.strip_prefix(&prefix)?.parse().ok()).collect();
-    numbers.sort_unstable();
+    numbers.compact_sort();
     for number in numbers.iter().rev().skip(SET_ASIDE_MAX - 1) {
         disk.remove(&format!("{prefix}{number}"))?;
     }

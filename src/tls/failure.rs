@@ -6,6 +6,7 @@ use rustls::{AlertDescription, CertificateError, Error, SignatureAlgorithm};
 
 use super::Certificates;
 use super::hello::Hello;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_config::TlsVersion;
 
 const TLS_1_2: u16 = 0x0303;
@@ -128,7 +129,7 @@ fn kinds_of(suites: &[u16]) -> String {
         _ => None,
     };
     let mut kinds: Vec<&str> = suites.iter().filter_map(kind).collect();
-    kinds.sort_unstable();
+    kinds.compact_sort();
     kinds.dedup();
     if kinds.is_empty() { "other suites".to_owned() } else { kinds.join(", ") }
 }

@@ -12,6 +12,7 @@ use super::certificate::{client_name, server_names, wall};
 use super::revocation::Revocations;
 use super::trust::{has_signed, is_authority};
 use super::{Validity, pem};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_config::{ConfigSource, UsernameFromCert};
 
 /// How the name of each CA that gatewayd makes begins.
@@ -108,7 +109,7 @@ impl Device {
             listed => listed?,
         };
         records.retain(|record| record.extension().is_some_and(|extension| extension == "pem"));
-        records.sort();
+        records.compact_sort();
         let authorities = Listed::read(&folder.join("ca.pem"), source);
         let lists = source.read(&folder.join("crl.pem")).unwrap_or_default();
         let revocations = Revocations::parse(&lists, &[]).unwrap_or_default();

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Mono;
 use gatewayd_broker::Settlement;
 
@@ -301,7 +302,7 @@ impl Objections {
             let is_due = |parcel: &Parcel| parcel.first_objected < Some(below);
             (due, self.untimed) = self.untimed.drain(..).partition(is_due);
             // Probes have rotated them.
-            due.make_contiguous().sort_by_key(|parcel| parcel.first_objected);
+            due.make_contiguous().compact_sort_by_key(|parcel| parcel.first_objected);
         }
         while let Some(parcel) = self.timed.pop_front_if(|parcel| parcel.since + RETRY_AFTER <= now) {
             due.push_back(parcel);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, calendar};
 use gatewayd_broker::{Broker, SpoolAccount, SpoolIndex};
 use gatewayd_config::uplink::{Protocol, Source, Uplink};
@@ -214,7 +215,7 @@ impl Machine {
                 .failures
                 .iter()
                 .map(|(step, count)| (step.name().to_owned(), *count))
-                .collect(),
+                .collect_tree(),
             commands: owned(&self.receiver.tally),
             replaying: self.saved.replay.as_ref().map(|replay| replay.collection.clone()),
             line: String::new(),
@@ -375,7 +376,7 @@ fn full_in_s(oldest_age_ms: u64, fill: f64) -> Option<u64> {
 }
 
 fn owned(counts: &BTreeMap<&str, u64>) -> BTreeMap<String, u64> {
-    counts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
+    counts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect_tree()
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber};
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Mono;
 use gatewayd_store::chunk::{BacklogChanged, ChunkPlan};
 
@@ -201,7 +202,7 @@ impl BacklogContext<'_> {
         if moving.is_empty() {
             return;
         }
-        let charges: BTreeMap<ChunkNumber, u64> = changed.added.into_iter().collect();
+        let charges: BTreeMap<ChunkNumber, u64> = changed.added.into_iter().collect_tree();
         self.adopt(moving, &charges);
     }
 

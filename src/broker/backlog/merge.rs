@@ -10,6 +10,7 @@ use std::rc::Rc;
 
 use gatewayd_base::ids::ChunkNumber;
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_store::chunk::CHUNK_BYTES;
 
 use super::BacklogContext;
@@ -37,7 +38,9 @@ impl BacklogContext<'_> {
     pub fn plan_merges(&self) -> Vec<MovingChunk> {
         let begun = self.begun_chunks();
         let mut chunks: Vec<&Rc<Chunk>> = self.context.backlog.chunks.values().collect();
-        chunks.sort_by(|one, other| compare_groups(one, other).then_with(|| one.first.cmp(&other.first)));
+        chunks.compact_sort_by(|one, other| {
+            compare_groups(one, other).then_with(|| one.first.cmp(&other.first))
+        });
         let mut merges = Vec::new();
         let mut sources = 0;
         let mut parts = 0;
@@ -113,7 +116,7 @@ impl BacklogContext<'_> {
         self.queues
             .iter()
             .flat_map(|queue| queue.waiting.open_chunks().chain(queue.waiting.begun_chunks()))
-            .collect()
+            .collect_tree()
     }
 
     /// How many of the first chunks of a group could become one; at least one.

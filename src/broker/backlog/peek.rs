@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use gatewayd_base::ids::{ChunkNumber, RowKey};
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_store::chunk::{ChunkRead, ChunkRows};
 
 use crate::context::chunks::Backlog;
@@ -98,7 +99,7 @@ impl Peek {
     }
 
     fn keep_first(&mut self) {
-        self.found.sort_by_key(|(position, _)| *position);
+        self.found.compact_sort_by_key(|(position, _)| *position);
         let mut bytes = 0;
         let fitting = self.found.iter().take(self.limit).take_while(|(_, peeked)| {
             let fits = bytes < PEEK_BYTES_MAX;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::message::Assurance;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Now, Wall};
 
 use crate::Broker;
@@ -45,7 +46,7 @@ impl Broker {
             let Some(queue) = self.queues.live_mut(index) else { continue };
             queue.bounds = plan.bounds;
             if let Some(collection) = queue.role.collection_mut() {
-                collection.filters = plan.filters.iter().map(|(filter, _)| filter.clone()).collect();
+                collection.filters = plan.filters.iter().map(|(filter, _)| filter.clone()).collect_tree();
             }
             for (filter, durable) in &plan.filters {
                 let assurance_max = if *durable { Assurance::ExactlyOnce } else { Assurance::AtMostOnce };

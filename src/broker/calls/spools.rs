@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 
 use crate::Broker;
@@ -22,7 +23,7 @@ impl Broker {
         let names =
             self.queues.named.keys().filter_map(|name| name.strip_prefix(SPOOL_PREFIX)?.split('/').next());
         let mut names: Vec<String> = names.map(str::to_owned).collect();
-        names.sort();
+        names.compact_sort();
         names.dedup();
         names
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CompactSort;
 
 use crate::routing::topic_index::{TopicIndex, mqtt_levels};
 
@@ -42,7 +43,7 @@ impl Taps {
     fn take(&mut self, message: &Message) {
         let mut by = Vec::new();
         self.index.matches(&message.address, &mut |tap, ()| by.push(tap));
-        by.sort_unstable();
+        by.compact_sort();
         by.dedup();
         let bytes = message.charge();
         if by.is_empty() || self.seen.len() >= SEEN_MAX || self.bytes + bytes > SEEN_BYTES_MAX {

@@ -27,6 +27,7 @@ use gatewayd_base::hash_map;
 use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
 use gatewayd_base::limits;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, earliest};
 use gatewayd_store::batch::{Batch, BatchBuilder, Persisted, RowSpan};
 use gatewayd_store::stored_bytes;
@@ -576,8 +577,8 @@ impl Ledger {
         // Within a transaction both copies take room.
         let share = usize::try_from(quota_bytes / 16).unwrap_or(usize::MAX);
         self.spread_bytes_max = share.clamp(8 * limits::ROW_BYTES_MAX, limits::BATCH_BYTES_SOFT);
-        let replaced: BTreeSet<_> = spans.iter().map(|span| span.key).collect();
-        let salvaged: BTreeSet<_> = self.dead.iter().map(|span| span.key).collect();
+        let replaced: BTreeSet<_> = spans.iter().map(|span| span.key).collect_tree();
+        let salvaged: BTreeSet<_> = self.dead.iter().map(|span| span.key).collect_tree();
         self.dead.retain(|span| !replaced.contains(&span.key));
         let there = |span: RowSpan| if salvaged.contains(&span.key) { span } else { RowSpan::default() };
         self.replaced = spans.into_iter().map(there).collect();

@@ -16,6 +16,7 @@ use std::time::Duration;
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::message::record::{Reader, put_integer};
 use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 
 use super::NamedContext;
@@ -75,7 +76,7 @@ impl NamedContext<'_> {
             slots.extend(slot_names(&name).next());
         }
         let mut segments: Vec<_> = slots.iter().map(|slot| self.open_spool_queue(slot)).collect();
-        segments.sort_by_key(|segment| self.queues.spool_queue(*segment).id);
+        segments.compact_sort_by_key(|segment| self.queues.spool_queue(*segment).id);
         let set_aside = format!("{name}{SET_ASIDE_SUFFIX}");
         if self.queues.named_queue(&set_aside).is_some() {
             segments.insert(0, self.open_spool_queue(&set_aside));

@@ -28,6 +28,7 @@ use std::rc::Rc;
 use gatewayd_base::ids::{BatchNumber, ConnectionId, QueueId, RowKey};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, DeathReason, Message};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Wall};
 
 use super::ledger::gate::Gate;
@@ -458,7 +459,7 @@ impl Queue {
             return BTreeSet::new();
         }
         let taken = self.taken();
-        taken.map(|entry| Rc::as_ptr(&entry.held)).filter(|held| wanted.contains(held)).collect()
+        taken.map(|entry| Rc::as_ptr(&entry.held)).filter(|held| wanted.contains(held)).collect_tree()
     }
 
     /// Every entry but the retained values that wait to be replayed.

@@ -7,6 +7,7 @@ use gatewayd_base::hash_map;
 use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::QueueId;
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::sort::CollectTree;
 
 use super::entry::ENTRY_BYTES;
 use super::named::{Named, QueueFacts};
@@ -244,7 +245,7 @@ impl Queues {
     /// The bytes of the backlog's quota that cannot be freed because of queues that reject.
     fn rejecting_backlog_bytes(&self, backlog: &Backlog) -> u64 {
         let bytes = backlog.rejecting_bytes.get().unwrap_or_else(|| {
-            let ids: BTreeSet<QueueId> = self.iter().filter(rejects).map(|queue| queue.id).collect();
+            let ids: BTreeSet<QueueId> = self.iter().filter(rejects).map(|queue| queue.id).collect_tree();
             let chunks = backlog.chunks.values();
             let held =
                 chunks.filter(|chunk| chunk.takers.borrow().iter().any(|taker| ids.contains(&taker.queue)));

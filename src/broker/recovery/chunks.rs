@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use gatewayd_base::ids::{BatchNumber, ChunkNumber, QueueId, RowKey};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_store::batch::RowSpan;
 
@@ -313,7 +314,7 @@ impl Recovered {
         let ends: BTreeSet<u64> = chunks
             .filter_map(|(number, (charge, summary))| Chunk::read(now, *number, *charge, summary))
             .map(|chunk| chunk.last_received_at.0)
-            .collect();
+            .collect_tree();
         let cold_records = self.records.iter().filter(|(key, _)| matches!(key, RecordKey::Cold(_)));
         let mut expected = cold_records.filter_map(|(_, (_, content))| read_cold_record(content));
         if !has_void && expected.all(|LostRun { last: (_, time), .. }| ends.contains(&time.0)) {
@@ -346,7 +347,7 @@ impl Recovered {
         let of_records =
             of_records.flat_map(|(id, tagged)| tagged.into_iter().map(move |(_, key)| (key, id)));
         let absent = |(key, _): &(RowKey, QueueId)| !self.messages.contains_key(key);
-        let tagged = of_window.chain(of_records).filter(absent).collect();
+        let tagged = of_window.chain(of_records).filter(absent).collect_tree();
         self.cold.choose(now, tagged)
     }
 

@@ -15,6 +15,7 @@ use std::rc::Rc;
 use gatewayd_base::ids::{BatchNumber, QueueId, RowKey};
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::SystemClock;
 use gatewayd_store::batch::RowSpan;
@@ -285,7 +286,7 @@ impl Recovered {
             RecordKey::Binding(_) => 2,
         };
         let mut records: Vec<_> = self.records.iter().collect();
-        records.sort_by_key(|(key, _)| pass(key));
+        records.compact_sort_by_key(|(key, _)| pass(key));
         for (key, (span, content)) in records {
             let read = match key {
                 RecordKey::Exchange(number) => recover_exchange(broker, now, *number, content),
@@ -435,13 +436,13 @@ impl Recovered {
         };
         let Some(queue) = broker.queues.live_mut(index) else { return };
         if queue.kind() == QueueKind::Named {
-            entries.sort_by_key(|entry| entry.held.key());
+            entries.compact_sort_by_key(|entry| entry.held.key());
             broker.refill(now, index, entries);
             return;
         }
         if let Some((_, survivors)) = self.settled.get(&id).and_then(|s| s.below.as_ref()) {
-            let order: BTreeMap<_, _> = survivors.iter().enumerate().map(|(n, s)| (s.key, n)).collect();
-            entries.sort_by_key(|e| {
+            let order: BTreeMap<_, _> = survivors.iter().enumerate().map(|(n, s)| (s.key, n)).collect_tree();
+            entries.compact_sort_by_key(|e| {
                 let key = e.held.key();
                 // A routed message keeps its place by its key, also when it survives as the twin of a value.
                 let rank = if e.retained { order.get(&key).copied().unwrap_or(usize::MAX) } else { 0 };
@@ -531,7 +532,7 @@ fn recover_named(broker: &mut Broker, now: Now, id: QueueId, content: &[u8]) -> 
         (Some(_), Some(_)) => return None,
     };
     let mut named = Named::new(kind, record.options, now.mono);
-    named.returned = record.returned.into_iter().collect();
+    named.returned = record.returned.into_iter().collect_tree();
     let (name, ending) = read_name(&record.name, id);
     let index = broker.named_context(now).recover_queue(id, name, named)?;
     if let Some(ending) = ending {

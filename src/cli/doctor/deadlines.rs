@@ -8,6 +8,7 @@ use super::certificates::SOON_DAYS;
 use super::{Findings, Level};
 use crate::cli::cell::some_of;
 use crate::tls::listed::{Device, Listed};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_base::units::DAY;
 use gatewayd_config::{Config, ConfigSource};
@@ -107,7 +108,7 @@ impl Review<'_> {
 
     /// Reports certificates by their ends and names.
     fn report(&mut self, key: &str, mut near: Vec<(Wall, String)>, advice: &str) {
-        near.sort();
+        near.compact_sort();
         let (ended, ending): (Vec<_>, Vec<_>) = near.into_iter().partition(|(end, _)| *end <= self.now.wall);
         for (kind, group) in
             [(ProblemKind::CertificateEnded, ended), (ProblemKind::CertificateEnding, ending)]

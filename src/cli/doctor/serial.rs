@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Findings, Level};
 use crate::cli::service::Service;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_config::SiteConfig;
 
 /// Where udev names ports by their adapter, and else by the socket that it is in.
@@ -32,7 +33,7 @@ pub(super) fn check(config: &SiteConfig, service: &Service<'_>, found: &mut Find
 fn links_in(folder: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut links: Vec<_> = entries.map(|entry| entry.path()).collect();
-    links.sort();
+    links.compact_sort();
     links
 }
 

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use super::named_files::named_by;
 use crate::settings::LoadedSettings;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_config::{ConfigSource, SiteConfig};
 use unit::Unit;
 
@@ -80,7 +81,7 @@ impl Account {
         let named = std::path::absolute(path)?;
         let folders = named.ancestors().skip(1).chain(target.ancestors().skip(1));
         let mut needs: Vec<_> = folders.map(|folder| (folder, ENTER)).collect();
-        needs.sort_by_key(|(folder, _)| folder.components().count());
+        needs.compact_sort_by_key(|(folder, _)| folder.components().count());
         for (file, rights) in needs.into_iter().chain([(&*target, rights)]) {
             if !self.may(rights, file)? {
                 return Err(io::Error::other(refusal(&self.name, rights, file)));
@@ -187,7 +188,7 @@ impl<'a> Service<'a> {
         errors
             .filter(|error| error.kind() != io::ErrorKind::NotFound)
             .map(|error| error.to_string())
-            .collect()
+            .collect_tree()
     }
 
     /// Whether a message is about a credential that could not be looked at.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_config::{ConfigSource, DEFAULT_PATH};
 
 /// The folders of system units, the one that overrides the others first.
@@ -27,7 +28,7 @@ impl Unit {
         let drop_ins =
             listed.flatten().filter(|file| file.extension().is_some_and(|ending| ending == "conf"));
         let by_name: BTreeMap<_, PathBuf> =
-            drop_ins.map(|file| (file.file_name().map(ToOwned::to_owned), file)).collect();
+            drop_ins.map(|file| (file.file_name().map(ToOwned::to_owned), file)).collect_tree();
         let mut assignments = Vec::new();
         for bytes in [main].into_iter().chain(by_name.values().filter_map(|file| files.read(file).ok())) {
             let text = String::from_utf8_lossy(&bytes).replace("\\\n", " ");

@@ -12,6 +12,7 @@ use super::files::{PUBLIC, write};
 use super::folder::{DAY_MS, EARLIEST, Folder, GATEWAY_DAYS, date, gateway_validity};
 use crate::tls::Validity;
 use crate::tls::listed::Listed;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Now, Wall};
 
 /// A certificate is renewed so many days before its end, which is a month before that would be a problem.
@@ -83,7 +84,7 @@ impl Folder {
         issuers.retain(Listed::is_made_by_gatewayd);
         let own = listed.iter().filter(|one| issuers.iter().any(|issuer| one.is_issued_by(issuer)));
         let mut validities: Vec<_> = own.map(Listed::validity).collect();
-        validities.sort_by_key(|validity| validity.not_after);
+        validities.compact_sort_by_key(|validity| validity.not_after);
         let Some(first) = validities.first() else { return Ok(Renewal::NotOurs) };
         let Some(old) = validities.iter().find(|validity| is_renewal_due(**validity, now)) else {
             return Ok(Renewal::NotDue { until: first.not_after });

@@ -13,6 +13,7 @@ use super::folder::{Folder, GATEWAY_DAYS, gateway_validity, new_authority};
 use crate::cli::cell::some_of;
 use crate::tls::authority::{Authority, Key};
 use crate::tls::listed::{Device, Listed};
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Wall;
 use gatewayd_config::ConfigSource;
 
@@ -132,7 +133,7 @@ impl Folder {
         let mut trusted = self.certificates("ca.pem")?;
         trusted.retain(|one| !is_retired(one));
         // Release 0.4.0 takes the first certificate for the site's CA.
-        trusted.sort_by_key(|one| kept.iter().all(|new| new.certificate != *one));
+        trusted.compact_sort_by_key(|one| kept.iter().all(|new| new.certificate != *one));
         write(&self.0.join("ca.pem"), &trusted.iter().map(Listed::pem).collect::<String>(), PUBLIC, None)?;
         rewrite(&self.0.join("ca.key"), &kept.iter().map(Authority::key_pem).collect::<String>())?;
         let effect = if own.is_empty() {
@@ -172,7 +173,7 @@ impl Folder {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
         entries
             .filter_map(|entry| entry.file_name().to_str()?.strip_prefix("retired-")?.parse().ok())
-            .collect()
+            .collect_tree()
     }
 
     fn copy(&self, number: u32) -> Self {

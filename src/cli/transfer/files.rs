@@ -15,6 +15,7 @@ use crate::cli::backup::sync_parent;
 use crate::cli::named_files::normal;
 use crate::cli::service::Service;
 use crate::cli::setup::files::{Owner, create_folder, is_root, read, refusal, write};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_config::{ConfigSource, DEFAULT_PATH};
 
 const OWN_FOLDERS: [&str; 2] = ["gateway", "gateway.d"];
@@ -177,7 +178,8 @@ impl Location {
 
     /// Writes the entries of `new`, and removes those of `old` that it lacks.
     pub fn replace(&self, old: &[Entry], new: &[Entry]) -> Result<(), String> {
-        let kept: BTreeMap<_, _> = new.iter().map(|entry| (&entry.place, entry.content.is_some())).collect();
+        let kept: BTreeMap<_, _> =
+            new.iter().map(|entry| (&entry.place, entry.content.is_some())).collect_tree();
         for entry in old.iter().rev().filter(|entry| kept.get(&entry.place) != Some(&entry.content.is_some()))
         {
             let path = self.path_of(&entry.place);

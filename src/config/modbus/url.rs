@@ -1,8 +1,9 @@
 //! The URL of a bus, which says how it is reached and how its frames look.
 
 use std::fmt;
-use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
+
+use gatewayd_base::authority::Authority;
 
 pub(super) const FORMS: &str = "\"tcp://HOST:502\", \"rtu:/dev/ttyUSB0\" or \"rtu+tcp://HOST:PORT\"";
 
@@ -58,18 +59,9 @@ impl BusUrl {
 /// Reads `//HOST` or `//HOST:PORT`.
 fn host_and_port(text: &str) -> Result<(String, Option<u16>), String> {
     let malformed = || format!("is not {FORMS}");
-    let authority = text.strip_prefix("//").ok_or_else(malformed)?.trim_end_matches('/');
-    let (host, port) = match authority.rsplit_once(':') {
-        Some((host, port)) if !authority.ends_with(']') => {
-            (host, Some(port.parse().ok().filter(|port| *port > 0).ok_or_else(malformed)?))
-        }
-        _ => (authority, None),
-    };
-    let is_name = !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
-    let in_brackets = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-    match in_brackets {
-        Some(address) if address.parse::<Ipv6Addr>().is_ok() => Ok((address.to_owned(), port)),
-        None if is_name => Ok((host.to_owned(), port)),
+    let authority = Authority::split(text.strip_prefix("//").ok_or_else(malformed)?.trim_end_matches('/'));
+    match (authority.checked_host(), authority.port()) {
+        (Ok(host), Ok(port)) => Ok((host.to_owned(), port)),
         _ => Err(malformed()),
     }
 }

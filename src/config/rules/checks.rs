@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::topic::matches_text;
 use gatewayd_base::units::{DAY, show_duration};
 use gatewayd_ingest::route::{Filter, Path, Route, TimeFormat};
@@ -99,7 +100,7 @@ fn summary_route(name: &str, rule: &Rule) -> Route {
     let template = rule.output_topic();
     let written =
         rule.topics.iter().map(|filter| outputs(name, &template, &Topics::of(&filter.text)).filter());
-    let filters: BTreeSet<String> = written.collect();
+    let filters: BTreeSet<String> = written.collect_tree();
     Route {
         name: name.to_owned(),
         collection: name.to_owned(),
@@ -284,7 +285,8 @@ impl Check<'_> {
         }
         let made = self.made_tags();
         let named = inputs.iter().flat_map(|input| &input.0).flat_map(|level| &level.names);
-        let own: BTreeSet<&String> = named.chain(&made).chain(self.config.gateway.labels.keys()).collect();
+        let own: BTreeSet<&String> =
+            named.chain(&made).chain(self.config.gateway.labels.keys()).collect_tree();
         let known: Vec<&str> = PLACEHOLDERS.into_iter().chain(own.into_iter().map(String::as_str)).collect();
         if let Some(name) = self.rule.output_topic().names().find(|name| !known.contains(name)) {
             self.refuse("publish", unknown_placeholder(name, &known));
@@ -314,7 +316,7 @@ impl Check<'_> {
                 |name| input.0.iter().find(|level| has_name(level, name)).map(|level| level.text.clone());
             template.names().map(value).collect()
         };
-        let distinct: BTreeSet<_> = inputs.iter().map(values).collect();
+        let distinct: BTreeSet<_> = inputs.iter().map(values).collect_tree();
         if distinct.len() < inputs.len() || inputs.iter().any(|input| input.0.iter().any(is_open)) {
             let filters: Vec<String> = inputs.iter().map(Topics::filter).collect();
             let text = format!(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_ingest::route::{Filter, PayloadFormat, Route};
 
 use super::{Rule, RuleKind, Template};
@@ -97,7 +98,7 @@ pub fn relayed_topics(config: &Config, collection: &str) -> Vec<String> {
 /// Whether a rule passes readings on to a collection that a rule reads.
 #[must_use]
 pub fn feeds_rule(config: &Config, name: &str, rule: &Rule) -> bool {
-    let read: BTreeSet<&str> = config.rules.values().map(|reader| reader.collection.as_str()).collect();
+    let read: BTreeSet<&str> = config.rules.values().map(|reader| reader.collection.as_str()).collect_tree();
     read.into_iter().any(|collection| !relayed_by(config, name, rule, collection).is_empty())
 }
 
@@ -127,7 +128,7 @@ pub(super) fn inputs(config: &Config, rule: &Rule) -> Vec<Topics> {
         let wanted = rule.topics.iter().map(|filter| Topics::of(&filter.text));
         let shared = wanted.flat_map(|wanted| stored.iter().filter_map(move |one| wanted.intersection(one)));
         let mut shared: Vec<Topics> = shared.collect();
-        shared.sort_by_key(Topics::filter);
+        shared.compact_sort_by_key(Topics::filter);
         shared.dedup_by_key(|topics| topics.filter());
         shared
     };

@@ -1,8 +1,9 @@
 //! The URL of a far end, as a cloud portal shows it. It is never shown with its password.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
+use gatewayd_base::authority::Authority;
 use gatewayd_base::percent;
 
 use super::azure::{self, ConnectionString};
@@ -176,23 +177,8 @@ impl Url {
 }
 
 fn host_and_port(authority: &str) -> Result<(&str, Option<u16>), &'static str> {
-    let (host, port) = match authority.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((address, port)) if address.parse::<Ipv6Addr>().is_ok() => (address, port),
-        _ => {
-            let (host, port) = authority.split_at(authority.find(':').unwrap_or(authority.len()));
-            if host.is_empty()
-                || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
-            {
-                return Err("the host must be a name, an IPv4 address, or an IPv6 address in brackets");
-            }
-            (host, port)
-        }
-    };
-    if port.is_empty() {
-        return Ok((host, None));
-    }
-    let port = port.strip_prefix(':').and_then(|digits| digits.parse().ok()).filter(|port| *port != 0);
-    Ok((host, Some(port.ok_or("the port must be a number from 1 to 65535")?)))
+    let authority = Authority::split(authority);
+    Ok((authority.checked_host()?, authority.port()?))
 }
 
 fn unescaped(text: &str) -> Result<Vec<u8>, &'static str> {

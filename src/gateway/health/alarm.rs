@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::message::record::{Reader, put_bytes, put_integer};
 use gatewayd_base::message::{Assurance, Message};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, Envelope, LossReason, Source};
 use gatewayd_documents::Problem;
@@ -39,7 +40,7 @@ impl Alarm {
     /// The alarms that the last run has left raised.
     pub fn saved(broker: &Broker) -> BTreeMap<Id, Self> {
         let memos = broker.memos(FIRST_MEMO..=FIRST_MEMO + u64::from(u32::MAX));
-        memos.filter_map(|(number, content)| Self::of_memo(number, content)).collect()
+        memos.filter_map(|(number, content)| Self::of_memo(number, content)).collect_tree()
     }
 
     fn of_memo(number: u64, content: &[u8]) -> Option<(Id, Self)> {

@@ -9,6 +9,7 @@ mod collections;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_base::topic::TopicName;
 use gatewayd_broker::Broker;
@@ -140,7 +141,7 @@ impl Health {
                 && !(is_settling && waits_for_clock(&problem.name))
                 && !self.is_being_edited(now.mono, &id)
             {
-                let taken: BTreeSet<_> = self.alarms.values().map(|alarm| alarm.index).collect();
+                let taken: BTreeSet<_> = self.alarms.values().map(|alarm| alarm.index).collect_tree();
                 let index = (0..u32::MAX).find(|index| !taken.contains(index)).unwrap_or_default();
                 self.alarms.insert(id, Alarm::raise(now, broker, index, topic, problem));
             }
@@ -198,7 +199,8 @@ impl Gateway {
         let problems = self.view().problems(now);
         let notices = self.insight.health.follow(now.mono, &problems);
         let rules = self.rules().status(now).into_iter();
-        let unproven = rules.filter(|rule| rule.readings == rule.unreadable).map(|rule| rule.name).collect();
+        let unproven =
+            rules.filter(|rule| rule.readings == rule.unreadable).map(|rule| rule.name).collect_tree();
         self.insight.health.publish(now, &mut self.broker, &problems, &unproven);
         self.drain(now);
         notices

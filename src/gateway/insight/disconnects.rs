@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use gatewayd_auth::Denied;
 use gatewayd_base::interface::Interface;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::Broker;
 use gatewayd_documents::{Disconnect, Page, Selection};
@@ -163,7 +164,7 @@ impl View<'_> {
                 && selection.matches(&[name, ending.user.as_deref().unwrap_or_default(), &ending.peer])
         });
         let mut endings: Vec<_> = endings.collect();
-        endings.sort_unstable_by_key(|(_, ending)| Reverse(ending.number));
+        endings.compact_sort_by_key(|(_, ending)| Reverse(ending.number));
         selection.page(&endings, |(client, ending)| ending.document(client))
     }
 }

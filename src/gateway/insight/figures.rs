@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use gatewayd_auth::Denials;
 use gatewayd_base::interface::ByInterface;
 use gatewayd_base::invariant::Sure;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::{BrokerStatus, QueueKind, QueueStatus, RecoverySummary, Traffic};
 use gatewayd_store::batch::Persisted;
@@ -159,7 +160,7 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn certificates(&self) -> BTreeMap<&'a str, &'a CertificateFacts> {
         let shown = self.insight.facts.listeners.iter().filter_map(|listener| listener.certificate.as_ref());
-        shown.map(|certificate| (certificate.name.as_str(), certificate)).collect()
+        shown.map(|certificate| (certificate.name.as_str(), certificate)).collect_tree()
     }
 
     /// All figures.

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{Broker, LossReason, LossReceipt};
 
@@ -61,7 +62,7 @@ impl LossWatch {
         self.seen = receipts
             .iter()
             .map(|receipt| ((receipt.queue.clone(), receipt.reason), unasked(receipt)))
-            .collect();
+            .collect_tree();
     }
 
     fn unseen(&self, receipt: &LossReceipt) -> u64 {
@@ -110,7 +111,7 @@ impl<'a> View<'a> {
         receipts
             .filter(|receipt| receipt.unacknowledged > 0 && is_recent(receipt))
             .map(|receipt| &*receipt.queue)
-            .collect()
+            .collect_tree()
     }
 
     /// Lost messages that no operator has acknowledged.

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::ops::ControlFlow;
 
 use gatewayd_auth::Denied;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::is_invisible;
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::NearMiss;
@@ -108,7 +109,7 @@ impl Listing<Vec<NearMiss>> {
                     })
                 }));
             }
-            found.sort_by_key(|miss| Reverse(miss.last_at_ms));
+            found.compact_sort_by_key(|miss| Reverse(miss.last_at_ms));
             found.truncate(SHOWN_MAX);
             if walked.is_break() {
                 ControlFlow::Break(std::mem::take(&mut found))

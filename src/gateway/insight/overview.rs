@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_documents::{Overview, TrafficPeriod};
 
@@ -90,11 +91,13 @@ impl View<'_> {
             sent: self.broker.traffic().sent.total(),
             lost: broker.counters.lost,
             flash_bytes: self.insight.store.bytes_written,
-            collections: collections.map(|queue| (queue.name.into(), u64::from(queue.entered))).collect(),
+            collections: collections
+                .map(|queue| (queue.name.into(), u64::from(queue.entered)))
+                .collect_tree(),
             connections: self.connections.len() as u64,
             waiting: broker.waiting,
             spooled: uplinks.iter().map(|uplink| uplink.waiting_messages).sum(),
-            uplinks: uplinks.into_iter().map(|uplink| (uplink.name, uplink.confirmed)).collect(),
+            uplinks: uplinks.into_iter().map(|uplink| (uplink.name, uplink.confirmed)).collect_tree(),
             ..TrafficPeriod::default()
         }
     }
@@ -127,7 +130,7 @@ fn increases(before: &BTreeMap<String, u64>, now: &BTreeMap<String, u64>) -> BTr
         let growth = increase(before.get(name).map_or(0, |before| *before as u32), *count as u32);
         (growth > 0).then(|| (name.clone(), u64::from(growth)))
     });
-    grown.collect()
+    grown.collect_tree()
 }
 
 /// Adds traffic to a minute. One minute before the last hour stays, to tell how that hour began.

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReason, LossReceipt, Overflow, QueueKind, QueueStatus, RETAINED_RECEIPT};
 use gatewayd_documents::Problem;
@@ -29,7 +30,7 @@ impl View<'_> {
         for problem in &mut problems {
             problem.since_ms = self.insight.health.since(now, problem).unwrap_or(now.wall).0;
         }
-        problems.sort_by_key(|problem| !problem.critical);
+        problems.compact_sort_by_key(|problem| !problem.critical);
         problems
     }
 
@@ -114,7 +115,9 @@ impl View<'_> {
         let dropping = self.dropping_queues(now);
         let mut receipts: Vec<_> =
             self.broker.loss_receipts().filter(|receipt| receipt.unacknowledged > 0).collect();
-        receipts.sort_by_key(|receipt| Reverse((dropping.contains(&*receipt.queue), receipt.unacknowledged)));
+        receipts.compact_sort_by_key(|receipt| {
+            Reverse((dropping.contains(&*receipt.queue), receipt.unacknowledged))
+        });
         let problems = receipts.iter().map(|receipt| {
             let queue = &*receipt.queue;
             let count = receipt.unacknowledged;

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{TopicFilter, TopicName, matches};
 use gatewayd_broker::{QueueIndex, QueueKind, SubscribeOptions};
@@ -33,13 +34,11 @@ impl View<'_> {
         });
         let mut views: Vec<_> = views.collect();
         match order {
-            Some("offline") => {
-                views.sort_unstable_by_key(|view| (Reverse(view.away), view.client_identifier))
-            }
+            Some("offline") => views.compact_sort_by_key(|view| (Reverse(view.away), view.client_identifier)),
             Some("waiting") => {
-                views.sort_unstable_by_key(|view| (Reverse(view.messages), view.client_identifier));
+                views.compact_sort_by_key(|view| (Reverse(view.messages), view.client_identifier));
             }
-            _ => views.sort_unstable_by_key(|view| view.client_identifier),
+            _ => views.compact_sort_by_key(|view| view.client_identifier),
         }
         let Page { rows, total } = selection.page(&views, |view| view.index);
         Page { rows: rows.into_iter().filter_map(|index| self.session_document(now, index)).collect(), total }
@@ -97,7 +96,7 @@ impl Listing<Page<Subscription>> {
         let names = gateway.broker.session_views(now).map(|view| view.client_identifier);
         let mut clients: Vec<Box<str>> =
             names.filter(|name| client.is_none_or(|client| client == *name)).map(Into::into).collect();
-        clients.sort_unstable_by(|a, b| b.cmp(a));
+        clients.compact_sort_by(|a, b| b.cmp(a));
         let mut pager = selection.pager();
         let mut after: Option<String> = None;
         Ok(Self::reading(move |View { broker, .. }, _| {

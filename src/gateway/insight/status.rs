@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use gatewayd_auth::Denied;
 use gatewayd_base::interface::{ByInterface, Interface};
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Now;
 use gatewayd_broker::{LossReceipt, Overflow, QueueKind, QueueStatus, Traffic};
 use gatewayd_documents::{self as documents, Page, Selection};
@@ -108,10 +109,11 @@ impl View<'_> {
         let queues = self.broker.queue_status().filter(is_of_kind);
         let mut queues: Vec<_> = queues.filter(|queue| selection.matches(&[&queue.name])).collect();
         match order {
-            Some("name") => queues.sort_by(|a, b| a.name.cmp(&b.name)),
-            Some("oldest") => queues.sort_by_key(|queue| Reverse(age_ms(queue, now))),
-            Some("rate") => queues
-                .sort_by_cached_key(|queue| self.insight.samples.activity.of_queue(queue).busiest_first()),
+            Some("name") => queues.compact_sort_by(|a, b| a.name.cmp(&b.name)),
+            Some("oldest") => queues.compact_sort_by_key(|queue| Reverse(age_ms(queue, now))),
+            Some("rate") => queues.compact_sort_by_cached_key(|queue| {
+                self.insight.samples.activity.of_queue(queue).busiest_first()
+            }),
             _ => sort_by_fill(&mut queues),
         }
         selection.page(&queues, self.queue_documents(now))
@@ -147,10 +149,11 @@ impl View<'_> {
             ])
         });
         match order {
-            Some("name") => clients.sort_by_key(|(.., identity)| identity.client_identifier),
-            Some("newest") => clients.sort_by_key(|(_, endpoint, _)| Reverse(endpoint.since)),
-            Some("rate") => clients
-                .sort_by_cached_key(|(id, ..)| self.insight.samples.activity.of_client(*id).busiest_first()),
+            Some("name") => clients.compact_sort_by_key(|(.., identity)| identity.client_identifier),
+            Some("newest") => clients.compact_sort_by_key(|(_, endpoint, _)| Reverse(endpoint.since)),
+            Some("rate") => clients.compact_sort_by_cached_key(|(id, ..)| {
+                self.insight.samples.activity.of_client(*id).busiest_first()
+            }),
             _ => {}
         }
         selection.page(&clients, |(id, endpoint, identity)| {
@@ -203,7 +206,7 @@ fn is_regular(queue: &QueueStatus) -> bool {
 }
 
 pub(super) fn sort_by_fill(queues: &mut [QueueStatus]) {
-    queues.sort_by(|a, b| {
+    queues.compact_sort_by(|a, b| {
         fill(b).total_cmp(&fill(a)).then_with(|| b.bytes.cmp(&a.bytes)).then_with(|| a.name.cmp(&b.name))
     });
 }
@@ -274,11 +277,11 @@ fn traffic_document(figures: &Figures<'_>) -> documents::Traffic {
 
 fn by_protocol(counts: &ByInterface, is_listed: fn(Interface) -> bool) -> BTreeMap<String, u64> {
     let listed = Interface::ALL.into_iter().filter(|interface| is_listed(*interface));
-    listed.map(|interface| (interface.name().to_owned(), counts[interface])).collect()
+    listed.map(|interface| (interface.name().to_owned(), counts[interface])).collect_tree()
 }
 
 fn denied_document(figures: &Figures<'_>) -> BTreeMap<String, u64> {
-    Denied::ALL.iter().map(|denied| (denied.name().to_owned(), figures.denials.count(*denied))).collect()
+    Denied::ALL.iter().map(|denied| (denied.name().to_owned(), figures.denials.count(*denied))).collect_tree()
 }
 
 fn flash_document(figures: &Figures<'_>) -> documents::Flash {

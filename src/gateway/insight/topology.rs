@@ -3,6 +3,7 @@
 use std::ops::{Bound, ControlFlow};
 
 use gatewayd_base::message::{Value, swap_separators};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_broker::{BindingView, ExchangeView, HeaderMatch, Target};
 use gatewayd_documents::{Binding, Exchange, Page, Selection};
 
@@ -16,7 +17,7 @@ impl View<'_> {
     pub fn exchanges(&self, selection: &Selection) -> Page<Exchange> {
         let mut views: Vec<_> =
             self.broker.all_exchanges().filter(|view| selection.matches(&[view.name])).collect();
-        views.sort_unstable_by_key(|view| view.name);
+        views.compact_sort_by_key(|view| view.name);
         selection.page(&views, exchange_document)
     }
 }
@@ -34,7 +35,7 @@ impl Listing<Page<Binding>> {
         let names = gateway.broker.all_exchanges().map(|view| view.name);
         let is_wanted = |name: &&str| !name.is_empty() && exchange.is_none_or(|wanted| wanted == *name);
         let mut sources: Vec<Box<str>> = names.filter(is_wanted).map(Into::into).collect();
-        sources.sort_unstable_by(|a, b| b.cmp(a));
+        sources.compact_sort_by(|a, b| b.cmp(a));
         let queue = queue.map(str::to_owned);
         let mut pager = selection.pager();
         let mut start = Bound::Unbounded;

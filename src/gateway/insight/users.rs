@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 use gatewayd_auth::Role;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Page, Selection, User};
 
 use super::listing::{Listing, STEP_ROWS};
@@ -19,7 +20,8 @@ impl Listing<Page<User>> {
         default_role: Option<Role>,
         selection: Selection,
     ) -> Self {
-        let mut connections: BTreeMap<String, usize> = roles.keys().map(|name| (name.clone(), 0)).collect();
+        let mut connections: BTreeMap<String, usize> =
+            roles.keys().map(|name| (name.clone(), 0)).collect_tree();
         let joined = gateway.connections.joined();
         for name in joined.filter_map(|(_, endpoint)| endpoint.protocol.identity().username) {
             *connections.entry(name.to_owned()).or_default() += 1;

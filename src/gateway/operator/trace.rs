@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use gatewayd_auth::{Identity, Shown};
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::{literal_beginning, matches_text};
 use gatewayd_broker::{QueueKind, QueueStatus};
@@ -55,10 +56,10 @@ impl Gateway {
                 topics.push(view.topic.to_owned());
             }
         });
-        let takers: BTreeSet<_> = topics.iter().flat_map(|topic| self.broker.takers(topic)).collect();
+        let takers: BTreeSet<_> = topics.iter().flat_map(|topic| self.broker.takers(topic)).collect_tree();
         let mut takers: Vec<_> =
             takers.into_iter().filter_map(|index| self.broker.status_of_queue(index)).collect();
-        takers.sort_by_key(|taker| (taker.kind != QueueKind::Collection, Reverse(taker.messages)));
+        takers.compact_sort_by_key(|taker| (taker.kind != QueueKind::Collection, Reverse(taker.messages)));
         takers.truncate(TAKERS_MAX);
         takers
     }

@@ -6,6 +6,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_broker::Broker;
 use gatewayd_config::{DeclaredCaption, SiteConfig};
 use gatewayd_documents::{Caption, Document, FieldCaption};
@@ -76,14 +77,14 @@ impl Service for CaptionService {
             let caption: Caption = serde_json::from_slice(content).ok()?;
             Some((key_of(&caption.topic, &caption.tags), (memo, Arc::new(caption))))
         });
-        Self { stored: stored.collect(), ..Self::default() }
+        Self { stored: stored.collect_tree(), ..Self::default() }
     }
 
     fn configure(&mut self, _: &mut ServiceContext<'_>, SiteSettings { config, .. }: SiteSettings<'_>) {
         self.declared = config.captions.iter().map(|(_, declared)| Arc::new(caption_of(declared))).collect();
         self.implied = implied_by(config);
         let keeping = config.rules.iter().filter(|(_, rule)| rule.keep.is_some());
-        self.summaries = keeping.map(|(name, _)| name.clone()).collect();
+        self.summaries = keeping.map(|(name, _)| name.clone()).collect_tree();
     }
 }
 
@@ -245,6 +246,6 @@ fn with_units<'u>(units: impl Iterator<Item = (&'u str, &'u str)>) -> Option<Arc
     let fields = units.map(|(name, unit)| {
         (field_key(name), FieldCaption { unit: unit_sign(unit), ..FieldCaption::default() })
     });
-    let caption = Caption { fields: fields.collect(), ..Caption::default() };
+    let caption = Caption { fields: fields.collect_tree(), ..Caption::default() };
     (!caption.fields.is_empty()).then(|| Arc::new(caption))
 }

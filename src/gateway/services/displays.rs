@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Display, Document};
 use sha2::{Digest, Sha256};
 
@@ -57,7 +58,7 @@ pub struct Displays {
 impl Service for Displays {
     fn new(setup: &mut Setup<'_>) -> Self {
         let kept = setup.broker.memos(MEMOS).filter_map(|(memo, content)| Kept::read(memo, content));
-        Self { by_name: kept.map(|kept| (kept.choice.display.name.clone(), kept)).collect() }
+        Self { by_name: kept.map(|kept| (kept.choice.display.name.clone(), kept)).collect_tree() }
     }
 }
 

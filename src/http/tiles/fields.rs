@@ -1,5 +1,6 @@
 //! The values of a tile: which field is the main one without any caption, and which unit a field has.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_documents::{ChosenTile, EarlierSeries, Tile, TileAlarm, TileValue, WallTile};
 use gatewayd_series::captions::{DEFAULT_FIELD, SeriesCaption, field_in_query, field_key, unit_sign};
 use gatewayd_series::{Allowed, Value};
@@ -98,7 +99,7 @@ pub(super) fn ranked_keys(entry: &Entry, recent: &Recent) -> Vec<String> {
             ranked.push(((!is_chosen, class == 4, *time_ms < recent_from_ms, class, at), key.as_str()));
         }
     }
-    ranked.sort_unstable();
+    ranked.compact_sort();
     ranked.into_iter().take(LISTED_MAX).map(|(_, key)| key.to_owned()).collect()
 }
 

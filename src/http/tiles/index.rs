@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_series::captions::{Captions, SeriesCaption};
 use gatewayd_series::{Allowed, Extent, LastFields, Member, Origin, Query, QueryError, Source, sparkplug};
 use sha2::{Digest, Sha256};
@@ -110,7 +111,7 @@ impl Entry {
 
     #[must_use]
     pub fn tags(&self) -> BTreeMap<String, String> {
-        self.origin.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+        self.origin.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect_tree()
     }
 
     /// What tells it from all other series.
@@ -169,22 +170,22 @@ impl Index {
         let members = snapshot.iter().flat_map(|snapshot| snapshot.members());
         let mut entries: Vec<Entry> = members.filter_map(|member| Entry::of(member, terms)).collect();
         drop(snapshot);
-        entries.sort_by(|one, other| one.place().cmp(&other.place()));
+        entries.compact_sort_by(|one, other| one.place().cmp(&other.place()));
         give_titles(&mut entries);
         join_births(&mut entries);
         let mut entries: Vec<Arc<Entry>> =
             join_successions(entries, terms).into_iter().map(Arc::new).collect();
-        entries.sort_by_cached_key(|entry| {
+        entries.compact_sort_by_cached_key(|entry| {
             let group = entry.group();
             (group.is_empty(), natural_key(group), group.to_owned(), natural_key(&entry.title))
         });
         let mut by_place: Vec<usize> = (0..entries.len()).collect();
-        by_place.sort_by_key(|at| entries[*at].place());
+        by_place.compact_sort_by_key(|at| entries[*at].place());
         let mut by_awaited_data = by_place.clone();
         by_awaited_data.retain(|at| entries[*at].awaited_data.is_some());
-        by_awaited_data.sort_by_key(|at| entries[*at].places().last());
+        by_awaited_data.compact_sort_by_key(|at| entries[*at].places().last());
         let mut by_id = by_place.clone();
-        by_id.sort_unstable_by_key(|at| entries[*at].id.as_str());
+        by_id.compact_sort_by_key(|at| entries[*at].id.as_str());
         Ok(Self { entries, by_place, by_awaited_data, by_id })
     }
 
@@ -263,7 +264,7 @@ fn join_successions(entries: Vec<Entry>, terms: &IndexTerms) -> Vec<Entry> {
         }
     }
     for mut others in namesakes.into_values() {
-        others.sort_by_key(|entry| (entry.extent.last, entry.extent.first));
+        others.compact_sort_by_key(|entry| (entry.extent.last, entry.extent.first));
         if let Some(mut newest) = others.pop_if(|newest| newest.caption.has_own_name()) {
             newest.earlier = others.extract_if(.., |other| other.is_followed_by(&newest)).collect();
             let alarmed = terms.alarmed.get(&*newest.collection);

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{ChosenTile, Display, Selection, TileGroup, Tiles};
 use gatewayd_series::Allowed;
@@ -83,10 +84,10 @@ impl Listing {
         }
         match selection.order() {
             Some("attention") => {
-                selected.sort_by_key(|(entry, is_raised)| Reverse((*is_raised, entry.is_stale)))
+                selected.compact_sort_by_key(|(entry, is_raised)| Reverse((*is_raised, entry.is_stale)))
             }
-            Some("oldest") => selected.sort_by_key(|(entry, _)| entry.extent.last),
-            Some("newest") => selected.sort_by_key(|(entry, _)| Reverse(entry.extent.last)),
+            Some("oldest") => selected.compact_sort_by_key(|(entry, _)| entry.extent.last),
+            Some("newest") => selected.compact_sort_by_key(|(entry, _)| Reverse(entry.extent.last)),
             _ => {}
         }
         counts.total = selected.len();
@@ -124,7 +125,7 @@ pub fn wall_entries(
     display: &Display,
     allowed: Option<&Allowed>,
 ) -> Vec<(ChosenTile, Option<Arc<Entry>>)> {
-    let ids: BTreeSet<&str> = display.tiles.iter().map(|chosen| chosen.id.as_str()).collect();
+    let ids: BTreeSet<&str> = display.tiles.iter().map(|chosen| chosen.id.as_str()).collect_tree();
     let mut by_id = BTreeMap::new();
     let current = || index.entries.iter().filter(|entry| !entry.is_replaced);
     for entry in current() {
@@ -145,7 +146,7 @@ pub fn wall_entries(
     }
     let with_main = tiles.iter().filter(|(chosen, _)| chosen.field.is_none());
     let shown: BTreeSet<String> =
-        with_main.filter_map(|(_, entry)| Some(entry.as_ref()?.id.clone())).collect();
+        with_main.filter_map(|(_, entry)| Some(entry.as_ref()?.id.clone())).collect_tree();
     for group in &display.groups {
         let members = index.entries.iter().filter(|entry| entry.group() == group && !entry.is_hidden);
         let members = members.filter(|entry| !shown.contains(&entry.id) && entry.is_readable(allowed));

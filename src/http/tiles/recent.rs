@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_series::captions::field_key;
 use gatewayd_series::document::Payload;
@@ -177,7 +178,7 @@ impl Recent {
                 return false;
             }
             let Payload::Object(json) = Payload::of(item.payload) else { return false };
-            self.birth_units = sparkplug::units_in(json).collect();
+            self.birth_units = sparkplug::units_in(json).collect_tree();
             self.fields.note_beside(item, &self.searched);
             false
         })
@@ -255,13 +256,13 @@ pub fn refresh(
         .iter()
         .flat_map(|one| one.line_origins.iter().chain([&one.entry.origin]).chain(&one.entry.birth));
     let query =
-        Query { all_collections: true, origins: Some(origins.cloned().collect()), ..Query::default() };
+        Query { all_collections: true, origins: Some(origins.cloned().collect_tree()), ..Query::default() };
     let snapshot = source.snapshot(&query)?.ok_or(QueryError::Gone)?;
     let members: BTreeMap<(&str, &Origin), &Member> = snapshot
         .members()
         .iter()
         .filter_map(|member| Some(((member.collection(), member.origin()?), member)))
-        .collect();
+        .collect_tree();
     let mut scan = Scan::new(&snapshot, source);
     let mut line_readings = 0;
     for one in wanted {

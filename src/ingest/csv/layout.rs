@@ -8,6 +8,7 @@ use crate::faults::{COLUMN_NAMES, Faults, SKIPPED_LINE};
 use crate::number::Numeral;
 use crate::route::Decimal;
 use crate::time;
+use gatewayd_base::sort::CollectTree;
 
 /// The separators, of which the first wins a tie.
 const SEPARATORS: [char; 4] = [';', '\t', ',', '|'];
@@ -195,7 +196,7 @@ fn is_header(first: &Record<'_>, next: Option<&Record<'_>>, columns: &[String]) 
         let is_name = |cell: &str| !is_value(cell) || cell.parse::<u16>().is_ok();
         return !has_value(first) || (names_a_value && first.filled().all(is_name));
     }
-    let known: BTreeSet<String> = columns.iter().map(|name| name.to_lowercase()).collect();
+    let known: BTreeSet<String> = columns.iter().map(|name| name.to_lowercase()).collect_tree();
     first.filled().all(|cell| known.contains(&cell.to_lowercase())) || (names_a_value && !has_value(first))
 }
 
@@ -220,8 +221,9 @@ pub(super) fn names_by_header(
     columns: &[String],
     faults: &mut Faults,
 ) -> Vec<String> {
-    let known: BTreeMap<String, &String> = columns.iter().map(|name| (name.to_lowercase(), name)).collect();
-    let in_header: BTreeSet<String> = header.filled().map(str::to_lowercase).collect();
+    let known: BTreeMap<String, &String> =
+        columns.iter().map(|name| (name.to_lowercase(), name)).collect_tree();
+    let in_header: BTreeSet<String> = header.filled().map(str::to_lowercase).collect_tree();
     let cells = header.cells.iter().take(width);
     let name = |(at, cell): (usize, &str)| {
         let free = columns.get(at).filter(|name| !in_header.contains(&name.to_lowercase()));

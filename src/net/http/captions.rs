@@ -9,6 +9,7 @@ use super::state::HttpState;
 use super::tiles::{documents, only};
 use super::workers::once_kept;
 use crate::net::core::Core;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{Caption, CaptionSet, CaptionsRemoved};
@@ -102,7 +103,7 @@ impl Subject {
         let (_, tiles) = documents(state, &wanted, None).await?;
         let mut mains: Vec<String> =
             tiles.iter().filter_map(|tile| Some(field_key(&tile.main.as_ref()?.field))).collect();
-        mains.sort();
+        mains.compact_sort();
         mains.dedup();
         if named.is_none() && mains.len() > 1 && plant::is_about_field(call) {
             let why =

@@ -12,6 +12,7 @@ use super::response::ok;
 use super::workers::once_kept;
 use crate::net::core::Core;
 use crate::net::log::recent;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::{Cleared, SessionRemoved};
 use gatewayd_gateway::Listing;
 use gatewayd_http::Response;
@@ -84,7 +85,7 @@ pub(super) async fn answer(
                 let auth = core.guard().auth();
                 // Higher roles come first, and the last of a name is the one that stays.
                 let roles = listed_roles(&auth).rev().map(|(name, role)| (name.to_owned(), role));
-                Listing::users(&core.gateway(), roles.collect(), default_role(&auth), selection)
+                Listing::users(&core.gateway(), roles.collect_tree(), default_role(&auth), selection)
             };
             Response::page(&complete(core, listing).await)
         }

@@ -13,6 +13,7 @@ use super::state::HttpState;
 use super::workers::once_kept;
 use crate::net::core::Core;
 use crate::net::stores::rules::on_query_thread;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::{is_invisible, shortened};
 use gatewayd_base::time::Now;
 use gatewayd_base::topic::TopicFilter;
@@ -143,7 +144,7 @@ fn series_of(call: &Call) -> Result<SeriesFilter, ApiError> {
         return Err(ApiError::BadRequest("topic or tags are longer than those of any series".to_owned()));
     }
     let mut tags = tags.unwrap_or_default();
-    tags.sort();
+    tags.compact_sort();
     Ok(SeriesFilter { topics: topics.to_owned(), tags, is_exact: call.parameter("exact") == Some("true") })
 }
 

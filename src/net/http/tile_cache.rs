@@ -15,6 +15,7 @@ use tokio::task::spawn_local;
 use super::error::ApiError;
 use crate::net::core::Core;
 use crate::net::stores::rules::on_query_thread;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::time::Mono;
 use gatewayd_http::tiles::{self, Index, IndexTerms, Pace, Recent, Wanted};
 use gatewayd_series::Origin;
@@ -85,7 +86,7 @@ impl TileCache {
         let due: Vec<Wanted> = wanted.iter().filter(is_due).cloned().collect();
         if !due.is_empty() {
             let copy = |one: &Wanted| Some((one.entry.id.clone(), Recent::clone(&all.get(&one.entry.id)?.0)));
-            let mut known: BTreeMap<String, Recent> = due.iter().filter_map(copy).collect();
+            let mut known: BTreeMap<String, Recent> = due.iter().filter_map(copy).collect_tree();
             let read = on_query_thread(core, move |source| {
                 tiles::refresh(source, &due, &mut known, now).map(|()| known)
             });
@@ -102,7 +103,7 @@ impl TileCache {
         let found = found.collect();
         if all.len() > RECENT_MAX {
             let mut times: Vec<Mono> = all.values().map(|(_, used_at)| *used_at).collect();
-            times.sort_unstable();
+            times.compact_sort();
             let dropped_until = times[times.len() - RECENT_MAX - 1];
             all.retain(|_, (_, used_at)| *used_at > dropped_until);
             self.paces.borrow_mut().retain(|id, _| all.contains_key(id));

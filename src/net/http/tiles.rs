@@ -12,6 +12,7 @@ use super::rules::span_of;
 use super::state::HttpState;
 use super::{captions, displays};
 use crate::net::core::Core;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::topic;
 use gatewayd_documents::{Tile, TileAlarm, Tiles};
@@ -135,7 +136,7 @@ pub(super) fn alarmed(core: &Core, index: &Index) -> Alarmed {
 pub(super) fn gravest_alarms(core: &Core, wanted: &[Wanted]) -> Vec<Option<TileAlarm>> {
     let gateway = core.gateway();
     let mut open: BTreeMap<(&str, &Origin), Vec<OpenAlarm<'_>>> =
-        wanted.iter().flat_map(|one| one.entry.places()).map(|place| (place, Vec::new())).collect();
+        wanted.iter().flat_map(|one| one.entry.places()).map(|place| (place, Vec::new())).collect_tree();
     for alarm in gateway.rules().alarms_by_series() {
         open.entry((alarm.collection, alarm.origin)).and_modify(|alarms| alarms.push(alarm));
     }
@@ -178,7 +179,7 @@ pub(super) async fn complete_query(
         let mut found = index.find(tile, query.allowed.as_ref());
         found.retain(|entry| entry.collection == query.collection);
         let origins: BTreeSet<Origin> =
-            only(found, tile)?.succession(None).map(|one| one.origin.clone()).collect();
+            only(found, tile)?.succession(None).map(|one| one.origin.clone()).collect_tree();
         query.origins = Some(origins);
     }
     if !has_captions {

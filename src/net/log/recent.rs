@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::shortened;
 
 /// Warnings and errors are kept apart from the other lines, so that logins do not push them out.
@@ -26,6 +27,6 @@ pub(super) fn remember(is_serious: bool, line: &str) {
 pub(in crate::net) fn lines() -> Vec<String> {
     let recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
     let mut lines: Vec<_> = recent.iter().flatten().cloned().collect();
-    lines.sort_by(|a, b| a.split(' ').next().cmp(&b.split(' ').next()));
+    lines.compact_sort_by(|a, b| a.split(' ').next().cmp(&b.split(' ').next()));
     lines
 }

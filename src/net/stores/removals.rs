@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::net::client::Client;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_config::Config;
 use gatewayd_documents::Removals;
 use gatewayd_gateway::{collection_rules, default_limits, series_options};
@@ -48,7 +49,7 @@ impl ProposedLimits {
             };
             (name, collection)
         };
-        let collections = collection_rules(config).into_iter().map(proposed).collect();
+        let collections = collection_rules(config).into_iter().map(proposed).collect_tree();
         Self { series_bytes_max: config.storage.series_bytes_max, collections }
     }
 

@@ -17,6 +17,7 @@ use tokio_rustls::TlsConnector;
 
 use super::proxy::Proxy;
 use crate::tls::ClientCertificates;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Now, Wall, calendar};
 use gatewayd_config::uplink::{Uplink, Url};
 use gatewayd_config::{Config, Files, TlsFiles};
@@ -158,7 +159,7 @@ fn alternate_families(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let rank =
         |at: usize| addresses[..at].iter().filter(|other| other.is_ipv4() == addresses[at].is_ipv4()).count();
     let mut order: Vec<usize> = (0..addresses.len()).collect();
-    order.sort_by_key(|at| rank(*at));
+    order.compact_sort_by_key(|at| rank(*at));
     order.into_iter().map(|at| addresses[at]).collect()
 }
 

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use gatewayd_base::limits::SHARED_ADDRESS_BYTES_MAX;
 use gatewayd_base::message::{Value, swap_separators};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_broker::{
     BindingArguments, DeadLetter, ExchangeKind, ExchangeOptions, HashOn, HeaderMatch, QueueOptions,
     QueueSettings, ReadyOverflow,
@@ -340,7 +341,7 @@ pub(super) fn in_order(arguments: FieldTable<'_>) -> Bytes {
     let Some(mut entries) = arguments.iter().map(named).collect::<Option<Vec<_>>>() else {
         return as_it_came();
     };
-    entries.sort_by(|(a, _), (b, _)| a.cmp(b));
+    entries.compact_sort_by(|(a, _), (b, _)| a.cmp(b));
     let mut ordered = FieldTableBuilder::new();
     for (name, value) in entries {
         if ordered.push(&name, value).is_err() {

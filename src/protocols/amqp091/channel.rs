@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{CreditPool, QueueIndex, Settlement};
 
@@ -140,7 +141,7 @@ impl Channel {
         let settled = self.transaction.take().into_iter().flat_map(|transaction| transaction.settled);
         let mut back: Vec<_> = settled.flat_map(|settling| settling.deliveries).collect();
         back.extend(std::mem::take(&mut self.unsettled));
-        back.sort_by_key(|unsettled| unsettled.tag);
+        back.compact_sort_by_key(|unsettled| unsettled.tag);
         let auto_delete = |queue: QueueIndex, context: &Context<'_>| {
             context.broker.queue_facts(queue).is_some_and(|facts| facts.options.auto_delete)
         };

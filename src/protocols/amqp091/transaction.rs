@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::limits::STEP_WORK;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_broker::Gate;
 
 use super::channel::Channel;
@@ -54,7 +55,7 @@ impl Channel {
                 for settling in self.take_transaction()?.settled {
                     self.unsettled.extend(settling.deliveries);
                 }
-                self.unsettled.make_contiguous().sort_by_key(|unsettled| unsettled.tag);
+                self.unsettled.make_contiguous().compact_sort_by_key(|unsettled| unsettled.tag);
                 transport.send(self.number, &tx::RollbackOk {});
                 Ok(())
             }

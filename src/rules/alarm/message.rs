@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::{replace_controls, shortened};
 use gatewayd_base::units::show_duration;
 use gatewayd_documents::Alarm;
@@ -119,7 +120,11 @@ impl Watch {
         Alarm {
             rule: rule.to_owned(),
             topic: origin.topic.to_string(),
-            tags: origin.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            tags: origin
+                .tags
+                .iter()
+                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .collect_tree(),
             state: self.change.state.name().to_owned(),
             was: self.change.was.name().to_owned(),
             since_ms: self.change.since_ms,
@@ -176,7 +181,7 @@ pub(super) fn shown(plan: &Plan, item: &Item<'_>) -> String {
         let conditions = [&plan.settings.raise, &plan.settings.clear].into_iter().flatten();
         let fields = conditions.flat_map(|condition| condition.value.field_refs());
         let values: BTreeMap<_, _> =
-            fields.map(|field| (field.to_string(), field.value(item).json())).collect();
+            fields.map(|field| (field.to_string(), field.value(item).json())).collect_tree();
         let mut object = Object::default();
         let mut bytes = 0;
         for (name, json) in values {

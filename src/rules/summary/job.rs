@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_config::rules::{SUMMARY_REVISION, SUMMARY_TAGS, SUMMARY_TIME};
 use gatewayd_documents::json::Object;
 use gatewayd_series::{
@@ -102,7 +103,7 @@ impl SummaryJob {
             ..Query::default()
         };
         if let Scope::Revision(spans, _) = &self.scope {
-            query.origins = Some(spans.keys().cloned().collect());
+            query.origins = Some(spans.keys().cloned().collect_tree());
         }
         let snapshot =
             source.snapshot(&query)?.ok_or_else(|| QueryError::NoCollection(query.collection.clone()))?;
@@ -115,7 +116,7 @@ impl SummaryJob {
         let members = snapshot.members().iter().filter_map(|member| Some((member.origin()?, member)));
         let mut members: Vec<_> =
             members.filter(|(origin, _)| self.plan.takes_topic(&origin.topic)).collect();
-        members.sort_unstable_by_key(|(origin, _)| *origin);
+        members.compact_sort_by_key(|(origin, _)| *origin);
         // Earlier windows lack what was removed for its age or for room. A summary of their rest would be wrong.
         let oldest_ms =
             snapshot.retention_ms(&settings.collection).map(|age_ms| self.now_ms.saturating_sub(age_ms));

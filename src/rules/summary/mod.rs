@@ -12,6 +12,7 @@ mod windows;
 use std::sync::Arc;
 
 use gatewayd_base::message::record::{Reader, put_integer};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_series::Item;
 
 use crate::memo::{put_option, put_origin, put_signed, read_option, read_origin, read_signed};
@@ -294,7 +295,7 @@ impl Summaries {
                 let spans = spans.filter(|(_, spans)| !spans.is_empty());
                 let spans = spans.map(|(origin, spans)| (origin.clone(), spans.clone()));
                 (
-                    Scope::Revision(spans.collect(), self.progress.next_ms.unwrap_or(i64::MIN)),
+                    Scope::Revision(spans.collect_tree(), self.progress.next_ms.unwrap_or(i64::MIN)),
                     self.progress.revision,
                 )
             }

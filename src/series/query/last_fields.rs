@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::shortened;
 
 use crate::query::snapshot::Member;
@@ -219,7 +220,7 @@ fn interval_ms(scan: &mut Scan<'_>, member: &Member, query: &Query) -> Result<Op
     })?;
     let span_ms =
         times_ms.first().zip(times_ms.last()).map(|(newest, oldest)| newest.saturating_sub(*oldest));
-    gaps_ms.sort_unstable();
+    gaps_ms.compact_sort();
     let usual_ms = gaps_ms.get(gaps_ms.len() * 9 / 10).copied().unwrap_or(GAP_MS_MIN);
     Ok((span_ms >= Some(LastFields::BURST_MS)).then_some(usual_ms))
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::Row;
@@ -222,7 +223,7 @@ impl SeriesStore {
             let retention_ms = self.rules(&name).retention_ms;
             (name, retention_ms)
         };
-        let collections = collections.into_iter().map(with_retention).collect();
+        let collections = collections.into_iter().map(with_retention).collect_tree();
         Ok(Some(Snapshot { file, members: self.members_from(query, offset), collections }))
     }
 

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gatewayd_base::message::record::{Reader, put_integer, put_optional, read_optional};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::calendar;
 use gatewayd_store::StoreError;
 
@@ -369,7 +370,7 @@ impl SeriesStore {
             let kept = kept.filter(|kept| *kept != configured && self.holds_readings(name));
             (name.into(), kept.unwrap_or(configured))
         };
-        self.registry.collections().map(of_collection).chain([(FILE.into(), file)]).collect()
+        self.registry.collections().map(of_collection).chain([(FILE.into(), file)]).collect_tree()
     }
 
     /// True when a collection, or the file, has readings on flash or on their way there.

@@ -6,6 +6,7 @@
 //! chunk is done, so a start after a power cut goes on where the last one stopped. A start migrates only a small
 //! file; a larger one follows after the flushes. Queries and flushes work on a file that is partly migrated.
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk;
@@ -113,7 +114,7 @@ impl SeriesStore {
                 Ok(true)
             })
         })?;
-        found.sort_by_key(|key| keys::read_chunk(key).map(|(_, start, _)| start));
+        found.compact_sort_by_key(|key| keys::read_chunk(key).map(|(_, start, _)| start));
         found.reverse();
         Ok(found)
     }

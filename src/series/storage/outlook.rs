@@ -6,6 +6,7 @@ use crate::storage::change::usable_bytes;
 use crate::storage::registry::{Extent, Series};
 use crate::storage::retention::{DAY_MS, HOUR_MS};
 use crate::storage::store::SeriesStore;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 
 /// A series that has been silent for this long does not count towards the rate.
 const SILENT_MS: i64 = 7 * DAY_MS;
@@ -60,7 +61,7 @@ impl SeriesStore {
                 _ => Outlook { holds_ms, limit },
             }
         };
-        growing.map(|(name, growth)| (*name, outlook(name, growth))).collect()
+        growing.map(|(name, growth)| (*name, outlook(name, growth))).collect_tree()
     }
 
     /// The rate of a series is its bytes over the time since its oldest reading.
@@ -108,7 +109,7 @@ fn as_if_packed(series: &Series) -> Extent {
 /// The bytes that one collection gets beside others with these demands. The largest collection loses when the
 /// file is full, so all that want more than an equal share end up with the same.
 fn share_bytes(mut file_bytes: u64, mut demands: Vec<u64>) -> u64 {
-    demands.sort_unstable();
+    demands.compact_sort();
     let mut sharers = demands.len() as u64 + 1;
     for demand in demands {
         file_bytes -= demand.min(file_bytes / sharers);

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use gatewayd_base::ids::RowKey;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_store::StoreError;
 
 use crate::encoding::chunk::{self, Chunk, READINGS_MAX, Row, Summary};
@@ -223,7 +224,7 @@ impl<'s> Change<'s> {
         let extent = self.extent(id);
         let of_stored = all.extract_if(.., |(row, _)| (1..extent.offset_end).contains(&row.revises));
         let mut revisions: BTreeMap<(i64, u64), Row> =
-            of_stored.map(|(row, _)| ((row.time, row.revises), row)).collect();
+            of_stored.map(|(row, _)| ((row.time, row.revises), row)).collect_tree();
         let first_with = |time: i64| keys::chunk(id, time.saturating_sub(extent.span_max), 0).to_vec();
         let mut from = first_with(revisions.keys().next().map_or(i64::MAX, |(time, _)| *time));
         while let Some((key, bytes)) = first_entry(rows, &from, &keys::chunk(id, i64::MAX, u16::MAX))?

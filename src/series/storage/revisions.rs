@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::json::Object;
 
 use crate::encoding::chunk::Row;
@@ -92,7 +93,7 @@ fn overlaid(earlier: &[u8], later: Bytes) -> Bytes {
     else {
         return later;
     };
-    let mut all: BTreeMap<String, &str> = members(text).into_iter().flatten().collect();
+    let mut all: BTreeMap<String, &str> = members(text).into_iter().flatten().collect_tree();
     let own = all.len();
     for (name, value) in members(earlier).into_iter().flatten() {
         all.entry(name).or_insert(value);

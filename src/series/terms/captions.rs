@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_base::text::{is_invisible, replace_controls, shortened};
 use gatewayd_base::topic::matches_text;
 use gatewayd_documents::{Caption, FieldCaption};
@@ -195,7 +196,7 @@ impl Captions {
         let patterns = self.patterns.iter().filter(|(filter, _)| matches_text(filter, &origin.topic));
         let covering = exact.chain(patterns.map(|(_, ranked)| ranked));
         let mut covering: Vec<&Ranked> = covering.filter(|one| has_tags(origin, &one.caption.tags)).collect();
-        covering.sort_by_key(|one| Reverse(one.rank));
+        covering.compact_sort_by_key(|one| Reverse(one.rank));
         let layers: Vec<Arc<Caption>> = covering.iter().map(|one| Arc::clone(&one.caption)).collect();
         let name = layers.iter().find_map(|caption| name_for(caption, origin));
         let group = layers.iter().find_map(|caption| Some(expand(caption.group.as_ref()?, caption, origin)));
@@ -246,7 +247,7 @@ impl SeriesCaption {
     pub fn add_sent_units(&mut self, units: impl Iterator<Item = (String, String)>) {
         let fields =
             units.map(|(key, unit)| (key, FieldCaption { unit: Some(unit), ..FieldCaption::default() }));
-        let fields: BTreeMap<_, _> = fields.collect();
+        let fields: BTreeMap<_, _> = fields.collect_tree();
         if !fields.is_empty() {
             self.layers.push(Arc::new(Caption { fields, ..Caption::default() }));
         }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use gatewayd_base::ids::ChunkNumber;
+use gatewayd_base::sort::{CollectTree, CompactSort};
 
 use super::chunk::{self, PART_BYTES_MAX, PartView};
 use crate::disk::{File, PAGE, PAGE_BYTES, read_with_retry};
@@ -71,7 +72,7 @@ impl Salvage {
     /// The chunks whose first part is in this file or in the other one.
     pub(super) fn sizes_with(&self, other: &Self) -> BTreeMap<ChunkNumber, ChunkSize> {
         let all: BTreeMap<_, _> =
-            other.parts.iter().chain(&self.parts).map(|(key, place)| (*key, place)).collect();
+            other.parts.iter().chain(&self.parts).map(|(key, place)| (*key, place)).collect_tree();
         let mut sizes = BTreeMap::new();
         for ((number, _), first) in all.iter().filter(|((_, index), _)| *index == 0) {
             let parts = all.range((*number, 0)..=(*number, u16::MAX));
@@ -90,7 +91,7 @@ impl Salvage {
     pub(super) fn places_of(&self, chunks: &BTreeMap<ChunkNumber, ChunkSize>) -> Vec<PartPlace> {
         let wanted = self.parts.iter().filter(|((number, _), _)| chunks.contains_key(number));
         let mut places: Vec<_> = wanted.map(|(_, place)| *place).collect();
-        places.sort_unstable_by_key(|place| place.offset);
+        places.compact_sort_by_key(|place| place.offset);
         places
     }
 

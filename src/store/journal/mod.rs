@@ -15,6 +15,7 @@ use std::io;
 use std::sync::Arc;
 
 use gatewayd_base::ids::BatchNumber;
+use gatewayd_base::sort::CollectTree;
 
 use super::counters::{Counted, Counters};
 use super::disk::{self, Disk, PAGE, PAGE_BYTES};
@@ -280,7 +281,7 @@ impl Scan {
     /// Numbers above `applied` of which there are pages but no complete record.
     pub(super) fn incomplete_above(&self, applied: BatchNumber) -> BTreeSet<BatchNumber> {
         let numbers = self.heads.values().map(|head| head.number);
-        numbers.filter(|number| *number > applied && !self.complete.contains_key(number)).collect()
+        numbers.filter(|number| *number > applied && !self.complete.contains_key(number)).collect_tree()
     }
 
     /// The highest number of which there is a page.

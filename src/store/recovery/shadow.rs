@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::disk::{Disk, File, PAGE, PAGE_BYTES};
+use gatewayd_base::sort::CollectTree;
 
 #[expect(
     clippy::disallowed_types,
@@ -47,7 +48,7 @@ impl Shadow {
     /// # Errors
     /// The folder cannot be listed.
     pub fn new(base: Arc<dyn Disk>, bytes_max: usize) -> io::Result<Self> {
-        let names = base.list()?.into_iter().map(|name| (name, None)).collect();
+        let names = base.list()?.into_iter().map(|name| (name, None)).collect_tree();
         let pages_left = Arc::new(AtomicUsize::new(bytes_max / PAGE_BYTES));
         Ok(Self { base, names: Lock::new(names), pages_left })
     }

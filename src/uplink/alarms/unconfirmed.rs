@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use gatewayd_base::message::Message;
 use gatewayd_base::message::record::{Reader, put_bytes, put_message, read_message};
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::{Broker, SpoolLane};
 
@@ -191,7 +192,7 @@ impl Unconfirmed {
             };
             let due = self.entries.iter().filter(|(_, entry)| is_due(entry));
             let mut due: Vec<(Key, Entry)> = due.map(|(key, entry)| (key.clone(), *entry)).collect();
-            due.sort_by_key(|(_, entry)| entry.rank);
+            due.compact_sort_by_key(|(_, entry)| entry.rank);
             let mut copies = 0;
             for (key, entry) in due {
                 if copies < COPIES_MAX {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
 use gatewayd_series::{KnownType, LineType};
@@ -93,7 +94,7 @@ pub(super) fn keep_types(now: Now, broker: &mut Broker, uplink: &str, far_end: &
         types.known.iter().map(|(name, known)| (name.clone(), (known.of.name().to_owned(), known.is_final)));
     let content = Content::Types {
         url_checksum: far_end.url_checksum,
-        fields: fields.collect(),
+        fields: fields.collect_tree(),
         trials: types.trials.clone(),
     };
     far_end.types_memo = replace(now, broker, far_end.types_memo, uplink, Some(content));

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_series::{KnownType, LineType, LineWriter, line_name};
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +37,7 @@ impl Types {
     pub fn note_confirmed(&mut self, serials: impl Iterator<Item = u64>) {
         let count = self.trials.len();
         if count > 0 {
-            let serials: BTreeSet<u64> = serials.collect();
+            let serials: BTreeSet<u64> = serials.collect_tree();
             self.trials.retain(|_, trial| !serials.contains(&trial.serial));
             self.is_changed |= self.trials.len() < count;
         }

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::time::{Mono, earliest};
 use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{QueueIndex, Settlement};
@@ -492,7 +493,7 @@ impl Sender {
     /// Stages all unfinished parcels, in the order in which their first messages were taken.
     fn stage_gathered(&mut self) {
         let mut parcels: Vec<_> = std::mem::take(&mut self.gathering).into_values().collect();
-        parcels.sort_by_key(|parcel| parcel.first().tag);
+        parcels.compact_sort_by_key(|parcel| parcel.first().tag);
         self.staged.extend(parcels);
         self.gather_until = None;
     }

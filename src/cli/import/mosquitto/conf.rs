@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::{excerpt, normalize};
 use gatewayd_config::ConfigSource;
 
@@ -227,7 +228,7 @@ impl Conf {
         let all = self.listeners.iter().chain(&self.bridges).chain([&self.global]);
         let mut lines: Vec<&Line> =
             all.flat_map(|options| &options.0).filter(|line| !line.is_mapped.get()).collect();
-        lines.sort_by_key(|line| line.order);
+        lines.compact_sort_by_key(|line| line.order);
         lines
     }
 }
@@ -236,7 +237,7 @@ impl Conf {
 fn included(folder: &Path, source: &dyn ConfigSource) -> io::Result<Vec<PathBuf>> {
     let mut files = source.list(folder)?;
     files.retain(|file| file.extension().is_some_and(|extension| extension == "conf"));
-    files.sort_by_cached_key(|file| {
+    files.compact_sort_by_cached_key(|file| {
         file.as_os_str()
             .as_encoded_bytes()
             .iter()

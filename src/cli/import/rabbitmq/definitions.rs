@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::normalize;
 
 pub(super) type Table = Map<String, Value>;
@@ -168,7 +169,7 @@ impl Definitions {
         names.extend(self.queues.iter().map(|queue| &queue.vhost));
         names.extend(self.exchanges.iter().map(|exchange| &exchange.vhost));
         names.extend(self.bindings.iter().map(|binding| &binding.vhost));
-        names.sort();
+        names.compact_sort();
         names.dedup();
         names.into_iter().cloned().collect()
     }

@@ -8,6 +8,7 @@ use regex::Regex;
 
 use super::definitions::{Binding, Definitions};
 use gatewayd_base::message::SHARED_EXCHANGE;
+use gatewayd_base::sort::CollectTree;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Node<'a> {
@@ -25,7 +26,7 @@ impl<'a> Ways<'a> {
             .iter()
             .filter(|binding| binding.vhost == vhost && binding.source != SHARED_EXCHANGE);
         let mut ways: BTreeSet<_> =
-            bindings.map(|binding| (Node::Exchange(&binding.source), destination(binding))).collect();
+            bindings.map(|binding| (Node::Exchange(&binding.source), destination(binding))).collect_tree();
         for exchange in definitions.exchanges.iter().filter(|exchange| exchange.vhost == vhost) {
             let alternate = exchange.arguments.get("alternate-exchange").and_then(|name| name.as_str());
             ways.extend(alternate.map(|name| (Node::Exchange(&exchange.name), Node::Exchange(name))));

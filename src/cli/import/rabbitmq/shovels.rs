@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::definitions::{Definitions, Parameter};
 use super::permissions::filter_of_binding;
 use crate::cli::import::draft::{Draft, SecretFile};
+use gatewayd_base::authority::Authority;
 use gatewayd_base::message::SHARED_EXCHANGE;
 use gatewayd_base::percent;
 use gatewayd_codec::websocket::is_loopback_host;
@@ -150,7 +151,7 @@ impl<'a> Uri<'a> {
 
     /// Whether it names a port that is not one of AMQP's own, as a tunnel on loopback does.
     fn has_other_port(&self) -> bool {
-        let port = self.host.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+        let port = Authority::split(self.host).port().unwrap_or_default();
         port.is_some_and(|port| !matches!(port, 5671 | 5672))
     }
 }

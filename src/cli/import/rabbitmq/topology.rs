@@ -8,6 +8,7 @@ use super::definitions::{Binding, Definitions, Exchange, Queue, Table};
 use super::permissions::BUILT_IN;
 use super::policies::Policies;
 use crate::cli::import::draft::Draft;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_config::form::quoted;
 use gatewayd_config::topology::{self, Argument, Arguments, show_arguments};
 use gatewayd_config::{Config, QueueBounds, key_path};
@@ -21,7 +22,8 @@ pub(super) fn convert(definitions: &Definitions, draft: &mut Draft) {
     let queues: Vec<_> = (definitions.queues.iter())
         .filter_map(|queue| Some((queue, taken("queue", &queue.name, arguments_of_queue(queue), draft)?)))
         .collect();
-    let sources: BTreeSet<_> = exchanges.iter().map(|exchange| &*exchange.name).chain(BUILT_IN).collect();
+    let sources: BTreeSet<_> =
+        exchanges.iter().map(|exchange| &*exchange.name).chain(BUILT_IN).collect_tree();
     let mut bindings: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for binding in definitions.bindings.iter().filter(|binding| !binding.source.is_empty()) {
         let name = format!("of {} to {}", binding.destination, binding.source);

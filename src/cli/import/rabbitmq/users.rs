@@ -8,6 +8,7 @@ use super::patterns::fits_a_line;
 use super::permissions::Grant;
 use crate::cli::import::draft::{Draft, SecretFile};
 use gatewayd_auth::{ITERATIONS_DEFAULT, SALT_BYTES, Users, hash_password};
+use gatewayd_base::sort::CollectTree;
 
 const GUEST: &str = "guest";
 
@@ -47,7 +48,7 @@ pub(super) fn convert(definitions: &Definitions, folder: &Path, draft: &mut Draf
         if !user.limits.is_empty() {
             draft.not_mapped(format!("the limits of user {name}"));
         }
-        let lines: BTreeSet<_> = own.iter().flat_map(|grant| grant.lines(definitions, draft)).collect();
+        let lines: BTreeSet<_> = own.iter().flat_map(|grant| grant.lines(definitions, draft)).collect_tree();
         rules += &format!("\nuser {name}\n");
         rules.extend(lines.iter().map(|line| format!("{line}\n")));
         taken.push(user);

@@ -8,6 +8,7 @@ use super::patterns::Patterns;
 use super::permissions::{BUILT_IN, Grant};
 use crate::cli::import::draft::Draft;
 use gatewayd_auth::DEFAULT_EXCHANGE;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::replace_controls;
 
 /// The most obstacles that a refusal lists.
@@ -61,7 +62,7 @@ fn objects(definitions: &Definitions) -> BTreeSet<(&str, &str, &str)> {
         let ends = [&*binding.source, &*binding.destination].into_iter();
         ends.filter(|name| BUILT_IN.contains(name)).map(|name| ("exchange", name, &*binding.vhost))
     });
-    queues.chain(exchanges).chain(bound).collect()
+    queues.chain(exchanges).chain(bound).collect_tree()
 }
 
 fn collisions(definitions: &Definitions) -> Vec<String> {

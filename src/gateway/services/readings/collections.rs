@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gatewayd_base::ids::{BatchNumber, RowKey};
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, CollectionPlan, Overflow, QueueBounds};
 use gatewayd_config::{Config, OnCorrupt};
@@ -53,7 +54,7 @@ pub(crate) fn keep_intervals(config: &Config) -> BTreeMap<Box<str>, Duration> {
 /// The collections with a route that may make a reading of each few bytes of a message.
 pub(crate) fn split_collections(config: &Config) -> BTreeSet<Box<str>> {
     let splits = |route: &&Route| route.each.is_some() || route.format != PayloadFormat::Json;
-    config.routes.iter().filter(splits).map(|route| route.collection.as_str().into()).collect()
+    config.routes.iter().filter(splits).map(|route| route.collection.as_str().into()).collect_tree()
 }
 
 /// How the series store is to be opened.
@@ -81,7 +82,7 @@ pub fn collection_rules(config: &Config) -> BTreeMap<Box<str>, Rules> {
         };
         (name.as_str().into(), rules)
     });
-    rules.collect()
+    rules.collect_tree()
 }
 
 /// The limits of collections that the configuration leaves to their defaults.

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gatewayd_base::message::Message;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::{self as broker, Broker, Delivery, QueueIndex, Ration, TraceStep};
 use gatewayd_documents::Problem;
@@ -150,11 +151,11 @@ impl Service for Readings {
     /// All readings in the broker's collections have come from the row log.
     fn new(Setup { now, policy, broker, .. }: &mut Setup<'_>) -> Self {
         let end = |index| broker.oldest_reading(index) + u64::from(broker.unsettled_readings(index).0);
-        let recovered = broker.collections().map(|(index, _)| (index, end(index))).collect();
+        let recovered = broker.collections().map(|(index, _)| (index, end(index))).collect_tree();
         let with_holes = broker.collections().filter(|(index, name)| {
             policy.keep_intervals.contains_key(*name) || broker.dropped_since_flush(*index)
         });
-        let renumbered = with_holes.map(|(index, _)| index).collect();
+        let renumbered = with_holes.map(|(index, _)| index).collect_tree();
         broker.consume_readings(*now, broker::Service::Collections);
         Self { recovered, renumbered, ..Self::default() }
     }
@@ -210,7 +211,7 @@ impl Service for Readings {
 impl Readings {
     /// Forgets the collections that are gone, since a new one may get the same index.
     pub(crate) fn retain(&mut self, broker: &Broker) {
-        let lives: BTreeSet<QueueIndex> = broker.collections().map(|(index, _)| index).collect();
+        let lives: BTreeSet<QueueIndex> = broker.collections().map(|(index, _)| index).collect_tree();
         self.names.retain(|index, _| lives.contains(index));
         self.due.retain(|index, _| lives.contains(index));
         self.keep_due.retain(|index, _| lives.contains(index));

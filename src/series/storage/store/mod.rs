@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use gatewayd_base::hash_map::{self, Map};
 use gatewayd_base::ids::RowKey;
+use gatewayd_base::sort::CollectTree;
 use gatewayd_store::{Disk, StoreError};
 
 use self::recovery::Integrity;
@@ -595,7 +596,7 @@ impl SeriesStore {
     #[must_use]
     pub fn collections(&self) -> BTreeSet<Box<str>> {
         let known = self.registry.collections().map(Into::into);
-        known.chain(self.limits.configured.keys().cloned()).collect()
+        known.chain(self.limits.configured.keys().cloned()).collect_tree()
     }
 
     /// The end of a collection's stream: all offsets so far are below it, and no future offset is.

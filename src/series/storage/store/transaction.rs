@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use gatewayd_base::sort::CollectTree;
 use gatewayd_store::StoreError;
 
 use crate::storage::change::{CHUNKS_MAX, Change, Outcome};
@@ -38,7 +39,7 @@ impl SeriesStore {
         };
         if self.has_unwritten_marks {
             change.outcome.marks =
-                self.offsets.iter().map(|(name, offsets)| (name.clone(), offsets.marks)).collect();
+                self.offsets.iter().map(|(name, offsets)| (name.clone(), offsets.marks)).collect_tree();
         }
         let tracks_keys = self.copying.is_some();
         let written = file.write(number, tracks_keys, |rows| {
