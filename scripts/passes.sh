@@ -15,7 +15,7 @@ passes=.passes
 product_sources=(src '*Cargo.toml' Cargo.lock .cargo 'rust-toolchain*' config systemd)
 build_variables='CARGO_PROFILE_(DIST|RELEASE)_.*'
 # A run counts with these values or higher ones.
-declare -A full_length=([SIM_SEEDS]=5000 [CRASH_ROUNDS]=200 [BOARD_CUTS]=3)
+declare -A full_length=([SEEDS]=5000 [CRASH_ROUNDS]=200 [BOARD_CUTS]=3)
 
 describe_check() { # NAME
     check=$1 sources=(scripts/passes.sh) pages=() tested=() made=() builds=() variables=

@@ -10,7 +10,10 @@ shipped=$PWD/dist/x86_64-unknown-linux-musl/gatewayd
 shipped_for_arm=$PWD/dist/aarch64-unknown-linux-musl/gatewayd
 
 run_part() {
-    local previous
+    local previous sim_seeds=${SEEDS:-${full_length[SEEDS]}}
+    # Every seeded test reads SEEDS, but only these are quick enough for thousands.
+    local long_tests=(fresh_seeds_hold redis_clients_get readers_see_no_gap readers_of_a_declared mutations::)
+    local -x SEEDS=
     case $1 in
         crates)
             step cargo deny check bans licenses sources
@@ -24,10 +27,11 @@ run_part() {
         wear) step cargo_test --test program -- --ignored ;;
         mistakes) step tests/mistakes ;;
         simulations)
-            SIM_SEEDS=${SIM_SEEDS:-${full_length[SIM_SEEDS]}} step cargo_test --profile sim --test sim
+            step cargo_test --profile sim --test sim -- "${long_tests[@]/#/--skip=}"
+            SEEDS=$sim_seeds step cargo_test --profile sim --test sim -- "${long_tests[@]}"
             PAGE_FLIPS=200 step cargo_test --test store redb_pages
             SITE_EFFORT_MAX=100000 SITE_DAYS=365 step cargo_test --profile sim --test site -- of_the_list a_year
-            SITE_EFFORT_MAX=100000 SITE_STORIES=300 step cargo_test --profile sim --test site fresh
+            SITE_EFFORT_MAX=100000 SEEDS=300 step cargo_test --profile sim --test site fresh
             ;;
         fuzz) step tests/fuzz/run ;;
         programs) step packaging/release ${again:+--again} ;;
@@ -54,7 +58,7 @@ describe_part() {
         crates | advisories) sources+=(deny.toml) ;;
         peers | activemq | clients | go)
             sources+=(bench examples tests/{interop,peers,program,protocol,support})
-            variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|UPDATE_GOLDEN|UPLINK_.*'
+            variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|UPLINK_.*'
             ;;
         wear)
             sources+=(bench tests/{program,support})
@@ -62,11 +66,11 @@ describe_part() {
             ;;
         mistakes)
             sources+=(bench examples tests)
-            variables='PYTEST_ADDOPTS|UPDATE_GOLDEN|(SIM|SITE|CRASH)_.*'
+            variables='PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|(SITE|CRASH)_.*'
             ;;
         simulations)
             sources+=(tests/{sim,site,store,support}) pages=(docs/guides/notify.md)
-            variables='UPDATE_GOLDEN|(SIM|SITE|UPLINK|MODBUS|CARGO_PROFILE_SIM)_.*'
+            variables='SEEDS?|UPDATE_GOLDEN|(SITE|UPLINK|CARGO_PROFILE_SIM)_.*'
             ;;
         fuzz) sources+=(tests/{fuzz,protocol,support}) variables='CARGO_PROFILE_FUZZ_.*' ;;
         programs)
@@ -74,7 +78,7 @@ describe_part() {
             made=(dist) variables=$build_variables
             ;;
         kills)
-            sources+=(bench tests/{crash.rs,program/support,support}) variables='CRASH_.*'
+            sources+=(bench tests/{crash.rs,program/support,support}) variables='SEED|CRASH_.*'
             tested=("${shipped#"$PWD/"}") builds=(target-x86_64-unknown-linux-musl)
             ;;
         package)
@@ -82,7 +86,7 @@ describe_part() {
             tested=("${shipped#"$PWD/"}" 'dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
             ;;
         board)
-            sources+=(board cross packaging tests/board) variables='BOARD_.*'
+            sources+=(board cross packaging tests/board) variables='SEED|BOARD_.*'
             tested=("${shipped#"$PWD/"}" "${shipped_for_arm#"$PWD/"}") builds=(target-{x86_64,aarch64}-unknown-linux-musl)
             ;;
     esac

@@ -2,7 +2,7 @@
 //! acknowledged message may be missing, the order of each publisher holds, QoS 2 comes once, no session is
 //! lost.
 //!
-//! `CRASH_ROUNDS=200` for a long run, `CRASH_SEED=n` for another one, `CRASH_SERVER=mosquitto` to hold
+//! `CRASH_ROUNDS=200` for a long run, `SEED=n` for another one, `CRASH_SERVER=mosquitto` to hold
 //! Debian's Mosquitto to the same ledger (its verdict is printed, not asserted).
 #![expect(
     clippy::disallowed_methods,
@@ -27,41 +27,39 @@ use daemon::{Daemon, PATIENCE, free_address};
 use gateway_bench::ledger::{Broker, Checker, LedgerPlan, Rounds, crash_rounds, read_file};
 use gateway_bench::process::Server;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, number};
 
 /// Room for everything that an offline session is owed between two drains.
 const ROOM: &str = "[queue.session]\nmessages_max = 100000\nbytes_max = \"32MiB\"\n";
 
 #[test]
 fn nothing_acknowledged_is_lost_over_kill_9() {
-    let number = |name: &str, default| {
-        std::env::var(name)
-            .map_or(default, |text| text.parse().expect("CRASH_ROUNDS and CRASH_SEED are numbers"))
-    };
-    let seed = number("CRASH_SEED", u64::from(std::process::id()));
-    let count =
-        u32::try_from(number("CRASH_ROUNDS", effort(3, 20))).expect("CRASH_ROUNDS is below four billion");
-    let rounds = Rounds { count, life_max: Duration::from_millis(500), stop_at_fault: true };
-    eprintln!("CRASH_SEED={seed} CRASH_ROUNDS={count}");
-    if std::env::var("CRASH_SERVER").as_deref() == Ok("mosquitto") {
-        return mosquitto(seed, Rounds { stop_at_fault: false, ..rounds });
-    }
-    let mut daemon = Daemon::new("crash", ROOM);
-    let file = daemon.folder().join("ledger");
-    let plan = LedgerPlan { file: Some(file.clone()), ..LedgerPlan::new(daemon.mqtt(), "crash", seed) };
-    let verdict = crash_rounds(plan, rounds, &mut daemon).unwrap();
-    eprintln!("{verdict}");
-    if !verdict.holds() || verdict.disconnected > 0 {
-        let kept = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("ledger-{seed}"));
-        fs::copy(&file, &kept).unwrap();
-        panic!("CRASH_SEED={seed}, the ledger is {}\n{verdict}", kept.display());
-    }
-    assert!(verdict.kills == u64::from(count) && verdict.acknowledged > 0, "{verdict}");
+    Seeds::one(u64::from(std::process::id())).run(|seed| {
+        let count = number("CRASH_ROUNDS").unwrap_or_else(|| effort(3, 20));
+        let count = u32::try_from(count).expect("CRASH_ROUNDS is below four billion");
+        let rounds = Rounds { count, life_max: Duration::from_millis(500), stop_at_fault: true };
+        eprintln!("SEED={seed} CRASH_ROUNDS={count}");
+        if std::env::var("CRASH_SERVER").as_deref() == Ok("mosquitto") {
+            return mosquitto(seed, Rounds { stop_at_fault: false, ..rounds });
+        }
+        let mut daemon = Daemon::new("crash", ROOM);
+        let file = daemon.folder().join("ledger");
+        let plan = LedgerPlan { file: Some(file.clone()), ..LedgerPlan::new(daemon.mqtt(), "crash", seed) };
+        let verdict = crash_rounds(plan, rounds, &mut daemon).unwrap();
+        eprintln!("{verdict}");
+        if !verdict.holds() || verdict.disconnected > 0 {
+            let kept = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("ledger-{seed}"));
+            fs::copy(&file, &kept).unwrap();
+            panic!("the ledger is {}\n{verdict}", kept.display());
+        }
+        assert!(verdict.kills == u64::from(count) && verdict.acknowledged > 0, "{verdict}");
 
-    // What was written down before each answer says the same.
-    let (header, records) = read_file(&file).unwrap();
-    let mut checker = Checker::new(&header);
-    records.iter().for_each(|record| checker.take(record));
-    assert_eq!(checker.verdict(), verdict);
+        // What was written down before each answer says the same.
+        let (header, records) = read_file(&file).unwrap();
+        let mut checker = Checker::new(&header);
+        records.iter().for_each(|record| checker.take(record));
+        assert_eq!(checker.verdict(), verdict);
+    });
 }
 
 /// Mosquitto under the same load, twice: as Debian ships it, and saving on every change.

@@ -3,7 +3,7 @@
 usage: emulated_board.py FOLDER virt|x86-64 [STEP...]
 
 FOLDER has the image and its update in good/, and an update for each overlay of updates/ in a folder of that name.
-Steps that are named go on with the card of an earlier run. BOARD_CUTS and BOARD_SEED choose the cuts.
+Steps that are named go on with the card of an earlier run. BOARD_CUTS and SEED choose the cuts.
 """
 
 import base64
@@ -77,8 +77,8 @@ def watchdogs_are_fed(board):
 
 
 def plugs_are_pulled(board):
-    seed = int(os.environ.get("BOARD_SEED", random.randrange(1 << 32)))
-    board.tell(f"BOARD_SEED={seed}")
+    seed = int(os.environ.get("SEED") or random.randrange(1 << 32))
+    board.tell(f"SEED={seed}")
     moments = random.Random(seed)
     screen_path = OUT / f"{NAME}.screen"
     for _ in range(int(os.environ.get("BOARD_CUTS", 3))):

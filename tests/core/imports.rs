@@ -14,6 +14,7 @@ use gatewayd_ingest::route::Route;
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 use gatewayd_test_support::setup::parse_config;
 
 /// How often each reading is there, by its time, its sensor and its payload.
@@ -117,7 +118,7 @@ fn send(world: &mut World, random: &mut Random, messages: &[(String, Vec<i64>)])
 #[test]
 fn what_an_import_has_confirmed_is_stored_once_through_power_cuts() {
     let mut cuts_within = 0;
-    for seed in 0..effort(4, 10) {
+    Seeds::new(0..effort(4, 10)).run(|seed| {
         let mut random = Random::new(seed);
         let route = if seed % 4 == 3 { "durability = '5s'" } else { "" };
         let series_max = if seed % 3 == 2 { 1 } else { 100 };
@@ -149,6 +150,6 @@ fn what_an_import_has_confirmed_is_stored_once_through_power_cuts() {
         }
         world.stop();
         assert_eq!(stored(&world), all, "seed {seed}");
-    }
-    assert!(cuts_within >= 4, "{cuts_within}");
+    });
+    assert!(is_replay() || cuts_within >= 4, "{cuts_within}");
 }

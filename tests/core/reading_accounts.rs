@@ -9,6 +9,7 @@ use gatewayd_config::Collection;
 use gatewayd_ingest::route::{Filter, Path, Route};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 const COLLECTIONS: u64 = 8;
 
@@ -103,7 +104,7 @@ fn a_flood_of_qos_0_loses_only_its_own_and_the_receipt_counts_them() {
 #[test]
 fn acknowledged_readings_are_stored_or_repeats_or_in_receipts() {
     let mut lost = 0;
-    for seed in 0..6 {
+    Seeds::new(0..6).run(|seed| {
         let mut world = world(seed);
         let mut random = Random::new(seed);
         let mut sent = 0;
@@ -133,6 +134,6 @@ fn acknowledged_readings_are_stored_or_repeats_or_in_receipts() {
         assert_eq!(stored(&world) + repeats + in_receipts(&world), sent, "seed {seed}");
         assert!(seed % 2 == 1 || in_receipts(&world) == 0, "seed {seed}");
         lost += in_receipts(&world);
-    }
-    assert!(lost > 0, "no failure lasted until a bound was passed");
+    });
+    assert!(is_replay() || lost > 0, "no failure lasted until a bound was passed");
 }

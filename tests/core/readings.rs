@@ -14,6 +14,7 @@ use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::{Fault, Random};
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 const SECOND: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -391,7 +392,7 @@ impl Plant {
 #[test]
 fn readings_are_there_once_whatever_is_cut() {
     let mut flushes = 0;
-    for seed in 0..effort(15, 40) {
+    Seeds::new(0..effort(15, 40)).run(|seed| {
         let mut plant = Plant::new(seed);
         for _ in 0..300 {
             match plant.random.below(20) {
@@ -417,8 +418,8 @@ fn readings_are_there_once_whatever_is_cut() {
         }
         plant.check();
         flushes += plant.world.workers.flushes;
-    }
-    assert!(flushes > 10, "{flushes}");
+    });
+    assert!(is_replay() || flushes > 10, "{flushes}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 """A mixed site forwards line protocol through kills: InfluxDB and VictoriaMetrics then hold what the gateway holds.
 
-FAR_SEED chooses the story, and FAR_STEPS its length.
+SEED chooses the story, and FAR_STEPS its length.
 """
 
 import contextlib
@@ -12,6 +12,7 @@ import subprocess
 import time
 
 from helpers.gateway import HOST, until, unused_ports
+from helpers.seeds import chosen_seed
 from test_influxdb import ask, call, influxd, is_same
 
 # Measurement and name of each field with numbers, and then of the others.
@@ -135,7 +136,7 @@ def samples_of_victoria_metrics(address):
 
 
 def test_influxdb_and_victoria_metrics_hold_what_the_gateway_holds(gateway):
-    seed, steps = int(os.environ.get("FAR_SEED", "1")), int(os.environ.get("FAR_STEPS", "160"))
+    seed, steps = chosen_seed(1), int(os.environ.get("FAR_STEPS", "160"))
     gateway.set("ingest.bare", topics="bare/+").set("ingest.each", topics="each/+", each="payload")
     gateway.set("ingest.json", topics="json/+room").set("ingest.timed", topics="timed/+", time="ts")
     gateway.set("ingest.plant", topics="spBv1.0/#", format="sparkplug-b")

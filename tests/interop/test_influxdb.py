@@ -15,6 +15,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from helpers.gateway import HOST, PORTS, ROOT, run, unused_ports
+from helpers.seeds import chosen_seed
 
 T0 = 1_764_000_000_000
 
@@ -217,7 +218,7 @@ def random_missing_tag_or_policy(dice):
 
 def test_influxdb_gives_the_same_answers(gateway):
     gateway.set("collection.d", retention="", series_max=4).set("collection.month", retention="30d").start()
-    dice, lines = random.Random(1), []
+    dice, lines = random.Random(chosen_seed(1)), []
     for second in dice.sample(range(600), 300):
         tags = "host=" + dice.choice("abc") + dice.choice(["", ",site=n/1"])
         fields = f'v={dice.uniform(-9, 30):.4f},s="{dice.choice(["on", "off", "idle"])}",b={dice.choice("tf")}'
@@ -291,7 +292,8 @@ def test_grafana_sees_numbers_text_and_booleans(gateway):
     for text in ["SELECT", "DROP DATABASE d", "SELECT v FROM m tz('Mars')", "SELECT " + "(" * 9000, "SELECT 1" + "+1" * 9000]:
         status, body = call("/query", urlencode({"q": text}))
         assert status == 400 and "error parsing query" in body, body
-    dice, words = random.Random(2), [*" ".join(STATEMENTS).split(), "9223372036854775807", "-15000w", "é"]
+    dice = random.Random(chosen_seed(2))
+    words = [*" ".join(STATEMENTS).split(), "9223372036854775807", "-15000w", "é"]
     for text in STATEMENTS * 10:
         changed = " ".join(dice.choice(words) if dice.random() < 0.1 else word for word in text.split())
         assert list(json.loads(call("/query", q=changed.replace(" m", " readings"))[1])) in (["results"], ["error"])

@@ -15,6 +15,7 @@ import redis
 from helpers.clients import Amqp, Mqtt
 from helpers.gateway import HOST, PATIENCE, PORTS, PROGRAMS, ROOT, run, same, tls, until, unused_ports
 from helpers.resp import Resp, conversation, encode, redis_server
+from helpers.seeds import chosen_seed
 
 
 @pytest.fixture
@@ -45,10 +46,10 @@ def comparable(frames, is_unordered):
 
 
 def test_a_seeded_conversation_has_the_bytes_of_redis_server(gateway, port):
-    """`REDIS_SEED` and `REDIS_STEPS` choose another."""
+    """`SEED` and `REDIS_STEPS` choose another."""
     gateway.start()
     other = unused_ports()["mqtt"]
-    seed, steps, messages = int(os.environ.get("REDIS_SEED", 1)), int(os.environ.get("REDIS_STEPS", 800)), 0
+    seed, steps, messages = chosen_seed(1), int(os.environ.get("REDIS_STEPS", 800)), 0
     with redis_server(other):
         pairs = [(Resp(port), Resp(other)) for _ in range(4)]
         for step, (sender, data, is_unordered) in enumerate(conversation(seed, steps, len(pairs))):

@@ -118,10 +118,10 @@ def test_a_change_during_the_run_does_not_count(repository, then):
 
 
 def test_a_shortened_run_does_not_count(repository):
-    for variables in [{"SIM_SEEDS": "10"}, {"SIM_SEEDS": "many"}, {"SIM_SEED": "17"}]:
-        assert "simulations not recorded SIM_SEED" in repository.tier("simulations", 3, **variables)
+    for variables in [{"SEEDS": "10"}, {"SEEDS": "many"}, {"SEED": "17"}]:
+        assert "simulations not recorded SEED" in repository.tier("simulations", 3, **variables)
     repository.tier("--status simulations", 1)
-    repository.tier("simulations", SIM_SEEDS="6000")
+    repository.tier("simulations", SEEDS="6000")
 
 
 def test_only_the_released_program_counts(repository):

@@ -1,6 +1,6 @@
 """A whole site at once, under a memory cap: nothing that was acknowledged is missing, and a bystander is served throughout.
 
-`SITE_SECONDS=3600 scripts/test interop -k whole_site -s` is the long run, and `SITE_SEED` repeats a schedule.
+`SITE_SECONDS=3600 scripts/test interop -k whole_site -s` is the long run, and `SEED` repeats a schedule.
 """
 
 import json
@@ -16,9 +16,9 @@ import pytest
 from helpers import site as parts
 from helpers.clients import Http, Mqtt, get, leave_session
 from helpers.gateway import HOST, PATIENCE, same, until, unused_ports
+from helpers.seeds import chosen_seed
 
 SECONDS = int(os.environ.get("SITE_SECONDS", 15))
-SEED = int(os.environ.get("SITE_SEED", 1))
 MEMORY_CAP_BYTES = 256 << 20
 # An allocation beyond the cap fails, which ends the program.
 CAPPED = ["prlimit", f"--data={MEMORY_CAP_BYTES}"]
@@ -47,7 +47,7 @@ def peak_bytes(gateway):
 
 def disturb(gateway):
     """Reloads, backs up and kills in turns of a random order. Returns the number of kills and the most memory of any life."""
-    schedule, kills, peak = random.Random(SEED), 0, 0
+    schedule, kills, peak = random.Random(chosen_seed(1)), 0, 0
     end = time.monotonic() + SECONDS
     while time.monotonic() < end:
         for act in schedule.sample(["reload", "backup", "kill"], 3):

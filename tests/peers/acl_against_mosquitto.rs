@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use gatewayd_auth::{Acl, Identity, SALT_BYTES, Shown, hash_password};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 /// Sees and may everything.
 const ROOT: Identity<'_> = Identity { username: Some("root"), client_identifier: "root" };
@@ -38,7 +39,7 @@ fn decisions_are_those_of_mosquitto() {
     let folder = Folder::new("acl");
     write_passwords(&folder);
     let (mut allowed, mut tried) = (0, 0);
-    for seed in 0..effort(50, 250) {
+    Seeds::new(0..effort(50, 250)).run(|seed| {
         let text = random_acl(seed);
         let acl = Acl::parse(text.as_bytes()).unwrap_or_else(|errors| panic!("{errors:?}\n{text}"));
         let broker = Broker::start(&folder, &text).unwrap_or_else(|log| panic!("{log}\n{text}"));
@@ -58,9 +59,9 @@ fn decisions_are_those_of_mosquitto() {
                 assert_eq!(acl.may_see(client, Shown::Topic(topic)), *read, "read {case}");
             }
         }
-    }
+    });
     // Rules that refuse or allow nearly everything would prove little.
-    assert!(allowed * 20 > tried && allowed * 2 < tried, "{allowed} of {tried} allowed");
+    assert!(is_replay() || (allowed * 20 > tried && allowed * 2 < tried), "{allowed} of {tried} allowed");
 }
 
 #[test]

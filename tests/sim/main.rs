@@ -5,8 +5,8 @@
 //! misfortune comes a quiet phase in which everybody returns and all that is owed must arrive.
 //!
 //! ```text
-//! SIM_SEED=17 SIM_TRACE=1 cargo test --test sim     one seed, readable
-//! SIM_SEEDS=10000 cargo test --profile sim --test sim   many fresh seeds; SIM_FIRST=n: from n on
+//! SEED=17 TRACE=1 cargo test --test sim fresh_seeds -- --nocapture   one seed, readable
+//! SEEDS=10000 cargo test --profile sim --test sim fresh_seeds        many, from a random one on
 //! ```
 //!
 //! `seeds.txt` holds seeds that are run each time, one a line, with the fault that each once found. That
@@ -14,7 +14,6 @@
 //! gateway moves a seed's course, so a mended fault also needs a test of its own.
 
 #![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
-#![allow(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
 
 mod amqp;
 mod amqp_workload;
@@ -47,24 +46,20 @@ mod wills;
 mod workload;
 mod world;
 
-use std::hash::{BuildHasher, RandomState};
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use gatewayd_test_support::seeds::{Seeds, is_replay, is_traced, panic_text};
 use gatewayd_test_support::{disk, effort};
 
-use mistakes::Mistake;
 use trace::show;
 use world::Outcome;
 
 /// A second run only shows that the core is deterministic, so one seed in so many gets one.
-const SEEDS_PER_SECOND_RUN: usize = 8;
+const SEEDS_PER_SECOND_RUN: u64 = 8;
 
 /// A run that ends with damage at a start skips the last checks, so at most one run in so many may end that way.
 const RUNS_PER_EXCUSED_RUN: u64 = 8;
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
 
 /// The seeds of `seeds.txt`, and whether each is marked to run with its hardships.
 fn listed_seeds() -> impl Iterator<Item = (u64, bool)> {
@@ -74,47 +69,25 @@ fn listed_seeds() -> impl Iterator<Item = (u64, bool)> {
 
 /// Makes a run's panic a finding like any other.
 fn caught<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-        let formatted = panic.downcast_ref::<String>().map(String::as_str);
-        let text = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
-        Err(format!("a panic: {}", text.unwrap_or("see above")))
-    })
-}
-
-fn try_run(seed: u64, mistake: Option<Mistake>, shown: bool) -> Result<Outcome, String> {
-    caught(|| world::run(seed, mistake, shown))
-}
-
-fn run_once(seed: u64, shown: bool) -> Result<Outcome, String> {
-    try_run(seed, None, shown).map_err(|wrong| format!("SIM_SEED={seed}: {wrong}"))
-}
-
-/// Runs a seed twice and compares.
-fn run_twice(seed: u64, shown: bool) -> Result<Outcome, String> {
-    let first = run_once(seed, shown)?;
-    let second =
-        try_run(seed, None, false).map_err(|wrong| format!("SIM_SEED={seed}, second run: {wrong}"))?;
-    if first == second { Ok(first) } else { Err(format!("SIM_SEED={seed} differs: {first:?} {second:?}")) }
+    catch_unwind(AssertUnwindSafe(run))
+        .unwrap_or_else(|panic| Err(format!("a panic: {}", panic_text(&*panic))))
 }
 
 /// Runs seeds that must all hold. Returns the sum of their outcomes.
-fn hold(seeds: impl Iterator<Item = u64>) -> Outcome {
-    let mut failures = Vec::new();
+fn hold(seeds: Seeds) -> Outcome {
     let mut total = Outcome::default();
     let mut runs: u64 = 0;
-    for (index, seed) in seeds.enumerate() {
+    seeds.run(|seed| {
+        let runs_twice = runs.is_multiple_of(SEEDS_PER_SECOND_RUN);
         runs += 1;
-        let run = if index % SEEDS_PER_SECOND_RUN == 0 { run_twice } else { run_once };
-        match run(seed, false) {
-            Ok(outcome) => total.add(&outcome),
-            Err(wrong) => {
-                show(format_args!("{wrong}"));
-                failures.push(wrong);
-            }
+        let outcome = world::run(seed, None, is_traced()).unwrap_or_else(|wrong| panic!("{wrong}"));
+        if runs_twice {
+            assert_eq!(world::run(seed, None, false).as_ref(), Ok(&outcome), "the second run differs");
         }
-    }
+        total.add(&outcome);
+    });
+
     show(format_args!("{total:?}"));
-    assert!(failures.is_empty(), "{} seeds failed, the first: {}", failures.len(), failures[0]);
     let excused = total.damage_reported + total.last_record_damaged;
     assert!(
         excused <= runs.div_ceil(RUNS_PER_EXCUSED_RUN),
@@ -125,11 +98,8 @@ fn hold(seeds: impl Iterator<Item = u64>) -> Outcome {
 
 #[test]
 fn seeds_of_the_list_hold() {
-    if number("SIM_SEED").is_some() {
-        return;
-    }
-    let total = hold(listed_seeds().map(|(seed, _)| seed));
-    assert!(total.standbys > 0 && total.series_cuts > 0 && total.summaries > 0, "{total:?}");
+    let total = hold(Seeds::listed(listed_seeds().map(|(seed, _)| seed)));
+    assert!(is_replay() || (total.standbys > 0 && total.series_cuts > 0 && total.summaries > 0), "{total:?}");
 }
 
 /// A line in `seeds.txt` would take away the consumers without acknowledgements, and so change these runs.
@@ -156,30 +126,21 @@ fn seeds_that_failed_as_fresh_ones_hold() {
             "a consumer left a queue whose last message had no row, which mixed up later ones",
         ),
     ];
-    for (seed, why) in seeds.into_iter().filter(|_| number("SIM_SEED").is_none()) {
-        run_once(seed, false).unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {why}"));
-    }
+    let causes = BTreeMap::from(seeds);
+    Seeds::listed(causes.keys().copied()).run(|seed| {
+        caught(|| world::run(seed, None, is_traced()))
+            .unwrap_or_else(|wrong| panic!("{wrong}; it once failed since {}", causes[&seed]))
+    });
 }
 
 /// Few seeds have a quorum queue, so these are picked out.
 #[test]
 fn seeds_with_a_quorum_queue_hold() {
     let has_one = |seed: &u64| world::plan_of(*seed).0.amqp.iter().any(|profile| profile.keeps_dead);
-    let count = if number("SIM_SEED").is_some() { 0 } else { effort(2, 20) };
-    hold((2_000_000..).filter(has_one).zip(0..count).map(|(seed, _)| seed));
+    hold(Seeds::matching(2_000_000..2_000_000 + effort(2, 20), has_one));
 }
 
 #[test]
 fn fresh_seeds_hold() {
-    if let Some(seed) = number("SIM_SEED") {
-        let outcome =
-            run_twice(seed, number("SIM_TRACE").is_some()).unwrap_or_else(|wrong| panic!("{wrong}"));
-        show(format_args!("SIM_SEED={seed}: {outcome:?}"));
-        return;
-    }
-    // The usual run repeats itself, so that a commit passes or fails for good. A longer one explores, and
-    // names its failures.
-    let explored = number("SIM_SEEDS").map(|_| RandomState::new().hash_one("seeds") >> 16);
-    let first = number("SIM_FIRST").or(explored).unwrap_or(1_000_007);
-    hold(first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(8, 80)));
+    hold(Seeds::exploring(1_000_007..1_000_007 + effort(8, 80)));
 }

@@ -1,8 +1,9 @@
 //! The simulator's own test: it must find each known mistake within a bounded number of seeds, and by the
 //! check that is meant for it.
 
-#[cfg(debug_assertions)]
 use gatewayd_broker::mutation::{self, Mutation};
+#[cfg(debug_assertions)]
+use gatewayd_test_support::seeds::is_long_run;
 
 use crate::mistakes::Mistake;
 use crate::trace::show;
@@ -35,7 +36,7 @@ fn find(mistake: Option<Mistake>, check: &str, likely: u64) {
     let seed = seed_that_fails(check, likely, |seed| world::run(seed, mistake, false));
     #[cfg(debug_assertions)]
     mutation::inject(None);
-    if crate::number("SIM_SEEDS").is_some() {
+    if is_long_run() {
         world::run(seed, None, false)
             .unwrap_or_else(|wrong| panic!("seed {seed} fails without the mistake: {wrong}"));
     }

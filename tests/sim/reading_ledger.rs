@@ -12,6 +12,7 @@ use gatewayd_ingest::route::{Filter, Path, Route};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 const COLLECTIONS: u64 = 3;
 const TOPICS: u64 = 40;
@@ -156,7 +157,7 @@ impl Site {
 fn acknowledged_readings_are_stored_or_repeats_or_in_receipts_exactly() {
     let mut lost = 0;
     let mut repeats = 0;
-    for seed in 0..effort(4, 24) {
+    Seeds::new(0..effort(4, 24)).run(|seed| {
         let mut site = Site::new(seed);
         let mut unacknowledged = Vec::new();
         for life in 0..2 {
@@ -172,6 +173,6 @@ fn acknowledged_readings_are_stored_or_repeats_or_in_receipts_exactly() {
             site.work(if site.flushes_fail { 0 } else { 40 });
             unacknowledged = site.cut_power();
         }
-    }
-    assert!(lost > 0 && repeats > 0, "{lost} were lost and {repeats} repeated");
+    });
+    assert!(is_replay() || (lost > 0 && repeats > 0), "{lost} were lost and {repeats} repeated");
 }

@@ -1,5 +1,5 @@
 //! Redis clients under seeded misfortune: cut input, short turns, subscribers that stall, lost connections, failing
-//! writes and power cuts. `SIM_SEEDS` and `SIM_FIRST` choose the seeds.
+//! writes and power cuts.
 //!
 //! An absent MQTT session takes the channel `kept/a`. It must have every message whose `PUBLISH` was answered, after
 //! any cut. A subscriber must get exactly its copies, in order, until its connection ends.
@@ -9,7 +9,6 @@ mod neighbours;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::IoSlice;
-use std::panic::catch_unwind;
 use std::time::Duration;
 
 use gatewayd_base::ids::ConnectionId;
@@ -19,13 +18,15 @@ use gatewayd_broker::QueueKind;
 use gatewayd_codec::redis::put_command;
 use gatewayd_config::ListenerProtocol;
 use gatewayd_gateway::{Accept, Gateway, ListenerTerms, Output, Protocol};
+use gatewayd_test_support::frames::take_redis_value;
+use gatewayd_test_support::seeds::{Seeds, is_replay, is_traced};
 use gatewayd_test_support::{effort, packet};
 
 use crate::disk::{Fault, SimDisk};
 use crate::machine::Machine;
+use crate::payload;
 use crate::plan::Plan;
 use crate::trace::{Trace, show};
-use crate::{number, payload};
 use neighbours::{Judged, Neighbours};
 
 const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_791_700_000_000), wall_trusted: true };
@@ -41,25 +42,6 @@ const CLIENTS: usize = 5;
 
 /// A reply or push, as the texts of its leaves.
 type Frame = Vec<Vec<u8>>;
-
-/// Takes one value from the front of `input`; `None` while it is incomplete.
-fn take_value(input: &mut &[u8], leaves: &mut Frame) -> Option<()> {
-    let end = input.windows(2).position(|pair| pair == b"\r\n")?;
-    let (line, rest) = input.split_at(end);
-    *input = &rest[2..];
-    let length = || str::from_utf8(&line[1..]).unwrap().parse::<usize>().unwrap();
-    match line[0] {
-        b'*' | b'>' => (0..length()).try_for_each(|_| take_value(input, leaves))?,
-        b'%' => (0..2 * length()).try_for_each(|_| take_value(input, leaves))?,
-        b'$' => {
-            let (string, rest) = input.split_at_checked(length())?;
-            *input = rest.get(2..)?;
-            leaves.push(string.to_vec());
-        }
-        _ => leaves.push(line.to_vec()),
-    }
-    Some(())
-}
 
 /// What a client expects as its next reply.
 enum Awaited {
@@ -135,7 +117,7 @@ impl Site {
             machine: Machine::start(&SimDisk::new(seed), &plan, &plan.policy, seed, START).unwrap(),
             plan,
             random,
-            trace: Trace::new(number("SIM_TRACE").is_some()),
+            trace: Trace::new(is_traced()),
             now: START,
             clients: (0..CLIENTS).map(|_| Client::default()).collect(),
             neighbours: Neighbours::new(seed, has_memory),
@@ -233,7 +215,7 @@ impl Site {
         loop {
             let mut input = rest;
             let mut frame = Frame::new();
-            let Some(()) = take_value(&mut input, &mut frame) else { break };
+            let Some(()) = take_redis_value(&mut input, &mut frame) else { break };
             rest = input;
             self.judge_frame(at, &frame);
         }
@@ -437,10 +419,7 @@ fn run(seed: u64) -> Outcome {
 
 #[test]
 fn redis_clients_get_what_they_are_owed() {
-    let first = number("SIM_FIRST").unwrap_or(0);
-    let seeds = first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(4, 8));
-    let outcomes: Vec<_> =
-        seeds.map(|seed| catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("SIM_FIRST={seed}"))).collect();
+    let outcomes = Seeds::new(0..effort(4, 8)).run(run);
     let total = |figure: fn(&Outcome) -> usize| outcomes.iter().map(figure).sum::<usize>();
     let totals = [
         total(|one| one.acknowledged),
@@ -452,5 +431,5 @@ fn redis_clients_get_what_they_are_owed() {
         total(|one| one.neighbours.refused_transactions),
     ];
     show(format_args!("acknowledged, copies, cuts, too slow, returns, heartbeats, refusals: {totals:?}"));
-    assert!(!totals.contains(&0), "{totals:?}");
+    assert!(is_replay() || !totals.contains(&0), "{totals:?}");
 }

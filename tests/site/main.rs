@@ -12,8 +12,8 @@
 //! | `heap` | what a burst leaves on the heap, without a large story |
 //!
 //! ```text
-//! SITE_STORY=17 cargo test --profile sim --test site one_story -- --nocapture   one seed, shrunk if it fails
-//! SITE_STORIES=500 cargo test --profile sim --test site fresh -- --nocapture    many seeds; SITE_FIRST=n: from n on
+//! SEED=17 cargo test --profile sim --test site fresh -- --nocapture              one seed, shrunk if it fails
+//! SEEDS=500 cargo test --profile sim --test site fresh -- --nocapture            many seeds
 //! SITE_STEP=exports cargo test --profile sim --test site fresh -- --nocapture    only stories with a step that says so
 //! SITE_EFFORT_MAX=100000 cargo test --profile sim --test site                    with the large stories
 //! ```
@@ -41,12 +41,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay, number};
 
 use story::Story;
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
 
 /// The seeds of `seeds.txt`, each with the names of the checks that it is known to fail.
 fn listed() -> BTreeMap<u64, BTreeSet<&'static str>> {
@@ -61,20 +58,27 @@ fn listed() -> BTreeMap<u64, BTreeSet<&'static str>> {
 }
 
 /// Plays the stories. Each must fail exactly the checks that the list knows of it.
-fn hold(seeds: impl Iterator<Item = u64>) {
+fn hold(seeds: Seeds) {
     let listed = listed();
-    let mut surprises = Vec::new();
-    for seed in seeds {
-        let findings = site::play(&Story::draw(seed));
+    seeds.run(|seed| {
+        let story = Story::draw(seed);
+        if is_replay() {
+            eprintln!("{story}");
+        }
+
+        let findings = site::play(&story);
+        for finding in &findings {
+            eprintln!("story {seed}: {finding}");
+            if is_replay() {
+                let (story, finding) = shrink::shrunk(story.clone(), finding.clone());
+                eprintln!("\n{story}\n=> {finding}");
+            }
+        }
+
         let failed: BTreeSet<_> = findings.iter().map(|finding| finding.check.name()).collect();
         let known = listed.get(&seed).cloned().unwrap_or_default();
-        if failed != known {
-            eprintln!("SITE_STORY={seed} fails {failed:?}, and is listed for {known:?}");
-            findings.iter().for_each(|finding| eprintln!("    {finding}"));
-            surprises.push(seed);
-        }
-    }
-    assert!(surprises.is_empty(), "these stories differ from seeds.txt: {surprises:?}");
+        assert!(failed == known, "the story fails {failed:?}, and seeds.txt lists {known:?}");
+    });
 }
 
 /// The efforts of the stories that are played. The tiers leave the large ones to an optimized build.
@@ -88,30 +92,15 @@ fn is_affordable(seed: &u64) -> bool {
 
 #[test]
 fn stories_of_the_list_fail_as_listed() {
-    hold(listed().into_keys().filter(is_affordable));
+    hold(Seeds::listed(listed().into_keys().filter(|seed| is_replay() || is_affordable(seed))));
 }
 
 #[test]
 fn fresh_stories_hold() {
-    let count = number("SITE_STORIES").unwrap_or_else(|| effort(12, 40));
     let wanted = std::env::var("SITE_STEP").unwrap_or_default();
     let has_step =
         |seed: &u64| Story::draw(*seed).steps.iter().any(|step| step.to_string().contains(&wanted));
-    let seeds = (number("SITE_FIRST").unwrap_or(0)..).filter(is_affordable).filter(has_step);
-    hold(seeds.take(count.try_into().unwrap()));
-}
-
-#[test]
-fn one_story() {
-    let Some(seed) = number("SITE_STORY") else { return };
-    let story = Story::draw(seed);
-    eprintln!("{story}");
-    let findings = site::play(&story);
-    for finding in &findings {
-        let (story, finding) = shrink::shrunk(story.clone(), finding.clone());
-        eprintln!("\n{story}\n=> {finding}");
-    }
-    assert!(findings.is_empty());
+    hold(Seeds::matching(0..effort(12, 40), |seed| is_affordable(seed) && has_step(seed)));
 }
 
 #[test]

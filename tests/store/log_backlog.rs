@@ -11,6 +11,7 @@ use gatewayd_store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 fn options() -> StoreOptions {
     StoreOptions {
@@ -226,13 +227,11 @@ fn end_in_damage(seed: u64, mut disk: SimDisk, random: &mut Random) {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
 fn chunks_survive_power_cuts_at_any_operation() {
-    let lives =
-        std::env::var("BACKLOG_SEEDS").map_or_else(|_| effort(10, 30), |count| count.parse().unwrap());
-    let cuts: u64 = (0..lives).map(life).sum();
+    let lives = Seeds::new(0..effort(10, 30)).run(life);
+    let cuts: u64 = lives.iter().sum();
     println!("{cuts} power cuts");
-    assert!(cuts > lives * 10 / 3);
+    assert!(is_replay() || cuts > lives.len() as u64 * 10 / 3);
 }
 
 /// A store with chunks of several sizes, closed.

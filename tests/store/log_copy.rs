@@ -12,6 +12,7 @@ use gatewayd_store::restore::Restoring;
 use gatewayd_store::{BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 fn options() -> StoreOptions {
     StoreOptions {
@@ -112,7 +113,7 @@ fn backlog_marker(store: &mut Store) -> CopiedEntry {
 
 #[test]
 fn what_is_made_of_a_copy_is_the_store_at_its_end() {
-    for seed in 0..effort(1, 3) {
+    Seeds::new(0..effort(1, 3)).run(|seed| {
         let mut random = Random::new(seed);
         let disk = SimDisk::new(seed);
         let (mut store, _) = Store::open(disk.disk(), options()).unwrap();
@@ -156,7 +157,7 @@ fn what_is_made_of_a_copy_is_the_store_at_its_end() {
         drop(restored);
         let (mut again, _) = Store::open(made.disk(), options()).unwrap();
         world.assert_is_in(&mut again);
-    }
+    });
 }
 
 #[test]

@@ -7,6 +7,7 @@ use gatewayd_store::{BatchBuilder, OnCorrupt, OpenError, Recovery, RowSpan, Stor
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::model::{Model, Rows, replay, small};
+use gatewayd_test_support::seeds::Seeds;
 
 const LOG: &str = "gateway.redb";
 const JOURNAL: &str = "gateway.journal";
@@ -475,7 +476,7 @@ fn damaged_files_do_not_pile_up() {
 /// Whichever header slot is lost, and whenever the power goes meanwhile.
 #[test]
 fn a_boot_count_is_never_given_out_twice() {
-    for seed in 0..40 {
+    Seeds::new(0..40).run(|seed| {
         let mut random = Random::new(seed);
         let mut disk = SimDisk::new(seed);
         let mut highest = 0;
@@ -497,5 +498,5 @@ fn a_boot_count_is_never_given_out_twice() {
             }
         }
         assert!(highest > 10);
-    }
+    });
 }

@@ -7,6 +7,7 @@ use gatewayd_base::ids::{BatchNumber, RowKey};
 use gatewayd_store::{Batch, BatchBuilder, RowSpan, Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::model::{body, replay};
+use gatewayd_test_support::seeds::Seeds;
 
 const MIB: u64 = 1 << 20;
 
@@ -149,7 +150,7 @@ fn a_full_log_refuses_rows_and_takes_deletes_one_by_one() {
 
 #[test]
 fn rows_of_any_size_come_and_go_at_the_brim() {
-    for seed in 0..6 {
+    Seeds::new(0..6).run(|seed| {
         let mut caller = Heedless::new(CAPS[seed as usize % 3], seed);
         caller.fill(mixed);
         for round in 0..200 {
@@ -175,5 +176,5 @@ fn rows_of_any_size_come_and_go_at_the_brim() {
         let all: Vec<_> = (0..caller.live.len()).collect();
         caller.delete(&all);
         caller.check();
-    }
+    });
 }

@@ -8,6 +8,7 @@ use gatewayd_store::{Recovery, Store};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::model::{Model, replay, small};
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 /// Opens after a cut; now and then the power goes again while it recovers.
 fn open(mut disk: SimDisk, random: &mut Random) -> (SimDisk, Store, Recovery) {
@@ -74,11 +75,11 @@ fn life(seed: u64, cycles: u64) -> (u64, u64) {
 #[test]
 fn what_is_persisted_survives_power_cuts_at_any_operation() {
     let (mut batches, mut cuts) = (0, 0);
-    for seed in 0..effort(50, 120) {
+    Seeds::new(0..effort(50, 120)).run(|seed| {
         let (more, cut) = life(seed, 12);
         batches += more;
         cuts += cut;
-    }
+    });
     println!("{batches} batches persisted, {cuts} power cuts");
-    assert!(batches > 5_000 && cuts > 500);
+    assert!(is_replay() || (batches > 5_000 && cuts > 500));
 }

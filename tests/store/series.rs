@@ -16,6 +16,7 @@ use gatewayd_series::{
 };
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::seeds::Seeds;
 
 const NOW: i64 = 1_764_000_000_000;
 /// How long some tests keep readings, milliseconds.
@@ -247,7 +248,7 @@ fn flush_to(through: u64) -> [FlushTo; 1] {
 
 #[test]
 fn readings_survive_flushes_restarts_and_power_cuts() {
-    for seed in 0..6 {
+    Seeds::new(0..6).run(|seed| {
         let mut random = Random::new(seed);
         let mut disk = SimDisk::new(seed);
         let rules = Rules {
@@ -329,7 +330,7 @@ fn readings_survive_flushes_restarts_and_power_cuts() {
             }
         }
         model.check(&store);
-    }
+    });
 }
 
 #[test]
@@ -387,7 +388,7 @@ fn beyond_series_max_readings_share_one_series_and_keep_their_topics() {
 
 #[test]
 fn aggregates_are_those_of_the_readings() {
-    for seed in 0..6 {
+    Seeds::new(0..6).run(|seed| {
         let mut random = Random::new(seed);
         let disk = SimDisk::new(seed);
         let mut store = open(&disk, Rules::default());
@@ -437,7 +438,7 @@ fn aggregates_are_those_of_the_readings() {
             let exact = [values.len() as f64, average, values[0].1, values[values.len() - 1].1, last, p95];
             assert_eq!(results, exact.map(Some));
         }
-    }
+    });
 }
 
 #[test]

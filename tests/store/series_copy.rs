@@ -13,6 +13,7 @@ use gatewayd_series::copy::{Restoring, SeriesEntry, compact, for_each, verify};
 use gatewayd_series::{FlushTo, Origin, Reading, Rules, SeriesOptions, SeriesStore, Start};
 use gatewayd_store::{Disk, StoreError};
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::seeds::Seeds;
 
 const NOW: i64 = 1_764_000_000_000;
 
@@ -82,7 +83,7 @@ fn entries(disk: &SimDisk) -> Vec<SeriesEntry> {
 
 #[test]
 fn what_is_made_of_a_copy_is_the_file_at_its_end() {
-    for seed in 0..4 {
+    Seeds::new(0..4).run(|seed| {
         let mut random = Random::new(seed);
         let disk = SimDisk::new(seed);
         let mut store = open(&disk.disk());
@@ -115,7 +116,7 @@ fn what_is_made_of_a_copy_is_the_file_at_its_end() {
         assert_eq!(entries(&made), entries(&disk), "seed {seed}");
         let (chunks, damage) = verify(&made.disk(), 10_000).unwrap();
         assert!(chunks > 0 && damage.is_empty(), "{damage:?}");
-    }
+    });
 }
 
 #[test]

@@ -4,6 +4,7 @@ use gatewayd_base::random::Random;
 use gatewayd_series::{Condition, FieldRef, Query, SeriesStore};
 use gatewayd_test_support::disk::SimDisk;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{NOW, aggregates, ask, flush, open, reading};
 
@@ -115,25 +116,25 @@ fn check(seed: u64, random: &mut Random, meter: &Meter) {
 
 #[test]
 fn increase_is_what_was_counted_despite_jitter_drop_outs_spikes_and_resets() {
-    for seed in 0..effort(15, 200) {
+    Seeds::new(0..effort(15, 200)).run(|seed| {
         let mut random = Random::new(seed);
         let faults =
             [Fault::Jitter, Fault::DropOut, Fault::SlowReturn, Fault::PartAway, Fault::Spike, Fault::Reset];
         let meter = Meter::run(&mut random, 5_200_000, u64::MAX, 20, &faults);
         check(seed, &mut random, &meter);
-    }
+    });
 }
 
 #[test]
 fn increase_is_what_was_counted_by_registers_that_wrap_around() {
-    for seed in 0..effort(15, 300) {
+    Seeds::new(0..effort(15, 300)).run(|seed| {
         let mut random = Random::new(seed);
         let modulus = 1 << if seed % 2 == 0 { 16 } else { 32 };
         let step_max = 2 + random.below(modulus / 32);
         let start = modulus - 5 * step_max;
         let meter = Meter::run(&mut random, start, modulus, step_max, &[Fault::Jitter, Fault::DropOut]);
         check(seed, &mut random, &meter);
-    }
+    });
 }
 
 #[test]

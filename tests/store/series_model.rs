@@ -12,6 +12,7 @@ use gatewayd_series::{
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{DAY, NOW, aggregates, ask, everything, flush, open, options, reading};
 
@@ -115,7 +116,7 @@ impl Source for Busy<'_> {
 
 #[test]
 fn a_query_sees_every_reading_once_while_others_are_flushed_packed_revised_and_expired() {
-    for seed in 0..effort(24, 72) {
+    Seeds::new(0..effort(24, 72)).run(|seed| {
         let numbered =
             |random: &mut Random, number| format!(r#"{{"value":{number},"x":"{:x}"}}"#, random.next());
         let mut site =
@@ -169,7 +170,7 @@ fn a_query_sees_every_reading_once_while_others_are_flushed_packed_revised_and_e
             retention_ms.is_some() || count == Value::Number(before.len() as f64),
             "seed {seed}: {count}"
         );
-    }
+    });
 }
 
 #[test]
@@ -319,7 +320,7 @@ fn compare(site: &mut Site, seed: u64) {
 
 #[test]
 fn every_path_gives_the_answer_that_the_payloads_give() {
-    for seed in 0..effort(6, 24) {
+    Seeds::new(0..effort(6, 24)).run(|seed| {
         let disk = SimDisk::new(seed);
         let mut site = Site::new(&disk, seed, [1, 3, 30][usize::try_from(seed % 3).unwrap()], mixed);
         let rules = Rules { series_max: if seed % 4 == 1 { 1 } else { 100 }, ..Rules::default() };
@@ -347,7 +348,7 @@ fn every_path_gives_the_answer_that_the_payloads_give() {
                 compare(&mut site, seed);
             }
         }
-    }
+    });
 }
 
 #[test]

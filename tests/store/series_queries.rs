@@ -6,6 +6,7 @@ use gatewayd_series::{
     StreamStart, Writer, run,
 };
 use gatewayd_test_support::disk::{Random, SimDisk};
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{
     DAY, HOUR, Lines, NOW, aggregates, ask, everything, flush, open, reading, stream,
@@ -66,7 +67,7 @@ fn an_abandoned_query_ends_at_the_next_chunk() {
 /// Bursts, late readings and large ones among so many series that each cursor has little memory.
 #[test]
 fn every_order_shows_each_reading_once() {
-    for seed in 0..4 {
+    Seeds::new(0..4).run(|seed| {
         let (mut store, mut random) = (open(&SimDisk::new(seed), None), Random::new(seed));
         let mut model = Vec::new();
         for n in 0..3000 {
@@ -93,7 +94,7 @@ fn every_order_shows_each_reading_once() {
                 "seed {seed}"
             );
         }
-    }
+    });
 }
 
 #[test]

@@ -12,6 +12,7 @@ use gatewayd_series::{
 use gatewayd_store::StoreError;
 use gatewayd_test_support::disk::{Fault, Random, SimDisk};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::series_support::{
     DAY, HOUR, NOW, aggregates, ask, everything, flush, open, options, reading, stream,
@@ -92,7 +93,7 @@ fn disk_of(entries: &[SeriesEntry]) -> SimDisk {
 /// The simulated row log is `writes`; a start replays what lies above the watermark.
 #[test]
 fn points_are_written_revised_and_deleted_through_cuts_and_failures() {
-    for seed in 0..effort(3, 20) {
+    Seeds::new(0..effort(3, 20)).run(|seed| {
         let mut random = Random::new(seed);
         let mut disk = SimDisk::new(seed);
         let series_max = if seed % 3 == 2 { 30 } else { 100 };
@@ -151,7 +152,7 @@ fn points_are_written_revised_and_deleted_through_cuts_and_failures() {
         store.close().unwrap();
         assert_eq!(log_bytes(&disk), 0);
         assert_holds(&mut open(&disk, None), &points);
-    }
+    });
 }
 
 /// Flushes a reading of each series.

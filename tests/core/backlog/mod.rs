@@ -1,7 +1,6 @@
 //! Rows that leave the window and come back: order, counts, bounds, expiry, and power cuts at any operation.
 
 #![allow(clippy::unwrap_used, clippy::cast_possible_truncation, clippy::print_stdout, reason = "test code")]
-#![allow(clippy::disallowed_methods, reason = "the length of a run comes from the environment")]
 
 mod cases;
 mod costs;

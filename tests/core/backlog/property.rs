@@ -16,6 +16,7 @@ use gatewayd_broker::{
 use gatewayd_store::StoreOptions;
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 use crate::backlog::world::{ME, World, body, text};
 
@@ -456,17 +457,14 @@ fn life(seed: u64, cycles: u64) -> (u64, u64, u64) {
 
 #[test]
 fn nothing_is_lost_twice_or_out_of_order_over_power_cuts_at_any_operation() {
-    let seeds: u64 =
-        std::env::var("COLD_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or_else(|| effort(1, 3));
-    let first: u64 = std::env::var("COLD_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
     let (mut cuts, mut moved, mut merged) = (0, 0, 0);
-    for seed in first..first + seeds {
+    let lives = Seeds::new(0..effort(1, 3)).run(|seed| {
         let (more_cuts, more_moved, more_merged) = life(seed, 8);
         cuts += more_cuts;
         moved += more_moved;
         merged += more_merged;
-    }
+    });
     println!("{cuts} power cuts, {moved} chunks made, {merged} of them by merges");
-    assert!(merged > 0, "the lives have merges too");
-    assert!(moved > 5 * seeds, "{moved} chunks");
+    assert!(is_replay() || merged > 0, "the lives have merges too");
+    assert!(is_replay() || moved > 5 * lives.len() as u64, "{moved} chunks");
 }

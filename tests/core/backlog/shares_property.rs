@@ -8,6 +8,7 @@ use gatewayd_base::message::Assurance;
 use gatewayd_broker::{Envelope, ExchangeIndex, Gate, QueueIndex, Replay, SessionTerms, SubscribeOptions};
 use gatewayd_store::{StoreError, StoreOptions};
 use gatewayd_test_support::disk::Random;
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 use crate::backlog::world::{ME, World, body, text};
 
@@ -191,9 +192,8 @@ fn life(seed: u64) -> u64 {
 
 #[test]
 fn what_was_acknowledged_reaches_a_member() {
-    let seeds: u64 = std::env::var("SHARE_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(6);
-    let first: u64 = std::env::var("SHARE_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
-    let moved: u64 = (first..first + seeds).map(life).sum();
+    let lives = Seeds::new(0..6).run(life);
+    let moved: u64 = lives.iter().sum();
     println!("{moved} chunks");
-    assert!(moved > seeds, "{moved} chunks");
+    assert!(is_replay() || moved > lives.len() as u64, "{moved} chunks");
 }

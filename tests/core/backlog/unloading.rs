@@ -7,12 +7,13 @@ use gatewayd_base::message::{Assurance, Message};
 use gatewayd_broker::{BacklogRequest, Envelope, ExchangeIndex, QueueIndex, QueueSettings, Settlement};
 use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::backlog::world::{ME, World, body, text};
 
 #[test]
 fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go() {
-    for seed in 0..effort(30, 300) {
+    Seeds::new(0..effort(30, 300)).run(|seed| {
         let mut random = Random::new(seed);
         let mut world = World::new(seed);
         let queue = world.declare("q", QueueSettings::default());
@@ -58,7 +59,7 @@ fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go()
             }
         }
         assert_eq!(expected, world.drain(queue), "seed {seed}");
-    }
+    });
 }
 
 const MESSAGES: u64 = 5;

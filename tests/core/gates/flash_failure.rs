@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use gatewayd_test_support::disk::Fault;
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::seeds::Seeds;
 use gatewayd_test_support::transcript::check_in;
 
 /// Sessions: `away` wants `kept` at QoS 1 and is away; `live` is clean and wants everything.
@@ -61,7 +62,7 @@ fn acknowledgements_are_held_and_the_rest_goes_on() {
 
 #[test]
 fn a_failure_in_the_middle_of_traffic_loses_nothing() {
-    for seed in 1..=8 {
+    Seeds::new(1..9).run(|seed| {
         let mut world = World::new(Setup::with(|setup| setup.seed = seed));
         world.send("away", "CONNECT client=away clean=0");
         world.send("away", "SUBSCRIBE id=1 filter=# qos=2");
@@ -84,7 +85,7 @@ fn a_failure_in_the_middle_of_traffic_loses_nothing() {
         assert_eq!(acknowledged, 100);
         world.cut_power();
         assert_eq!(world.recovery.queued, 100, "seed {seed}");
-    }
+    });
 }
 
 /// At 8 MiB of unpersisted rows publishers of what must be kept are read no more. Nothing else stops, nobody

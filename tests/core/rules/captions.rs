@@ -8,6 +8,7 @@ use gatewayd_gateway::{DisplayChoice, NotKept, ServiceContext, Services};
 use gatewayd_series::{LastFields, Origin, Query, Scan, Source};
 use gatewayd_test_support::disk::{Random, SimDisk};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use super::{MINUTE, Site};
 
@@ -176,7 +177,7 @@ impl Model {
 /// A change that was answered outlives everything. One that the power cut interrupts is whole or not there.
 #[test]
 fn names_and_keys_outlive_power_cuts_and_backups() {
-    for seed in 0..effort(3, 30) {
+    Seeds::new(0..effort(3, 30)).run(|seed| {
         let random = &mut Random::new(seed);
         let mut site = Site::new(RULE);
         let mut model = Model::default();
@@ -211,5 +212,5 @@ fn names_and_keys_outlive_power_cuts_and_backups() {
             let mut memos = site.world.gateway.broker().memos(..);
             assert!(!memos.any(|(_, content)| String::from_utf8_lossy(content).contains("the key")));
         }
-    }
+    });
 }

@@ -2,6 +2,7 @@
 
 use gatewayd_base::random::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 use serde_json::{Value, json};
 
 use super::{HOUR, MINUTE, SECOND, Site};
@@ -14,7 +15,7 @@ fn payloads(site: &mut Site) -> Vec<Value> {
 
 #[test]
 fn a_suppressed_value_lies_within_the_deadband_of_the_last_one_sent() {
-    for seed in 0..effort(2, 12) {
+    Seeds::new(0..effort(2, 12)).run(|seed| {
         let mut random = Random::new(seed);
         let mut site = Site::new(&format!("{CHANGES}repeat = ''"));
         // Quarters are exact in binary. The first room is a slow ramp.
@@ -35,7 +36,7 @@ fn a_suppressed_value_lies_within_the_deadband_of_the_last_one_sent() {
             assert_eq!(published, Vec::from_iter(has_moved.then_some(*value)), "seed {seed}, after {sent:?}");
             *sent = published.first().copied().or(*sent);
         }
-    }
+    });
 }
 
 #[test]

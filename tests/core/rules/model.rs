@@ -1,10 +1,11 @@
 //! Seeded stories of one alarm rule, against a model of what the manual promises. Devices upload in batches and in
 //! any order, pause, and have clocks that are wrong and leap. Each key of the rule is edited, and the gateway
 //! restarts. Copies of the rule read behind a filter, and behind a deadband behind that filter.
-//! `RULES_SEEDS` sets the number of stories.
+//! `SEEDS` sets the number of stories.
 
 use gatewayd_base::random::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 use serde_json::{Value, json};
 
 use super::expectation::{Expectation, Keys, Times};
@@ -233,13 +234,12 @@ fn story(seed: u64) -> Vec<String> {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "a longer run is asked for by a variable")]
 fn alarms_are_those_of_the_model() {
-    let seeds = std::env::var("RULES_SEEDS").map_or_else(|_| effort(4, 16), |seeds| seeds.parse().unwrap());
-    let messages: Vec<String> = (0..seeds).flat_map(story).collect();
+    let stories = Seeds::new(0..effort(4, 16)).run(story);
+    let messages = stories.concat();
     for state in [":raised", ":ok", ":silent"] {
         let count = messages.iter().filter(|message| message.ends_with(state)).count();
-        assert!(count as u64 >= seeds / 2, "only {count} of {state}");
+        assert!(count >= stories.len() / 2, "only {count} of {state}");
     }
 }
 

@@ -1,8 +1,10 @@
 //! Generated Mosquitto configurations: the same clients get in, with the same rights, on Debian's Mosquitto
 //! and on the imported gateway. Where the import names a listener in a remark, fewer may get in there, never
-//! more. `IMPORT_SEEDS=200` runs more.
+//! more. `SEEDS=200` runs more.
 
 use std::collections::BTreeSet;
+
+use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 use super::{Site, free_port};
 
@@ -93,7 +95,7 @@ fn the_imported_gateway_opens_mosquittos_doors() {
     site.shell(MATERIAL);
     site.write("out/gateway.d/quick.toml", "[auth]\nfailed_delay = '0s'\nlockout_failures = 0");
     let mut equal = BTreeSet::new();
-    for seed in 0..std::env::var("IMPORT_SEEDS").map_or(8, |seeds| seeds.parse().unwrap()) {
+    Seeds::new(0..8).run(|seed| {
         let ports = [(); 3].map(|()| free_port());
         let files = generate(seed, ports);
         for (name, text) in ["m.conf", "conf.d/a.conf", "conf.d/B.conf"].iter().zip(&files) {
@@ -124,10 +126,13 @@ fn the_imported_gateway_opens_mosquittos_doors() {
             files.join("--\n")
         );
         equal.extend(ours.intersection(&theirs).cloned());
-    }
+    });
     println!("{} rights are the same", equal.len());
     for kind in ["plain None", "'secret') reads", "old TLSv1_2", "listed TLSv1_3", "writes plant/device"] {
-        assert!(equal.iter().any(|right| right.contains(kind)), "no configuration let in: {kind}");
+        assert!(
+            is_replay() || equal.iter().any(|right| right.contains(kind)),
+            "no configuration let in: {kind}"
+        );
     }
 }
 

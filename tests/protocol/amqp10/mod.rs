@@ -11,46 +11,12 @@ use std::io::IoSlice;
 use gatewayd_base::output::OutputBuffer;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_codec::amqp10::*;
+use gatewayd_test_support::frames10::{attach, credit, frame, section, transfer};
 
 const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
 
 const fn after(seconds: u64) -> Now {
     Now { mono: Mono(START.mono.0 + seconds * 1_000_000), wall: Wall(START.wall.0 + seconds * 1000), ..START }
-}
-
-fn frame<'a>(performative: &impl Field<'a>) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_frame(&mut out, 0, performative);
-    out
-}
-
-fn transfer(transfer: &Transfer<'_>, payload: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_transfer_head(&mut out, 0, transfer, payload.len(), usize::MAX);
-    [&out, payload].concat()
-}
-
-fn section(code: u64, value: Value<'_>) -> Vec<u8> {
-    let mut described = vec![0];
-    Value::Ulong(code).put(&mut described);
-    value.put(&mut described);
-    described
-}
-
-fn attach(name: &str, handle: u32, role: Role, address: &str) -> Vec<u8> {
-    let capabilities = Value::symbol("topic");
-    let source = Encoded::of(&Source { address: Some(address), capabilities, ..Source::default() });
-    let target = Encoded::of(&Target { address: Some(address), capabilities, ..Target::default() });
-    frame(&Attach { name, handle, role, source: source.value(), target: target.value(), ..Attach::default() })
-}
-
-fn credit(handle: u32, credit: u32) -> Vec<u8> {
-    frame(&Flow {
-        incoming_window: 1 << 20,
-        handle: Some(handle),
-        link_credit: Some(credit),
-        ..Flow::default()
-    })
 }
 
 fn waiting(output: &OutputBuffer) -> Vec<u8> {

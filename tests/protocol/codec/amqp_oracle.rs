@@ -9,11 +9,12 @@ use gatewayd_codec::amqp091::method::{self, basic};
 use gatewayd_codec::amqp091::{
     Decoded, FieldTable, Frame, FrameType, Method, ProtocolError, ShortString, decode,
 };
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::codec::amqp_frames::{frame, names_are_text};
 use crate::codec::amqp_properties::{encode_again, mend_size};
 use crate::codec::damage::mutate;
-use crate::codec::random::{Random, seed};
+use crate::codec::random::Random;
 
 const ROUNDS: usize = 10_000;
 
@@ -32,14 +33,16 @@ fn keeps_all(input: &[u8]) -> bool {
 
 #[test]
 fn an_independent_codec_reads_our_bytes_and_writes_the_same() {
-    let mut random = Random::new(seed("CODEC_SEED", 31));
-    for _ in 0..ROUNDS {
-        let input = frame(&mut random);
-        let theirs = parsed(&input).unwrap_or_else(|| panic!("refused: {input:02x?}"));
-        if keeps_all(&input) {
-            assert_eq!(generated(&theirs), input);
+    Seeds::one(31).run(|seed| {
+        let mut random = Random::new(seed);
+        for _ in 0..ROUNDS {
+            let input = frame(&mut random);
+            let theirs = parsed(&input).unwrap_or_else(|| panic!("refused: {input:02x?}"));
+            if keeps_all(&input) {
+                assert_eq!(generated(&theirs), input);
+            }
         }
-    }
+    });
 }
 
 /// The foreign codec wants all short strings to be UTF-8. So do we, but for those that go along with a
@@ -106,30 +109,32 @@ fn read(input: &[u8]) -> Result<Option<(Frame<'_>, Vec<u8>)>, ProtocolError> {
 
 #[test]
 fn an_independent_codec_agrees_on_damaged_frames() {
-    let mut random = Random::new(seed("CODEC_SEED", 32));
-    let (mut accepted, mut refused) = (0, 0);
-    for _ in 0..ROUNDS * 2 {
-        let mut input = frame(&mut random);
-        mutate(&mut random, &mut input);
-        mend_size(&mut random, &mut input);
-        match read(&input) {
-            Ok(None) => {}
-            Ok(Some((frame, _))) if !is_text(&frame) => {}
-            Ok(Some((frame, again))) => {
-                // As text, since a damaged float may be no number and then equals nothing.
-                let theirs = parsed(&input).map(|frame| format!("{frame:?}"));
-                assert!(theirs.is_some(), "accepted alone: {frame:?}");
-                assert_eq!(parsed(&again).map(|frame| format!("{frame:?}")), theirs);
-                accepted += 1;
-            }
-            Err(error) => {
-                let known = STRICTER.contains(&error.detail);
-                assert!(known || parsed(&input).is_none(), "refused alone with {error}: {input:02x?}");
-                refused += 1;
+    Seeds::one(32).run(|seed| {
+        let mut random = Random::new(seed);
+        let (mut accepted, mut refused) = (0, 0);
+        for _ in 0..ROUNDS * 2 {
+            let mut input = frame(&mut random);
+            mutate(&mut random, &mut input);
+            mend_size(&mut random, &mut input);
+            match read(&input) {
+                Ok(None) => {}
+                Ok(Some((frame, _))) if !is_text(&frame) => {}
+                Ok(Some((frame, again))) => {
+                    // As text, since a damaged float may be no number and then equals nothing.
+                    let theirs = parsed(&input).map(|frame| format!("{frame:?}"));
+                    assert!(theirs.is_some(), "accepted alone: {frame:?}");
+                    assert_eq!(parsed(&again).map(|frame| format!("{frame:?}")), theirs);
+                    accepted += 1;
+                }
+                Err(error) => {
+                    let known = STRICTER.contains(&error.detail);
+                    assert!(known || parsed(&input).is_none(), "refused alone with {error}: {input:02x?}");
+                    refused += 1;
+                }
             }
         }
-    }
-    assert!(accepted > ROUNDS / 4 && refused > ROUNDS / 4, "compared only {accepted} and {refused}");
+        assert!(accepted > ROUNDS / 4 && refused > ROUNDS / 4, "compared only {accepted} and {refused}");
+    });
 }
 
 /// What a foreign client writes under a name is what we read under it. Only methods with several arguments of
@@ -454,40 +459,42 @@ fn flags_are_not_confused() {
 /// Each property under its name, one at a time, against the foreign view of it.
 #[test]
 fn properties_are_not_confused() {
-    let mut random = Random::new(seed("CODEC_SEED", 33));
-    for _ in 0..ROUNDS / 10 {
-        let input = frame(&mut random);
-        let Ok(Decoded::Frame { frame, .. }) = decode(&input, usize::MAX) else { panic!("{input:02x?}") };
-        let (FrameType::Header, Some(AMQPFrame::Header(_, theirs))) = (frame.frame_type, parsed(&input))
-        else {
-            continue;
-        };
-        let header = frame.content_header().unwrap();
-        assert_eq!(header.body_bytes, theirs.body_size);
-        let (ours, theirs) = (header.properties, theirs.properties);
-        for (ours, theirs) in [
-            (ours.content_type, theirs.content_type()),
-            (ours.content_encoding, theirs.content_encoding()),
-            (ours.correlation_id, theirs.correlation_id()),
-            (ours.reply_to, theirs.reply_to()),
-            (ours.expiration, theirs.expiration()),
-            (ours.message_id, theirs.message_id()),
-            (ours.kind, theirs.kind()),
-            (ours.user_id, theirs.user_id()),
-            (ours.app_id, theirs.app_id()),
-            (ours.cluster_id, theirs.cluster_id()),
-        ] {
-            assert_eq!(ours.and_then(ShortString::as_str), theirs.as_ref().map(|text| text.as_str()));
+    Seeds::one(33).run(|seed| {
+        let mut random = Random::new(seed);
+        for _ in 0..ROUNDS / 10 {
+            let input = frame(&mut random);
+            let Ok(Decoded::Frame { frame, .. }) = decode(&input, usize::MAX) else { panic!("{input:02x?}") };
+            let (FrameType::Header, Some(AMQPFrame::Header(_, theirs))) = (frame.frame_type, parsed(&input))
+            else {
+                continue;
+            };
+            let header = frame.content_header().unwrap();
+            assert_eq!(header.body_bytes, theirs.body_size);
+            let (ours, theirs) = (header.properties, theirs.properties);
+            for (ours, theirs) in [
+                (ours.content_type, theirs.content_type()),
+                (ours.content_encoding, theirs.content_encoding()),
+                (ours.correlation_id, theirs.correlation_id()),
+                (ours.reply_to, theirs.reply_to()),
+                (ours.expiration, theirs.expiration()),
+                (ours.message_id, theirs.message_id()),
+                (ours.kind, theirs.kind()),
+                (ours.user_id, theirs.user_id()),
+                (ours.app_id, theirs.app_id()),
+                (ours.cluster_id, theirs.cluster_id()),
+            ] {
+                assert_eq!(ours.and_then(ShortString::as_str), theirs.as_ref().map(|text| text.as_str()));
+            }
+            assert_eq!(ours.delivery_mode, *theirs.delivery_mode());
+            assert_eq!(ours.priority, *theirs.priority());
+            assert_eq!(ours.timestamp, *theirs.timestamp());
+            let names =
+                |table: FieldTable<'_>| table.iter().map(|(name, _)| name.to_string()).collect::<Vec<_>>();
+            let foreign_names = theirs
+                .headers()
+                .as_ref()
+                .map(|table| table.inner().keys().map(|name| name.as_str().to_owned()).collect::<Vec<_>>());
+            assert_eq!(ours.headers.map(names), foreign_names);
         }
-        assert_eq!(ours.delivery_mode, *theirs.delivery_mode());
-        assert_eq!(ours.priority, *theirs.priority());
-        assert_eq!(ours.timestamp, *theirs.timestamp());
-        let names =
-            |table: FieldTable<'_>| table.iter().map(|(name, _)| name.to_string()).collect::<Vec<_>>();
-        let foreign_names = theirs
-            .headers()
-            .as_ref()
-            .map(|table| table.inner().keys().map(|name| name.as_str().to_owned()).collect::<Vec<_>>());
-        assert_eq!(ours.headers.map(names), foreign_names);
-    }
+    });
 }

@@ -1,4 +1,4 @@
-//! Laws, hostile input and foreign oracles for the wire codecs. `CODEC_SEED=n` repeats a run with one seed.
+//! Laws, hostile input and foreign oracles for the wire codecs.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 

@@ -3,10 +3,11 @@
 
 use gatewayd_codec::mqtt::client::decode_server_packet;
 use gatewayd_codec::mqtt::{ControlPacket, Decoded, ProtocolVersion, decode};
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::codec::damage::mutate;
 use crate::codec::mqtt_packets::Model;
-use crate::codec::random::{Random, seed};
+use crate::codec::random::Random;
 
 const ROUNDS: usize = 60_000;
 
@@ -41,31 +42,35 @@ fn survives(input: &[u8], version: Option<ProtocolVersion>) {
 
 #[test]
 fn random_bytes_are_survived() {
-    let mut random = Random::new(seed("CODEC_SEED", 7));
-    for _ in 0..ROUNDS {
-        let length = random.below(64);
-        let mut input = random.bytes(length);
-        // A random remaining length is mostly far too long; a short one lets bodies be read.
-        if input.len() > 2 && random.coin() {
-            input[1] = u8::try_from(random.below(input.len())).unwrap();
+    Seeds::one(7).run(|seed| {
+        let mut random = Random::new(seed);
+        for _ in 0..ROUNDS {
+            let length = random.below(64);
+            let mut input = random.bytes(length);
+            // A random remaining length is mostly far too long; a short one lets bodies be read.
+            if input.len() > 2 && random.coin() {
+                input[1] = u8::try_from(random.below(input.len())).unwrap();
+            }
+            let version = versions(&mut random);
+            survives(&input, version);
         }
-        let version = versions(&mut random);
-        survives(&input, version);
-    }
+    });
 }
 
 #[test]
 fn mutated_packets_are_survived() {
-    let mut random = Random::new(seed("CODEC_SEED", 8));
-    for _ in 0..ROUNDS / 3 {
-        let version = *random.pick(&[ProtocolVersion::V31, ProtocolVersion::V311, ProtocolVersion::V5]);
-        let model = if random.coin() {
-            Model::from_client(&mut random, version)
-        } else {
-            Model::from_server(&mut random, version)
-        };
-        let mut input = model.encode(version);
-        mutate(&mut random, &mut input);
-        survives(&input, model.version_before(version));
-    }
+    Seeds::one(8).run(|seed| {
+        let mut random = Random::new(seed);
+        for _ in 0..ROUNDS / 3 {
+            let version = *random.pick(&[ProtocolVersion::V31, ProtocolVersion::V311, ProtocolVersion::V5]);
+            let model = if random.coin() {
+                Model::from_client(&mut random, version)
+            } else {
+                Model::from_server(&mut random, version)
+            };
+            let mut input = model.encode(version);
+            mutate(&mut random, &mut input);
+            survives(&input, model.version_before(version));
+        }
+    });
 }

@@ -47,10 +47,3 @@ impl Random {
         }
     }
 }
-
-/// Seed of a run: `name` in the environment, else `default`.
-pub fn seed(name: &str, default: u64) -> u64 {
-    std::env::vars()
-        .find(|(key, _)| key == name)
-        .map_or(default, |(_, value)| value.parse().expect("the seed is a whole number"))
-}

@@ -1,4 +1,4 @@
-//! Seeded damage to valid conversations, and valid packets in any order. `HOSTILE_SEED=n` repeats one seed.
+//! Seeded damage to valid conversations, and valid packets in any order.
 
 #![expect(clippy::cast_possible_truncation, reason = "random numbers below small bounds")]
 
@@ -8,19 +8,9 @@ use gatewayd_test_support::disk::{Fault, Random};
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
 use gatewayd_test_support::packet;
+use gatewayd_test_support::seeds::Seeds;
 
 use crate::hostile::bystanders::{exchange, world};
-
-fn seeds(count: u64) -> std::ops::Range<u64> {
-    let wanted = std::env::vars().find(|(name, _)| name == "HOSTILE_SEED");
-    match wanted {
-        Some((_, seed)) => {
-            let seed = seed.parse().expect("a seed is a number");
-            seed..seed + 1
-        }
-        None => 0..effort(count / 2, count),
-    }
-}
 
 /// Any packet that a client may send, mostly sensible.
 fn packet_text(random: &mut Random) -> String {
@@ -94,7 +84,7 @@ fn send_in_pieces(world: &mut World, random: &mut Random, name: &str, mut bytes:
 
 #[test]
 fn damaged_conversations() {
-    for seed in seeds(150) {
+    Seeds::new(0..effort(75, 150)).run(|seed| {
         let mut random = Random::new(seed);
         let mut world = world(Setup::with(|setup| setup.seed = seed));
         for _ in 0..12 {
@@ -114,7 +104,7 @@ fn damaged_conversations() {
         }
         world.cut_power();
         assert_eq!(world.recovery.unreadable, 0, "seed {seed}");
-    }
+    });
 }
 
 /// What mallory's messages to the bystanders left is acknowledged, so that the exchange sees its own.
@@ -131,7 +121,7 @@ fn tidy(world: &mut World) {
 /// loses power: nothing panics, nothing spins, and the bystanders go on whenever the store works.
 #[test]
 fn valid_packets_in_any_order() {
-    for seed in seeds(60) {
+    Seeds::new(0..effort(30, 60)).run(|seed| {
         let mut random = Random::new(seed);
         let mut world = world(Setup::with(|setup| {
             setup.seed = seed;
@@ -167,5 +157,5 @@ fn valid_packets_in_any_order() {
         exchange(&mut world);
         world.cut_power();
         assert_eq!(world.recovery.unreadable, 0, "seed {seed}");
-    }
+    });
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::plant::Plant;
 use serde_json::{Value, json};
 
-use super::plant::Plant;
 use super::site::{BUSES, RTU, RTU_OVER_TCP, Site, TCP, poll};
 use crate::uplink;
 

@@ -5,7 +5,6 @@
 
 mod failures;
 mod keys;
-mod plant;
 mod schedule;
 mod seeds;
 mod site;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use gatewayd_base::time::Mono;
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::plant::Plant;
 
-use super::plant::Plant;
 use super::site::{RTU, Site, TCP, config, poll};
 
 #[test]

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use gatewayd_base::random::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::plant::{HOLDING, INPUT, MISHAPS, Mishap, Plant, bit, register};
+use gatewayd_test_support::seeds::Seeds;
 use serde_json::Value;
 
-use super::plant::{HOLDING, INPUT, MISHAPS, Mishap, Plant, bit, register};
 use super::site::{BUSES, Heard, RTU, Site, poll};
 
 const TABLES: [&str; 4] = ["coil", "discrete", "holding", "input"];
@@ -92,8 +93,7 @@ fn run(seed: u64) {
 
 #[test]
 fn no_field_ever_shows_the_register_of_another() {
-    let seeds = std::env::var("MODBUS_SEEDS").map_or_else(|_| effort(3, 18), |count| count.parse().unwrap());
-    (0..seeds).for_each(run);
+    Seeds::new(0..effort(3, 18)).run(run);
 }
 
 #[test]

@@ -6,10 +6,9 @@ use gatewayd_base::time::Mono;
 use gatewayd_config::SiteConfig;
 use gatewayd_documents::{PollStatus, PollTest};
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::plant::Plant;
 use gatewayd_test_support::setup::parse_config;
 use serde_json::Value;
-
-use super::plant::Plant;
 
 pub const TCP: &str = "[bus.b]\nurl = 'tcp://meters.test'\n";
 pub const RTU: &str = "[bus.b]\nurl = 'rtu:/dev/ttyUSB0'\nline = '19200 8E1'\n";

@@ -3,20 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::panic::catch_unwind;
 
 use gatewayd_base::message::Assurance;
 use gatewayd_broker::{LossReason, QueueStatus};
 use gatewayd_codec::amqp091::FieldValue;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_long_run, is_replay};
 
 use super::publisher::{Publisher, VALUES, value_of};
 use super::reader::{Reader, Seen};
 use super::{Site, TOPICS, topic_of};
 use crate::disk::{Fault, SimDisk};
 use crate::machine::Machine;
+use crate::payload;
 use crate::trace::show;
-use crate::{number, payload};
 
 pub const STREAM: &str = "log";
 pub const TYPE: (&str, FieldValue<'_>) = ("x-queue-type", FieldValue::LongString(b"stream"));
@@ -227,18 +227,10 @@ fn readers_of_a_declared_stream_see_no_offset_twice_and_every_gap_is_marked() {
         let gaps = site.judge(retention.is_some());
         [site.publisher.confirmed.len() as u64, chunks_read, gaps as u64]
     };
-    let first = number("SIM_FIRST").unwrap_or(0);
-    let mut totals = [0; 3];
-    let mut failed = Vec::new();
-    for seed in first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(6, 30)) {
-        match catch_unwind(|| run(seed)) {
-            Ok(counts) => totals = [0, 1, 2].map(|at| totals[at] + counts[at]),
-            Err(_) => failed.push(seed),
-        }
-    }
+    let counts = Seeds::new(0..effort(6, 30)).run(run);
+    let totals = [0, 1, 2].map(|at| counts.iter().map(|one| one[at]).sum::<u64>());
     show(format_args!("confirmed messages, chunks read and gaps: {totals:?}"));
-    assert!(failed.is_empty(), "SIM_SEEDS=1 SIM_FIRST= each of {failed:?}");
-    assert!(number("SIM_SEEDS").is_some() || totals.iter().all(|total| *total > 0), "{totals:?}");
+    assert!(is_replay() || is_long_run() || totals.iter().all(|total| *total > 0), "{totals:?}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Streams under seeded misfortune: readers of both versions follow a collection through flushes, lost
-//! connections, failing writes, power cuts and clocks that start in the past. `SIM_SEEDS` and `SIM_FIRST`
-//! choose the seeds. `declared` does the same with a declared stream, and `costs` counts what readers cost.
+//! connections, failing writes, power cuts and clocks that start in the past. `declared` does the same
+//! with a declared stream, and `costs` counts what readers cost.
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 mod costs;
@@ -9,7 +9,6 @@ mod publisher;
 mod reader;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::panic::catch_unwind;
 
 use gatewayd_base::message::Assurance;
 use gatewayd_base::random::Random;
@@ -18,13 +17,14 @@ use gatewayd_gateway::{DirectPublish, Output, Ticket};
 use gatewayd_protocols::stream::{PageRequest, ReaderId, Selector};
 use gatewayd_series::{DefaultLimits, Query, Rules, SeriesStore, StreamPage, StreamStart};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::{Seeds, is_replay, is_traced};
 
 use crate::disk::{Fault, SimDisk};
 use crate::machine::Machine;
+use crate::payload;
 use crate::plan::Plan;
 use crate::series::COLLECTION;
 use crate::trace::{Trace, show};
-use crate::{number, payload};
 use reader::{Reader, Seen};
 
 const TOPICS: [&str; 3] = ["a/x", "a/y", "a/z/late"];
@@ -71,7 +71,7 @@ impl Site {
             machine: Machine::start(&SimDisk::new(seed), &plan, &plan.policy, seed, START).unwrap(),
             plan,
             random,
-            trace: Trace::new(number("SIM_TRACE").is_some()),
+            trace: Trace::new(is_traced()),
             now: START,
             behind_ms: 0,
             requests: VecDeque::new(),
@@ -301,13 +301,10 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn readers_see_no_gap_no_repeat_and_no_offset_twice() {
-    let first = number("SIM_FIRST").unwrap_or(10);
-    let (mut readings, mut failed) = (0, Vec::new());
-    for seed in first..first + number("SIM_SEEDS").unwrap_or_else(|| effort(7, 21)) {
-        catch_unwind(|| run(seed)).map_or_else(|_| failed.push(seed), |stored| readings += stored);
-    }
+    let mut readings = 0;
+    Seeds::new(10..10 + effort(7, 21)).run(|seed| readings += run(seed));
     show(format_args!("{readings} readings were followed"));
-    assert!(failed.is_empty() && readings > 0, "SIM_SEEDS=1 SIM_FIRST= each of {failed:?}");
+    assert!(is_replay() || readings > 0);
 }
 
 #[test]

@@ -10,8 +10,9 @@ use gatewayd_codec::amqp091::{
     encode_content, encode_method, encode_properties,
 };
 use gatewayd_gateway::Gateway;
+use gatewayd_test_support::frames::{opening, take_output};
 
-use super::reader::{accept, opening, take_output};
+use super::reader::accept;
 use crate::payload;
 
 /// The filter values of the messages, by their number.

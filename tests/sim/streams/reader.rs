@@ -1,18 +1,17 @@
 //! A stream's reader in either version of AMQP. It resumes behind the last offset that it has seen.
 
-use std::io::IoSlice;
-
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
 use gatewayd_codec::amqp10::{
     self as v10, Attach, Begin, Encoded, Flow, Open, Performative, Role, Sections, Source, Value, put_frame,
     settle_mode,
 };
-use gatewayd_codec::amqp091::method::{basic, channel, connection};
+use gatewayd_codec::amqp091::method::basic;
 use gatewayd_codec::amqp091::{
-    self as v091, FieldTable, FieldTableBuilder, FieldValue, FrameType, LongString, encode_method,
+    self as v091, FieldTable, FieldTableBuilder, FieldValue, FrameType, encode_method,
 };
 use gatewayd_gateway::{Accept, Gateway, Protocol};
+use gatewayd_test_support::frames::{opening, take_output};
 
 use crate::payload;
 use crate::series::COLLECTION;
@@ -129,36 +128,6 @@ impl Reader {
 
 pub fn accept(gateway: &mut Gateway, now: Now) -> ConnectionId {
     gateway.accept(now, Protocol::Amqp, Accept { allow_anonymous: true, ..Accept::default() }).unwrap()
-}
-
-/// The frames that open a connection of 0-9-1 and its channel 1.
-pub fn opening() -> Vec<u8> {
-    let login = connection::StartOk {
-        client_properties: FieldTable::EMPTY,
-        mechanism: "ANONYMOUS",
-        response: LongString(b""),
-        locale: "en_US",
-    };
-    let mut out = v091::PROTOCOL_HEADER.to_vec();
-    encode_method(&mut out, 0, &login).unwrap();
-    encode_method(&mut out, 0, &connection::TuneOk { channel_max: 1, frame_max: 65_536, heartbeat: 0 })
-        .unwrap();
-    encode_method(&mut out, 0, &connection::Open { virtual_host: "/" }).unwrap();
-    encode_method(&mut out, 1, &channel::Open {}).unwrap();
-    out
-}
-
-/// All that the gateway has to send on a connection.
-pub fn take_output(gateway: &mut Gateway, now: Now, id: ConnectionId) -> Vec<u8> {
-    let mut input = Vec::new();
-    while let Some(output) = gateway.output(id).filter(|output| !output.is_empty()) {
-        let mut slices = [IoSlice::new(&[])];
-        output.slices(&mut slices);
-        input.extend_from_slice(&slices[0]);
-        let taken = slices[0].len();
-        gateway.sent(now, id, taken);
-    }
-    input
 }
 
 fn transfers(input: &[u8]) -> Vec<Seen> {

@@ -6,6 +6,7 @@ use gatewayd_base::message::Message;
 use gatewayd_base::random::Random;
 use gatewayd_test_support::driver::World;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 use gatewayd_uplink::{Context, Order, Uplinks};
 
 use super::cloud::Answer;
@@ -103,7 +104,7 @@ fn when_too_many_alarms_overtake_the_backlog_further_ones_wait_behind_it() {
 
 #[test]
 fn under_seeded_misfortune_every_change_arrives_and_the_last_is_the_present_one() {
-    for seed in 0..effort(8, 48) {
+    Seeds::new(0..effort(8, 48)).run(|seed| {
         let mut random = Random::new(seed);
         let table = [AMQP, HTTP, MQTT5, MQTT311][usize::try_from(seed % 4).unwrap()];
         let mut site = Site::online(table, "rate = 2");
@@ -144,7 +145,7 @@ fn under_seeded_misfortune_every_change_arrives_and_the_last_is_the_present_one(
             assert_eq!(heard.last().unwrap_or(&0), &present, "seed {seed}: {heard:?}");
             assert_eq!(heard.iter().collect::<BTreeSet<_>>().len() as u64, present, "seed {seed}");
         }
-    }
+    });
 }
 
 fn park_oldest(site: &mut Site) {
@@ -313,7 +314,7 @@ fn an_alarm_that_an_operator_has_parked_is_left_alone_and_an_ended_spool_leaves_
 
 #[test]
 fn under_seeded_drops_and_refusals_the_last_change_is_the_present_one() {
-    for seed in 0..effort(3, 24) {
+    Seeds::new(0..effort(3, 24)).run(|seed| {
         let mut random = Random::new(seed);
         let table = [AMQP, HTTP, MQTT5][usize::try_from(seed % 3).unwrap()];
         let overflow = if seed % 2 == 0 { "drop_oldest" } else { "reject" };
@@ -350,7 +351,7 @@ fn under_seeded_drops_and_refusals_the_last_change_is_the_present_one() {
             assert_eq!(heard.last().unwrap_or(&0), &present, "seed {seed}: {heard:?}");
         }
         assert_eq!((kept(&site), site.status().waiting_messages), (0, 0), "seed {seed}");
-    }
+    });
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds;
 
 use super::cloud::Answer;
 use super::site::{AMQP, MQTT5, MQTT311, Site};
@@ -11,7 +12,7 @@ use crate::trace::show;
 #[test]
 fn a_rate_limit_is_found_and_mostly_used() {
     // `UPLINK_RATE_LIMIT=100` is the limit of AWS IoT Core.
-    let limit = crate::number("UPLINK_RATE_LIMIT").unwrap_or_else(|| effort(10, 20));
+    let limit = seeds::number("UPLINK_RATE_LIMIT").unwrap_or_else(|| effort(10, 20));
     for (table, excess) in [(MQTT311, Answer::Ignore), (MQTT5, Answer::HangUp), (AMQP, Answer::HangUp)] {
         let mut site = Site::offline(table, "");
         site.world.counts_only = true;

@@ -1,7 +1,5 @@
 //! Seeded misfortune: cuts at any byte, lost and late answers, throttling, power cuts, reloads and clock
 //! steps.
-//!
-//! `UPLINK_SEED=n` runs one seed, `UPLINK_SEEDS=n` so many.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,11 +7,11 @@ use std::time::Duration;
 use gatewayd_base::random::Random;
 use gatewayd_test_support::driver::{Setup, World};
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 use gatewayd_uplink::{DialEvent, Order};
 
 use super::cloud::{Answer, Arrival};
 use super::site::{AMQP, AMQP10, HTTP, MQTT5, MQTT311, Site, WEBSOCKET};
-use crate::number;
 
 const STEPS: usize = 500;
 /// Seeds above this one go through port 443, or over a metered line.
@@ -235,16 +233,21 @@ fn run(seed: u64) -> (Vec<Arrival>, Vec<String>) {
     (run.site.cloud.stored, run.site.log)
 }
 
+/// One seed in four runs twice.
+fn hold(seed: u64) {
+    let seen = run(seed);
+    assert!(!seed.is_multiple_of(4) || seen == run(seed), "the second run differs");
+}
+
 #[test]
-fn seeds_hold_and_repeat_themselves() {
-    let count = number("UPLINK_SEEDS").unwrap_or_else(|| effort(12, 40));
-    let all = (1..=count).chain(LAST_PLAIN_SEED + 1..=LAST_PLAIN_SEED + count / 2);
-    let seeds: Vec<u64> = number("UPLINK_SEED").map_or_else(|| all.collect(), |seed| vec![seed]);
-    let holds = |seed: u64| {
-        std::panic::catch_unwind(|| run(seed)).is_ok_and(|seen| !seed.is_multiple_of(4) || seen == run(seed))
-    };
-    let failed: Vec<u64> = seeds.into_iter().filter(|seed| !holds(*seed)).collect();
-    assert!(failed.is_empty(), "UPLINK_SEED = {failed:?}");
+fn plain_seeds_hold_and_repeat_themselves() {
+    Seeds::new(1..1 + effort(12, 40)).run(hold);
+}
+
+#[test]
+fn later_seeds_hold_and_repeat_themselves() {
+    let first = LAST_PLAIN_SEED + 1;
+    Seeds::new(first..first + effort(6, 20)).run(hold);
 }
 
 #[cfg(debug_assertions)]

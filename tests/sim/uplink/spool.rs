@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use gatewayd_test_support::driver::{Setup, World};
+use gatewayd_test_support::seeds;
 use gatewayd_uplink::Order;
 
 use super::cloud::Answer;
@@ -176,7 +177,7 @@ fn a_forwarded_message_keeps_the_time_of_its_first_gateway() {
 /// `UPLINK_WEEK_PERCENT=100` does not.
 #[test]
 fn a_week_offline_is_bounded_and_a_live_value_overtakes_its_backlog() {
-    let percent = crate::number("UPLINK_WEEK_PERCENT").unwrap_or(1);
+    let percent = seeds::number("UPLINK_WEEK_PERCENT").unwrap_or(1);
     let (minutes, bound) = (7 * 24 * 60 * percent / 100, 10_000 * percent);
     let mut site = Site::offline(AMQP, &format!("messages_max = {bound}\nbandwidth = '1Mbit/s'"));
     site.world.counts_only = true;

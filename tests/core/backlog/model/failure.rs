@@ -1,10 +1,9 @@
 //! The ways in which a conversation fails. It ends at its first failure.
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// The store refuses a batch, which ends the daemon.
     Exit,
-    Panic,
     /// A deadline stays due, or the store is asked without end.
     Spin,
     EndlessCongestion,

@@ -1,16 +1,15 @@
 //! Seeded schedules of faults between a gateway and a real far end, with kill -9 of either.
-//!
-//! There are 10 schedules, with `TEST_EFFORT=full` 20, and with `UPLINK_SCHEDULES=200` more.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use gatewayd::random::Random;
 use gatewayd_test_support::effort;
+use gatewayd_test_support::seeds::Seeds;
 
 use super::proxy::{FAULTS, Proxy};
 use super::{QUICK, sense, wait_until};
-use crate::daemon::{Daemon, number_from};
+use crate::daemon::Daemon;
 
 const WINDOW: usize = 16;
 const BURST: u64 = 40;
@@ -36,15 +35,13 @@ pub trait FarEnd {
     fn repair(&mut self, _edge: &Daemon, _name: &str) {}
 }
 
-/// Runs a fifth of the schedules; each far end has its own `first_seed`. The far end crashes in one of four.
+/// Each far end has its own `first_seed`.
 pub fn run_schedules(far: &mut impl FarEnd, first_seed: u64) {
-    let all = number_from("UPLINK_SCHEDULES").unwrap_or_else(|| effort(10, 20)) as u64;
-    for number in 0..all / 5 {
-        run_schedule(far, first_seed + number, number % 4 == 1);
-    }
+    Seeds::new(first_seed..first_seed + effort(2, 4)).run(|seed| run_schedule(far, seed));
 }
 
-pub fn run_schedule(far: &mut impl FarEnd, seed: u64, far_end_crashes: bool) {
+fn run_schedule(far: &mut impl FarEnd, seed: u64) {
+    let far_end_crashes = seed % 4 == 1;
     let mut random = Random::new(seed);
     let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).unwrap();
     let (name, proxy) = (format!("s{seed}"), Proxy::to(far.address()));

@@ -1,4 +1,4 @@
-//! Devices on a bus, and the driver that carries their bytes. Each register holds a number of its own, so a value
+//! Modbus devices, and the driver that carries their bytes. Each register holds a number of its own, so a value
 //! in a wrong field shows.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,7 +9,8 @@ use gatewayd_base::time::Mono;
 use gatewayd_codec::modbus::crc;
 use gatewayd_documents::PollTest;
 use gatewayd_modbus::{BusOutput, LinkEvent, LinkId};
-use gatewayd_test_support::driver::World;
+
+use crate::driver::World;
 
 pub const HOLDING: u8 = 3;
 pub const INPUT: u8 = 4;
@@ -139,7 +140,8 @@ impl Plant {
         }
     }
 
-    fn serve(&mut self, world: &mut World) {
+    /// Does what the master asks for, without letting time pass.
+    pub fn serve(&mut self, world: &mut World) {
         while let Some(output) = world.gateway.poll_bus_output() {
             match output {
                 BusOutput::Open { link, bus } => {
