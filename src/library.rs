@@ -164,13 +164,14 @@ pub mod collections {
 }
 
 pub mod config {
+    pub use gatewayd_config::compat::warnings;
     pub use gatewayd_config::{
         Auth, Bind, ClientCert, Collection, Config, ConfigError, ConfigSource, DEFAULT_PATH, DefaultRole,
         EXPIRIES, FILE_BYTES_MAX, Files, GatewayId, Identity, KeyLocations, Limits, Listener, ListenerKind,
         Location, Log, LogFormat, LogLevel, LoopbackAdmin, MESSAGE_BYTES, OnCorrupt, Overflow, Problem,
         QueueBounds, QueueClasses, Reader, SECTIONS, STATE_PATH, Secret, SecretError, SecretForm, Storage,
         TlsFiles, TlsVersion, Unnamed, UsernameFromCert, Written, default_state_path, files, key_path,
-        show_bytes, show_duration, warnings,
+        show_bytes, show_duration,
     };
     #[doc(hidden)]
     pub use gatewayd_config::{KeyLocations as Places, Location as Place, SecretForm as SecretPlace};
@@ -232,15 +233,17 @@ pub mod endpoint {
 pub mod gateway {
     #[doc(hidden)]
     pub use gatewayd_gateway::ConnectionInfo as Entrance;
-    pub use gatewayd_gateway::compat::{Figures, ProtocolFamily, Tally};
+    pub use gatewayd_gateway::compat::{
+        End, Figures, Output, Protocol, ProtocolFamily, Tally, recover_broker,
+    };
     pub use gatewayd_gateway::{
-        Accept, CertificateFacts, ClassFigures, ConnectionInfo, Declaration, DirectPublish, End, Facts,
-        Gateway, GatewayCounters, GatewayPolicy, Inspector, ListenerFacts, Listing, LogState, LoginCheck,
-        LoginPolicy, LossReport, Output, PendingPeek, Protocol, PublishRefused, RecoveredBroker, Refusal,
-        SeriesRequest, ServiceEvent, StoreCondition, StoreFigures, TakeId, Ticket, Undeclared, Verdict,
-        WorkRefused, WorkSource, add_series, age_ms, broker_policy, check_series_transaction, check_topology,
-        collection_rules, default_limits, fill, followed_json, full_in_s, reconcile_series,
-        reconcile_series_age, recover_broker, series_options,
+        Accept, CertificateFacts, ClassFigures, ConnectionInfo, Declaration, DirectPublish, Facts, Gateway,
+        GatewayCounters, GatewayPolicy, Inspector, ListenerFacts, Listing, LogState, LoginCheck, LoginPolicy,
+        LossReport, PendingPeek, PublishRefused, RecoveredBroker, Refusal, SeriesRequest, ServiceEvent,
+        StoreCondition, StoreFigures, TakeId, Ticket, Undeclared, Verdict, WorkRefused, WorkSource,
+        add_series, age_ms, broker_policy, check_series_transaction, check_topology, collection_rules,
+        default_limits, fill, followed_json, full_in_s, reconcile_series, reconcile_series_age,
+        series_options,
     };
     pub mod mosquitto_db {
         pub use gatewayd_gateway::mosquitto_db::read;

@@ -4,7 +4,18 @@ use std::path::Path;
 
 use crate::reference::flattened;
 use crate::table::{Entry, Section};
-use crate::{Config, ConfigError, ConfigSource, KeyLocations, Schema};
+use crate::{Config, ConfigError, ConfigSource, KeyLocations, Schema, site_warnings};
+
+/// A line for each doubt about `config`, which was read from `path`.
+#[must_use]
+pub fn warnings(
+    config: &Config,
+    locations: &KeyLocations,
+    path: Option<&Path>,
+    source: &dyn ConfigSource,
+) -> Vec<String> {
+    site_warnings(&config.clone().into(), locations, path, source)
+}
 
 impl Config {
     #[doc(hidden)]

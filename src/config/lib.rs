@@ -31,6 +31,7 @@ pub mod reference;
 pub mod rules;
 mod schema;
 mod secret;
+mod settings;
 mod site;
 mod source;
 mod spelling;
@@ -47,6 +48,7 @@ use std::path::{Path, PathBuf};
 pub use address::Bind;
 pub use ages::Ages;
 pub use captions::DeclaredCaption;
+pub use compat::warnings;
 pub use error::{ConfigError, Location, Problem};
 pub use findings::{KeyLocations, key_path};
 pub use health::Health;
@@ -63,9 +65,10 @@ pub use queues::{Overflow, QueueBounds, QueueClasses};
 pub use reader::{Reader, Written};
 pub use schema::{Schema, schemas};
 pub use secret::{Secret, SecretError, SecretForm};
+pub use settings::{ListenerSettings, RuleSettings, UplinkSettings};
 pub use site::{ByName, SiteConfig};
 pub use source::{ConfigSource, FILE_BYTES_MAX, Files, default_state_path};
-pub use warnings::{futile_bindings, warnings};
+pub use warnings::{futile_bindings, site_warnings};
 
 pub use gatewayd_base::units::{show_bytes, show_duration};
 
@@ -356,6 +359,23 @@ mod tests {
         assert!(anonymous("[listener.mqtt]\nbind = '0.0.0.0:1883'\nallow_anonymous = true"));
         assert!(anonymous("[listener.mqtt]\nbind = '[::ffff:127.0.0.1]:1883'"));
         assert!(!anonymous("[listener.mqtt]\nallow_anonymous = false"));
+    }
+
+    #[test]
+    fn a_listener_has_the_protocol_that_was_written_last_or_that_of_its_name() {
+        for (main, drop_in, name, expected) in [
+            ("", "", "amqp", ListenerProtocol::Amqp),
+            ("[listener.redis]", "", "redis", ListenerProtocol::Redis),
+            ("[listener.redis]\nkind = 'mqtt'", "", "redis", ListenerProtocol::Mqtt),
+            ("[listener.http]\nkind = 'redis'", "", "http", ListenerProtocol::Redis),
+            ("listener.amqp.kind = 'redis'", "listener.amqp.kind = 'ws'", "amqp", ListenerProtocol::Ws),
+        ] {
+            let config = load(&[("/etc/gateway.toml", main), ("/etc/gateway.d/1.toml", drop_in)]).unwrap();
+            let listener = config.listener_settings().find(|listener| listener.name == name).unwrap();
+            assert_eq!(listener.protocol, expected, "{main}");
+            assert_eq!(load(&[("/etc/gateway.toml", config.show_effective().leak())]), Ok(config));
+        }
+        assert_eq!(load(&[("/etc/gateway.toml", "listener.mqtt.kind = 'coap'")]).unwrap_err().len(), 1);
     }
 
     #[test]

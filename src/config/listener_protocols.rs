@@ -1,10 +1,11 @@
 //! The protocols of listeners: every word that the key `kind` takes.
 //!
 //! [`ListenerKind`] is frozen with the library, so [`Listener::kind`] cannot name a protocol that is newer. The key is
-//! therefore read twice, and [`SiteConfig::protocol_of`] has the whole answer.
+//! read as a [`ListenerProtocol`], and the daemon finds it in [`ListenerSettings`](super::ListenerSettings).
 
 use super::SiteConfig;
-use super::findings::{Findings, key_path};
+use super::fields::Optional;
+use super::findings::Findings;
 use super::form::{Description, Form, Words};
 use super::listeners::{Listener, ListenerKind};
 use super::reader::Written;
@@ -65,12 +66,12 @@ pub(super) fn optional_port(name: &str) -> Option<u16> {
     OPTIONAL.into_iter().find(|(protocol, _)| protocol.name() == name).map(|(_, port)| port)
 }
 
-/// The form of `kind` for [`Listener`]. A newer protocol leaves the default there.
+/// Shows and describes `kind` for [`Listener`]. [`LaterListener`] reads the key, and [`resolve`] sets the field.
 pub(super) struct ReleasedKind;
 
 impl Form<ListenerKind> for ReleasedKind {
-    fn read(&self, written: &mut Written<'_>) -> Option<ListenerKind> {
-        Some(WORDS.read(written)?.released().unwrap_or(ListenerKind::Mqtt))
+    fn read(&self, _: &mut Written<'_>) -> Option<ListenerKind> {
+        None
     }
 
     fn show(&self, kind: &ListenerKind) -> Option<String> {
@@ -86,34 +87,11 @@ impl Form<ListenerKind> for ReleasedKind {
     }
 }
 
-/// The form of `kind` for [`LaterListener`]. It leaves the complaints to [`ReleasedKind`].
-struct NewerKind;
-
-impl Form<Option<ListenerProtocol>> for NewerKind {
-    fn read(&self, written: &mut Written<'_>) -> Option<Option<ListenerProtocol>> {
-        let word = written.value().as_str()?;
-        let (_, protocol) = WORDS.0.iter().find(|row| row.0 == word)?;
-        Some(protocol.released().is_none().then_some(*protocol))
-    }
-
-    fn show(&self, protocol: &Option<ListenerProtocol>) -> Option<String> {
-        WORDS.show(protocol.as_ref()?)
-    }
-
-    fn describe(&self) -> Description {
-        WORDS.describe()
-    }
-
-    fn harmless_part(&self, shown: &str) -> Option<String> {
-        Some(shown.to_owned())
-    }
-}
-
 table! {
     /// The part of `[listener.NAME]` that is newer than the library.
     pub struct LaterListener {
         /// The protocol, if `ListenerKind` does not have it.
-        kind: Option<ListenerProtocol> = None, NewerKind;
+        kind: Option<ListenerProtocol> = None, Optional(WORDS);
     }
 }
 
@@ -125,13 +103,18 @@ impl SiteConfig {
     }
 }
 
-/// Gives an optional listener without `kind` the protocol of its name.
-pub(super) fn check(config: &mut SiteConfig, findings: &mut Findings) {
-    for (protocol, _) in OPTIONAL {
-        let name = protocol.name();
-        let is_there = config.listeners.iter().any(|listener| listener.name == name);
-        if is_there && !findings.is_written(&key_path(&["listener", name, "kind"])) {
-            config.later_listeners.of_mut(name).kind = Some(protocol);
+/// Decides each listener's protocol. An optional listener without `kind` has that of its name.
+pub(super) fn resolve(config: &mut SiteConfig, _: &mut Findings) {
+    let written = std::mem::take(&mut config.later_listeners);
+    for listener in &mut config.base.listeners {
+        let mut optional = OPTIONAL.into_iter().map(|(protocol, _)| protocol);
+        let of_name = optional.find(|protocol| protocol.name() == listener.name);
+        let Some(protocol) = written.of(&listener.name).kind.or(of_name) else { continue };
+
+        // A released protocol is kept in the released field alone, since a program may change it there.
+        listener.kind = protocol.released().unwrap_or(ListenerKind::Mqtt);
+        if protocol.released().is_none() {
+            config.later_listeners.of_mut(&listener.name).kind = Some(protocol);
         }
     }
 }

@@ -80,7 +80,7 @@ pub enum TlsVersion {
     V1_3,
 }
 
-/// The protocol that a listener speaks, among those of 0.4.0. The daemon asks `SiteConfig::protocol_of` instead.
+/// The protocol that a listener speaks, among those of 0.4.0. The daemon has `ListenerProtocol` instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListenerKind {
     /// MQTT over TCP.

@@ -3,6 +3,7 @@
 //! [`Config`] and its tables are frozen with the library, so they gain no field. A feature that needs further keys
 //! declares a table of its own and gives it a row here. Such a table is a new section, or shares its section with a
 //! table of [`Config`]; in the file and in the manuals the two are one. docs/decisions/0040-later-keys.md says why.
+//! `settings` joins the tables of a shared section for the daemon.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -110,7 +111,7 @@ pub(super) const LATER_CHECKS: &[fn(&mut SiteConfig, &mut Findings)] = &[
     lines::check,
     uplink::check_batching,
     super::binary::check,
-    listener_protocols::check,
+    listener_protocols::resolve,
 ];
 
 impl Deref for SiteConfig {

@@ -4,7 +4,7 @@ use gatewayd_auth::{Acl, Denied, Identity, Rights, Shown};
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{AccessRules, PassedOver, ReadRules};
-use gatewayd_config::{ClientCert, Config, Listener, ListenerProtocol, SiteConfig, UsernameFromCert};
+use gatewayd_config::{ClientCert, ListenerProtocol, ListenerSettings, SiteConfig, UsernameFromCert};
 
 use super::{Gateway, LoginPolicy};
 
@@ -70,18 +70,12 @@ impl Gateway {
     }
 
     /// Applies the configuration's settings for logins, for the users of sessions and for retained messages.
-    pub fn configure_access(&mut self, now: Now, config: &Config) {
-        self.configure_site_access(now, &config.clone().into());
-    }
-
-    /// [`Gateway::configure_access`] with the listeners of newer protocols told apart.
     pub(super) fn configure_site_access(&mut self, now: Now, config: &SiteConfig) {
         self.logins.set_policy(LoginPolicy::new(&config.auth));
-        let is_mqtt = |one: &&Listener| {
-            matches!(config.protocol_of(one), ListenerProtocol::Mqtt | ListenerProtocol::Ws)
-        };
-        let mqtt = || config.enabled_listeners().filter(is_mqtt);
-        let certifies = |one: &Listener| {
+        let is_mqtt =
+            |one: &ListenerSettings| matches!(one.protocol, ListenerProtocol::Mqtt | ListenerProtocol::Ws);
+        let mqtt = || config.listener_settings().filter(is_mqtt);
+        let certifies = |one: ListenerSettings| {
             one.client_cert != ClientCert::None && one.username_from_cert != UsernameFromCert::None
         };
         let rules = Configured {

@@ -47,7 +47,7 @@ impl Gateway {
         self.connections.get(id).map(ConnectionInfo::of)
     }
 
-    /// Why a connection ended, if there is more to say than its [`crate::End`] does.
+    /// Why a connection ended, if there is more to say than its [`crate::CloseReason`] does.
     #[must_use]
     pub fn explanation_of_end(&self, id: ConnectionId) -> Option<&str> {
         self.connections.get(id)?.protocol.peer().explanation()

@@ -3,6 +3,8 @@
 
 #![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
 
+mod connections;
+
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,18 +15,23 @@ use gatewayd_auth::{Acl, Denials, Identity, Users};
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::interface::Interface;
 use gatewayd_base::time::Now;
-use gatewayd_broker::{BrokerStatus, QueueKind, RecoverySummary};
+use gatewayd_broker::{BrokerStatus, Policy, QueueKind, RecoverySummary};
 use gatewayd_config::Config;
 use gatewayd_documents::{self as documents, Page, QueuedMessage, Selection, UplinkStatus};
-use gatewayd_rules::{Output, ReplayRefused, Trial};
+use gatewayd_rules::{ReplayRefused, Trial};
+use gatewayd_store::{Recovery, Store, StoreError};
 use gatewayd_uplink::Order;
+
+pub use connections::{End, Output, Protocol};
 
 use crate::insight::kind_of;
 use crate::services::Service;
 use crate::services::readings::unflushed;
+use crate::stores::recovery::recover_broker_on;
 use crate::{
-    CertificateFacts, ClassFigures, ConnectionInfo, Declaration, End, Facts, Gateway, GatewayCounters,
-    SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict, WorkRefused, WorkSource, apply_settings,
+    CertificateFacts, ClassFigures, ConnectionInfo, Declaration, Facts, Gateway, GatewayCounters,
+    RecoveredBroker, SeriesRequest, SiteSettings, StoreFigures, TakeId, Ticket, UplinkMode, Verdict,
+    WorkRefused, WorkSource, apply_settings,
 };
 
 /// A protocol with all its versions, as counters and lists name it.
@@ -46,13 +53,6 @@ impl ProtocolFamily {
             Self::Amqp => "amqp",
             Self::Http => "http",
         }
-    }
-}
-
-impl End {
-    #[must_use]
-    pub const fn family(&self) -> ProtocolFamily {
-        if self.is_of_mqtt() { ProtocolFamily::Mqtt } else { ProtocolFamily::Amqp }
     }
 }
 
@@ -408,6 +408,22 @@ impl Gateway {
         )
     }
 
+    /// Applies the configuration's settings for logins, for the users of sessions and for retained messages.
+    pub fn configure_access(&mut self, now: Now, config: &Config) {
+        self.configure_site_access(now, &config.clone().into());
+    }
+
+    /// The requests to the series store. The driver calls this after every round.
+    pub fn series_requests(&mut self, now: Now) -> Vec<SeriesRequest> {
+        self.series_batch(now).into_requests().collect()
+    }
+
+    /// A test of a rule of any configuration on stored readings. `None` when it has no such rule.
+    #[must_use]
+    pub fn test_rule(&self, config: &Config, rule: &str, span: Range<i64>) -> Option<Trial> {
+        self.rule_trial(&config.clone().into(), rule, span)
+    }
+
     /// Makes the rules and the presence those of the configuration.
     pub fn configure_rules(&mut self, now: Now, config: &Config) {
         let config = &config.clone().into();
@@ -438,7 +454,7 @@ impl Gateway {
         &mut self,
         now: Now,
         rule: &str,
-        outputs: &mut std::vec::IntoIter<Output>,
+        outputs: &mut std::vec::IntoIter<gatewayd_rules::Output>,
     ) -> Option<Ticket> {
         self.with_services(now, |services, context| {
             let is_running = services.rules.rules.publish_replayed(now, context.broker, rule, outputs);
@@ -469,4 +485,19 @@ impl Gateway {
     pub fn displace_stranger(&mut self, now: Now, peer: &str) -> bool {
         self.evict_unauthenticated(now, peer)
     }
+}
+
+/// Rebuilds the broker from a store that was opened just now, with the result `found`. `policy` is given the
+/// quotas that the store grants to the window and to the backlog.
+///
+/// # Errors
+/// The disk cannot be read.
+pub fn recover_broker(
+    store: &mut Store,
+    found: &Recovery,
+    policy: impl FnOnce(u64, u64) -> Policy,
+    seed: u64,
+    now: Now,
+) -> Result<RecoveredBroker, StoreError> {
+    recover_broker_on(None, store, found, policy, seed, now)
 }

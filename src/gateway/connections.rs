@@ -177,14 +177,14 @@ const fn parts(id: ConnectionId) -> (u32, u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Protocol;
+    use gatewayd_config::ListenerProtocol;
 
     /// CVE-2017-7651: a length that a peer only announces reserves no memory.
     #[test]
     fn kept_input_takes_memory_by_what_came() {
         let mut connections = Connections::default();
         let accept = Accept { allow_anonymous: true, peer: "peer".into(), ..Accept::default() };
-        let terms = ListenerTerms::of(Protocol::Mqtt, std::time::Duration::ZERO);
+        let terms = ListenerTerms::from(ListenerProtocol::Mqtt);
         let id = connections.insert(Mono::ZERO, terms, accept);
         let endpoint = connections.get_mut(id).expect("it was inserted");
         endpoint.needed = 256 * 1024 * 1024;

@@ -73,7 +73,7 @@ impl Gateway {
         Err(if is_reserved(topic) { PublishRefused::Reserved } else { PublishRefused::NotAllowed })
     }
 
-    /// Takes a message. [`crate::Output::Kept`] with the ticket says that it is kept, or that nothing durable wanted
+    /// Takes a message. [`crate::GatewayOutput::Kept`] with the ticket says that it is kept, or that nothing durable wanted
     /// it.
     ///
     /// # Errors

@@ -20,6 +20,7 @@ pub mod mosquitto_db;
 mod notice;
 mod operator;
 mod output_limit;
+mod outputs;
 mod policy;
 mod problem;
 mod protocols;
@@ -38,6 +39,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 pub use admission::ConnectionInfo;
+pub use compat::{End, Output, Protocol};
 pub use connections::Accept;
 use connections::{Connections, Endpoint, NO_DEADLINE, Pause};
 use deadlines::Deadlines;
@@ -58,9 +60,11 @@ pub use logins::{LoginCheck, LoginPolicy};
 pub use notice::{Notice, Severity};
 pub use operator::followers::followed_json;
 pub use operator::peek::PendingPeek;
+pub use outputs::{GatewayOutput, Outputs};
 pub use policy::{GatewayPolicy, broker_policy};
 pub use problem::ProblemKind;
-pub use protocols::endpoint::{End, ListenerTerms, Protocol};
+pub use protocols::close_reason::CloseReason;
+pub use protocols::endpoint::ListenerTerms;
 pub use protocols::topology::{Undeclared, check_topology};
 pub use reconfigure::apply_settings;
 pub use refusal::Refusal;
@@ -77,7 +81,7 @@ pub use services::workers::{Declaration, TakeId, Verdict, WorkRefused, WorkSourc
 pub use services::{ServiceContext, ServiceEvent, Services};
 pub use start::{Findings, Host, SiteSettings, StartError, Started, UplinkMode, start};
 pub use stores::flush_goal::FlushGoal;
-pub use stores::recovery::{RecoveredBroker, recover_broker};
+pub use stores::recovery::RecoveredBroker;
 pub use stores::series_worker::{SeriesAnswer, SeriesSettings, SeriesWorker};
 pub use stores::store_worker::{StoreAnswer, StoreRequest, StoreWorker};
 use system_topics::SystemTopics;
@@ -103,25 +107,6 @@ const DEADLINES_PER_CONNECTION: usize = 4;
 const DEADLINES_SPARE: usize = 1024;
 /// A large packet takes long on a slow line, so each further piece of this size counts as a sign of life.
 const SIGN_OF_LIFE_BYTES: usize = 1024;
-
-/// A request of the gateway to its driver. Requests are carried out in order.
-#[derive(Debug)]
-pub enum Output {
-    /// Check a password against [`Gateway::password_challenge`]; answer with [`Gateway::verified`]. May take
-    /// long.
-    VerifyPassword { connection: ConnectionId, password: Box<[u8]> },
-    /// Send what the connection's output holds, then close it.
-    Close { connection: ConnectionId, end: End },
-    /// A user name is refused at the connection's address for a while, whatever its password: for the log.
-    LockedOut { connection: ConnectionId },
-    /// The connection may be read again.
-    Read { connection: ConnectionId },
-    /// A client has joined: for the log.
-    Joined { connection: ConnectionId },
-    /// The operation with this ticket, such as [`Gateway::publish`] or [`Gateway::purge`], is on flash as far
-    /// as it has to be.
-    Kept { ticket: Ticket },
-}
 
 /// Counters of the protocol side since the start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -149,7 +134,7 @@ pub struct Gateway {
     deadlines: Deadlines,
     turns: turns::Turns,
     unpacking: unpacking::Unpacking,
-    outputs: VecDeque<Output>,
+    outputs: VecDeque<GatewayOutput>,
     /// Connections with output that the driver has not been told about yet.
     dirty: Vec<ConnectionId>,
     /// Connections whose next packet waits until the store has caught up.
@@ -234,23 +219,8 @@ impl Gateway {
 
     // Inputs.
 
-    /// A listener accepted a connection. `None` when there are too many: the socket is to be closed.
-    pub fn accept(&mut self, now: Now, protocol: Protocol, accept: Accept) -> Option<ConnectionId> {
-        self.accept_with_timeout(now, protocol, accept, gatewayd_protocols::endpoint::CONNECT_TIMEOUT)
-    }
-
-    /// As [`Gateway::accept`], with the time that the client has for each step of its login.
-    pub fn accept_with_timeout(
-        &mut self,
-        now: Now,
-        protocol: Protocol,
-        accept: Accept,
-        connect_timeout: std::time::Duration,
-    ) -> Option<ConnectionId> {
-        self.accept_on(now, ListenerTerms::of(protocol, connect_timeout), accept)
-    }
-
-    /// As [`Gateway::accept`], for a listener of any protocol but HTTP.
+    /// A listener of any protocol but HTTP accepted a connection. `None` when there are too many: the socket is to be
+    /// closed.
     #[doc(hidden)]
     pub fn accept_on(&mut self, now: Now, terms: ListenerTerms, accept: Accept) -> Option<ConnectionId> {
         if self.connections.len() >= self.policy.connections_max {
@@ -414,11 +384,6 @@ impl Gateway {
 
     // Outputs.
 
-    /// The next request to the driver.
-    pub fn poll_output(&mut self) -> Option<Output> {
-        self.outputs.pop_front()
-    }
-
     /// The next connection with output to send. A connection is listed only once until it has been returned
     /// here.
     pub fn poll_dirty(&mut self) -> Option<ConnectionId> {
@@ -444,7 +409,7 @@ impl Gateway {
         self.connections.get(id).is_some_and(reads)
     }
 
-    /// True while input that was received waits, as for the check of a password or for the flash. [`Output::Read`]
+    /// True while input that was received waits, as for the check of a password or for the flash. [`GatewayOutput::Read`]
     /// says when that is over.
     #[doc(hidden)]
     #[must_use]
@@ -603,14 +568,14 @@ impl Gateway {
 
     fn resume_reading(&mut self, id: ConnectionId) {
         if self.wants_read(id) {
-            self.outputs.push_back(Output::Read { connection: id });
+            self.outputs.push_back(GatewayOutput::Read { connection: id });
         }
     }
 
     /// A connection's client has been let in. The caller drains the broker's events.
     fn note_joined(&mut self, now: Now, id: ConnectionId) {
         self.insight.counters.joined += 1;
-        self.outputs.push_back(Output::Joined { connection: id });
+        self.outputs.push_back(GatewayOutput::Joined { connection: id });
         let (services, context) = &mut self.lend_to_services(now);
         services.rules.note_joined(context, id);
         self.renew_deadline(id);
@@ -623,7 +588,7 @@ impl Gateway {
         }
     }
 
-    fn end(&mut self, now: Now, id: ConnectionId, end: End) {
+    fn end(&mut self, now: Now, id: ConnectionId, end: CloseReason) {
         if self.connections.get(id).is_some_and(|endpoint| !endpoint.ended) {
             self.close(now, id, end);
             self.drain(now);
@@ -631,9 +596,9 @@ impl Gateway {
     }
 
     /// Ends a connection that has not ended yet. The caller drains the broker's events.
-    fn close(&mut self, now: Now, id: ConnectionId, end: End) {
+    fn close(&mut self, now: Now, id: ConnectionId, end: CloseReason) {
         let Some(endpoint) = self.connections.live(id) else { return };
-        let reason = endpoint.protocol.name_of_end(&end);
+        let reason = end.name();
         endpoint.ended = true;
         self.input_bytes -= std::mem::take(&mut endpoint.input).len();
         self.input_bytes -= self.unpacking.forget(id);
@@ -641,7 +606,7 @@ impl Gateway {
         self.insight.note_end(now, &self.broker, endpoint, &end);
         self.end_endpoint(now, id, &end);
         self.services.rules.presence.leave(now, &mut self.broker, id, reason);
-        self.outputs.push_back(Output::Close { connection: id, end });
+        self.outputs.push_back(GatewayOutput::Close { connection: id, end });
     }
 
     /// Makes sure that the connection is checked no later than at its deadline.

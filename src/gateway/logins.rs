@@ -10,7 +10,7 @@ use gatewayd_base::time::{Mono, Now};
 use gatewayd_config::Auth;
 
 use super::deadlines::Deadlines;
-use super::{ConnectionInfo, Gateway, Output, Pause, Refusal};
+use super::{ConnectionInfo, Gateway, GatewayOutput, Pause, Refusal};
 
 /// The delay and the lockout that slow down the guessing of passwords.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -107,11 +107,11 @@ impl Gateway {
         if self.logins.barred(now.mono, ConnectionInfo::of(endpoint).login()).is_some() {
             self.logins.refused.push(now.mono + self.logins.failed_delay, id);
         } else {
-            self.outputs.push_back(Output::VerifyPassword { connection: id, password });
+            self.outputs.push_back(GatewayOutput::VerifyPassword { connection: id, password });
         }
     }
 
-    /// Takes the result of the check that [`Output::VerifyPassword`] asked for.
+    /// Takes the result of the check that [`GatewayOutput::VerifyPassword`] asked for.
     pub fn verified(&mut self, now: Now, id: ConnectionId, genuine: bool, password: &[u8]) {
         let Some(endpoint) = self.connections.get_mut(id) else { return };
         if endpoint.pause != Pause::Verifying {
@@ -120,7 +120,7 @@ impl Gateway {
         let is_locked_out =
             self.logins.checked(now.mono, ConnectionInfo::of(endpoint).login(), password, genuine);
         if is_locked_out {
-            self.outputs.push_back(Output::LockedOut { connection: id });
+            self.outputs.push_back(GatewayOutput::LockedOut { connection: id });
         }
         if genuine || self.logins.failed_delay.is_zero() {
             self.finish_login(now, id, genuine);

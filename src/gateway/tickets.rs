@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use gatewayd_base::ids::BatchNumber;
 use gatewayd_broker::{Broker, Gate, Service};
 
-use crate::Output;
+use crate::GatewayOutput;
 
-/// Identifies an operation whose answer waits for the flash. [`Output::Kept`] reports it.
+/// Identifies an operation whose answer waits for the flash. [`GatewayOutput::Kept`] reports it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Ticket(pub u64);
 
@@ -34,7 +34,7 @@ impl Tickets {
         &mut self,
         gate: Gate,
         broker: &mut Broker,
-        outputs: &mut VecDeque<Output>,
+        outputs: &mut VecDeque<GatewayOutput>,
     ) -> Ticket {
         let ticket = self.issue();
         match gate.batch() {
@@ -42,14 +42,14 @@ impl Tickets {
                 broker.await_batch(batch, Service::Direct);
                 self.waiting.push((ticket, gate));
             }
-            _ => outputs.push_back(Output::Kept { ticket }),
+            _ => outputs.push_back(GatewayOutput::Kept { ticket }),
         }
         ticket
     }
 
     /// Reports the tickets whose gates have opened.
-    pub fn release(&mut self, persisted: BatchNumber, outputs: &mut VecDeque<Output>) {
+    pub fn release(&mut self, persisted: BatchNumber, outputs: &mut VecDeque<GatewayOutput>) {
         let due = self.waiting.extract_if(.., |(_, gate)| gate.is_due(persisted));
-        outputs.extend(due.map(|(ticket, _)| Output::Kept { ticket }));
+        outputs.extend(due.map(|(ticket, _)| GatewayOutput::Kept { ticket }));
     }
 }

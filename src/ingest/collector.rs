@@ -18,7 +18,7 @@ pub use super::lane::{Example, Lane};
 use super::points::{Point, Points};
 use super::route::{PayloadFormat, Route};
 use super::sparkplug::{self, Births};
-use super::{DATABASE_TOPICS, import, is_write_to, verbatim};
+use super::{DATABASE_TOPICS, RouteSettings, Routing, import, is_write_to, verbatim};
 
 /// Topics whose tags are remembered.
 const TOPICS_MAX: usize = 4096;
@@ -65,8 +65,9 @@ type Routed = (Origin, Option<usize>);
 /// Turns messages into readings by the configured routes, and keeps each collection's error lane.
 #[derive(Debug)]
 pub struct Collector {
-    routes: Vec<Route>,
-    layouts: Layouts,
+    pub(super) routes: Vec<RouteSettings>,
+    /// Only `compat` uses it: the layouts that a program has set apart from their routes.
+    pub(super) released_layouts: Layouts,
     /// One for each route.
     records: Vec<Record>,
     /// At most one for each route, by its position.
@@ -80,14 +81,13 @@ pub struct Collector {
     malformed: BTreeMap<Arc<str>, u64>,
 }
 
-impl Collector {
-    #[must_use]
-    pub fn new(routes: Vec<Route>) -> Self {
+impl Routing for Collector {
+    fn with_routes(routes: Vec<RouteSettings>) -> Self {
         Self {
             records: routes.iter().map(|_| Record::default()).collect(),
             warnings: BTreeMap::new(),
             routes,
-            layouts: Layouts::new(),
+            released_layouts: Layouts::new(),
             births: Births::default(),
             origins: Map::default(),
             origins_bytes: 0,
@@ -96,10 +96,8 @@ impl Collector {
         }
     }
 
-    /// Replaces the routes. The tags of each topic are decided anew, and a route that has changed is judged
-    /// anew.
-    pub fn set_routes(&mut self, routes: Vec<Route>) {
-        let mut record = |route: &Route| {
+    fn configure(&mut self, routes: Vec<RouteSettings>) {
+        let mut record = |route: &RouteSettings| {
             let unchanged = self.routes.iter().position(|old| old == route);
             unchanged.map(|at| std::mem::take(&mut self.records[at])).unwrap_or_default()
         };
@@ -107,16 +105,13 @@ impl Collector {
         self.routes = routes;
         self.forget_origins();
     }
+}
 
-    /// Replaces the layouts of binary payloads. A route whose layout has changed is judged anew.
-    #[doc(hidden)]
-    pub fn set_layouts(&mut self, layouts: Layouts) {
-        for (route, record) in self.routes.iter().zip(&mut self.records) {
-            if self.layouts.get(&route.name) != layouts.get(&route.name) {
-                *record = Record::default();
-            }
-        }
-        self.layouts = layouts;
+impl Collector {
+    /// A collector whose routes decode no binary payloads.
+    #[must_use]
+    pub fn new(routes: Vec<Route>) -> Self {
+        Self::with_routes(routes.into_iter().map(RouteSettings::from).collect())
     }
 
     fn forget_origins(&mut self) {
@@ -130,11 +125,6 @@ impl Collector {
     }
 
     /// As [`Collector::take`], and calls `show` with each reading first.
-    pub fn take_and_show(&mut self, taken: &Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
-        self.take_showing(taken.clone(), store, show);
-    }
-
-    /// As [`Collector::take_and_show`], for a message whose payload the store may keep.
     #[doc(hidden)]
     pub fn take_showing(&mut self, taken: Taken, store: &mut SeriesStore, show: &mut dyn FnMut(&Reading)) {
         if import::is_import(&taken) {
@@ -145,14 +135,14 @@ impl Collector {
         let (origin, route) = self.origin_of_message(&taken);
         let own_route = route.map(|at| &self.routes[at]);
         let twins = twins(&taken, own_route);
-        if own_route.is_some_and(|route| verbatim::applies(&taken, route, &self.layouts, &origin)) {
+        if own_route.is_some_and(|route| verbatim::applies(&taken, route, &origin)) {
             self.note(&taken, route, &[]);
             let (reading, fraction_ns) = verbatim::reading(taken, origin);
             show(&reading);
             store.push_each(std::iter::once((reading, fraction_ns)), twins);
             return;
         }
-        let mut decoder = Decoder::new(&taken, own_route, &self.layouts, origin);
+        let mut decoder = Decoder::new(&taken, own_route, origin);
         let pushed =
             decoder.points().map(|points| store.push_each(points.inspect(|(of, _)| show(of)), twins));
         let faults = if pushed.is_some() {
@@ -199,7 +189,7 @@ impl Collector {
             is_birth = *birth_topic == *taken.topic;
             self.births.assume(&birth_topic, birth(&birth_topic));
         }
-        let decoder = Decoder::new(taken, route, &self.layouts, origin).noting_integers();
+        let decoder = Decoder::new(taken, route, origin).noting_integers();
         let Outcome { readings, fractions_ns, mut integers, .. } = decoder.decode(&mut self.births, None);
         let birth =
             readings.first().filter(|_| is_birth).and_then(|first| sparkplug::table_in(&first.payload));
@@ -236,7 +226,7 @@ impl Collector {
     /// What a message is decoded to, and the position of its route.
     fn outcome(&mut self, taken: &Taken, store: Option<&SeriesStore>) -> (Outcome, Option<usize>) {
         let (origin, route) = self.origin_of_message(taken);
-        let decoder = Decoder::new(taken, route.map(|at| &self.routes[at]), &self.layouts, origin);
+        let decoder = Decoder::new(taken, route.map(|at| &self.routes[at]), origin);
         (decoder.decode(&mut self.births, store), route)
     }
 
@@ -282,7 +272,7 @@ impl Collector {
     }
 
     /// The routes of a collection whose last payloads were mostly malformed.
-    pub(super) fn failing_routes(&self, collection: &str) -> impl Iterator<Item = (&Route, &Record)> {
+    pub(super) fn failing_routes(&self, collection: &str) -> impl Iterator<Item = (&RouteSettings, &Record)> {
         let routes = self.routes.iter().zip(&self.records);
         routes.filter(move |(route, record)| route.collection == collection && record.is_mostly_malformed())
     }
@@ -315,13 +305,13 @@ impl Collector {
 }
 
 /// What becomes of the readings of a message that have the series and time of earlier ones.
-fn twins(taken: &Taken, route: Option<&Route>) -> Twins {
+fn twins(taken: &Taken, route: Option<&RouteSettings>) -> Twins {
     let replaces = is_write_to(&taken.collection, &taken.topic) || route.is_some_and(|route| route.replace);
     if replaces { Twins::Merged } else { Twins::Kept }
 }
 
 /// Where a reading comes from: its topic, and the tags that the first route of the collection gives it.
-pub(super) fn origin_of(routes: &[Route], collection: &str, topic: &str) -> Routed {
+pub(super) fn origin_of(routes: &[RouteSettings], collection: &str, topic: &str) -> Routed {
     let mut of_collection = routes.iter().enumerate().filter(|(_, route)| route.collection == collection);
     let (route, tags) = of_collection.find_map(|(at, route)| Some((at, route.tags_of(topic)?))).unzip();
     (Origin { topic: topic.into(), tags: tags.unwrap_or_default() }, route)

@@ -14,12 +14,12 @@ use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, members};
 
-use super::binary::{Layout, Layouts};
+use super::binary::Layout;
 use super::collector::Taken;
 use super::csv::{Row, Table};
 use super::faults::{Fault, Faults, Noted};
 use super::line_protocol::{Line, Lines, WRITE_MESSAGE_BYTES};
-use super::route::{Decimal, PayloadFormat, Route, TimeFormat};
+use super::route::{Decimal, PayloadFormat, Route, RouteSettings, TimeFormat};
 use super::senml::{self, Bases, Resolved, When};
 use super::sparkplug::{self, Births, Filed};
 use super::text::{self, Text};
@@ -103,7 +103,7 @@ impl<'t> LineInput<'t> {
 }
 
 impl<'d> Decoder<'d> {
-    pub fn new(taken: &'d Taken, route: Option<&'d Route>, layouts: &'d Layouts, origin: Origin) -> Self {
+    pub fn new(taken: &'d Taken, route: Option<&'d RouteSettings>, origin: Origin) -> Self {
         let is_write = is_write_to(&taken.collection, &taken.topic);
         let bytes_left = if is_write {
             // The writes that wait for a flush have a tighter bound of their own.
@@ -116,8 +116,8 @@ impl<'d> Decoder<'d> {
         let route = route.filter(|_| !is_write);
         Self {
             taken,
-            route,
-            layout: route.and_then(|route| layouts.get(&route.name)),
+            route: route.map(|route| &route.base),
+            layout: route.and_then(|route| route.layout.as_ref()),
             origin,
             is_write,
             readings: Vec::new(),

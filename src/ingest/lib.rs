@@ -7,6 +7,8 @@
 pub mod binary;
 mod cbor;
 pub mod collector;
+#[cfg_attr(clippy, deprecated)]
+pub mod compat;
 mod csv;
 mod decoder;
 mod faults;
@@ -20,6 +22,7 @@ mod number;
 pub mod overview;
 mod points;
 pub mod route;
+mod route_settings;
 mod senml;
 mod sparkplug;
 mod tags;
@@ -33,6 +36,7 @@ pub use faults::Fault;
 pub use forwarded::Forwarded;
 pub use points::{Point, Points};
 pub use route::{Durability, Route};
+pub use route_settings::{RouteSettings, Routing};
 
 /// A write to InfluxDB's API is a message on this topic and the name of its database.
 pub const DATABASE_TOPICS: &str = gatewayd_series::DATABASE_TOPICS;

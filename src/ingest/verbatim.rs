@@ -4,13 +4,12 @@
 use gatewayd_series::document::check;
 use gatewayd_series::{Origin, Reading};
 
-use super::binary::Layouts;
 use super::collector::Taken;
-use super::route::{PayloadFormat, Route};
+use super::route::{PayloadFormat, RouteSettings};
 use super::{forwarded, is_write_to, json};
 
 /// True only if the decoder would find no fault in a message, and make nothing but its [`reading`].
-pub(super) fn applies(taken: &Taken, route: &Route, layouts: &Layouts, origin: &Origin) -> bool {
+pub(super) fn applies(taken: &Taken, route: &RouteSettings, origin: &Origin) -> bool {
     let is_plain =
         |text| check(text).is_ok() && json::strings_with_comma(text, route.decimal).next().is_none();
     route.format == PayloadFormat::Json
@@ -18,7 +17,7 @@ pub(super) fn applies(taken: &Taken, route: &Route, layouts: &Layouts, origin: &
         && route.time.is_empty()
         && route.tags_from.is_none()
         && route.tag_fields.is_empty()
-        && !layouts.contains_key(&route.name)
+        && route.layout.is_none()
         && !is_write_to(&taken.collection, &taken.topic)
         && origin.tags.is_sorted_by(|one, next| one.0 < next.0)
         && std::str::from_utf8(&taken.payload).is_ok_and(is_plain)
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
     use crate::Forwarded;
     use crate::decoder::Decoder;
-    use crate::route::Decimal;
+    use crate::route::{Decimal, Route};
     use crate::sparkplug::Births;
 
     const NOW_MS: i64 = 1_800_000_000_000;
@@ -78,17 +77,17 @@ mod tests {
             Route { tags_from: Some(path()), ..Route::default() },
             Route { tag_fields: vec![path()], ..Route::default() },
         ];
-        let layouts = Layouts::new();
+        let routes = routes.map(RouteSettings::from);
         let mut random = Random::new(1);
         let mut compared = 0;
         for route in routes.iter().cycle().take(30_000) {
             let taken = message(&mut random);
             let tags = (0..random.below(3)).map(|_| (one_of(&mut random, &["x", "y"]).into(), "1".into()));
             let origin = Origin { topic: taken.topic.clone(), tags: tags.collect() };
-            if !applies(&taken, route, &layouts, &origin) {
+            if !applies(&taken, route, &origin) {
                 continue;
             }
-            let decoder = Decoder::new(&taken, Some(route), &layouts, origin.clone());
+            let decoder = Decoder::new(&taken, Some(route), origin.clone());
             let decoded = decoder.decode(&mut Births::default(), None);
             assert!(decoded.faults.is_empty(), "{taken:?}");
             let (reading, fraction_ns) = reading(taken, origin);

@@ -164,15 +164,6 @@ impl Unpacker {
     }
 }
 
-/// Unpacks in one piece what an endpoint has left with `peer`, for a caller that has no turns.
-pub(crate) fn unpack_at_once(peer: &mut Peer, message_bytes_max: u64) -> Option<(Batch, Unpacked)> {
-    let batch = *peer.take_batch()?;
-    let mut unpacker = Unpacker::new(&batch, usize::try_from(message_bytes_max).unwrap_or(usize::MAX));
-    let mut work_left = u64::MAX;
-    let unpacked = unpacker.advance(&batch, &mut work_left)?;
-    Some((batch, unpacked))
-}
-
 /// The message gets its time when it is published.
 fn message_of(line: &Line<'_>, sender: Sender<'_>, assurance: Assurance) -> Option<Message> {
     let Sender { gateway, uplink } = sender;

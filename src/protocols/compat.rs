@@ -5,9 +5,12 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::message::Message;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Broker, QueueIndex};
+use gatewayd_codec::mqtt::ControlPacket;
 
+use crate::batches::{Batch, Unpacked, Unpacker};
 use crate::endpoint::Peer;
 use crate::stream::{Selector, StreamStart, Streams};
+use crate::{amqp, amqp10, amqp091, mqtt};
 
 impl Streams {
     /// Like [`Streams::open_reader`], with the error as text.
@@ -29,4 +32,52 @@ impl Streams {
 /// Whether a message may be delivered to this AMQP client.
 pub fn may_receive(peer: &Peer, acl: Option<&Acl>, message: &Message) -> bool {
     acl.is_none_or(|acl| acl.may_see(peer.account(), Shown::Consumed(message)))
+}
+
+impl mqtt::connection::Connection {
+    /// Handles one packet.
+    pub fn handle(
+        &mut self,
+        context: &mut mqtt::connection::Context<'_>,
+        packet: ControlPacket<'_>,
+    ) -> mqtt::connection::Next {
+        let next = self.handle_in_turns(context, packet);
+        match unpack_at_once(&mut self.peer, context.policy.message_bytes_max as u64) {
+            Some((batch, unpacked)) => self.publish_batch(context, &batch, unpacked),
+            None => next,
+        }
+    }
+}
+
+impl amqp091::connection::Connection {
+    /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in
+    /// the input, and the next step.
+    pub fn handle(&mut self, context: &mut amqp::Context<'_>, bytes: &[u8]) -> (usize, usize, amqp::Next) {
+        let (consumed, needed, next) = self.handle_in_turns(context, bytes);
+        match unpack_at_once(self.peer_mut(), context.message_bytes_max) {
+            Some((batch, unpacked)) => (consumed, needed, self.publish_batch(context, batch, unpacked)),
+            None => (consumed, needed, next),
+        }
+    }
+}
+
+impl amqp10::Connection {
+    /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in
+    /// the input, and the next step.
+    pub fn handle(&mut self, context: &mut amqp::Context<'_>, bytes: &[u8]) -> (usize, usize, amqp::Next) {
+        let (consumed, needed, next) = self.handle_in_turns(context, bytes);
+        match unpack_at_once(self.peer_mut(), context.message_bytes_max) {
+            Some((batch, unpacked)) => (consumed, needed, self.publish_batch(context, &batch, unpacked)),
+            None => (consumed, needed, next),
+        }
+    }
+}
+
+/// Unpacks in one piece what an endpoint has left with `peer`, for a caller that has no turns.
+fn unpack_at_once(peer: &mut Peer, message_bytes_max: u64) -> Option<(Batch, Unpacked)> {
+    let batch = *peer.take_batch()?;
+    let mut unpacker = Unpacker::new(&batch, usize::try_from(message_bytes_max).unwrap_or(usize::MAX));
+    let mut work_left = u64::MAX;
+    let unpacked = unpacker.advance(&batch, &mut work_left)?;
+    Some((batch, unpacked))
 }

@@ -169,9 +169,9 @@ fn conditions_of(plan: &Plan) -> RuleConditions {
         raise: settings.raise.as_ref().map(|parsed| parsed.text.clone()),
         clear: settings.clear.as_ref().map(|parsed| parsed.text.clone()),
         for_ms: settings.hold.map(millis),
-        clear_for_ms: plan.on_call.clear_for.map(millis),
+        clear_for_ms: plan.settings.on_call.clear_for.map(millis),
         silent_ms: settings.silent.map(millis),
-        remind_ms: plan.on_call.remind.map(millis),
+        remind_ms: plan.settings.on_call.remind.map(millis),
         limits: limits_of(plan),
         text: sentences(plan).join(" "),
     }
@@ -186,7 +186,7 @@ fn sentences(plan: &Plan) -> Vec<String> {
     let mut sentences = Vec::new();
     if let Some(raise) = &settings.raise {
         let clear = settings.clear.as_ref().map_or("that is not so", |clear| &clear.text);
-        let (hold, clear_for) = (lasting(settings.hold), lasting(plan.on_call.clear_for));
+        let (hold, clear_for) = (lasting(settings.hold), lasting(plan.settings.on_call.clear_for));
         sentences.push(format!(
             "Raises an alarm when {}{hold}, and clears it when {clear}{clear_for}.",
             raise.text

@@ -131,10 +131,10 @@ impl Rules {
         gateway_id: &str,
     ) {
         let turn = &mut Turn::new(now, self.uptime.ms(now.mono), broker);
-        let mut plans: BTreeMap<&str, Vec<Arc<Plan>>> = BTreeMap::new();
-        for (name, settings) in &config.rules {
-            let plan = Arc::new(Plan::new(config, gateway_id, name, settings));
-            plans.entry(&settings.collection).or_default().push(plan);
+        let mut plans: BTreeMap<String, Vec<Arc<Plan>>> = BTreeMap::new();
+        for (name, settings) in config.rule_settings() {
+            let plan = Arc::new(Plan::new(config, gateway_id, name, &settings));
+            plans.entry(settings.base.collection).or_default().push(plan);
         }
         let mut known = std::mem::take(&mut self.readers);
         for reader in &mut known {
@@ -145,7 +145,7 @@ impl Rules {
             let mut reader = match known.iter().position(|reader| *reader.collection == *collection) {
                 Some(at) => known.swap_remove(at),
                 None => {
-                    Reader::open(collection, self.reader_index(turn.broker, collection, &known), turn, feed)
+                    Reader::open(&collection, self.reader_index(turn.broker, &collection, &known), turn, feed)
                 }
             };
             let mut running = std::mem::take(&mut reader.rules);

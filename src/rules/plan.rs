@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::topic::{TopicName, matches_text};
-use gatewayd_config::SiteConfig;
 use gatewayd_config::rules::{
-    Formula, OnCall, Rule, RuleKind, Template, feeds_rule, has_payload_tags, is_written_topic, relayed_topics,
+    Formula, RuleKind, Template, feeds_rule, has_payload_tags, is_written_topic, relayed_topics,
 };
 use gatewayd_config::table::entries;
+use gatewayd_config::{RuleSettings, SiteConfig};
 use gatewayd_documents::json::Object;
 use gatewayd_series::captions::Captions;
 use gatewayd_series::document::Payload;
@@ -23,11 +23,10 @@ use crate::tagging::{Tag, Tagging};
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub name: String,
-    pub settings: Rule,
-    pub on_call: OnCall,
+    pub settings: RuleSettings,
     pub kind: RuleKind,
     pub template: Template,
-    /// A checksum of the settings. State that was saved under other settings is not trusted.
+    /// A checksum of the released keys. State that was saved under other settings is not trusted.
     pub checksum: u32,
     /// A checksum of `raise` alone.
     pub raise_checksum: u32,
@@ -56,7 +55,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub fn new(config: &SiteConfig, gateway_id: &str, name: &str, settings: &Rule) -> Self {
+    pub fn new(config: &SiteConfig, gateway_id: &str, name: &str, settings: &RuleSettings) -> Self {
         let routes = || config.routes.iter().filter(|route| route.collection == settings.collection);
         let tagging = Tagging::new(config, &settings.collection);
         let expected =
@@ -64,14 +63,13 @@ impl Plan {
         let conditions =
             || [&settings.raise, &settings.clear].into_iter().flatten().map(|parsed| &parsed.value);
         let condition_fields: BTreeMap<_, _> = conditions().flat_map(fields_of).collect_tree();
-        let written: String = entries(settings).iter().filter_map(|entry| entry.assignment()).collect();
+        let written: String = entries(&settings.base).iter().filter_map(|entry| entry.assignment()).collect();
         let collection = config.collections.get(&settings.collection).copied().unwrap_or_default();
         let mut constants = config.gateway.labels.clone();
         constants.insert("id".to_owned(), gateway_id.to_owned());
         Self {
             name: name.to_owned(),
             settings: settings.clone(),
-            on_call: config.on_call.of(name).clone(),
             kind: settings.kind(),
             template: settings.output_topic(),
             checksum: crc32fast::hash(written.as_bytes()),

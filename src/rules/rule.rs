@@ -97,7 +97,8 @@ impl Rule {
             plan.settings.condition.as_ref().map(|parsed| parsed.value.clone());
         self.selection = condition.is_some().then(|| Query { condition, ..Query::default() });
         self.counters.fault = None;
-        if plan.settings != self.plan.settings {
+        // The keys for those on call name no fields.
+        if plan.settings.base != self.plan.settings.base {
             self.missing_fields = MissingFields::default();
         }
         match &mut self.machine {

@@ -63,9 +63,10 @@ impl Rules {
         name: &str,
         span: Range<i64>,
     ) -> Option<Trial> {
-        let mut plan = Plan::new(config, gateway_id, name, config.rules.get(name)?);
+        let (_, settings) = config.rule_settings().find(|(known, _)| *known == name)?;
+        let mut plan = Plan::new(config, gateway_id, name, &settings);
         plan.captions = Arc::clone(&self.captions);
-        plan.on_call.remind = None;
+        plan.settings.on_call.remind = None;
         Some(Trial {
             plan: Arc::new(plan),
             now_ms: span.end,

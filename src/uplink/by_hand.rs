@@ -99,7 +99,7 @@ impl Uplinks {
         body.string("text", &format!("test of uplink {}: an alarm would look like this", config.name));
         let message =
             Message { assurance: Assurance::AtLeastOnce, ..Message::received(now, &topic, &body.end()) };
-        let shaped = self.shared.shaped(config, &message);
+        let shaped = self.shaped_test(config, &message);
         let headers =
             config.headers.iter().map(|(name, value)| (&**name, HeaderValue::Text(Cow::from(value))));
         let outgoing = Outgoing {
@@ -118,8 +118,12 @@ impl Uplinks {
     #[doc(hidden)]
     #[must_use]
     pub fn test_reason(&self, now: Now, config: &Uplink, said: &str) -> crate::Reason {
-        let shaped = self.shared.shaped(config, &Message::received(now, &test_topic(config), b"{}"));
+        let shaped = self.shaped_test(config, &Message::received(now, &test_topic(config), b"{}"));
         crate::Reason::new(said, config, shaped.iter().map(|message| &message.body[..]))
+    }
+
+    fn shaped_test(&self, config: &Uplink, message: &Message) -> Option<Message> {
+        self.shared.shaped(&self.entries.get(&config.name)?.config.webhook, message)
     }
 }
 

@@ -16,6 +16,7 @@ mod by_hand;
 #[cfg_attr(clippy, deprecated)]
 pub mod compat;
 mod connector;
+mod control;
 mod forwarded;
 mod lanes;
 mod line_protocol;
@@ -40,6 +41,7 @@ use std::time::Duration;
 
 pub use by_hand::ParkRefused;
 pub use connector::{STEP_TIMEOUT, printable};
+pub use control::UplinkControl;
 pub use forwarded::Arrival;
 use line_protocol::Lines;
 use link::websocket::WebSocketLink;
@@ -62,8 +64,8 @@ use gatewayd_broker::mutation::{Mutation, is_injected};
 use gatewayd_broker::{
     self as broker, Broker, Delivery, QueueBounds, QueueIndex, Settlement, SpoolIndex, SpoolLane, SpoolPlan,
 };
-use gatewayd_config::uplink::{BatchForm, BridgeTopic, Uplink, Url, Webhook};
-use gatewayd_config::{Config, Overflow, SiteConfig};
+use gatewayd_config::uplink::{BridgeTopic, Uplink, Url, Webhook};
+use gatewayd_config::{Config, Overflow, UplinkSettings};
 use gatewayd_documents::UplinkStatus;
 
 /// The spool of an uplink that is no longer configured is kept for this long.
@@ -148,7 +150,7 @@ pub struct Uplinks {
 /// One uplink with its configuration and its spool.
 #[derive(Debug)]
 struct Entry {
-    config: Uplink,
+    config: UplinkSettings,
     spool: SpoolIndex,
     machine: Machine,
 }
@@ -158,9 +160,6 @@ struct Entry {
 struct Shared {
     gateway_id: String,
     labels: BTreeMap<String, String>,
-    /// The keys that shape a body, by the name of the uplink.
-    webhooks: BTreeMap<String, Webhook>,
-    batch_forms: BTreeMap<String, BatchForm>,
     message_bytes_max: usize,
     protocols: Protocols,
     lines: Lines,
@@ -176,7 +175,7 @@ struct UplinkContext<'a> {
     acl: Option<&'a Acl>,
     denials: &'a Denials,
     flash_works: bool,
-    config: &'a Uplink,
+    config: &'a UplinkSettings,
     spool: SpoolIndex,
     shared: &'a mut Shared,
 }
@@ -197,8 +196,6 @@ impl Uplinks {
         let shared = Shared {
             gateway_id,
             labels: BTreeMap::new(),
-            webhooks: BTreeMap::new(),
-            batch_forms: BTreeMap::new(),
             message_bytes_max: 0,
             protocols,
             lines,
@@ -215,12 +212,13 @@ impl Uplinks {
         self.entries.is_empty() && self.shared.outputs.is_empty()
     }
 
-    /// Applies `config`. An uplink whose settings changed reconnects; every spool stays.
-    pub fn configure(&mut self, context: &mut Context<'_>, config: &Config) {
+    /// Makes the entries those of `wanted`, and of the spools that no uplink has any more.
+    fn configure_entries(&mut self, context: &mut Context<'_>, config: &Config, wanted: &[UplinkSettings]) {
         self.shared.message_bytes_max =
             usize::try_from(config.limits.message_bytes_max).unwrap_or(usize::MAX);
-        self.shared.lines.set_routes(&config.routes);
-        let configured = config.all_uplinks().map(|uplink| uplink.name.clone());
+        self.shared.labels.clone_from(&config.gateway.labels);
+
+        let configured = wanted.iter().map(|uplink| uplink.name.clone());
         for name in configured.chain(context.broker.spool_names()) {
             self.entries.entry(name).or_insert_with_key(|name| {
                 let spool = context.broker.open_spool(context.now, name, self.shared.random.next());
@@ -230,26 +228,10 @@ impl Uplinks {
                 Entry { config: unconfigured(name), spool, machine }
             });
         }
-        for (name, entry) in &mut self.entries {
-            let wanted = config.all_uplinks().find(|uplink| uplink.name == *name);
-            let wanted = wanted.map(|uplink| uplink.filled(&self.shared.gateway_id, &config.gateway.labels));
-            entry.configure(context, &mut self.shared, wanted);
-        }
-    }
 
-    /// As [`Uplinks::configure`], with the later keys. What the far end has refused is tried at once in a new shape.
-    #[doc(hidden)]
-    pub fn configure_site(&mut self, context: &mut Context<'_>, config: &SiteConfig) {
-        let webhooks = config.webhooks.iter().map(|(name, webhook)| (name.to_owned(), webhook.clone()));
-        let former = std::mem::replace(&mut self.shared.webhooks, webhooks.collect());
-        self.shared.labels.clone_from(&config.gateway.labels);
-        self.shared.batch_forms =
-            config.all_uplinks().map(|uplink| (uplink.name.clone(), config.batch_form(uplink))).collect();
-        self.configure(context, config);
         for (name, entry) in &mut self.entries {
-            if former.get(name) != self.shared.webhooks.get(name) {
-                entry.machine.sender.flush(context.now.mono);
-            }
+            let settings = wanted.iter().find(|uplink| uplink.name == *name);
+            entry.configure(context, &mut self.shared, settings.cloned());
         }
     }
 
@@ -443,7 +425,7 @@ impl Uplinks {
     /// The configuration of an uplink, with its placeholders filled.
     #[must_use]
     pub fn config(&self, name: &str) -> Option<&Uplink> {
-        self.entries.get(name).filter(|entry| entry.machine.ends_at.is_none()).map(|entry| &entry.config)
+        self.entries.get(name).filter(|entry| entry.machine.ends_at.is_none()).map(|entry| &entry.config.base)
     }
 
     /// True while the uplink has a connection on which it can send.
@@ -506,19 +488,26 @@ impl Entry {
         )
     }
 
-    fn configure(&mut self, context: &mut Context<'_>, shared: &mut Shared, wanted: Option<Uplink>) {
+    fn configure(&mut self, context: &mut Context<'_>, shared: &mut Shared, wanted: Option<UplinkSettings>) {
         let now = context.now;
         let is_removed = wanted.is_none();
         let config = wanted.unwrap_or_else(|| unconfigured(&self.config.name));
         let (machine, context) = &mut self.machine_and_context(context, shared);
-        if config != *context.config {
+
+        // The later keys only shape what is sent, so the connection outlasts a change of them.
+        if config.base != context.config.base {
             machine.connector.last_ready = None;
             machine.close(context);
             machine.sender.reconfigured();
             machine.sources.stop(context);
         }
+        if config.webhook != context.config.webhook {
+            // What the far end has refused is tried at once in its new shape.
+            machine.sender.flush(now.mono);
+        }
         machine.sender.former_topics = machine.saved.note_topics(context, &config);
         machine.connector.stale_filters = stale_filters(&machine.sender.former_topics, &config);
+
         let today_ms = now.wall_trusted.then_some(now.wall.0);
         let removed_at_ms = if is_removed { machine.saved.removed_at_ms.or(today_ms) } else { None };
         if machine.saved.removed_at_ms != removed_at_ms {
@@ -529,6 +518,7 @@ impl Entry {
         let gone_ms = today_ms.zip(removed_at_ms).map_or(0, |(today, then)| today.saturating_sub(then));
         machine.ends_at =
             is_removed.then(|| now.mono + REMOVED_KEPT.saturating_sub(Duration::from_millis(gone_ms)));
+
         machine.wake(Some(now.mono));
         context.broker.plan_spool(now, context.spool, config.enabled.then(|| spool_plan(&config)));
         self.config = config;
@@ -565,18 +555,13 @@ impl Shared {
         if url.is_websocket() { Box::new(WebSocketLink::new(link, url, seed)) } else { link }
     }
 
-    /// True when the uplink has the key `json`.
-    fn shapes(&self, config: &Uplink) -> bool {
-        self.webhooks.get(&config.name).is_some_and(|webhook| webhook.json.is_some())
-    }
-
     /// The message with the body that the uplink's key `json` asks for; `None` without that key.
-    fn shaped(&self, config: &Uplink, message: &Message) -> Option<Message> {
-        let webhook = self.webhooks.get(&config.name)?;
+    fn shaped(&self, webhook: &Webhook, message: &Message) -> Option<Message> {
+        let shape = webhook.json.as_ref()?;
         let Self { gateway_id, labels, protocols, .. } = self;
         let subject =
             shaping::Subject { webhook, message, arrival: protocols.arrival(message), gateway_id, labels };
-        let body = subject.shaped(webhook.json.as_ref()?).into();
+        let body = subject.shaped(shape).into();
         Some(Message { address: message.address.clone(), body, ..Message::default() })
     }
 
@@ -603,8 +588,8 @@ fn stale_filters(former: &[BridgeTopic], config: &Uplink) -> Vec<String> {
     filters.filter(|filter| !is_kept(filter)).collect()
 }
 
-fn unconfigured(name: &str) -> Uplink {
-    Uplink { name: name.to_owned(), enabled: false, ..Uplink::default() }
+fn unconfigured(name: &str) -> UplinkSettings {
+    Uplink { name: name.to_owned(), enabled: false, ..Uplink::default() }.into()
 }
 
 fn spool_plan(config: &Uplink) -> SpoolPlan {

@@ -63,7 +63,7 @@ impl Parcel {
         let UplinkContext { now, config, .. } = *context;
         let is_plain = config.batch.messages == 1 || self.first().is_receipt() || self.goes_singly;
         if is_plain && config.body == Body::Payload {
-            let shaped = context.shared.shaped(config, &self.first().held.message);
+            let shaped = context.shared.shaped(&config.webhook, &self.first().held.message);
             if let Some(message) = &shaped {
                 self.note_body(&message.body);
             }
@@ -131,7 +131,7 @@ impl Parcel {
     /// True when the messages may go singly, and `batch` is not certain to take fewer bytes.
     fn is_cheaper_singly(&self, context: &UplinkContext<'_>, batch: &Outgoing<'_>) -> bool {
         let (config, shared) = (context.config, &*context.shared);
-        if shared.batch_forms.get(&config.name) != Some(&BatchForm::Cheapest)
+        if config.batch_form != BatchForm::Cheapest
             || self.items.iter().any(|item| item.needs_line(config, shared))
         {
             return false;

@@ -14,7 +14,7 @@ use gatewayd_broker::Broker;
 use gatewayd_documents::{Disconnect, Page, Selection};
 
 use super::{Insight, View};
-use crate::End;
+use crate::CloseReason;
 use crate::connections::Endpoint;
 
 /// The memory for clients that have a persistent session, and for all others. They are kept apart so that tools
@@ -33,8 +33,7 @@ struct Ending {
     peer: Box<str>,
     protocol: &'static str,
     interface: Interface,
-    reason: &'static str,
-    end: End,
+    end: CloseReason,
 }
 
 /// The newest endings that fit into some bytes, one for each client.
@@ -54,7 +53,7 @@ pub(crate) struct Disconnects {
 }
 
 impl Disconnects {
-    fn note(&mut self, now: Now, endpoint: &Endpoint, end: &End, is_persistent: bool) {
+    fn note(&mut self, now: Now, endpoint: &Endpoint, end: &CloseReason, is_persistent: bool) {
         let identity = endpoint.protocol.identity();
         self.count += 1;
         let ending = Ending {
@@ -65,7 +64,6 @@ impl Disconnects {
             peer: endpoint.peer.clone(),
             protocol: endpoint.protocol.version_name(),
             interface: endpoint.protocol.interface(),
-            reason: endpoint.protocol.name_of_end(end),
             end: end.clone(),
         };
         let client = identity.client_identifier;
@@ -129,7 +127,7 @@ impl Ending {
             peer: self.peer.to_string(),
             ended_at_ms: self.at.0,
             lasted_ms: u64::try_from(self.lasted.as_millis()).unwrap_or(u64::MAX),
-            reason: self.reason.to_owned(),
+            reason: self.end.name().to_owned(),
             why: self.end.to_string(),
         }
     }
@@ -138,10 +136,10 @@ impl Ending {
 impl Insight {
     /// Counts the end of a connection, and remembers it if its client had joined. Call it before the session is
     /// detached.
-    pub fn note_end(&mut self, now: Now, broker: &Broker, endpoint: &Endpoint, end: &End) {
+    pub fn note_end(&mut self, now: Now, broker: &Broker, endpoint: &Endpoint, end: &CloseReason) {
         let client = endpoint.protocol.identity();
         let interface = endpoint.protocol.interface();
-        *self.closed.entry((interface.name(), endpoint.protocol.name_of_end(end))).or_default() += 1;
+        *self.closed.entry((interface.name(), end.name())).or_default() += 1;
         if end.is_login_refusal() {
             self.denials.note(now.wall, Denied::Login, client, &endpoint.peer);
         }

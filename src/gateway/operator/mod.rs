@@ -77,7 +77,7 @@ impl Gateway {
         (before - self.view().unacknowledged_losses(), self.answer_behind(now, gate))
     }
 
-    /// Frees a session from its user. The ticket is reported as [`crate::Output::Kept`] when the change is on
+    /// Frees a session from its user. The ticket is reported as [`crate::GatewayOutput::Kept`] when the change is on
     /// flash. Returns `None` when there is no such session.
     pub fn release_session(&mut self, now: Now, client: &str) -> Option<Ticket> {
         let gate = self.broker.release_session(now, client)?;

@@ -8,12 +8,12 @@ use gatewayd_protocols::stream;
 
 use crate::insight::kind_of;
 use crate::insight::payload::{self, PAYLOAD_BYTES_MAX};
-use crate::{Gateway, Output, Ticket};
+use crate::{Gateway, GatewayOutput, Ticket};
 
 /// A look into a queue that may have to wait for rows of the backlog. [`Gateway::end_peek`] must end it.
 #[derive(Debug)]
 pub struct PendingPeek {
-    /// [`Output::Kept`] reports it when the messages are there.
+    /// [`GatewayOutput::Kept`] reports it when the messages are there.
     pub ticket: Ticket,
     queue: Box<str>,
     kind: QueueKind,
@@ -44,7 +44,7 @@ impl Gateway {
 
     pub(crate) fn report_peeks(&mut self) {
         while let Some(number) = self.broker.poll_peeked() {
-            self.outputs.push_back(Output::Kept { ticket: Ticket(number) });
+            self.outputs.push_back(GatewayOutput::Kept { ticket: Ticket(number) });
         }
     }
 

@@ -11,7 +11,7 @@ use gatewayd_broker::{Delivery, Settlement};
 use gatewayd_protocols::amqp::{Context, Next};
 use gatewayd_protocols::batches::{Batch, Unpacked};
 
-use super::endpoint::End;
+use super::close_reason::CloseReason;
 use super::versions::{Amqp, Handled};
 use super::{containers, interop};
 use crate::Gateway;
@@ -101,7 +101,7 @@ impl Gateway {
             }
             Next::Unfinished => self.yield_turn(id),
             Next::End(end) => {
-                self.end(now, id, End::Amqp(end));
+                self.end(now, id, CloseReason::Amqp(end));
                 return true;
             }
         }

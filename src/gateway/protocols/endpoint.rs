@@ -1,6 +1,5 @@
 //! One interface to the endpoint of a connection, whatever protocol it speaks.
 
-use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,13 +10,14 @@ use gatewayd_base::time::Mono;
 use gatewayd_base::units::show_duration;
 use gatewayd_broker::QueueIndex;
 use gatewayd_codec::amqp091::ProtocolHeader;
-use gatewayd_codec::mqtt::{ConnectReturnCode, ProtocolVersion, ReasonCode};
+use gatewayd_codec::mqtt::ProtocolVersion;
 use gatewayd_config::ListenerProtocol;
 use gatewayd_protocols::amqp;
 use gatewayd_protocols::amqp10::Product;
-use gatewayd_protocols::endpoint::{Cause, Peer};
+use gatewayd_protocols::endpoint::{CONNECT_TIMEOUT, Cause, Peer};
 use gatewayd_protocols::{mqtt, redis};
 
+use super::close_reason::CloseReason;
 use super::versions::Amqp;
 
 /// What a listener decides about each of its connections.
@@ -30,105 +30,10 @@ pub struct ListenerTerms {
     pub connect_timeout: Duration,
 }
 
-impl ListenerTerms {
-    pub(crate) const fn of(protocol: Protocol, connect_timeout: Duration) -> Self {
-        let announces_rabbitmq = matches!(protocol, Protocol::AmqpAsRabbitMq);
-        let protocol = match protocol {
-            Protocol::Mqtt => ListenerProtocol::Mqtt,
-            Protocol::Amqp | Protocol::AmqpAsRabbitMq => ListenerProtocol::Amqp,
-        };
-        Self { protocol, announces_rabbitmq, connect_timeout }
-    }
-}
-
-/// The protocol of a listener, among those of 0.4.0.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Protocol {
-    Mqtt,
-    /// 0-9-1 or 1.0, as each client's first bytes say.
-    Amqp,
-    /// Like `Amqp`, but over 1.0 the gateway gives RabbitMQ's name and version.
-    AmqpAsRabbitMq,
-}
-
-/// Why a connection ended. The type is frozen, so it does not tell the protocol: a newer one uses those of AMQP's
-/// reasons that name nothing of AMQP.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum End {
-    Mqtt(mqtt::connection::End),
-    Amqp(amqp::End),
-}
-
-impl End {
-    pub(super) const CLOSED: Self = Self::Amqp(amqp::End::Closed);
-    pub(super) const LOGIN_REFUSED: Self = Self::Amqp(amqp::End::LoginRefused);
-    const LOGIN_TIMEOUT: Self = Self::Amqp(amqp::End::HandshakeTimeout);
-
-    pub(super) const fn fault(text: String) -> Self {
-        Self::Amqp(amqp::End::Fault(text))
-    }
-
-    pub(super) const fn common(cause: Cause) -> Self {
-        Self::Amqp(amqp::End::Common(cause))
-    }
-
-    /// The reason's name in counters.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Mqtt(end) => end.name(),
-            Self::Amqp(end) => end.name(),
-        }
-    }
-
-    /// True when it is a reason of MQTT.
-    pub(crate) const fn is_of_mqtt(&self) -> bool {
-        matches!(self, Self::Mqtt(_))
-    }
-
-    /// True when the client was refused because of its name or password.
-    #[must_use]
-    pub const fn is_login_refusal(&self) -> bool {
-        matches!(
-            self,
-            Self::Mqtt(
-                mqtt::connection::End::Refused(
-                    ConnectReturnCode::BadUserNameOrPassword | ConnectReturnCode::NotAuthorized
-                ) | mqtt::connection::End::RefusedFor(
-                    ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized
-                )
-            ) | Self::Amqp(amqp::End::LoginRefused)
-        )
-    }
-
-    /// True when the peer closed the socket, so that nothing can be sent to it any more.
-    #[must_use]
-    pub const fn is_peer_closed(&self) -> bool {
-        matches!(
-            self,
-            Self::Mqtt(mqtt::connection::End::Common(Cause::PeerClosed))
-                | Self::Amqp(amqp::End::Common(Cause::PeerClosed))
-        )
-    }
-
-    /// True when the client disconnected or is gone, so that no last output needs to reach it.
-    #[must_use]
-    pub const fn is_by_peer(&self) -> bool {
-        self.is_peer_closed()
-            || matches!(
-                self,
-                Self::Mqtt(mqtt::connection::End::Disconnect | mqtt::connection::End::DisconnectWithWill(_))
-                    | Self::Amqp(amqp::End::Closed)
-            )
-    }
-}
-
-impl fmt::Display for End {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Mqtt(end) => end.fmt(f),
-            Self::Amqp(end) => end.fmt(f),
-        }
+/// The gateway gives its own name, and a login has the endpoints' default time.
+impl From<ListenerProtocol> for ListenerTerms {
+    fn from(protocol: ListenerProtocol) -> Self {
+        Self { protocol, announces_rabbitmq: false, connect_timeout: CONNECT_TIMEOUT }
     }
 }
 
@@ -200,7 +105,7 @@ impl ProtocolEndpoint {
 
     /// Checks the connection's deadline. The silence of a connection that is `held_back` does not count,
     /// since the gateway is not reading it.
-    pub fn handle_timeout(&mut self, now: Mono, held_back: bool) -> Option<End> {
+    pub fn handle_timeout(&mut self, now: Mono, held_back: bool) -> Option<CloseReason> {
         if let Self::Mqtt(connection) = self {
             connection.shrink();
         }
@@ -210,12 +115,15 @@ impl ProtocolEndpoint {
         let deadline = self.deadline().filter(|at| *at <= now)?;
         let has_waited_for_login = deadline == self.peer().last_received + self.peer().connect_timeout();
         let (end, is_slow_login) = match self {
-            Self::Mqtt(connection) => (End::Mqtt(connection.timeout()), connection.version().is_none()),
-            Self::Undecided(..) | Self::Redis(_) => (End::LOGIN_TIMEOUT, has_waited_for_login),
+            Self::Mqtt(connection) => {
+                (CloseReason::Mqtt(connection.timeout()), connection.version().is_none())
+            }
+            Self::Undecided(..) => (CloseReason::Amqp(amqp::End::HandshakeTimeout), has_waited_for_login),
+            Self::Redis(_) => (CloseReason::Redis(redis::End::LoginTimeout), has_waited_for_login),
             Self::Amqp(connection) => {
                 let end = connection.handle_timeout(now, held_back)?;
                 let is_slow_login = end == amqp::End::HandshakeTimeout && has_waited_for_login;
-                (End::Amqp(end), is_slow_login)
+                (CloseReason::Amqp(end), is_slow_login)
             }
         };
         if is_slow_login {
@@ -312,16 +220,12 @@ impl ProtocolEndpoint {
     }
 
     /// Expresses `cause` as an end in the connection's protocol.
-    pub const fn end_for(&self, cause: Cause) -> End {
+    pub const fn end_for(&self, cause: Cause) -> CloseReason {
         match self {
-            Self::Mqtt(_) => End::Mqtt(mqtt::connection::End::Common(cause)),
-            Self::Undecided(..) | Self::Amqp(_) | Self::Redis(_) => End::common(cause),
+            Self::Mqtt(_) => CloseReason::Mqtt(mqtt::connection::End::Common(cause)),
+            Self::Undecided(..) | Self::Amqp(_) => CloseReason::Amqp(amqp::End::Common(cause)),
+            Self::Redis(_) => CloseReason::Redis(redis::End::Common(cause)),
         }
-    }
-
-    /// The name of its end in counters and lists.
-    pub fn name_of_end(&self, end: &End) -> &'static str {
-        self.as_redis().and_then(|connection| connection.own_end).map_or_else(|| end.name(), redis::End::name)
     }
 
     /// The peer is gone. True when the connection has work to finish, and will end by itself.

@@ -4,6 +4,7 @@
 //! it speaks.
 
 mod amqp;
+pub(crate) mod close_reason;
 pub(super) mod containers;
 pub(super) mod endpoint;
 pub(super) mod interop;

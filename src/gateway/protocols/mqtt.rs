@@ -10,10 +10,10 @@ use gatewayd_broker::{Delivery, SEVERAL_IDENTIFIERS, TraceStep};
 use gatewayd_codec::mqtt::{self as codec, ControlPacket, Decoded, Fault, FixedHeader, PacketType};
 use gatewayd_config::Overlap;
 use gatewayd_protocols::batches::{Batch, Unpacked};
-use gatewayd_protocols::mqtt::connection::{self, Connection, Context, Next};
+use gatewayd_protocols::mqtt::connection::{Connection, Context, Next};
 use gatewayd_protocols::mqtt::delivery::{Delivered, Delivering};
 
-use super::endpoint::End;
+use super::close_reason::CloseReason;
 use super::interop;
 use crate::Gateway;
 use crate::connections::{Endpoint, Pause};
@@ -95,7 +95,7 @@ impl Gateway {
                             .explain_too_large(header.remaining_length, self.policy.mqtt.message_bytes_max);
                     }
                     let end = connection.unreadable(rest, error);
-                    self.end(now, id, End::Mqtt(end));
+                    self.end(now, id, CloseReason::Mqtt(end));
                     return bytes.len();
                 }
             }
@@ -108,7 +108,7 @@ impl Gateway {
         match next {
             None | Some(Next::Continue) => {}
             Some(Next::Verify { password }) => self.check_password(now, id, password),
-            Some(Next::End(end)) => self.end(now, id, End::Mqtt(end)),
+            Some(Next::End(end)) => self.end(now, id, CloseReason::Mqtt(end)),
         }
         self.release_packets(now, id);
     }
@@ -206,11 +206,6 @@ impl Gateway {
             connection.release(tag);
             self.mark_dirty(now, id);
         }
-    }
-
-    /// Ends a connection whose session another connection has taken over.
-    pub(crate) fn displace(&mut self, now: Now, id: ConnectionId) {
-        self.end(now, id, End::Mqtt(connection::End::TakenOver));
     }
 
     /// Calls `act` with an MQTT connection and its context.

@@ -7,7 +7,7 @@ use gatewayd_broker::Delivery;
 use gatewayd_protocols::endpoint::Cause;
 use gatewayd_protocols::redis::{self, Connection, Context, Next, Publication, Shared};
 
-use super::endpoint::End;
+use super::close_reason::CloseReason;
 use crate::Gateway;
 use crate::connections::Pause;
 
@@ -172,27 +172,19 @@ impl Gateway {
     fn close_redis(&mut self, now: Now, id: ConnectionId, end: redis::End) {
         let Some(endpoint) = self.connections.live(id).filter(|endpoint| !endpoint.ended) else { return };
         let Some(connection) = endpoint.protocol.as_redis_mut().sure(SPEAKS_REDIS) else { return };
-        connection.own_end = Some(end);
-        let common = match end {
-            redis::End::Quit => End::CLOSED,
-            redis::End::LoginRefused => End::LOGIN_REFUSED,
-            _ => {
-                if connection.peer.explanation().is_none() {
-                    connection.peer.explain(end.to_string());
-                }
-                End::fault(end.to_string())
-            }
-        };
+        if end.is_fault() && connection.peer.explanation().is_none() {
+            connection.peer.explain(end.to_string());
+        }
         let is_malformed = matches!(end, redis::End::Protocol(_) | redis::End::Foreign);
         self.insight.counters.protocol_errors += u64::from(is_malformed);
-        self.close(now, id, common);
+        self.close(now, id, CloseReason::Redis(end));
     }
 
     /// Has the endpoint release what it holds. As in Redis, a client is told only of faults in its input, since a library
     /// would take any other error for the reply to a command.
-    pub(super) fn end_redis(&mut self, now: Now, id: ConnectionId, end: &End) {
+    pub(super) fn end_redis(&mut self, now: Now, id: ConnectionId, end: redis::End) {
         self.with_redis(now, id, |connection, context| {
-            if *end == End::common(Cause::OutOfMemory) {
+            if end == redis::End::Common(Cause::OutOfMemory) {
                 connection.refuse_input(Cause::OutOfMemory.text());
             }
             connection.end(context);

@@ -4,8 +4,10 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
 use gatewayd_broker::{Delivery, Settlement};
 use gatewayd_protocols::batches::{Batch, Unpacked};
+use gatewayd_protocols::{mqtt, redis};
 
-use super::endpoint::{End, ProtocolEndpoint};
+use super::close_reason::CloseReason;
+use super::endpoint::ProtocolEndpoint;
 use crate::Gateway;
 
 impl Gateway {
@@ -79,15 +81,25 @@ impl Gateway {
         }
     }
 
+    /// Ends a connection that has lost its session.
+    pub(crate) fn displace(&mut self, now: Now, id: ConnectionId) {
+        let end = match self.connections.get(id).map(|endpoint| &endpoint.protocol) {
+            Some(ProtocolEndpoint::Mqtt(_)) => CloseReason::Mqtt(mqtt::connection::End::TakenOver),
+            Some(ProtocolEndpoint::Redis(_)) => CloseReason::Redis(redis::End::TakenOver),
+            // AMQP owns no session of the broker.
+            Some(ProtocolEndpoint::Undecided(..) | ProtocolEndpoint::Amqp(_)) | None => return,
+        };
+        self.end(now, id, end);
+    }
+
     /// Has the endpoint send its last packet and release what it holds in the broker.
-    pub(crate) fn end_endpoint(&mut self, now: Now, id: ConnectionId, end: &End) {
-        let Some(endpoint) = self.connections.live(id) else { return };
-        match (&endpoint.protocol, end) {
-            (ProtocolEndpoint::Redis(_), end) => self.end_redis(now, id, end),
-            (_, End::Mqtt(end)) => {
+    pub(crate) fn end_endpoint(&mut self, now: Now, id: ConnectionId, end: &CloseReason) {
+        match end {
+            CloseReason::Redis(end) => self.end_redis(now, id, *end),
+            CloseReason::Mqtt(end) => {
                 self.with_mqtt(now, id, |connection, context| connection.end(context, end));
             }
-            (_, End::Amqp(end)) => {
+            CloseReason::Amqp(end) => {
                 self.with_amqp(now, id, |connection, context| connection.end(context, end));
             }
         }

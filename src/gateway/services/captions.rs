@@ -232,8 +232,9 @@ fn caption_of(declared: &DeclaredCaption) -> Caption {
 /// The units that routes give to their binary fields.
 fn implied_by(config: &SiteConfig) -> Vec<(String, Arc<Caption>)> {
     let mut implied = Vec::new();
-    for route in &config.routes {
-        let fields = config.binary.of(&route.name).fields.iter();
+    for route in config.route_settings() {
+        let Some(layout) = &route.layout else { continue };
+        let fields = layout.fields.iter();
         let units = fields.filter_map(|(name, placed)| Some((name.as_str(), placed.field.unit.as_deref()?)));
         let Some(caption) = with_units(units) else { continue };
         implied.extend(route.filters.iter().map(|filter| (filter.plain.clone(), Arc::clone(&caption))));

@@ -10,7 +10,7 @@ use gatewayd_protocols::stream::Streams;
 
 use crate::connections::Connections;
 use crate::tickets::Tickets;
-use crate::{GatewayPolicy, Output, Ticket};
+use crate::{GatewayOutput, GatewayPolicy, Ticket};
 
 /// What a service may use during one call. The gateway passes the broker's events on afterwards.
 #[derive(Debug)]
@@ -25,17 +25,17 @@ pub struct ServiceContext<'a> {
     pub(crate) denials: &'a Denials,
     pub(crate) flash_works: bool,
     pub(crate) tickets: &'a mut Tickets,
-    pub(crate) outputs: &'a mut VecDeque<Output>,
+    pub(crate) outputs: &'a mut VecDeque<GatewayOutput>,
 }
 
 impl ServiceContext<'_> {
-    /// Has the changes so far written. The ticket is reported as [`Output::Kept`] when they are on flash.
+    /// Has the changes so far written. The ticket is reported as [`GatewayOutput::Kept`] when they are on flash.
     pub fn commit(&mut self) -> Ticket {
         let gate = self.broker.commit(self.now);
         self.answer_behind(gate)
     }
 
-    /// A ticket that is reported as [`Output::Kept`] when `gate` opens.
+    /// A ticket that is reported as [`GatewayOutput::Kept`] when `gate` opens.
     pub(crate) fn answer_behind(&mut self, gate: Gate) -> Ticket {
         self.tickets.issue_behind(gate, self.broker, self.outputs)
     }

@@ -9,7 +9,7 @@ use gatewayd_base::interface::Interface;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::topic::matches_text;
 use gatewayd_broker::Broker;
-use gatewayd_config::{Config, SiteConfig};
+use gatewayd_config::SiteConfig;
 use gatewayd_documents::Problem;
 use gatewayd_protocols::stream::{ReaderId, Streams};
 use gatewayd_rules::{Feed, Presence, Rules, SummaryJob, SummaryPage, Trial, Visitor};
@@ -203,12 +203,6 @@ impl Gateway {
     }
 
     /// A test of a rule of any configuration on stored readings. `None` when it has no such rule.
-    #[must_use]
-    pub fn test_rule(&self, config: &Config, rule: &str, span: Range<i64>) -> Option<Trial> {
-        self.rule_trial(&config.clone().into(), rule, span)
-    }
-
-    /// As [`Gateway::test_rule`], with the later keys.
     #[doc(hidden)]
     #[must_use]
     pub fn rule_trial(&self, config: &SiteConfig, rule: &str, span: Range<i64>) -> Option<Trial> {

@@ -14,7 +14,7 @@ use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
 use gatewayd_uplink::link::mqtt::MqttLink;
 use gatewayd_uplink::link::{Link, LinkSetup};
-use gatewayd_uplink::{Context, Protocols, SeenIds, UplinkOutput, Uplinks};
+use gatewayd_uplink::{Context, Protocols, SeenIds, UplinkControl, UplinkOutput, Uplinks};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
 use crate::problem::{FILL_WARNING, ProblemKind, with_remedies};
@@ -75,8 +75,7 @@ impl Service for Uplinks {
 
     fn configure(&mut self, context: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {
         if settings.uplinks == UplinkMode::Connect {
-            self.configure_site(&mut context.for_uplinks(), settings.config);
-            self.configure_lines(&mut context.for_uplinks(), settings.config, super::readings::taken_of);
+            self.apply_settings(&mut context.for_uplinks(), settings.config, super::readings::taken_of);
         }
     }
 

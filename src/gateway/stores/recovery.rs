@@ -26,17 +26,6 @@ pub struct RecoveredBroker {
 ///
 /// # Errors
 /// The disk cannot be read.
-pub fn recover_broker(
-    store: &mut Store,
-    found: &Recovery,
-    policy: impl FnOnce(u64, u64) -> Policy,
-    seed: u64,
-    now: Now,
-) -> Result<RecoveredBroker, StoreError> {
-    recover_broker_on(None, store, found, policy, seed, now)
-}
-
-/// [`recover_broker`] on a system whose monotonic clock is known.
 pub(crate) fn recover_broker_on(
     system_clock: Option<SystemClock>,
     store: &mut Store,

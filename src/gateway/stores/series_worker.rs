@@ -13,10 +13,8 @@ use std::time::Duration;
 
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_base::units::DAY;
-use gatewayd_config::{Config, SiteConfig};
-use gatewayd_ingest::binary::Layouts;
-use gatewayd_ingest::route::Route;
-use gatewayd_ingest::{Collector, Taken};
+use gatewayd_config::SiteConfig;
+use gatewayd_ingest::{Collector, RouteSettings, Routing, Taken};
 use gatewayd_series::{
     DefaultLimits, ExactPage, FlushTo, Margins, Origin, Query, QueryError, Reading, Removal, Rules,
     SeriesStore, StreamPage, StreamStart,
@@ -73,28 +71,19 @@ impl SeriesRequest {
 /// The worker's part of a configuration: the routes, and how long and how much of each collection is kept.
 #[derive(Debug)]
 pub struct SeriesSettings {
-    routes: Vec<Route>,
-    layouts: Layouts,
+    routes: Vec<RouteSettings>,
     rules: BTreeMap<Box<str>, Rules>,
     defaults: DefaultLimits,
 }
 
 impl SeriesSettings {
     #[must_use]
-    pub fn of(config: &Config) -> Self {
+    pub fn of_site(config: &SiteConfig) -> Self {
         Self {
-            routes: config.routes.clone(),
-            layouts: Layouts::new(),
+            routes: config.route_settings().collect(),
             rules: collection_rules(config),
             defaults: default_limits(config),
         }
-    }
-
-    /// As [`SeriesSettings::of`], with the later keys.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_site(config: &SiteConfig) -> Self {
-        Self { layouts: config.layouts(), ..Self::of(config) }
     }
 }
 
@@ -133,8 +122,7 @@ pub struct SeriesWorker {
 
 impl SeriesWorker {
     pub(super) fn new(state: SeriesState, config: &SiteConfig, pending_correction_ms: Option<i64>) -> Self {
-        let mut collector = Collector::new(config.routes.clone());
-        collector.set_layouts(config.layouts());
+        let collector = Collector::with_routes(config.route_settings().collect());
         let mut worker = Self {
             state,
             collector,
@@ -221,8 +209,7 @@ impl SeriesWorker {
 
     /// Takes new settings. Returns warnings about the readings that they will remove.
     pub fn reconfigure(&mut self, settings: SeriesSettings) -> Vec<String> {
-        self.collector.set_routes(settings.routes);
-        self.collector.set_layouts(settings.layouts);
+        self.collector.configure(settings.routes);
         match &mut self.state {
             SeriesState::Standby(standby) => {
                 standby.opener.options.collections = settings.rules;
@@ -252,7 +239,6 @@ impl SeriesWorker {
     ///
     /// # Errors
     /// See [`QueryError`].
-    #[doc(hidden)]
     pub fn read_exact_stream(&mut self, query: &Query, start: StreamStart) -> Result<ExactPage, QueryError> {
         self.read_page(|store| store.read_exact_stream(query, start))
     }

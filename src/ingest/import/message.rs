@@ -21,7 +21,7 @@ use serde_json::{Map, Value, json};
 
 use crate::collector::{Taken, origin_of};
 use crate::faults::Faults;
-use crate::route::Route;
+use crate::route::RouteSettings;
 use crate::tags;
 
 /// An import is a message on this topic and the name of its collection.
@@ -190,7 +190,10 @@ pub(crate) fn twins(taken: &Taken) -> Twins {
 
 /// The readings of a message that was checked, with their fractions. They get the tags that a route would give
 /// them, so that they join the series of the readings that are published.
-pub(crate) fn readings<'t>(taken: &'t Taken, routes: &'t [Route]) -> impl Iterator<Item = (Reading, u32)> {
+pub(crate) fn readings<'t>(
+    taken: &'t Taken,
+    routes: &'t [RouteSettings],
+) -> impl Iterator<Item = (Reading, u32)> {
     let mut routed: Option<(Origin, Option<usize>)> = None;
     read(&taken.payload).flatten().map(move |imported| {
         let Imported { mut origin, has_tags_as_fields, time_ms, fraction_ns, mut payload } = imported;

@@ -23,7 +23,7 @@ use super::management::Manage;
 use super::session::Session;
 use super::transport::{CHANNEL_MAX, FRAME_BYTES_MAX, HANDLE_MAX, Intake, Transport, channel_of, handle_of};
 use crate::amqp::{Context, End, Next, Reserve, ReservePool};
-use crate::batches::{self, Batch, Unpacked};
+use crate::batches::{Batch, Unpacked};
 use crate::endpoint::{Cause, Peer};
 
 /// The idle time-out that the gateway announces. It waits twice as long before it closes. Section 2.4.5.
@@ -127,16 +127,7 @@ impl Connection {
     }
 
     /// Handles the frame at the front of `bytes`. Returns the bytes taken, the size of a frame that stays in
-    /// the input, and the next step.
-    pub fn handle(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
-        let (consumed, needed, next) = self.handle_in_turns(context, bytes);
-        match batches::unpack_at_once(self.peer_mut(), context.message_bytes_max) {
-            Some((batch, unpacked)) => (consumed, needed, self.publish_batch(context, &batch, unpacked)),
-            None => (consumed, needed, next),
-        }
-    }
-
-    /// As [`Connection::handle`], but a batch is left for [`Peer::take_batch`].
+    /// the input, and the next step. A batch is left for [`Peer::take_batch`].
     #[doc(hidden)]
     pub fn handle_in_turns(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> (usize, usize, Next) {
         let frame_bytes_max = match (self.state, bytes.first_chunk()) {

@@ -27,7 +27,6 @@ use super::codec::{
 use super::connect::PendingConnect;
 use super::replies::{OwedReplies, Reply};
 use super::version5::Version5;
-use crate::batches;
 use crate::endpoint::{Cause, Peer};
 
 /// The limits that the configuration sets for all MQTT connections.
@@ -205,16 +204,7 @@ impl Connection {
         }
     }
 
-    /// Handles one packet.
-    pub fn handle(&mut self, context: &mut Context<'_>, packet: ControlPacket<'_>) -> Next {
-        let next = self.handle_in_turns(context, packet);
-        match batches::unpack_at_once(&mut self.peer, context.policy.message_bytes_max as u64) {
-            Some((batch, unpacked)) => self.publish_batch(context, &batch, unpacked),
-            None => next,
-        }
-    }
-
-    /// As [`Connection::handle`], but a batch is left for [`Peer::take_batch`].
+    /// Handles one packet. A batch is left for [`Peer::take_batch`].
     #[doc(hidden)]
     pub fn handle_in_turns(&mut self, context: &mut Context<'_>, packet: ControlPacket<'_>) -> Next {
         self.peer.last_received = context.now.mono;

@@ -104,8 +104,6 @@ pub struct Connection {
     pub(super) execution: Option<Box<Execution>>,
     /// The client has closed its side, and may still read the replies that it is owed.
     is_half_closed: bool,
-    /// Set by the gateway when this endpoint is the reason for the connection's end.
-    pub own_end: Option<End>,
 }
 
 impl Connection {
@@ -122,7 +120,6 @@ impl Connection {
             transaction: None,
             execution: None,
             is_half_closed: false,
-            own_end: None,
         }
     }
 

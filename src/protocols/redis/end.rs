@@ -5,8 +5,9 @@ use std::fmt;
 use gatewayd_base::units::show_bytes;
 
 use super::codec::ProtocolError;
+use crate::endpoint::Cause;
 
-/// Why the endpoint ends its connection.
+/// Why a connection ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum End {
     Quit,
@@ -14,12 +15,16 @@ pub enum End {
     /// The client speaks another protocol. It may be a browser that a web page has sent here.
     Foreign,
     LoginRefused,
+    LoginTimeout,
     /// The subscriber is more than this many bytes behind.
     Behind(u64),
     /// All subscribers together are too far behind, and this one the furthest.
     FurthestBehind,
     /// Matching one message against its patterns took too many steps.
     CostlyPatterns,
+    /// Its session was removed by an operator, or opened by an MQTT client of that name.
+    TakenOver,
+    Common(Cause),
 }
 
 impl End {
@@ -33,14 +38,26 @@ impl End {
             Self::LoginRefused => "login_refused",
             Self::Behind(_) | Self::FurthestBehind => "output_full",
             Self::CostlyPatterns => "costly_patterns",
+            Self::TakenOver => "taken_over",
+            Self::LoginTimeout => "handshake_timeout",
+            Self::Common(cause) => cause.name(),
         }
+    }
+
+    /// True when the endpoint ends the connection for what the client sent or failed to read.
+    #[must_use]
+    pub const fn is_fault(self) -> bool {
+        !matches!(
+            self,
+            Self::Quit | Self::LoginRefused | Self::LoginTimeout | Self::TakenOver | Self::Common(_)
+        )
     }
 }
 
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Quit => f.write_str("the client has quit"),
+            Self::Quit => f.write_str("client closed the connection"),
             Self::Protocol(error @ ProtocolError::TooLarge { .. }) => {
                 write!(
                     f,
@@ -58,6 +75,9 @@ impl fmt::Display for End {
                 "the subscriber is furthest behind, and the slow ones hold a quarter of limits.memory_max",
             ),
             Self::CostlyPatterns => f.write_str("its patterns take too long to match: use fewer or simpler"),
+            Self::TakenOver => f.write_str("session taken over by a newer connection"),
+            Self::LoginTimeout => f.write_str("did not open the connection in time"),
+            Self::Common(cause) => f.write_str(cause.text()),
         }
     }
 }

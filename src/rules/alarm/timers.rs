@@ -39,9 +39,9 @@ impl Timer {
     pub fn length_ms(self, plan: &Plan) -> Option<i64> {
         let length = match self {
             Self::For => Some(plan.settings.hold.unwrap_or_default()),
-            Self::ClearFor => Some(plan.on_call.clear_for.unwrap_or_default()),
+            Self::ClearFor => Some(plan.settings.on_call.clear_for.unwrap_or_default()),
             Self::Silent => plan.settings.silent,
-            Self::Remind => plan.on_call.remind,
+            Self::Remind => plan.settings.on_call.remind,
             Self::Idle => plan.retention.map(|retention| retention.max(DAY)),
         };
         length.map(millis)
@@ -50,7 +50,7 @@ impl Timer {
     fn start_ms(self, plan: &Plan, watch: &Watch) -> Option<i64> {
         let has_silent = plan.settings.silent.is_some();
         let needs_reminder =
-            plan.on_call.remind.is_some() && watch.is_open() && watch.acknowledgement.is_none();
+            plan.settings.on_call.remind.is_some() && watch.is_open() && watch.acknowledgement.is_none();
         match (self, watch.phase) {
             (Self::For, Phase::Pending(since)) | (Self::ClearFor, Phase::Clearing(since)) => {
                 Some(since.listened_ms)

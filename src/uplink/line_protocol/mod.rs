@@ -40,11 +40,11 @@ pub type Take = fn(&Message) -> Option<Taken>;
 /// Turns the messages of all uplinks into lines.
 #[derive(Debug)]
 pub(super) struct Lines {
-    collector: Collector,
+    pub collector: Collector,
     /// Has no routes, since a replayed reading has all its tags.
     replay_collector: Collector,
     /// The routes of `collector`.
-    routes: Vec<Route>,
+    pub routes: Vec<Route>,
     take: Take,
     /// By the name of their uplink.
     far_ends: BTreeMap<String, FarEnd>,
@@ -67,19 +67,19 @@ struct FarEnd {
 }
 
 impl Uplinks {
-    /// Applies the keys of line protocol, after [`Uplinks::configure`]. `take` is the collections' own.
-    #[doc(hidden)]
-    pub fn configure_lines(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
+    /// Has line protocol follow the routes of `config`, and the settings that the entries have.
+    pub(super) fn prepare_lines(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
         let lines = &mut self.shared.lines;
         lines.take = take;
         lines.collector = routes::collector_of(config);
         lines.routes.clone_from(&config.routes);
         lines.far_ends.retain(|name, _| self.entries.contains_key(name));
         memos::remove_others(context.now, context.broker, |name| self.entries.contains_key(name));
-        for uplink in config.uplinks.values() {
-            let Some(entry) = self.entries.get(&uplink.name) else { continue };
+
+        for name in config.uplinks.keys() {
+            let Some(entry) = self.entries.get(name) else { continue };
             let far_end = FarEnd::of(&mut lines.far_ends, &entry.config, context.broker);
-            far_end.writer.style = match config.lines.of(&uplink.name).field_names {
+            far_end.writer.style = match entry.config.field_names {
                 FieldNames::Export => LineStyle::ExportContinued,
                 FieldNames::InfluxQl => LineStyle::InfluxQl,
             };
@@ -89,11 +89,11 @@ impl Uplinks {
                 far_end.writer = LineWriter::new(far_end.writer.style, NAMES_BYTES_MAX);
                 far_end.types = Types::default();
             }
-            if uplink.body == Body::LineProtocol {
+            if entry.config.body == Body::LineProtocol {
                 let next_serial = context.broker.next_serial(entry.spool);
                 let has_waiting = context.broker.spool_account(entry.spool).waiting > 0;
                 if far_end.routes.note(&config.show_routes(), next_serial, has_waiting) {
-                    memos::keep_routes(context.now, context.broker, &uplink.name, far_end);
+                    memos::keep_routes(context.now, context.broker, name, far_end);
                 }
             }
         }
@@ -109,11 +109,6 @@ impl Lines {
             take: take_plainly,
             far_ends: BTreeMap::new(),
         }
-    }
-
-    pub fn set_routes(&mut self, routes: &[Route]) {
-        self.collector.set_routes(routes.to_vec());
-        self.routes = routes.to_vec();
     }
 }
 

@@ -2,7 +2,7 @@
 //! far end gets them by those too, whatever has been edited since.
 
 use gatewayd_config::SiteConfig;
-use gatewayd_ingest::Collector;
+use gatewayd_ingest::{Collector, Routing};
 use serde::{Deserialize, Serialize};
 
 /// The edits that waiting messages can outlast. Older messages go by the oldest routes that are kept.
@@ -59,7 +59,5 @@ impl Routes {
 
 /// A collector that makes readings as the collections of this configuration do.
 pub(super) fn collector_of(config: &SiteConfig) -> Collector {
-    let mut collector = Collector::new(config.routes.clone());
-    collector.set_layouts(config.layouts());
-    collector
+    Collector::with_routes(config.route_settings().collect())
 }

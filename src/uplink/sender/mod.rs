@@ -576,7 +576,7 @@ impl Sender {
 /// a deletion on the way from another gateway.
 pub(super) fn has_no_form(context: &UplinkContext<'_>, message: &Message) -> bool {
     is_deletion(message) && !carries_deletions(context.config)
-        || message.body.is_empty() && context.shared.shapes(context.config)
+        || message.body.is_empty() && context.config.webhook.json.is_some()
 }
 
 /// True when the deletion of a retained message has a form on this link. Over HTTP it would be a request without a

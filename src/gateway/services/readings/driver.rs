@@ -6,16 +6,11 @@ use gatewayd_base::time::{Now, Wall};
 use gatewayd_broker::LossReason;
 use gatewayd_series::{Cause, Removal};
 
-use super::{SeriesBatch, SeriesRequest};
+use super::SeriesBatch;
 use crate::Gateway;
 
 impl Gateway {
     /// The requests to the series store. The driver calls this after every round.
-    pub fn series_requests(&mut self, now: Now) -> Vec<SeriesRequest> {
-        self.series_batch(now).into_requests().collect()
-    }
-
-    /// As [`Gateway::series_requests`], for a series store on another thread.
     #[doc(hidden)]
     pub fn series_batch(&mut self, now: Now) -> SeriesBatch {
         let (services, context) = &mut self.lend_to_services(now);

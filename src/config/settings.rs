@@ -1,0 +1,126 @@
+//! All keys of one listener, uplink, rule or route as one structure.
+//!
+//! The parser gives the released keys of a table and its later ones apart. They are joined here, so that the code which
+//! runs a table holds one value, and compares that at a reload.
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use gatewayd_ingest::binary::Layout;
+use gatewayd_ingest::route::RouteSettings;
+
+use super::rules::{OnCall, Rule};
+use super::uplink::{BatchForm, Uplink, Webhook};
+use super::{Bind, ClientCert, FieldNames, Listener, ListenerProtocol, SiteConfig, UsernameFromCert};
+
+/// A listener that is served. [`Listener`] describes the keys. It is not a part of this structure, because its `kind`
+/// is wrong for the protocols that are newer than the library.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerSettings {
+    pub name: String,
+    pub protocol: ListenerProtocol,
+    pub bind: Bind,
+    pub allow_anonymous: bool,
+    pub announces_rabbitmq: bool,
+    pub tls: Option<String>,
+    pub tls_record_bytes_max: u64,
+    pub connect_timeout: Duration,
+    pub client_cert: ClientCert,
+    pub username_from_cert: UsernameFromCert,
+    pub mode: u32,
+    pub group: Option<String>,
+    pub origins: Vec<String>,
+}
+
+/// An uplink or a bridge. It dereferences to its released keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UplinkSettings {
+    pub base: Uplink,
+    pub webhook: Webhook,
+    pub field_names: FieldNames,
+    pub batch_form: BatchForm,
+}
+
+/// A rule. It dereferences to its released keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuleSettings {
+    pub base: Rule,
+    pub on_call: OnCall,
+}
+
+impl SiteConfig {
+    /// The listeners that are served, in the order of their names.
+    pub fn listener_settings(&self) -> impl Iterator<Item = ListenerSettings> {
+        self.enabled_listeners().map(|listener: &Listener| ListenerSettings {
+            name: listener.name.clone(),
+            protocol: self.protocol_of(listener),
+            bind: listener.bind.clone(),
+            allow_anonymous: listener.allow_anonymous,
+            announces_rabbitmq: listener.announces_rabbitmq,
+            tls: listener.tls.clone(),
+            tls_record_bytes_max: listener.tls_record_bytes_max,
+            connect_timeout: listener.connect_timeout,
+            client_cert: listener.client_cert,
+            username_from_cert: listener.username_from_cert,
+            mode: listener.mode,
+            group: listener.group.clone(),
+            origins: listener.origins.clone(),
+        })
+    }
+
+    /// The uplinks and then the bridges, with their placeholders filled in.
+    pub fn uplink_settings(&self, gateway_id: &str) -> impl Iterator<Item = UplinkSettings> {
+        self.all_uplinks().map(move |uplink| UplinkSettings {
+            base: uplink.filled(gateway_id, &self.gateway.labels),
+            webhook: self.webhooks.of(&uplink.name).clone(),
+            field_names: self.lines.of(&uplink.name).field_names,
+            batch_form: self.batch_form(uplink),
+        })
+    }
+
+    /// The rules with their names, in the order of these.
+    pub fn rule_settings(&self) -> impl Iterator<Item = (&str, RuleSettings)> {
+        self.rules.iter().map(|(name, rule)| {
+            (name.as_str(), RuleSettings { base: rule.clone(), on_call: self.on_call.of(name).clone() })
+        })
+    }
+
+    /// The routes, in the order in which they are tried.
+    pub fn route_settings(&self) -> impl Iterator<Item = RouteSettings> {
+        self.routes.iter().map(|route| {
+            let layout = self.binary.of(&route.name);
+            RouteSettings {
+                base: route.clone(),
+                layout: (*layout != Layout::default()).then(|| layout.clone()),
+            }
+        })
+    }
+}
+
+/// The later keys have their defaults.
+impl From<Uplink> for UplinkSettings {
+    fn from(base: Uplink) -> Self {
+        Self {
+            base,
+            webhook: Webhook::default(),
+            field_names: FieldNames::Export,
+            batch_form: BatchForm::Lines,
+        }
+    }
+}
+
+impl Deref for UplinkSettings {
+    type Target = Uplink;
+
+    fn deref(&self) -> &Uplink {
+        &self.base
+    }
+}
+
+impl Deref for RuleSettings {
+    type Target = Rule;
+
+    fn deref(&self) -> &Rule {
+        &self.base
+    }
+}

@@ -1,0 +1,77 @@
+//! Why a connection ended, in the terms of its own protocol.
+
+use std::fmt;
+
+use gatewayd_codec::mqtt::{ConnectReturnCode, ReasonCode};
+use gatewayd_protocols::endpoint::Cause;
+use gatewayd_protocols::{amqp, mqtt, redis};
+
+/// Why a connection ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum CloseReason {
+    Mqtt(mqtt::connection::End),
+    Amqp(amqp::End),
+    Redis(redis::End),
+}
+
+impl CloseReason {
+    /// The reason's name in counters.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Mqtt(end) => end.name(),
+            Self::Amqp(end) => end.name(),
+            Self::Redis(end) => end.name(),
+        }
+    }
+
+    /// True when the client was refused because of its name or password.
+    #[must_use]
+    pub const fn is_login_refusal(&self) -> bool {
+        matches!(
+            self,
+            Self::Mqtt(
+                mqtt::connection::End::Refused(
+                    ConnectReturnCode::BadUserNameOrPassword | ConnectReturnCode::NotAuthorized
+                ) | mqtt::connection::End::RefusedFor(
+                    ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized
+                )
+            ) | Self::Amqp(amqp::End::LoginRefused)
+                | Self::Redis(redis::End::LoginRefused)
+        )
+    }
+
+    /// True when the peer closed the socket, so that nothing can be sent to it any more.
+    #[must_use]
+    pub const fn is_peer_closed(&self) -> bool {
+        matches!(
+            self,
+            Self::Mqtt(mqtt::connection::End::Common(Cause::PeerClosed))
+                | Self::Amqp(amqp::End::Common(Cause::PeerClosed))
+                | Self::Redis(redis::End::Common(Cause::PeerClosed))
+        )
+    }
+
+    /// True when the client disconnected or is gone, so that no last output needs to reach it.
+    #[must_use]
+    pub const fn is_by_peer(&self) -> bool {
+        self.is_peer_closed()
+            || matches!(
+                self,
+                Self::Mqtt(mqtt::connection::End::Disconnect | mqtt::connection::End::DisconnectWithWill(_))
+                    | Self::Amqp(amqp::End::Closed)
+                    | Self::Redis(redis::End::Quit)
+            )
+    }
+}
+
+impl fmt::Display for CloseReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Mqtt(end) => end.fmt(f),
+            Self::Amqp(end) => end.fmt(f),
+            Self::Redis(end) if end.is_fault() => write!(f, "closed: {end}"),
+            Self::Redis(end) => end.fmt(f),
+        }
+    }
+}
