@@ -6,16 +6,10 @@
 //! The feature `net` adds the shell around the deterministic core: sockets, threads, TLS, backups and the command
 //! line.
 
-#[cfg(feature = "net")]
-pub mod backup;
-#[cfg(feature = "net")]
-pub mod cli;
 mod library;
 #[cfg(feature = "net")]
-pub mod net;
-#[cfg(feature = "net")]
-pub mod settings;
-#[cfg(feature = "net")]
-pub mod tls;
+mod shell_library;
 
 pub use library::*;
+#[cfg(feature = "net")]
+pub use shell_library::*;

@@ -6,7 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![expect(clippy::string_slice, reason = "every position was found in the text that it cuts")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,86 +22,6 @@ struct Layers {
     rows: &'static [(&'static str, &'static [&'static str])],
 }
 
-/// The shell's rows also name crates of the core, and modules of `base`, `codec` and `protocols`.
-const SHELL: Layers = Layers {
-    folder: "src/",
-    shared: &[
-        "documents",
-        "glob",
-        "hash_map",
-        "ids",
-        "invariant",
-        "limits",
-        "output",
-        "percent",
-        "random",
-        "text",
-        "time",
-        "topic",
-        "units",
-    ],
-    rows: &[
-        ("backup", &["message", "series", "store"]),
-        ("tls", &["config"]),
-        ("settings", &["auth", "config", "gateway::check_topology", "modbus::warnings", "store", "tls"]),
-        (
-            "cli",
-            &[
-                "auth",
-                "backup",
-                "broker::Recovered",
-                "config",
-                "gateway::LogState",
-                "gateway::ProblemKind",
-                "gateway::check_series_transaction",
-                "gateway::check_topology",
-                "http::compat",
-                "http::openapi",
-                "http::plant",
-                "http::polls",
-                "http::routes",
-                "http::rules",
-                "http::uplinks",
-                "ingest",
-                "message",
-                "series",
-                "settings",
-                "store",
-                "tls",
-                "websocket::is_loopback_host",
-            ],
-        ),
-        (
-            "net",
-            &[
-                "amqp091",
-                "auth",
-                "backup",
-                "broker",
-                "cli",
-                "config",
-                "gateway",
-                "greeting",
-                "http",
-                "influx",
-                "ingest",
-                "message",
-                "modbus",
-                "mqtt",
-                "rules",
-                "series",
-                "settings",
-                "store",
-                "stream",
-                "tls",
-                "uplink",
-                "websocket",
-            ],
-        ),
-        ("main", &["cli", "config", "net", "settings"]),
-    ],
-};
-
 const PROTOCOLS: Layers = Layers {
     folder: "src/protocols/",
     shared: &["batches", "endpoint"],
@@ -114,7 +34,7 @@ const PROTOCOLS: Layers = Layers {
         ("amqp", &["stream"]),
         ("amqp10", &["amqp", "stream"]),
         ("amqp091", &["amqp", "stream"]),
-        ("compat", &["stream"]),
+        ("compat", &["amqp", "amqp091", "amqp10", "mqtt", "stream"]),
     ],
 };
 
@@ -163,7 +83,15 @@ const STORE_PARTS_OF_GATEWAY: &[&str] = &[
 ];
 
 /// A folder that may use only some parts of a crate: the folder, the crate, and the parts.
-const PARTIAL_USES: [(&str, &str, &[&str]); 10] = [
+const PARTIAL_USES: [(&str, &str, &[&str]); 14] = [
+    ("src/host/", "gatewayd_gateway::", &["ProblemKind", "check_topology"]),
+    ("src/host/", "gatewayd_modbus::", &["warnings"]),
+    ("src/cli/", "gatewayd_broker::", &["Recovered"]),
+    (
+        "src/cli/",
+        "gatewayd_gateway::",
+        &["LogState", "ProblemKind", "check_series_transaction", "check_topology"],
+    ),
     ("src/broker/", "gatewayd_store::", &["batch", "chunk", "disk", "Salvaged", "stored_bytes"]),
     ("src/gateway/", "gatewayd_store::", STORE_PARTS_OF_GATEWAY),
     ("src/config/", "gatewayd_ingest::", &["binary", "route"]),
@@ -213,44 +141,58 @@ const RESERVED: [Reserved; 7] = [
             "ProtocolEndpoint::Amqp",
             "ProtocolEndpoint::Undecided",
             "ProtocolEndpoint::Redis",
-            "End::Mqtt",
-            "End::Amqp",
+            "CloseReason::Mqtt",
+            "CloseReason::Amqp",
+            "CloseReason::Redis",
         ],
-        places: &["src/gateway/protocols/"],
+        places: &["src/gateway/protocols/", "src/gateway/compat/"],
         instead: "the machine does not ask for a protocol: add a method to ProtocolEndpoint, or a call to switch.rs",
     },
     Reserved {
         words: &["rustls", "x509_cert"],
-        places: &["src/net/", "src/tls/"],
-        instead: "the core sees clear text: src/tls reads certificates, src/net speaks TLS",
+        places: &["src/daemon/", "src/host/tls/", "src/host/client.rs"],
+        instead: "the core sees clear text: src/host/tls reads certificates, src/daemon speaks TLS",
     },
     Reserved {
         words: &["tokio", "hyper"],
-        places: &["src/net/", "src/cli/", "src/main.rs"],
-        instead: "the core is without a runtime: return an Output and let src/net do it",
+        places: &["src/daemon/", "src/host/client.rs", "src/cli/demo/"],
+        instead: "the core is without a runtime: return an Output and let src/daemon do it",
     },
     Reserved {
         words: &["Instant", "SystemTime", "std::thread", "thread::spawn", "thread::sleep"],
-        places: &["src/net/"],
-        instead: "take the time as an argument (time::Now); threads and sleeping belong to src/net",
+        places: &[
+            "src/daemon/",
+            "src/host/client.rs",
+            "src/host/clock.rs",
+            "src/host/time_sync.rs",
+            "src/cli/demo/",
+        ],
+        instead: "take the time as an argument (time::Now); threads and sleeping belong to src/daemon",
     },
     Reserved {
         words: &["env::var", "env::var_os", "env::vars", "env::args", "env::args_os"],
-        places: &["src/net/", "src/main.rs", "src/http/build.rs"],
-        instead: "read the environment in src/main.rs and pass the value on",
+        places: &[
+            "src/daemon/",
+            "src/host/time_sync.rs",
+            "src/cli/demo/",
+            "src/cli/dispatch.rs",
+            "src/cli/program.rs",
+            "src/cli/target.rs",
+            "src/http/build.rs",
+        ],
+        instead: "read the environment in src/cli/program.rs and pass the value on",
     },
     Reserved {
         words: &["TcpStream", "TcpListener", "UdpSocket", "UnixStream", "UnixListener"],
-        places: &["src/net/"],
-        instead: "the core takes bytes and gives bytes; sockets belong to src/net",
+        places: &["src/daemon/", "src/host/client.rs", "src/cli/demo/"],
+        instead: "the core takes bytes and gives bytes; sockets belong to src/daemon",
     },
     Reserved {
         words: &["std::fs", "rustix", "getrandom"],
         places: &[
-            "src/net/",
+            "src/daemon/",
             "src/cli/",
-            "src/main.rs",
-            "src/settings/synced.rs",
+            "src/host/",
             "src/store/backend.rs",
             "src/store/exchange.rs",
             "src/config/source.rs",
@@ -268,17 +210,20 @@ const MEND: &str = "Move the code to the side that may, pass the value as an arg
 /// Lines of a file under src, its tests not counted.
 const LINES_MAX: usize = 700;
 
+/// A program can call a `#[doc(hidden)]` item of the frozen library, so each one has to stay for ever.
+const HIDDEN_ITEMS_MAX: usize = 197;
+
 /// Lines of ARCHITECTURE.md: more and nobody reads it whole.
 const ARCHITECTURE_LINES_MAX: usize = 380;
 
 #[test]
 fn modules_use_only_what_the_tables_allow() {
     let mut complaints = String::new();
-    for layers in [SHELL, PROTOCOLS, CODECS, SERIES] {
+    for layers in [PROTOCOLS, CODECS, SERIES] {
         let mut seen = BTreeSet::new();
         for file in rust_files(layers.folder).iter().filter(|file| file.crate_folder() == layers.folder) {
             let module = file.module();
-            if matches!(module, "lib" | "library") {
+            if module == "lib" {
                 continue;
             }
             seen.insert(module.to_owned());
@@ -298,6 +243,48 @@ fn modules_use_only_what_the_tables_allow() {
 }
 
 #[test]
+fn the_modules_of_cli_and_host_have_no_import_cycle() {
+    for folder in ["src/cli/", "src/host/"] {
+        let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for file in rust_files(folder) {
+            let first_test_line = file.lines_before_tests();
+            let paths =
+                file.uses().filter(|(line, _)| *line <= first_test_line && !file.path.ends_with("tests.rs"));
+            let modules = paths.map(|(_, path)| path.split("::").next().unwrap().to_owned());
+            imports
+                .entry(file.module().to_owned())
+                .or_default()
+                .extend(modules.filter(|name| name != file.module()));
+        }
+
+        // Peel off the modules that import nothing more. What stays is in a cycle, imports one, or goes through a
+        // re-export of lib.rs, which could hide one.
+        while let Some(leaf) = imports.iter().find(|(_, used)| used.is_empty()).map(|(name, _)| name.clone())
+        {
+            imports.remove(&leaf);
+            for used in imports.values_mut() {
+                used.remove(&leaf);
+            }
+        }
+        assert!(
+            imports.is_empty(),
+            "{folder}: move what these modules share into one below them: {imports:#?}"
+        );
+    }
+}
+
+#[test]
+fn hidden_items_do_not_multiply() {
+    let files = rust_files("src");
+    let count =
+        files.iter().flat_map(Source::code).filter(|(_, line)| line.contains("#[doc(hidden)]")).count();
+    assert!(
+        count <= HIDDEN_ITEMS_MAX,
+        "{count} items are hidden: use a function, an unlisted trait, or a type that the library does not reach"
+    );
+}
+
+#[test]
 fn some_crates_use_only_parts_of_others() {
     let mut complaints = String::new();
     for (folder, other, parts) in PARTIAL_USES {
@@ -314,7 +301,7 @@ fn some_crates_use_only_parts_of_others() {
 #[test]
 fn the_tables_have_no_circle_and_no_edge_between_protocols() {
     let protocols = ["mqtt", "amqp091", "amqp10", "redis"];
-    for rows in [SHELL.rows, PROTOCOLS.rows, CODECS.rows, SERIES.rows, &BROKER_EDGES] {
+    for rows in [PROTOCOLS.rows, CODECS.rows, SERIES.rows, &BROKER_EDGES] {
         for (at, (module, uses)) in rows.iter().enumerate() {
             for used in *uses {
                 let is_below = rows[at..].iter().any(|(name, _)| name == used);
@@ -516,9 +503,8 @@ fn the_architecture_names_every_crate_and_stays_short() {
         "ARCHITECTURE.md has {lines} lines, at most {ARCHITECTURE_LINES_MAX}: move detail beside the code"
     );
     let crates = manifests().into_iter().map(|manifest| manifest.parent().unwrap().display().to_string());
-    let modules = SHELL.rows.iter().map(|(module, _)| format!("src/{module}"));
-    for place in crates.filter(|folder| folder.starts_with("src/")).chain(modules) {
-        let is_named = text.contains(&format!("{place}/")) || text.contains(&format!("{place}.rs"));
+    for place in crates.filter(|folder| folder.starts_with("src/")) {
+        let is_named = text.contains(&format!("{place}/"));
         assert!(is_named, "ARCHITECTURE.md says nothing about {place}: add a row to its table of crates");
     }
 }
@@ -576,23 +562,17 @@ impl Source {
         })
     }
 
-    /// Paths from the crate's root, as far as two names, with their lines. In `main.rs` the crate is called
-    /// by its name.
+    /// Paths from the crate's root, as far as two names, with their lines.
     fn uses(&self) -> impl Iterator<Item = (usize, String)> {
-        let root = if self.path == "src/main.rs" { "gatewayd::" } else { "crate::" };
         // `a/b.rs` is two below the root; inside a `mod` of its own it is one more.
         let depth = self.path_in_crate().trim_end_matches("/mod.rs").split('/').count();
         let mut inner = 0;
-        let is_shell = self.crate_folder() == "src/";
-        let crates = ["gatewayd_base::", "gatewayd_codec::", "gatewayd_protocols::", "gatewayd_"];
-        let crates = if is_shell { crates.to_vec() } else { Vec::new() };
         self.code().flat_map(move |(number, line)| {
-            let line = &crates.iter().fold(line.to_owned(), |line, name| line.replace(name, root));
             if line.starts_with("mod ") && line.ends_with('{') {
                 inner = 1;
             }
             let up = "super::".repeat(depth + inner);
-            let by_name = after(line, root).flat_map(group);
+            let by_name = after(line, "crate::").flat_map(group);
             let by_steps = after(line, &up).filter(|rest| !rest.starts_with("super::")).flat_map(group);
             by_name.chain(by_steps).map(|used| (number, used)).collect::<Vec<_>>()
         })

@@ -7,15 +7,16 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::gateway_name::known_name;
-use super::progress::Progress;
-use super::state_folder;
-use super::{Exit, Io};
-use crate::backup::archive::{Ending, Writer};
-use crate::backup::restore;
-use crate::settings::store_options;
+use crate::progress::Progress;
+use crate::state_folder;
 use gatewayd_base::time::calendar;
 use gatewayd_config::Config;
+use gatewayd_host::backup::archive::{Ending, begin_archive};
+use gatewayd_host::backup::restore;
+use gatewayd_host::files::sync_parent;
+use gatewayd_host::gateway_name::known_name;
+use gatewayd_host::settings::store_options;
+use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_series::copy as series;
 use gatewayd_store::shadow::Shadow;
 use gatewayd_store::{self as store, Disk, OpenError, Store, StoreError, StoreOptions};
@@ -196,7 +197,7 @@ fn copy(disk: &Arc<dyn Disk>, config: &Config, destination: &mut dyn Write) -> R
     let options = StoreOptions { on_corrupt: store::OnCorrupt::Stop, ..store_options(config) };
     let (mut store, found) = Store::open(Arc::clone(&shadow), options).map_err(CopyError::Open)?;
     let mut writer =
-        Writer::of_gateway(destination, newest, known_name(config).as_deref()).map_err(CopyError::Write)?;
+        begin_archive(destination, newest, known_name(config).as_deref()).map_err(CopyError::Write)?;
     let damaged = series::for_each(&shadow, COPY_PAGE_BYTES, &mut |entries| {
         writer.series(&entries).map_err(CopyError::Write)
     })?;
@@ -322,16 +323,6 @@ impl Write for Destination<'_> {
             Self::File { file, .. } => file.flush(),
         }
     }
-}
-
-/// Syncs the folder that holds `path`, which makes the file's name durable.
-pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(folder_of(path))?.sync_all()
-}
-
-/// The folder that holds `path`. For a bare name, [`Path::parent`] is empty and cannot be opened.
-pub(super) fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }
 
 #[cfg(test)]

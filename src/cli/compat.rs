@@ -3,22 +3,36 @@
 
 #![cfg_attr(clippy, expect(deprecated, reason = "one old shape holds another"))]
 
+pub mod target;
+#[cfg(test)]
+mod tests;
+
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::printer::Layout;
-use super::remote::{Remote, command_on_files, request_on_files};
-use super::selection::{Get, print_notes};
-use super::{
-    AclTest, ApiRequest, CertificateCommand, Command, Exit, IngestTest, Io, MosquittoImport, Printer,
-    RabbitMqImport, Restore, Setup, StorageCommand, UserCommand, collection, read_command, rule, trace,
-    uplink,
-};
+use crate::command::Command;
+use crate::dispatch::job;
+use crate::import::{MosquittoImport, RabbitMqImport};
+use crate::job::Work;
+use crate::parser::read_command;
+use crate::printer::{Layout, Printer};
+use crate::remote::Remote;
+use crate::request::ApiRequest;
+use crate::restore::Restore;
+use crate::selection::{Get, print_notes};
+use crate::setup::{CertificateCommand, Setup};
+use crate::storage::StorageCommand;
+use crate::{collection, rule, trace, uplink};
 use gatewayd_base::time::Wall;
 use gatewayd_documents::Shape;
 use gatewayd_documents::compat::{Status, reshaped};
+use gatewayd_host::admin::acl_test::AclTest;
+use gatewayd_host::admin::ingest_test::IngestTest;
+use gatewayd_host::admin::user::UserCommand;
+use gatewayd_host::admin::{AdminRequest, AdminTask};
+use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_http::compat::{Call, Operation, RuleOperation, current_call, current_operation, find};
 
 /// What the command line asks for.
@@ -293,6 +307,47 @@ impl Remote {
     pub fn check(&self, invocation: &Invocation) -> Result<(), &'static str> {
         self.check_command(&invocation.to_command())
     }
+
+    #[doc(hidden)]
+    pub fn check_command(&self, command: &Command) -> Result<(), &'static str> {
+        job(command).check_urls(self.urls.len())
+    }
+}
+
+impl Command {
+    /// As [`run_local`].
+    ///
+    /// # Errors
+    /// Writing failed.
+    pub fn run_local(&self, io: &mut Io<'_>) -> io::Result<Option<Exit>> {
+        // Programs that call this run these subcommands themselves when they get `None`.
+        let is_left_to_caller = matches!(
+            self,
+            Self::Demo { .. }
+                | Self::Reported(_)
+                | Self::Setup(_)
+                | Self::Certificate(_)
+                | Self::ImportMosquittoDb { .. }
+                | Self::Storage { .. }
+        );
+        match job(self).work {
+            Work::Local { remote: Some(task), .. } if !is_left_to_caller => task.run(io).map(Some),
+            Work::Local { run, .. } if !is_left_to_caller => run(io).map(Some),
+            _ => Ok(None),
+        }
+    }
+}
+
+/// As [`request`].
+#[doc(hidden)]
+pub fn request_on_files(command: &Command, io: &mut Io<'_>) -> Result<Option<(ApiRequest, Vec<u8>)>, String> {
+    let job = job(command);
+    let Some(task) = job.admin_task().filter(|_| !matches!(command, Command::Reported(_))) else {
+        return Ok(None);
+    };
+    let AdminRequest { method, target, body } = task.to_request(io)?;
+    let request = Request { method, target, show: Show::Raw, watch: false, is_confirmed: false };
+    Ok(Some((request.to_api_request(), body)))
 }
 
 /// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
@@ -322,7 +377,14 @@ pub fn request(invocation: &Invocation, io: &mut Io<'_>) -> Result<Option<(Reque
 /// standard input.
 #[must_use]
 pub fn invocation(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Invocation {
-    Invocation::of(command_on_files(&current_call(call), config, body))
+    match AdminTask::from_request(&current_call(call), config, body) {
+        AdminTask::CheckConfig { config, show_effective } => {
+            Invocation::CheckConfig { config, show_effective }
+        }
+        AdminTask::AclTest(test) => Invocation::AclTest(test),
+        AdminTask::IngestTest(test) => Invocation::IngestTest(test),
+        AdminTask::User { config, command } => Invocation::User { config, command },
+    }
 }
 
 /// Prints the notes on standard error, and asks before a deletion. Returns false when the user declines it.
@@ -336,5 +398,5 @@ pub fn announce(request: &Request, now: Wall, get: &Get<'_>, io: &mut Io<'_>) ->
 /// The screen for `status`.
 #[must_use]
 pub fn render_status(status: &Status) -> String {
-    super::status_screen(&reshaped(status), None)
+    crate::status::status_screen(&reshaped(status), None)
 }

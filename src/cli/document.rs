@@ -3,8 +3,8 @@
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::cell::{cell, label};
-use super::table::render_table;
+use crate::cell::{cell, label};
+use crate::table::render_table;
 use gatewayd_documents::{Member, Shape};
 
 /// Renders an object. A member that is an object or a list of objects follows under a heading of its own.

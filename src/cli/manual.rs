@@ -7,7 +7,8 @@ use std::path::Path;
 
 use clap_mangen::Man;
 
-use super::{Exit, Io, parser, settings_page};
+use crate::{parser, settings_page};
+use gatewayd_host::terminal::{Exit, Io};
 
 /// The last sections of every page.
 const CLOSING: &str = "\
@@ -55,4 +56,16 @@ fn verb_pages(folder: &Path, command: &clap::Command, name: &str) -> io::Result<
         .get_subcommands()
         .map(|verb| verb_pages(folder, verb, &format!("{name}-{}", verb.get_name())));
     Ok(1 + below.sum::<io::Result<usize>>()?)
+}
+
+/// The completion script for a shell.
+pub(super) fn completions(shell: &str) -> Vec<u8> {
+    let shell = match shell {
+        "zsh" => clap_complete::Shell::Zsh,
+        "fish" => clap_complete::Shell::Fish,
+        _ => clap_complete::Shell::Bash,
+    };
+    let mut text = Vec::new();
+    clap_complete::generate(shell, &mut parser::command(), "gatewayd", &mut text);
+    text
 }

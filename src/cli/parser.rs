@@ -7,58 +7,13 @@ use clap::builder::{Resettable, StyledStr};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 
-use super::Command;
-use super::remote::Remote;
-use super::verbs::{Action, Argument, Kind, VERBS, Verb};
+use crate::argument::{Argument, Kind};
+use crate::command::Command;
+use crate::remote::Remote;
+use crate::verb::{Action, Given, Verb};
+use crate::verbs::VERBS;
 use gatewayd_base::invariant::Sure;
 use gatewayd_base::time::zone;
-
-/// A verb with the arguments that it was given. An argument that the verb does not have reads as left out.
-#[derive(Clone, Copy)]
-pub(super) struct Given<'a> {
-    pub verb: &'static Verb,
-    matches: &'a ArgMatches,
-}
-
-impl<'a> Given<'a> {
-    pub fn value<T: Clone + Send + Sync + 'static>(self, name: &str) -> Option<T> {
-        self.matches.try_get_one::<T>(name).ok()?.cloned()
-    }
-
-    pub fn config(self) -> Option<PathBuf> {
-        self.value("config")
-    }
-
-    pub fn flag(self, name: &str) -> bool {
-        self.value(name) == Some(true)
-    }
-
-    /// An argument of any kind as it was written.
-    pub fn text(self, name: &str) -> Option<&'a str> {
-        self.matches.try_get_raw(name).ok()??.next()?.to_str()
-    }
-
-    /// The text of an argument, which is empty when it was left out.
-    pub fn word(self, name: &str) -> String {
-        self.value(name).unwrap_or_default()
-    }
-
-    /// An option that has taken the next option for its value, as when a shell's variable is empty, and that next
-    /// one. The parser lets this through, because values such as `-5` may begin with a hyphen.
-    fn option_without_value(self, args: &[OsString]) -> Option<(&str, &str)> {
-        let own = self.verb.arguments();
-        args.windows(2).find_map(|pair| {
-            let (option, next) = (pair[0].to_str()?, pair[1].to_str()?);
-            let name = next.strip_prefix("--")?.split('=').next()?;
-            let is_option = ["config", "help"].contains(&name) || own.iter().any(|one| one.name == name);
-            (is_option && self.text(option.strip_prefix("--")?) == Some(next)).then_some((option, next))
-        })
-    }
-
-    pub fn words(self, name: &str) -> Vec<String> {
-        self.matches.get_many::<String>(name).into_iter().flatten().cloned().collect()
-    }
-}
 
 /// What `args`, the program's name first, ask for, and of which gateways if not of this machine's.
 #[doc(hidden)]
@@ -138,7 +93,7 @@ fn without_verbs() -> clap::Command {
         .action(ArgAction::Append)
         .value_delimiter(',')
         .help("Run the verb against the gateway at https://HOST:PORT; repeat it for several");
-    let remote = super::remote::OPTIONS.iter().map(|option| argument("", option).requires("url"));
+    let remote = crate::remote::OPTIONS.iter().map(|option| argument("", option).requires("url"));
     clap::Command::new("gatewayd")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Edge IoT gateway: durable MQTT and AMQP broker with time series for embedded Linux boards")

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::Command;
-use super::cell::printable;
-use super::local_time;
-use super::parser::Given;
-use super::printer::Layout::{Count, Text, TextInZone};
-use super::table::render_table;
-use super::verbs::{Argument, Verb, ask, group, parameter, routed, word};
+use crate::argument::{Argument, parameter, word};
+use crate::command::Command;
+use crate::local_time;
+use crate::printer::Layout::{Count, Text, TextInZone};
+use crate::table::render_table;
+use crate::verb::{Given, Verb, ask, group, routed};
 use gatewayd_documents::{Caption, CaptionSet, Display, DisplayKey, FieldCaption, Tile, TileValue, Tiles};
+use gatewayd_host::display::printable;
 use gatewayd_http::plant::PlantOperation::{
     self, AddDisplay, Captions, ChangeDisplay, Displays, RemoveCaption, RemoveDisplay, SetCaption,
 };

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use serde_json::{Map, Value};
 
-use super::cell::printable;
-use super::local_time;
+use crate::local_time;
+use gatewayd_host::display::printable;
 use gatewayd_series::{FieldRef, Item, Origin};
 
 /// The most points that are drawn. Further ones are left out and counted.

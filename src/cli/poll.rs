@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use super::cell::printable;
-use super::printer::Layout;
-use super::verbs::{Verb, ask, group, word};
+use crate::argument::word;
+use crate::printer::Layout;
+use crate::verb::{Verb, ask, group};
 use gatewayd_base::units::show_duration;
 use gatewayd_documents::{PollStatus, PollTest, PollTestField, PollTestRequest};
+use gatewayd_host::display::printable;
 use gatewayd_http::polls::PollOperation::{List, Test};
 use gatewayd_http::routes::Operation::Poll;
 

@@ -5,14 +5,14 @@ use std::io::{self, Write};
 use jiff::tz::TimeZone;
 use serde_json::{Map, Value};
 
-use super::Exit;
-use super::cell::{cell, is_time};
-use super::document::render_document;
-use super::local_time;
-use super::plot::Plot;
-use super::table::{Table, render_table};
+use crate::cell::{cell, is_time};
+use crate::document::render_document;
+use crate::local_time;
+use crate::plot::Plot;
+use crate::table::{Table, render_table};
 use gatewayd_base::text::replace_controls;
 use gatewayd_documents::Shape;
+use gatewayd_host::terminal::Exit;
 
 // The size of a plot, in characters.
 const PLOT_WIDTH: usize = 100;
@@ -349,7 +349,7 @@ mod tests {
 
     #[test]
     fn an_unreadable_answer_is_reported_and_not_printed_as_empty() {
-        use crate::cli::{collection, rule, trace, uplink};
+        use crate::{collection, rule, trace, uplink};
         let texts = [rule::alarms_text, rule::run_text, trace::trace_text];
         let others = [
             Layout::Columns(&["name"]),

@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::cell::about_bytes;
+use gatewayd_host::display::about_bytes;
 use gatewayd_store::{Disk, File};
 
 /// The line is drawn anew after this many bytes, so quick work shows none.

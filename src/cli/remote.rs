@@ -1,18 +1,13 @@
-//! Verbs for gateways on other machines: the options that name them, and the conversion of a verb that works
-//! on files into a request and, on the gateway, back into a verb.
+//! The options that name gateways on other machines, and the login there.
 
 use std::path::PathBuf;
 
 use clap::ArgMatches;
 
-#[cfg_attr(clippy, expect(deprecated, reason = "the library offers it"))]
-pub use super::compat::{invocation, request};
-use super::printer::Layout;
-use super::verbs::{Argument, Kind, option};
-use super::{
-    AclTest, ApiRequest, Command, Exit, IngestTest, Io, StorageCommand, UserAction, UserCommand, user,
-};
-use gatewayd_http::routes::{Call, Operation};
+use crate::argument::{Argument, Kind, option};
+use gatewayd_config::{ConfigSource, TlsFiles};
+use gatewayd_host::client::Client;
+use gatewayd_host::terminal::{Exit, Io};
 
 /// The options for reaching another gateway. They stand before the verb, because some verbs have a `--user`
 /// of their own.
@@ -52,33 +47,16 @@ impl Remote {
         })
     }
 
-    /// Checks that the verb can run against these gateways.
-    ///
-    /// # Errors
-    /// The verb needs a local gateway, or a single one. The text says which.
-    #[doc(hidden)]
-    pub fn check_command(&self, command: &Command) -> Result<(), &'static str> {
-        let is_endless = |request: &ApiRequest| {
-            request.target.split('?').next().is_some_and(|path| path.ends_with("/tail"))
-        };
-        match command {
-            Command::Run { .. } => Err("--url needs a verb, such as status"),
-            Command::Restore(_)
-            | Command::Storage { command: StorageCommand::Repair | StorageCommand::Compact, .. } => {
-                Err("this verb needs a stopped gateway: run it on that machine, without --url")
-            }
-            Command::Pack { .. } | Command::Unpack { .. } => {
-                Err("this verb needs the gateway's private keys: run it on that machine, without --url")
-            }
-            Command::Backup { .. } if self.urls.len() > 1 => Err("backup writes one file: name one gateway"),
-            Command::Support { .. } if self.urls.len() > 1 => {
-                Err("support writes one file: name one gateway")
-            }
-            Command::Ask { request, .. } if self.urls.len() > 1 && is_endless(request) => {
-                Err("tail does not end: name one gateway")
-            }
-            _ => Ok(()),
-        }
+    /// A client of the gateway at `url`, with the certificates of these options.
+    pub(crate) fn client(
+        &self,
+        url: &str,
+        login: Option<&(String, String)>,
+        files: &dyn ConfigSource,
+    ) -> Result<Client, String> {
+        let cert = self.certificate.clone().unwrap_or_default();
+        let key = self.key.clone().unwrap_or_else(|| cert.clone());
+        Client::remote(url, &TlsFiles { cert, key, ca: self.ca.clone(), ..TlsFiles::default() }, login, files)
     }
 
     /// Returns user and password. The password comes from the file, else from the environment, else from the
@@ -107,89 +85,6 @@ impl Remote {
             }
         };
         Ok(Some((user.clone(), password)))
-    }
-}
-
-/// The request and its body for a verb that the gateway runs on its own files; `None` for other verbs.
-///
-/// # Errors
-/// The verb names a local file, or its new password is not acceptable.
-#[doc(hidden)]
-pub fn request_on_files(command: &Command, io: &mut Io<'_>) -> Result<Option<(ApiRequest, Vec<u8>)>, String> {
-    let mut name = "";
-    let mut parameters = Vec::new();
-    let mut body = Vec::new();
-    let operation = match command {
-        Command::AclTest(AclTest { acl_file: Some(_), .. })
-        | Command::User { command: UserCommand { password_file: Some(_), .. }, .. } => {
-            return Err(
-                "with --url the gateway uses the files of its own configuration: name none".to_owned()
-            );
-        }
-        Command::CheckConfig { show_effective, .. } => {
-            parameters.push(("show_effective", show_effective.to_string()));
-            Operation::CheckConfig
-        }
-        Command::AclTest(test) => {
-            parameters.extend([("topic", test.topic.clone()), ("client", test.client.clone())]);
-            parameters.extend(test.user.clone().map(|user| ("user", user)));
-            Operation::TestAcl
-        }
-        Command::IngestTest(test) => {
-            parameters.push(("topic", test.topic.clone()));
-            body = test.read_payload()?;
-            Operation::TestIngest
-        }
-        Command::User { command, .. } => {
-            name = &command.name;
-            parameters.extend(command.iterations.map(|count| ("iterations", count.to_string())));
-            if command.action != UserAction::Remove {
-                body = user::password(command, io)?.into_bytes();
-            }
-            match command.action {
-                UserAction::Add => Operation::AddUser,
-                UserAction::ChangePassword => Operation::ChangePassword,
-                UserAction::Remove => Operation::RemoveUser,
-            }
-        }
-        _ => return Ok(None),
-    };
-    Ok(Some((ApiRequest::new(operation, &[name], &parameters, Layout::Raw), body)))
-}
-
-/// The inverse of [`request_on_files`], on the gateway whose configuration file is `config`. A password is read as
-/// standard input.
-pub(crate) fn command_on_files(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Command {
-    let text = |name| call.parameter(name).unwrap_or_default().to_owned();
-    let command = |action| UserCommand {
-        action,
-        name: call.name().to_owned(),
-        password_file: None,
-        password_stdin: true,
-        iterations: call.integer("iterations").and_then(|count| count.try_into().ok()),
-    };
-    match call.route.operation {
-        Operation::AddUser => Command::User { config, command: command(UserAction::Add) },
-        Operation::ChangePassword => Command::User { config, command: command(UserAction::ChangePassword) },
-        Operation::RemoveUser => Command::User { config, command: command(UserAction::Remove) },
-        Operation::TestAcl => {
-            let user = call.parameter("user").map(str::to_owned);
-            Command::AclTest(AclTest {
-                config,
-                acl_file: None,
-                user,
-                client: text("client"),
-                topic: text("topic"),
-            })
-        }
-        Operation::TestIngest => {
-            let payload = body.to_vec();
-            Command::IngestTest(IngestTest { config, topic: text("topic"), payload, from_file: false })
-        }
-        operation => {
-            debug_assert_eq!(operation, Operation::CheckConfig);
-            Command::CheckConfig { config, show_effective: text("show_effective") == "true" }
-        }
     }
 }
 

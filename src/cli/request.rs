@@ -2,17 +2,14 @@
 
 use jiff::tz::TimeZone;
 
-use super::Command;
-use super::parser::Given;
-use super::printer::Layout;
-use super::verbs::{Kind, SPAN_ENDS};
-use gatewayd_base::invariant::Sure;
+use crate::argument::SPAN_ENDS;
+use crate::printer::Layout;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::{Wall, calendar, moment, zone};
 use gatewayd_http::routes::{self, Call, Operation, PAGE_ROWS_MAX, Route};
 
 /// The parameters of a request, by name.
-type Parameters = Vec<(&'static str, String)>;
+pub(super) type Parameters = Vec<(&'static str, String)>;
 
 /// What a verb asks of the running gateway.
 #[doc(hidden)]
@@ -112,6 +109,11 @@ impl ApiRequest {
         )
     }
 
+    /// Whether the answer goes on until the user interrupts it.
+    pub(crate) fn is_endless(&self) -> bool {
+        self.target.split('?').next().is_some_and(|path| path.ends_with("/tail"))
+    }
+
     /// Whether the answer is rendered as a whole, in words.
     pub(crate) const fn prints_text(&self) -> bool {
         matches!(self.layout, Layout::Text(_) | Layout::TextInZone(_))
@@ -129,39 +131,5 @@ impl ApiRequest {
         let limit = call.integer("limit").or_else(|| is_paged.then_some(PAGE_ROWS_MAX.into()))?;
         let end = call.integer("offset").unwrap_or(0) + limit;
         (end < total as u64).then(|| format!("there are {total} rows in all; --offset {end} shows the next"))
-    }
-}
-
-impl Given<'_> {
-    /// The route's parameters that were given as arguments of the same name.
-    pub fn parameters(self) -> Parameters {
-        let of_route = self.verb.route().map(|route| route.parameters).unwrap_or_default();
-        let given = self.verb.arguments().into_iter().filter_map(|argument| {
-            let name = argument.parameter(of_route)?.name;
-            let value = self.text(argument.name)?;
-            let is_unset = matches!(argument.kind, Kind::Flag) && !self.flag(argument.name);
-            (!is_unset).then(|| (name, value.to_owned()))
-        });
-        given.collect()
-    }
-
-    /// The command that asks the verb's route. The positional arguments that are no parameters fill the names
-    /// in its path. `--json` overrides the layout.
-    pub fn ask(self, parameters: Parameters, layout: Layout) -> Command {
-        let Some(route) = self.verb.route().sure("a verb that asks names its route") else {
-            return Command::misuse("this verb asks no gateway");
-        };
-        let mut places = self.verb.arguments();
-        places.retain(|one| matches!(one.kind, Kind::Word) && one.parameter(route.parameters).is_none());
-        let names: Vec<&str> = places.iter().filter_map(|place| self.text(place.name)).collect();
-        let layout = if self.flag("json") { Layout::Raw } else { layout };
-        let request = ApiRequest::new(route.operation, &names, &parameters, layout);
-        let request = ApiRequest {
-            watch: self.flag("watch"),
-            is_confirmed: self.flag("yes"),
-            zone: self.value("zone"),
-            ..request
-        };
-        Command::Ask { config: self.config(), request }
     }
 }

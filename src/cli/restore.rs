@@ -15,16 +15,17 @@ use std::sync::Arc;
 use rustix::fs::{Access, CWD, RenameFlags, access, renameat_with};
 use rustix::io::Errno;
 
-use super::backup::{folder_of, print_damage, sync_parent};
-use super::gateway_name::known_name;
-use super::progress::Progress;
-use super::state_folder::{own_like, refused, state_in};
-use super::{Exit, Io};
-use crate::backup::archive::with_name;
-use crate::backup::restore::{self, Bounds, Contents, RestoreError};
-use crate::settings::store_options;
+use crate::backup::print_damage;
+use crate::progress::Progress;
+use crate::state_folder::{refused, state_in};
 use gatewayd_base::time::calendar;
 use gatewayd_config::{Config, GatewayId};
+use gatewayd_host::backup::archive::with_name;
+use gatewayd_host::backup::restore::{self, Bounds, Contents, RestoreError};
+use gatewayd_host::files::{folder_of, own_like, sync_parent};
+use gatewayd_host::gateway_name::known_name;
+use gatewayd_host::settings::store_options;
+use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_store::{Disk, FileDisk, NAME_FILE, StoreError, exchange};
 
 /// The arguments of `restore`.

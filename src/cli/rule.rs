@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::cell::{about_bytes, printable};
-use super::local_time;
-use super::printer::Layout::{Columns, Count, TextInZone};
-use super::table::render_table;
-use super::verbs::{Argument, Kind, Verb, ask, group, parameter, word};
+use crate::argument::{Argument, Kind, parameter, word};
+use crate::local_time;
+use crate::printer::Layout::{Columns, Count, TextInZone};
+use crate::table::render_table;
+use crate::verb::{Verb, ask, group};
 use gatewayd_documents::{Alarm, Mute, RuleRun};
+use gatewayd_host::display::{about_bytes, printable};
 use gatewayd_http::routes::Operation::Rule;
 use gatewayd_http::rules::RuleOperation::{
     self, Acknowledge, Alarms, Forget, History, List, Mutes, Replay, Test, Unmute,

@@ -6,17 +6,15 @@ use std::io;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::Io;
-use super::cell::printable;
-#[cfg_attr(clippy, expect(deprecated, reason = "the library offers it"))]
-pub use super::compat::announce;
-use super::local_time;
-use super::request::ApiRequest;
-use super::verbs::SPAN_ENDS;
+use crate::argument::SPAN_ENDS;
+use crate::local_time;
+use crate::request::ApiRequest;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::moment::{self, Assumption, Moment};
 use gatewayd_base::time::{Wall, calendar, zone};
 use gatewayd_base::topic::doubt;
+use gatewayd_host::display::printable;
+use gatewayd_host::terminal::Io;
 use gatewayd_http::routes::{Call, Operation, Route};
 use gatewayd_series::{self as series, Aggregate, FieldRef, Function, Item, Origin, Path};
 

@@ -1,13 +1,12 @@
-//! The state folder of a stopped gateway: taking its lock, and setting the owner of its files.
+//! The state folder of a stopped gateway: what it holds, and taking its lock.
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Exit, Io};
 use gatewayd_config::Config;
+use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_store::{Disk, FILES, FileDisk, FolderError, NAME_FILE, exchange};
 
 /// Files in the folder that hold nothing of the gateway's state.
@@ -68,19 +67,4 @@ pub(super) fn refused(error: &FolderError, io: &mut Io<'_>) -> io::Result<Exit> 
     };
     writeln!(io.err, "{error}{advice}")?;
     Ok(Exit::Failed)
-}
-
-/// Gives a folder and its files the owner of `like`. That is needed when root runs a verb, because the
-/// gateway runs as another user.
-pub(super) fn own_like(folder: &Path, like: &Path) -> io::Result<()> {
-    if !rustix::process::geteuid().is_root() {
-        return Ok(());
-    }
-    let owner = fs::metadata(like)?;
-    let user = Some(owner.uid());
-    let group = Some(owner.gid());
-    for entry in fs::read_dir(folder)? {
-        std::os::unix::fs::lchown(entry?.path(), user, group)?;
-    }
-    chown(folder, user, group)
 }

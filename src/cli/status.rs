@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use jiff::tz::TimeZone;
 
-use super::cell::{about_bytes, about_time, printable};
-use super::table::render_table;
+use crate::table::render_table;
 use gatewayd_documents::{Certificate, Connections, Document, Listener, Recovery, Sessions, Status, Traffic};
+use gatewayd_host::display::{about_bytes, about_time, printable};
 
 /// Rows of a table that are shown on the screen.
 const ROWS_MAX: usize = 10;
@@ -62,7 +62,7 @@ pub(crate) fn status_screen(status: &Status, zone: Option<&TimeZone>) -> String 
     }
     if !status.alarms.newest.is_empty() {
         out.push_str("\nNEWEST OPEN ALARMS\n");
-        out.push_str(&super::rule::alarm_table(&status.alarms.newest, zone));
+        out.push_str(&crate::rule::alarm_table(&status.alarms.newest, zone));
     }
     push_table(&mut out, "FULLEST QUEUES", &status.fullest, &QUEUE_COLUMNS, zone);
     push_table(&mut out, "COLLECTIONS", &status.collections, &COLLECTION_COLUMNS, zone);

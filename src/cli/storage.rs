@@ -1,20 +1,22 @@
 //! `storage verify` and `storage compact`: check the files of the state folder, and make them smaller.
 
 use std::io::{self, BufReader, Read, Write};
+use std::path::Path;
 use std::sync::Arc;
 
-use super::backup::SHADOW_BYTES_MAX;
-use super::progress::Progress;
-use super::state_folder::{own_like, take};
-use super::{Exit, Io};
-use crate::backup::restore;
-use crate::settings::store_options;
+use crate::backup::SHADOW_BYTES_MAX;
+use crate::progress::Progress;
+use crate::state_folder::take;
 use gatewayd_base::ids::RowKey;
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_broker::Recovered;
-use gatewayd_config::Config;
+use gatewayd_config::{Config, Files};
 use gatewayd_gateway::LogState;
 use gatewayd_gateway::check_series_transaction;
+use gatewayd_host::backup::restore;
+use gatewayd_host::files::{own_like, own_state};
+use gatewayd_host::settings::{SettingsSource, store_options};
+use gatewayd_host::terminal::{Exit, Io};
 use gatewayd_series::{SeriesStore, copy as series};
 use gatewayd_store::chunk::ChunkRead;
 use gatewayd_store::shadow::Shadow;
@@ -209,10 +211,36 @@ pub fn refuse_repair(config: &Config, io: &mut Io<'_>) -> io::Result<Option<Exit
     Ok(take(config, io)?.err())
 }
 
-/// Gives the files of the state folder the folder's owner, after root has changed them.
-///
-/// # Errors
-/// The file system refuses.
-pub fn own_state(config: &Config) -> io::Result<()> {
-    own_like(&config.storage.path, &config.storage.path)
+/// `storage repair`: recovers the files as a start does, and says what was set aside.
+pub(crate) fn repair(config: Option<&Path>, io: &mut Io<'_>) -> io::Result<Exit> {
+    let source = SettingsSource {
+        path: config.map(Path::to_owned),
+        files: Files { state_path: io.files.state_path() },
+    };
+    let Some(settings) = io.loaded(source.read())? else { return Ok(Exit::BadConfiguration) };
+    if let Some(exit) = refuse_repair(&settings.config, io)? {
+        return Ok(exit);
+    }
+    let repaired = gatewayd_daemon::repair_state(&settings);
+    own_state(&settings.config)?;
+    match repaired {
+        Ok(damage) if damage.is_empty() => {
+            writeln!(io.out, "nothing had to be set aside")?;
+            Ok(Exit::Ok)
+        }
+        Ok(damage) => {
+            for what in damage {
+                writeln!(io.out, "{what}")?;
+            }
+            writeln!(
+                io.out,
+                "repaired: what is whole was kept, damaged files are in the state folder as *.damaged-N"
+            )?;
+            Ok(Exit::Ok)
+        }
+        Err(error) => {
+            writeln!(io.err, "{error}")?;
+            Ok(if error.exit_status() == 78 { Exit::BadConfiguration } else { Exit::Failed })
+        }
+    }
 }

@@ -9,13 +9,14 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::cell::printable;
-use super::doctor::{AskGateway, Examples, finding_line, findings_with};
-use super::{Exit, Io, state_folder};
+use crate::state_folder;
 use gatewayd_base::time::{Now, calendar};
 use gatewayd_config::reference::harmless_settings;
 use gatewayd_config::{ConfigSource, SiteConfig};
 use gatewayd_documents::{Denial, Disconnect, Document, Finding, Loss, Queue, Status};
+use gatewayd_host::display::printable;
+use gatewayd_host::doctor::{AskGateway, Examples, finding_line, findings_with};
+use gatewayd_host::terminal::{Exit, Io};
 
 /// [`harmless`] of one type.
 type Harmless = fn(Value) -> String;
@@ -138,7 +139,7 @@ fn versions(subject: &Subject<'_>, now: Now, ask: &AskGateway<'_>, files: &dyn C
 fn findings_of_gateway(ask: &AskGateway<'_>) -> Result<Vec<Finding>, String> {
     let answer = ask("/api/v1/doctor?no_payloads=true").or_else(|_| ask("/api/v1/doctor"))?;
     let mut findings: Vec<Finding> =
-        serde_json::from_value(answer).map_err(|error| super::unreadable_answer(&error))?;
+        serde_json::from_value(answer).map_err(|error| crate::printer::unreadable_answer(&error))?;
     // A gateway of 0.4.0 does not know the parameter, and shows a payload after these words.
     for Finding { text, .. } in &mut findings {
         text.truncate(text.find("; the first was ").unwrap_or(text.len()));

@@ -6,7 +6,8 @@ use std::io::{self, Write};
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::cell::{cell, label, printable};
+use crate::cell::{cell, label};
+use gatewayd_host::display::printable;
 
 /// How many rows decide which columns there are and how wide they are.
 const SAMPLE: usize = 500;

@@ -3,9 +3,9 @@
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::cell::cell;
-use super::local_time;
-use super::table::render_table;
+use crate::cell::cell;
+use crate::local_time;
+use crate::table::render_table;
 
 fn since(trace: &Value, zone: Option<&TimeZone>) -> String {
     let since = trace.get("since_ms").and_then(Value::as_i64).unwrap_or(0);

@@ -2,9 +2,10 @@
 
 use serde_json::Value;
 
-use super::cell::printable;
-use super::printer::Layout;
-use super::verbs::{Argument, COLLECTION, Verb, ask, group, word};
+use crate::argument::{Argument, COLLECTION, word};
+use crate::printer::Layout;
+use crate::verb::{Verb, ask, group};
+use gatewayd_host::display::printable;
 use gatewayd_http::routes::Operation::Uplink;
 use gatewayd_http::uplinks::UplinkOperation::{Flush, List, Move, Park, Pause, Replay, Resume, Test};
 

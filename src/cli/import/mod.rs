@@ -6,6 +6,7 @@
 
 mod draft;
 mod mosquitto;
+pub(crate) mod mosquitto_db;
 mod rabbitmq;
 pub(crate) mod readings;
 
@@ -14,11 +15,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::{Exit, Io};
-use crate::settings::LoadedSettings;
 use draft::Draft;
 use gatewayd_base::text::replace_controls;
 use gatewayd_config::{ConfigSource, DEFAULT_PATH};
+use gatewayd_host::settings::LoadedSettings;
+use gatewayd_host::terminal::{Exit, Io};
 pub use mosquitto::{MosquittoImport, import_mosquitto};
 pub use rabbitmq::{RabbitMqImport, import_rabbitmq};
 

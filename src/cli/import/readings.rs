@@ -11,8 +11,9 @@ use gatewayd_http::routes::{Operation, Route};
 use gatewayd_ingest::import::{self, FileOptions, MESSAGE_BYTES, MessageWriter, Survey, Tally};
 use serde::de::DeserializeOwned;
 
-use crate::cli::progress::Progress;
-use crate::cli::{Exit, Io, local_time};
+use crate::local_time;
+use crate::progress::Progress;
+use gatewayd_host::terminal::{Exit, Io};
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -187,5 +188,5 @@ fn losses(tally: &Tally, options: &FileOptions) -> Vec<String> {
 }
 
 fn document<T: DeserializeOwned>(body: &str) -> Result<T, Failure> {
-    serde_json::from_str(body).map_err(|error| (crate::cli::unreadable_answer(&error), Exit::Failed))
+    serde_json::from_str(body).map_err(|error| (crate::printer::unreadable_answer(&error), Exit::Failed))
 }

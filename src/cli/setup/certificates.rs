@@ -3,24 +3,23 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files::{Owner, PRIVATE, PUBLIC, create_folder, read, write};
-use super::folder::{Folder, date, end};
 use super::{Failure, missing_rights, print};
-use crate::cli::parser::Given;
-use crate::cli::table::render_table;
-use crate::cli::{Command, Exit, Io};
-use crate::tls::authority::{Authority, checked_name};
-use crate::tls::listed::{Device, Listed};
+use crate::table::render_table;
 use gatewayd_auth::check_user_name;
 use gatewayd_base::text::excerpt;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_config::{Config, ConfigSource};
+use gatewayd_host::ca::folder::{Folder, date, end};
+use gatewayd_host::files::{Owner, PRIVATE, PUBLIC, create_folder, read, write};
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::tls::authority::{Authority, checked_name};
+use gatewayd_host::tls::listed::{Device, Listed};
 
 const DEVICE_DAYS: u32 = 3650;
 
 /// The second word of `cert`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum CertificateAction {
+pub(crate) enum CertificateAction {
     Gateway,
     Renew,
     Device,
@@ -33,36 +32,16 @@ enum CertificateAction {
 /// The arguments of `cert`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertificateCommand {
-    action: CertificateAction,
-    config: Option<PathBuf>,
-    folder: Folder,
+    pub(crate) action: CertificateAction,
+    pub(crate) config: Option<PathBuf>,
+    pub(crate) folder: Folder,
     /// The gateway's names and addresses, or the devices.
-    names: Vec<String>,
-    days: Option<u32>,
-    output: PathBuf,
+    pub(crate) names: Vec<String>,
+    pub(crate) days: Option<u32>,
+    pub(crate) output: PathBuf,
 }
 
 impl CertificateCommand {
-    pub(in crate::cli) fn read(given: Given<'_>) -> Command {
-        let (action, names) = match given.verb.name {
-            "gateway" => (CertificateAction::Gateway, given.words("name")),
-            "device" => (CertificateAction::Device, given.words("DEVICE")),
-            "revoke" => (CertificateAction::Revoke, given.words("DEVICE")),
-            "renew" => (CertificateAction::Renew, Vec::new()),
-            "ls" => (CertificateAction::List { json: given.flag("json") }, Vec::new()),
-            _ if given.flag("finish") => (CertificateAction::FinishReplacement, Vec::new()),
-            _ => (CertificateAction::BeginReplacement, Vec::new()),
-        };
-        Command::Certificate(Self {
-            action,
-            config: given.config(),
-            folder: given.value("folder").map_or_else(|| Folder::beside(given.config().as_deref()), Folder),
-            names,
-            days: given.value("days"),
-            output: given.value("output").unwrap_or_default(),
-        })
-    }
-
     /// Carries out `cert`.
     ///
     /// # Errors
@@ -92,7 +71,7 @@ impl CertificateCommand {
             }
             CertificateAction::Renew => report.push(folder.renew(now)?.to_string()),
             CertificateAction::Device => {
-                folder.issue_to_devices(self, now.wall, report)?;
+                issue_to_devices(folder, self, now.wall, report)?;
                 let warning = |name: &String| {
                     missing_rights(
                         self.config.as_deref(),
@@ -103,8 +82,8 @@ impl CertificateCommand {
                 };
                 report.extend(names.iter().filter_map(warning));
             }
-            CertificateAction::Revoke => folder.revoke(names, now.wall, report)?,
-            CertificateAction::List { json } => report.push(folder.list(json, now.wall, files)?),
+            CertificateAction::Revoke => revoke(folder, names, now.wall, report)?,
+            CertificateAction::List { json } => report.push(list(folder, json, now.wall, files)?),
             CertificateAction::BeginReplacement => folder.begin_replacement(now.wall, files, report)?,
             CertificateAction::FinishReplacement => folder.finish_replacement(now.wall, files, report)?,
         }
@@ -125,113 +104,109 @@ pub(super) fn checked_names(names: &[String]) -> Result<Vec<String>, Failure> {
     checked.map_err(|why| Failure(Exit::Usage, format!("--name: {why}")))
 }
 
-impl Folder {
-    fn issue_to_devices(
-        &self,
-        command: &CertificateCommand,
-        now: Wall,
-        report: &mut Vec<String>,
-    ) -> Result<(), Failure> {
-        let CertificateCommand { names, output, .. } = command;
-        let _lock = self.lock();
-        let authorities = self.open()?;
-        let authority = authorities.last().ok_or_else(|| self.no_authority())?;
-        let files_of =
-            |name: &str| ["pem", "key"].map(|extension| output.join(format!("{name}.{extension}")));
-        for (at, name) in names.iter().enumerate() {
-            self.record_of(name)?;
-            if names.iter().take(at).any(|earlier| earlier == name) {
-                return Err(Failure(Exit::Usage, format!("{name} is named twice")));
-            }
-            if let Some(file) = files_of(name).iter().find(|file| file.exists()) {
-                return Err(format!("{} is there already: remove it, or use --output", file.display()).into());
-            }
+fn issue_to_devices(
+    folder: &Folder,
+    command: &CertificateCommand,
+    now: Wall,
+    report: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let CertificateCommand { names, output, .. } = command;
+    let _lock = folder.lock();
+    let authorities = folder.open()?;
+    let authority = authorities.last().ok_or_else(|| folder.no_authority())?;
+    let files_of = |name: &str| ["pem", "key"].map(|extension| output.join(format!("{name}.{extension}")));
+    for (at, name) in names.iter().enumerate() {
+        record_of(folder, name)?;
+        if names.iter().take(at).any(|earlier| earlier == name) {
+            return Err(Failure(Exit::Usage, format!("{name} is named twice")));
         }
-        // Under sudo the files go to the folder's owner, who has to copy them to the devices.
-        let owner = Some(create_folder(output)?);
-        let trusted = output.join("ca.pem");
-        write_trusted(&trusted, &authorities, owner)?;
-        create_folder(&self.0.join("devices"))?;
-        for name in names {
-            let issued = authority.issue_to_device(name, end(now, command.days.unwrap_or(DEVICE_DAYS)))?;
-            // The record comes first, so that no certificate exists which cannot be revoked.
-            let record = self.record_of(name)?;
-            let earlier = String::from_utf8_lossy(&read(&record)?.unwrap_or_default()).into_owned();
-            write(&record, &(earlier + &issued.certificate), PUBLIC, None)?;
-            let [certificate, key] = files_of(name);
-            write(&key, &issued.key, PRIVATE, owner)?;
-            write(&certificate, &issued.certificate, PUBLIC, owner)?;
-            let [certificate, key, trusted] = [&certificate, &key, &trusted].map(|file| file.display());
-            report
-                .push(format!("copy {certificate}, {key} and {trusted} to the device; it logs in as {name}"));
+        if let Some(file) = files_of(name).iter().find(|file| file.exists()) {
+            return Err(format!("{} is there already: remove it, or use --output", file.display()).into());
         }
-        Ok(())
     }
+    // Under sudo the files go to the folder's owner, who has to copy them to the devices.
+    let owner = Some(create_folder(output)?);
+    let trusted = output.join("ca.pem");
+    write_trusted(&trusted, &authorities, owner)?;
+    create_folder(&folder.0.join("devices"))?;
+    for name in names {
+        let issued = authority.issue_to_device(name, end(now, command.days.unwrap_or(DEVICE_DAYS)))?;
+        // The record comes first, so that no certificate exists which cannot be revoked.
+        let record = record_of(folder, name)?;
+        let earlier = String::from_utf8_lossy(&read(&record)?.unwrap_or_default()).into_owned();
+        write(&record, &(earlier + &issued.certificate), PUBLIC, None)?;
+        let [certificate, key] = files_of(name);
+        write(&key, &issued.key, PRIVATE, owner)?;
+        write(&certificate, &issued.certificate, PUBLIC, owner)?;
+        let [certificate, key, trusted] = [&certificate, &key, &trusted].map(|file| file.display());
+        report.push(format!("copy {certificate}, {key} and {trusted} to the device; it logs in as {name}"));
+    }
+    Ok(())
+}
 
-    fn revoke(&self, names: &[String], now: Wall, report: &mut Vec<String>) -> Result<(), Failure> {
-        let _lock = self.lock();
-        let mut authorities = self.open()?;
-        // The way back from a replacement of the CA must not let a device in with an earlier certificate.
-        for retired in self.copies().filter_map(|copy| copy.open().ok()).flatten() {
-            if authorities.iter().all(|one| one.certificate != retired.certificate) {
-                authorities.push(retired);
-            }
+fn revoke(folder: &Folder, names: &[String], now: Wall, report: &mut Vec<String>) -> Result<(), Failure> {
+    let _lock = folder.lock();
+    let mut authorities = folder.open()?;
+    // The way back from a replacement of the CA must not let a device in with an earlier certificate.
+    for retired in folder.copies().filter_map(|copy| copy.open().ok()).flatten() {
+        if authorities.iter().all(|one| one.certificate != retired.certificate) {
+            authorities.push(retired);
         }
-        let mut certificates = Vec::new();
-        for name in names {
-            let record = self.record_of(name)?;
-            let unknown = || format!("{name} has no certificate in {}", self.0.join("devices").display());
-            let listed = Listed::all_in(&record, &read(&record)?.ok_or_else(unknown)?);
-            certificates.extend(listed.map_err(|why| format!("{} {why}", record.display()))?);
-        }
-        self.write_revocations(&authorities, &certificates, now)?;
-        report.push(format!(
-            "revoked every certificate of {}; a gateway whose crl is {} follows within 5 s",
-            names.join(", "),
-            self.0.join("crl.pem").display()
-        ));
-        Ok(())
     }
+    let mut certificates = Vec::new();
+    for name in names {
+        let record = record_of(folder, name)?;
+        let unknown = || format!("{name} has no certificate in {}", folder.0.join("devices").display());
+        let listed = Listed::all_in(&record, &read(&record)?.ok_or_else(unknown)?);
+        certificates.extend(listed.map_err(|why| format!("{} {why}", record.display()))?);
+    }
+    folder.write_revocations(&authorities, &certificates, now)?;
+    report.push(format!(
+        "revoked every certificate of {}; a gateway whose crl is {} follows within 5 s",
+        names.join(", "),
+        folder.0.join("crl.pem").display()
+    ));
+    Ok(())
+}
 
-    /// A table of the CAs, the gateway's certificates and the newest certificate of each device.
-    fn list(&self, json: bool, now: Wall, files: &dyn ConfigSource) -> Result<String, String> {
-        let authorities = self.certificates("ca.pem")?;
-        if authorities.is_empty() {
-            return Err(self.no_authority());
-        }
-        let row = |kind: &str, name: String, certificate: Option<&Listed>| {
-            let until = certificate.map(|one| one.validity().not_after);
-            let issuer = certificate.and_then(|one| authorities.iter().find(|ca| one.names_as_issuer(ca)));
-            let state = until.map_or("revoked", |until| if now < until { "valid" } else { "ended" });
-            serde_json::json!({
-                "kind": kind, "name": name, "state": state, "until": until.map(date), "issuer": issuer.map(Listed::name),
-            })
-        };
-        let mut rows: Vec<_> = authorities.iter().map(|one| row("ca", one.name(), Some(one))).collect();
-        rows.extend(self.certificates("server.pem")?.iter().map(|one| row("gateway", one.name(), Some(one))));
-        for Device { name, certificate } in self.devices(files)? {
-            rows.push(row("device", name, certificate.as_ref()));
-        }
-        if json {
-            return Ok(serde_json::Value::from(rows).to_string());
-        }
-        let mut table = String::new();
-        render_table(&rows, &["kind", "name", "state", "until", "issuer"], usize::MAX, None, &mut table);
-        Ok(table.trim_end().to_owned())
+/// A table of the CAs, the gateway's certificates and the newest certificate of each device.
+fn list(folder: &Folder, json: bool, now: Wall, files: &dyn ConfigSource) -> Result<String, String> {
+    let authorities = folder.certificates("ca.pem")?;
+    if authorities.is_empty() {
+        return Err(folder.no_authority());
     }
+    let row = |kind: &str, name: String, certificate: Option<&Listed>| {
+        let until = certificate.map(|one| one.validity().not_after);
+        let issuer = certificate.and_then(|one| authorities.iter().find(|ca| one.names_as_issuer(ca)));
+        let state = until.map_or("revoked", |until| if now < until { "valid" } else { "ended" });
+        serde_json::json!({
+            "kind": kind, "name": name, "state": state, "until": until.map(date), "issuer": issuer.map(Listed::name),
+        })
+    };
+    let mut rows: Vec<_> = authorities.iter().map(|one| row("ca", one.name(), Some(one))).collect();
+    rows.extend(folder.certificates("server.pem")?.iter().map(|one| row("gateway", one.name(), Some(one))));
+    for Device { name, certificate } in folder.devices(files)? {
+        rows.push(row("device", name, certificate.as_ref()));
+    }
+    if json {
+        return Ok(serde_json::Value::from(rows).to_string());
+    }
+    let mut table = String::new();
+    render_table(&rows, &["kind", "name", "state", "until", "issuer"], usize::MAX, None, &mut table);
+    Ok(table.trim_end().to_owned())
+}
 
-    /// The file with a device's certificates. The name must do as a user name, a common name and a file name.
-    fn record_of(&self, name: &str) -> Result<PathBuf, Failure> {
-        let is_file_name =
-            !name.contains('/') && !name.starts_with('.') && !matches!(name, "ca" | "crl" | "server");
-        let why = match check_user_name(name) {
-            Err(why) => why,
-            Ok(()) if name.chars().count() > 64 => "a certificate's name has at most 64 characters",
-            Ok(()) if !is_file_name => "it has no / and no leading dot, and is not ca, crl or server",
-            Ok(()) => return Ok(self.0.join("devices").join(format!("{name}.pem"))),
-        };
-        Err(Failure(Exit::Usage, format!("`{}` cannot name a device: {why}", excerpt(name))))
-    }
+/// The file with a device's certificates. The name must do as a user name, a common name and a file name.
+fn record_of(folder: &Folder, name: &str) -> Result<PathBuf, Failure> {
+    let is_file_name =
+        !name.contains('/') && !name.starts_with('.') && !matches!(name, "ca" | "crl" | "server");
+    let why = match check_user_name(name) {
+        Err(why) => why,
+        Ok(()) if name.chars().count() > 64 => "a certificate's name has at most 64 characters",
+        Ok(()) if !is_file_name => "it has no / and no leading dot, and is not ca, crl or server",
+        Ok(()) => return Ok(folder.0.join("devices").join(format!("{name}.pem"))),
+    };
+    Err(Failure(Exit::Usage, format!("`{}` cannot name a device: {why}", excerpt(name))))
 }
 
 /// Writes the CAs' certificates for a device, the newest first. A file that has some of them gains the others.

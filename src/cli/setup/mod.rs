@@ -2,27 +2,21 @@
 //! listeners that speak TLS. It replaces nothing that an operator may have made or changed, so it can be run again.
 
 mod certificates;
-pub(super) mod files;
-mod folder;
-mod machine;
-mod renewal;
-mod replacement;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub(crate) use certificates::CertificateAction;
 pub use certificates::{CertificateCommand, certificate};
-pub(crate) use renewal::{Renewal, is_renewal_due, renew_if_permitted};
 
-use super::parser::Given;
-use super::user::{self, UserAction, UserCommand};
-use super::{Command, Exit, Io};
-use crate::settings::LoadedSettings;
-use files::{PUBLIC, create_folder, write};
-use folder::Folder;
 use gatewayd_auth::{Acl, Users, Whose, check_user_name};
 use gatewayd_base::time::Wall;
-use gatewayd_config::{Config, ConfigSource, DEFAULT_PATH};
+use gatewayd_config::{Config, ConfigSource};
+use gatewayd_host::admin::user::{self, UserAction, UserCommand};
+use gatewayd_host::ca::folder::{Folder, base_folder};
+use gatewayd_host::files::{PUBLIC, create_folder, write};
+use gatewayd_host::settings::LoadedSettings;
+use gatewayd_host::terminal::{Exit, Io};
 
 const DROP_IN: &str = "gateway.d/50-setup.toml";
 const ADMINS_DROP_IN: &str = "gateway.d/zz-admins.toml";
@@ -52,10 +46,10 @@ tls = "server"
 /// The arguments of `setup`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Setup {
-    config: Option<PathBuf>,
-    admin: String,
-    password_stdin: bool,
-    names: Vec<String>,
+    pub(crate) config: Option<PathBuf>,
+    pub(crate) admin: String,
+    pub(crate) password_stdin: bool,
+    pub(crate) names: Vec<String>,
 }
 
 /// Why a verb of this module failed.
@@ -64,17 +58,6 @@ struct Failure(Exit, String);
 impl From<String> for Failure {
     fn from(why: String) -> Self {
         Self(Exit::Failed, why)
-    }
-}
-
-impl Setup {
-    pub(super) fn read(given: Given<'_>) -> Command {
-        Command::Setup(Self {
-            config: given.config(),
-            admin: given.word("admin"),
-            password_stdin: given.flag("password-stdin"),
-            names: given.words("name"),
-        })
     }
 }
 
@@ -256,11 +239,6 @@ fn next_steps(config: Option<&Path>, names: &[String]) -> [String; 5] {
         format!("  {program} cert device NAME  makes the files for a device"),
         format!("  The console is at https://{host}:8443/ for a browser that trusts ca.pem."),
     ]
-}
-
-/// The folder of the configuration file.
-fn base_folder(config: Option<&Path>) -> PathBuf {
-    config.unwrap_or_else(|| Path::new(DEFAULT_PATH)).parent().map(Path::to_owned).unwrap_or_default()
 }
 
 /// Prints what was done, and why the rest was not.

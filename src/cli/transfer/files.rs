@@ -11,12 +11,11 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::cli::backup::sync_parent;
-use crate::cli::named_files::normal;
-use crate::cli::service::Service;
-use crate::cli::setup::files::{Owner, create_folder, is_root, read, refusal, write};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_config::{ConfigSource, DEFAULT_PATH};
+use gatewayd_host::files::{Owner, create_folder, is_root, read, refusal, sync_parent, write};
+use gatewayd_host::named_files::normal;
+use gatewayd_host::service::Service;
 
 const OWN_FOLDERS: [&str; 2] = ["gateway", "gateway.d"];
 /// The files are held in memory together.

@@ -12,13 +12,13 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use pack::pack;
-pub(super) use unpack::unpack;
+pub(crate) use pack::{Pack, pack};
+pub(super) use unpack::{Unpack, unpack};
 
-use crate::backup::archive::with_name;
-use crate::backup::restore::{self, Contents};
-use crate::backup::sealed::{Key, Opener};
 use files::{Entry, FILES_BYTES_MAX};
+use gatewayd_host::backup::archive::with_name;
+use gatewayd_host::backup::restore::{self, Contents};
+use gatewayd_host::backup::sealed::{Key, Opener};
 
 /// What precedes the backup.
 #[derive(Serialize, Deserialize)]

@@ -6,28 +6,37 @@ use std::path::Path;
 use super::files::Location;
 use super::systemd::Units;
 use super::{Manifest, Packed, check};
-use crate::backup::sealed::{Key, SALT_BYTES, Sealer};
-use crate::cli::backup::{Destination, Online, print_damage, write_archive};
-use crate::cli::gateway_name::known_name;
-use crate::cli::named_files::named_by;
-use crate::cli::{Command, Exit, Io, user};
+use crate::backup::{Destination, Online, print_damage, write_archive};
 use gatewayd_base::time::calendar;
 use gatewayd_config::{Config, SiteConfig};
+use gatewayd_host::admin::user;
+use gatewayd_host::backup::sealed::{Key, SALT_BYTES, Sealer};
+use gatewayd_host::gateway_name::known_name;
+use gatewayd_host::named_files::named_by;
+use gatewayd_host::terminal::{Exit, Io};
 
 /// Whoever has the file can try passwords without a limit.
 const PASSWORD_CHARS_MIN: usize = 12;
+
+/// The arguments of `transfer pack`.
+#[derive(Clone, Copy)]
+pub(crate) struct Pack<'a> {
+    pub config: Option<&'a Path>,
+    pub file: &'a str,
+    pub password_stdin: bool,
+    pub stop: bool,
+}
 
 /// Carries out a [`Command::Pack`] for the gateway of this machine.
 ///
 /// # Errors
 /// Writing to the terminal failed.
-pub(crate) fn pack(command: &Command, online: &mut Online<'_>, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Command::Pack { config: named, file, password_stdin, stop } = command else { return Ok(Exit::Usage) };
-    let named = named.as_deref();
+pub(crate) fn pack(arguments: Pack<'_>, online: &mut Online<'_>, io: &mut Io<'_>) -> io::Result<Exit> {
+    let Pack { config: named, file, password_stdin, stop } = arguments;
     let Some(config) = &io.loaded(SiteConfig::load(named, io.files))? else {
         return Ok(Exit::BadConfiguration);
     };
-    let prepared = prepare(named, config, file, *password_stdin, io)
+    let prepared = prepare(named, config, file, password_stdin, io)
         .and_then(|(manifest, key)| Ok((manifest, key, stop.then(|| stop_service(named)).transpose()?)));
     let (manifest, key, units) = match prepared {
         Ok(prepared) => prepared,
@@ -60,7 +69,7 @@ pub(crate) fn pack(command: &Command, online: &mut Online<'_>, io: &mut Io<'_>) 
     for secret in named_by(config).1 {
         writeln!(io.err, "warning: the {secret} is not in the file; give it to the new machine yourself")?;
     }
-    let then = if *stop {
+    let then = if stop {
         "the gateway is stopped; switch this machine off, since two gateways must not share a name"
     } else {
         "what this gateway takes from now on is not in the file; switch it off before its successor starts"

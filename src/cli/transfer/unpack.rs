@@ -12,17 +12,18 @@ use std::path::{Path, PathBuf};
 use super::files::{Content, Entry, Location, Place, Preview};
 use super::systemd::Units;
 use super::{Packed, check, open};
-use crate::backup::sealed::{Key, read_salt};
-use crate::cli::backup::print_damage;
-use crate::cli::named_files::{named_by, normal};
-use crate::cli::progress::Progress;
-use crate::cli::restore::{beside, describe, replace_state};
-use crate::cli::service::Service;
-use crate::cli::setup::files::{PRIVATE, PUBLIC, create_folder, read, refusal, write};
-use crate::cli::state_folder::state_in;
-use crate::cli::{Command, Exit, Io, user};
-use crate::tls::SYSTEM_ROOTS;
+use crate::backup::print_damage;
+use crate::progress::Progress;
+use crate::restore::{beside, describe, replace_state};
+use crate::state_folder::state_in;
 use gatewayd_config::{Config, ConfigSource, GatewayId, SiteConfig};
+use gatewayd_host::admin::user;
+use gatewayd_host::backup::sealed::{Key, read_salt};
+use gatewayd_host::files::{PRIVATE, PUBLIC, create_folder, read, refusal, write};
+use gatewayd_host::named_files::{named_by, normal};
+use gatewayd_host::service::Service;
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_host::tls::SYSTEM_ROOTS;
 use gatewayd_store::FileDisk;
 
 /// The drop-in that keeps the name. It sorts last, so that it overrides an `id = "auto"`.
@@ -49,17 +50,24 @@ impl From<io::Error> for Failure {
     }
 }
 
+/// The arguments of `transfer unpack`.
+#[derive(Clone, Copy)]
+pub(crate) struct Unpack<'a> {
+    pub config: Option<&'a Path>,
+    pub file: &'a str,
+    pub password_stdin: bool,
+    pub force: bool,
+    pub check: bool,
+}
+
 /// Carries out a [`Command::Unpack`].
 ///
 /// # Errors
 /// Writing to the terminal failed.
-pub(in crate::cli) fn unpack(command: &Command, io: &mut Io<'_>) -> io::Result<Exit> {
-    let Command::Unpack { config, file, password_stdin, force, check } = command else {
-        return Ok(Exit::Usage);
-    };
-    let named = config.as_deref();
-    let outcome = read_file(file, *password_stdin, io).map_err(Failure::from).and_then(|(key, packed)| {
-        if *check {
+pub(crate) fn unpack(arguments: Unpack<'_>, io: &mut Io<'_>) -> io::Result<Exit> {
+    let Unpack { config: named, file, password_stdin, force, check } = arguments;
+    let outcome = read_file(file, password_stdin, io).map_err(Failure::from).and_then(|(key, packed)| {
+        if check {
             return Ok(list(file, &packed, &Location::new(named, io.files), io)?);
         }
         let plan = Plan::new(named, file, packed, io.files)?;

@@ -1,9 +1,11 @@
 //! The verbs about users, bans and access rules.
 
-use super::{Argument, Kind, Verb, ask, group, option, parameter, routed, word};
-use crate::cli::parser::Given;
-use crate::cli::printer::Layout::{Columns, Count};
-use crate::cli::{AclTest, Command, UserAction, UserCommand};
+use crate::argument::{Argument, Kind, option, parameter, word};
+use crate::command::Command;
+use crate::printer::Layout::{Columns, Count};
+use crate::verb::{Given, Verb, ask, group, routed};
+use gatewayd_host::admin::acl_test::AclTest;
+use gatewayd_host::admin::user::{UserAction, UserCommand};
 use gatewayd_http::routes::{InventoryOperation, Operation};
 
 const USER_NAME: Argument = word("NAME", "Name of the user");

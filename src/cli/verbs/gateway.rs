@@ -1,8 +1,8 @@
 //! The verbs about the gateway as a whole, and about the program itself.
 
-use super::{Kind, SHELLS, Verb, WATCH, ZONE, local, option, routed, word};
-use crate::cli::Command;
-use crate::cli::parser::Given;
+use crate::argument::{Kind, SHELLS, WATCH, ZONE, option, word};
+use crate::command::Command;
+use crate::verb::{Given, Verb, local, routed};
 use gatewayd_base::units::{DAY, SECOND, parse_duration};
 use gatewayd_http::openapi;
 use gatewayd_http::routes::Operation;

@@ -5,10 +5,11 @@ use gatewayd_base::topic::TopicName;
 use gatewayd_ingest::import::{DateOrder, FileFormat, FileOptions};
 use gatewayd_ingest::route::{Decimal, TimeFormat, TimePattern};
 
-use super::{Kind, Verb, group, local, option, word};
-use crate::cli::import::readings::ReadingsImport;
-use crate::cli::parser::Given;
-use crate::cli::{Command, MosquittoImport, RabbitMqImport};
+use crate::argument::{Kind, option, word};
+use crate::command::Command;
+use crate::import::readings::ReadingsImport;
+use crate::import::{MosquittoImport, RabbitMqImport};
+use crate::verb::{Given, Verb, group, local};
 
 pub(super) const IMPORT: Verb = group(
     "import",

@@ -1,7 +1,8 @@
 //! The verbs that list what the gateway holds and knows, and those that remove a session or retained messages.
 
-use super::{Argument, Kind, Verb, ask, group, parameter, word};
-use crate::cli::printer::Layout::{Columns, Count, Document};
+use crate::argument::{Argument, Kind, parameter, word};
+use crate::printer::Layout::{Columns, Count, Document};
+use crate::verb::{Verb, ask, group};
 use gatewayd_documents::{Document as _, SessionDetails};
 use gatewayd_http::routes::InventoryOperation::{
     Bindings, ClearRetained, Exchanges, RemoveSession, Retained, Session, Sessions, Subscriptions, Topics,

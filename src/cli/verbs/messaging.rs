@@ -1,8 +1,9 @@
 //! The verbs about queues, clients, losses and the path of a message.
 
-use super::{Argument, Kind, Verb, WATCH, ask, group, parameter, word};
-use crate::cli::printer::Layout::{Columns, Count, TextInZone};
-use crate::cli::trace::trace_text;
+use crate::argument::{Argument, Kind, WATCH, parameter, word};
+use crate::printer::Layout::{Columns, Count, TextInZone};
+use crate::trace::trace_text;
+use crate::verb::{Verb, ask, group};
 use gatewayd_http::routes::{InventoryOperation, Operation};
 
 const QUEUE: Argument = word("QUEUE", "Name of the queue or session");

@@ -1,8 +1,9 @@
 //! The verbs about readings and ingest routes.
 
-use super::{COLLECTION, Kind, Verb, ask, group, option, parameter, routed, word};
-use crate::cli::collection;
-use crate::cli::printer::Layout;
+use crate::argument::{COLLECTION, Kind, option, parameter, word};
+use crate::collection;
+use crate::printer::Layout;
+use crate::verb::{Verb, ask, group, routed};
 use gatewayd_http::routes::Operation;
 
 pub(super) const COLLECTIONS: Verb = group(

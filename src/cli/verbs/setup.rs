@@ -1,8 +1,11 @@
 //! The verbs that let devices in: `setup` and `cert`.
 
 use super::access::PASSWORD_STDIN;
-use super::{Argument, JSON, Kind, Verb, group, local, option, word};
-use crate::cli::{CertificateCommand, Setup};
+use crate::argument::{Argument, JSON, Kind, option, word};
+use crate::command::Command;
+use crate::setup::{CertificateAction, CertificateCommand, Setup};
+use crate::verb::{Given, Verb, group, local};
+use gatewayd_host::ca::folder::Folder;
 
 const NAMES: Argument = option(
     "name",
@@ -14,7 +17,7 @@ const FOLDER: Argument =
 const DAYS: Kind = Kind::Number { min: 1, max: 10_000 };
 
 pub(super) const SETUP: Verb =
-    local("setup", "Let devices in: make certificates, an administrator and TLS listeners", Setup::read)
+    local("setup", "Let devices in: make certificates, an administrator and TLS listeners", setup)
         .with(&[
             option("admin", Kind::Required, "Name of the first user, who can administer"),
             PASSWORD_STDIN,
@@ -32,11 +35,11 @@ pub(super) const CERT: Verb = group(
         local(
             "gateway",
             "Issue or renew the gateway's certificate; make the CA if there is none",
-            CertificateCommand::read,
+            certificate,
         )
         .with(&[NAMES, option("days", DAYS, "How long it holds [default: 820]"), FOLDER])
         .examples(&["gatewayd cert gateway", "gatewayd cert gateway --name gw.plant.example,10.0.0.5"]),
-        local("device", "Issue certificates with which devices log in", CertificateCommand::read)
+        local("device", "Issue certificates with which devices log in", certificate)
             .with(&[
                 word("DEVICE", "The user name that the device gets").of(Kind::Words),
                 option(
@@ -48,28 +51,49 @@ pub(super) const CERT: Verb = group(
                 FOLDER,
             ])
             .examples(&["gatewayd cert device boiler", "gatewayd cert device pump-1 pump-2 --output pumps"]),
-        local("revoke", "Revoke all certificates of a lost or retired device", CertificateCommand::read)
+        local("revoke", "Revoke all certificates of a lost or retired device", certificate)
             .with(&[word("DEVICE", "The name that cert device was given").of(Kind::Words), FOLDER])
             .examples(&["gatewayd cert revoke boiler"]),
-        local(
-            "ls",
-            "List the CA, and the certificates of the gateway and the devices",
-            CertificateCommand::read,
-        )
-        .with(&[FOLDER, JSON])
-        .examples(&["gatewayd cert ls"]),
-        local("renew", "Renew the gateway's certificate if it ends within 60 days", CertificateCommand::read)
+        local("ls", "List the CA, and the certificates of the gateway and the devices", certificate)
+            .with(&[FOLDER, JSON])
+            .examples(&["gatewayd cert ls"]),
+        local("renew", "Renew the gateway's certificate if it ends within 60 days", certificate)
             .with(&[FOLDER])
             .examples(&["gatewayd cert renew"]),
-        local(
-            "replace-ca",
-            "Add a new CA beside the old one, and later retire that",
-            CertificateCommand::read,
-        )
-        .with(&[
-            option("finish", Kind::Flag, "Retire the old CA, once every client has the new ca.pem"),
-            FOLDER,
-        ])
-        .examples(&["gatewayd cert replace-ca", "gatewayd cert replace-ca --finish"]),
+        local("replace-ca", "Add a new CA beside the old one, and later retire that", certificate)
+            .with(&[
+                option("finish", Kind::Flag, "Retire the old CA, once every client has the new ca.pem"),
+                FOLDER,
+            ])
+            .examples(&["gatewayd cert replace-ca", "gatewayd cert replace-ca --finish"]),
     ],
 );
+
+fn setup(given: Given<'_>) -> Command {
+    Command::Setup(Setup {
+        config: given.config(),
+        admin: given.word("admin"),
+        password_stdin: given.flag("password-stdin"),
+        names: given.words("name"),
+    })
+}
+
+fn certificate(given: Given<'_>) -> Command {
+    let (action, names) = match given.verb.name {
+        "gateway" => (CertificateAction::Gateway, given.words("name")),
+        "device" => (CertificateAction::Device, given.words("DEVICE")),
+        "revoke" => (CertificateAction::Revoke, given.words("DEVICE")),
+        "renew" => (CertificateAction::Renew, Vec::new()),
+        "ls" => (CertificateAction::List { json: given.flag("json") }, Vec::new()),
+        _ if given.flag("finish") => (CertificateAction::FinishReplacement, Vec::new()),
+        _ => (CertificateAction::BeginReplacement, Vec::new()),
+    };
+    Command::Certificate(CertificateCommand {
+        action,
+        config: given.config(),
+        folder: given.value("folder").map_or_else(|| Folder::beside(given.config().as_deref()), Folder),
+        names,
+        days: given.value("days"),
+        output: given.value("output").unwrap_or_default(),
+    })
+}

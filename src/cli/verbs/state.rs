@@ -1,9 +1,12 @@
 //! The verbs about the state folder.
 
 use super::access::PASSWORD_STDIN;
-use super::{Kind, Verb, ZONE, group, local, option, routed, word};
-use crate::cli::parser::Given;
-use crate::cli::{Command, Restore, StorageCommand, collection};
+use crate::argument::{Kind, ZONE, option, word};
+use crate::collection;
+use crate::command::Command;
+use crate::restore::Restore;
+use crate::storage::StorageCommand;
+use crate::verb::{Given, Verb, group, local, routed};
 use gatewayd_http::routes::Operation;
 
 pub(super) const STORAGE: Verb = group(

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::conf::{Conf, Options, words};
-use crate::cli::import::draft::{Draft, SecretFile};
+use crate::import::draft::{Draft, SecretFile};
 
 /// Writes a table for each bridge. `host` is this machine's name, and the password files go into `folder`.
 pub(super) fn convert(conf: &Conf, host: &str, folder: &Path, draft: &mut Draft) {
@@ -165,15 +165,23 @@ fn tls(conf: &Conf, options: &Options, name: &str, draft: &mut Draft) {
 
 #[cfg(test)]
 mod tests {
-    use crate::cli::user::tests::Scratch;
-    use crate::cli::{MosquittoImport, import_mosquitto};
+    use std::{env, fs, io, process};
+
+    use crate::import::{MosquittoImport, import_mosquitto};
+    use gatewayd_config::Files;
+    use gatewayd_host::terminal::Io;
 
     /// The configuration and the remarks for a bridge with these lines.
     fn imported(name: &str, lines: &str) -> (String, String) {
-        let scratch = Scratch::new(name);
-        scratch.write("m.conf", &format!("connection up\naddress 127.0.0.1:1\n{lines}"));
-        let command = MosquittoImport { source: scratch.path("m.conf"), output: None };
-        let (_, text, remarks) = scratch.run(|io| import_mosquitto(&command, io));
+        let source = env::temp_dir().join(format!("gatewayd-{name}-{}.conf", process::id()));
+        fs::write(&source, format!("connection up\naddress 127.0.0.1:1\n{lines}")).unwrap();
+        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let files = Files { state_path: source.with_extension("state") };
+        let mut io = Io { out: &mut out, err: &mut err, input: &mut io::empty(), ask: None, files: &files };
+        import_mosquitto(&MosquittoImport { source: source.clone(), output: None }, &mut io).unwrap();
+        fs::remove_file(source).unwrap();
+
+        let [text, remarks] = [out, err].map(|bytes| String::from_utf8(bytes).unwrap());
         assert!(!remarks.contains("decide:") && !remarks.contains("not mapped:"), "{remarks}");
         (text, remarks)
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::conf::{Conf, Options, is_among, words};
-use crate::cli::import::draft::Draft;
+use crate::import::draft::Draft;
 use gatewayd_base::units::{MIB, TIB, show_bytes, show_duration};
 use gatewayd_config::{EXPIRIES, Limits, MESSAGE_BYTES};
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
 use super::conf::{Conf, Line, Options, is_among, words};
-use crate::cli::import::draft::Draft;
+use crate::import::draft::Draft;
 use gatewayd_config::Bind;
 
 /// Options that keep clients out or apart. While one is not mapped, its listener stays off.

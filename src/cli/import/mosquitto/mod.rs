@@ -10,9 +10,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
-use crate::cli::{Exit, Io};
 use conf::Conf;
 use gatewayd_config::ConfigSource;
+use gatewayd_host::terminal::{Exit, Io};
 
 /// The arguments of `import mosquitto`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -15,9 +15,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::draft::Draft;
-use crate::cli::{Exit, Io};
 use definitions::Definitions;
 use gatewayd_config::ConfigSource;
+use gatewayd_host::terminal::{Exit, Io};
 
 /// The arguments of `import rabbitmq`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::definitions::{Definitions, Permission, TopicPermission};
 use super::patterns::{Patterns, fits_a_line};
 use super::reach::Ways;
-use crate::cli::import::draft::Draft;
+use crate::import::draft::Draft;
 use gatewayd_auth::DEFAULT_EXCHANGE;
 use gatewayd_base::message::{SHARED_EXCHANGE, swap_separators};
 use gatewayd_base::topic::TopicFilter;

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::definitions::{Definitions, Policy, Queue};
 use super::patterns::Patterns;
-use crate::cli::import::draft::Draft;
+use crate::import::draft::Draft;
 use gatewayd_auth::DEFAULT_EXCHANGE;
 use gatewayd_base::units::{show_bytes, show_duration};
 use gatewayd_config::form::quoted;

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::definitions::{Definitions, Parameter};
 use super::permissions::filter_of_binding;
-use crate::cli::import::draft::{Draft, SecretFile};
+use crate::import::draft::{Draft, SecretFile};
 use gatewayd_base::authority::Authority;
 use gatewayd_base::message::SHARED_EXCHANGE;
 use gatewayd_base::percent;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::definitions::{Binding, Definitions, Exchange, Queue, Table};
 use super::permissions::BUILT_IN;
 use super::policies::Policies;
-use crate::cli::import::draft::Draft;
+use crate::import::draft::Draft;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_config::form::quoted;
 use gatewayd_config::topology::{self, Argument, Arguments, show_arguments};

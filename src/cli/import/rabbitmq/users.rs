@@ -6,7 +6,7 @@ use std::path::Path;
 use super::definitions::{Definitions, User};
 use super::patterns::fits_a_line;
 use super::permissions::Grant;
-use crate::cli::import::draft::{Draft, SecretFile};
+use crate::import::draft::{Draft, SecretFile};
 use gatewayd_auth::{ITERATIONS_DEFAULT, SALT_BYTES, Users, hash_password};
 use gatewayd_base::sort::CollectTree;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::definitions::Definitions;
 use super::patterns::Patterns;
 use super::permissions::{BUILT_IN, Grant};
-use crate::cli::import::draft::Draft;
+use crate::import::draft::Draft;
 use gatewayd_auth::DEFAULT_EXCHANGE;
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::text::replace_controls;

@@ -1,0 +1,164 @@
+//! A parsed command line.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use jiff::tz::TimeZone;
+
+use crate::import::readings::ReadingsImport;
+use crate::import::{MosquittoImport, RabbitMqImport};
+use crate::printer::Layout;
+use crate::request::ApiRequest;
+use crate::restore::Restore;
+use crate::setup::{CertificateCommand, Setup};
+use crate::storage::StorageCommand;
+use gatewayd_host::admin::acl_test::AclTest;
+use gatewayd_host::admin::ingest_test::IngestTest;
+use gatewayd_host::admin::user::UserCommand;
+
+/// What the command line asks for.
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum Command {
+    /// Run the gateway with this configuration file, else the usual one.
+    Run {
+        config: Option<PathBuf>,
+    },
+    CheckConfig {
+        config: Option<PathBuf>,
+        show_effective: bool,
+    },
+    /// Ask the running gateway.
+    Status {
+        config: Option<PathBuf>,
+        json: bool,
+        check: bool,
+        ignore_losses: bool,
+        strict: bool,
+        watch: bool,
+        zone: Option<TimeZone>,
+    },
+    /// Have the running gateway read its configuration anew.
+    Reload {
+        config: Option<PathBuf>,
+        json: bool,
+    },
+    User {
+        config: Option<PathBuf>,
+        command: UserCommand,
+    },
+    /// Ask the running gateway for something.
+    Ask {
+        config: Option<PathBuf>,
+        request: ApiRequest,
+    },
+    IngestTest(IngestTest),
+    AclTest(AclTest),
+    ImportMosquitto(MosquittoImport),
+    ImportRabbitMq(RabbitMqImport),
+    /// A file of readings into a collection of the running gateway.
+    ImportReadings {
+        config: Option<PathBuf>,
+        import: Box<ReadingsImport>,
+    },
+    /// Mosquitto's persistence file into the state folder.
+    ImportMosquittoDb {
+        config: Option<PathBuf>,
+        file: PathBuf,
+    },
+    /// Say what is wrong with all of it.
+    Doctor {
+        config: Option<PathBuf>,
+        json: bool,
+        no_payloads: bool,
+    },
+    /// A verb that works on files, whose words and exit status are printed as the document of its route.
+    Reported(Box<Self>),
+    /// A file for support; `-` is standard output.
+    Support {
+        config: Option<PathBuf>,
+        file: String,
+    },
+    Setup(Setup),
+    Certificate(CertificateCommand),
+    /// A backup to this file; `-` is standard output.
+    Backup {
+        config: Option<PathBuf>,
+        file: String,
+    },
+    Restore(Restore),
+    /// The whole gateway into this file; `-` is standard output.
+    Pack {
+        config: Option<PathBuf>,
+        file: String,
+        password_stdin: bool,
+        stop: bool,
+    },
+    /// This machine becomes the gateway in that file.
+    Unpack {
+        config: Option<PathBuf>,
+        file: String,
+        password_stdin: bool,
+        force: bool,
+        check: bool,
+    },
+    /// Look after the files of the state folder.
+    Storage {
+        config: Option<PathBuf>,
+        command: StorageCommand,
+    },
+    /// Manual pages into this folder.
+    Manual {
+        folder: PathBuf,
+    },
+    Completions {
+        shell: String,
+    },
+    /// Help, the version or the API's description, to standard output.
+    Help(String),
+    /// What is wrong with the command line, to standard error.
+    Usage(String),
+    /// Run the demo: with failures for this long, else until it is interrupted.
+    Demo {
+        duration: Option<Duration>,
+    },
+}
+
+impl Command {
+    /// A command line that the parser lets through, and that makes no sense for this reason.
+    pub(crate) fn misuse(why: &str) -> Self {
+        Self::Usage(format!("error: {why}\n"))
+    }
+
+    /// Applies `--json` to the verbs whose routes answer with a [`Report`].
+    pub(crate) fn with_report(self) -> Self {
+        match self {
+            Self::CheckConfig { .. } | Self::AclTest(_) | Self::IngestTest(_) | Self::User { .. } => {
+                Self::Reported(Box::new(self))
+            }
+            _ => self,
+        }
+    }
+
+    /// Whether the output is for programs.
+    #[must_use]
+    pub const fn prints_json(&self) -> bool {
+        match self {
+            Self::Status { json, .. } | Self::Doctor { json, .. } | Self::Reload { json, .. } => *json,
+            Self::Reported(_) => true,
+            Self::Ask { request, .. } => {
+                matches!(request.layout, Layout::Raw | Layout::Export | Layout::TableOnTerminal)
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether `--watch` asks to repeat it.
+    #[must_use]
+    pub const fn is_watched(&self) -> bool {
+        matches!(
+            self,
+            Self::Status { watch: true, .. } | Self::Ask { request: ApiRequest { watch: true, .. }, .. }
+        )
+    }
+}

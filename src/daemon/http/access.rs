@@ -1,0 +1,271 @@
+//! Decides whether a request to a listener is admitted. It checks the web page that sent it, bans, its login
+//! and its role, in that order.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use hyper::header::{self, HeaderMap, HeaderValue};
+use tokio::sync::oneshot;
+
+use super::caller::Credential;
+use super::error::ApiError;
+use crate::core::Core;
+use crate::guard::audit::{Actor, Event};
+use crate::guard::passwords::{Passwords, Requester};
+use crate::guard::socket_pool::{Phase, SlotPermit};
+use crate::guard::tokens::TokenId;
+use crate::socket::active_listener::ActiveListener;
+use gatewayd_auth::{Challenge, Login, Role, is_local_peer};
+use gatewayd_codec::websocket::Site;
+use gatewayd_config::{Auth, DefaultRole, Listener, LoopbackAdmin};
+use gatewayd_gateway::{LoginCheck, Refusal};
+use gatewayd_http::routes::{Operation, Route};
+
+/// Every request logs in, so the log records a user's login only after a pause of this length.
+const LOGIN_LOG_PAUSE: Duration = Duration::from_mins(10);
+
+/// The other end of an HTTP connection, as far as access control needs to know it.
+pub(super) struct HttpClient {
+    /// The connection's listener as it was when the connection came.
+    pub listener: Rc<ActiveListener>,
+    pub peer: String,
+    /// The user name that the client's certificate proves.
+    pub certified_user: Option<String>,
+    /// The connection's slot in the pool of HTTP sockets.
+    pub slot: Rc<SlotPermit>,
+}
+
+impl HttpClient {
+    pub fn actor<'a>(&'a self, user: Option<&'a str>) -> Actor<'a> {
+        Actor::at(Some(&self.listener), &self.peer, user)
+    }
+}
+
+/// What a request asks for and who asks. It is kept while the answer lasts, so that it can be checked again.
+pub(super) struct Authorization {
+    route: &'static Route,
+    site: Site,
+    pub user: Option<String>,
+    pub credential: Credential,
+    /// The entry of the password file that the request's password matched, or that of its token's login.
+    password: Option<Challenge>,
+}
+
+impl Authorization {
+    pub fn new(route: &'static Route, client: &HttpClient, headers: &HeaderMap) -> Self {
+        let site = Site::of(|name| headers.get(name).map(HeaderValue::as_bytes));
+        Self {
+            route,
+            site,
+            user: client.certified_user.clone(),
+            credential: Credential::None,
+            password: None,
+        }
+    }
+
+    /// Logs the request in, and returns its role.
+    pub async fn log_in(
+        &mut self,
+        core: &Core,
+        passwords: &Passwords,
+        client: &HttpClient,
+        headers: &HeaderMap,
+    ) -> Result<Option<Role>, ApiError> {
+        // The source is checked first, so that a foreign web page cannot try passwords either.
+        self.check_source(core, client)?;
+        if self.user.is_none() && core.gateway().users().is_some() {
+            if let Some(token) = bearer_token(headers).map(TokenId::of) {
+                let redeemed = core.guard().tokens.redeem(core.now().mono, token);
+                let (user, password) = redeemed.ok_or(ApiError::Unauthorized)?;
+                self.password = Some(password);
+                self.credential = Credential::Token(token);
+                self.user = Some(user);
+            } else if let Some((user, password)) = credentials(headers) {
+                self.password = password_entry(core, &user);
+                check_password(core, passwords, client, &user, password.as_bytes()).await?;
+                self.credential = Credential::Password;
+                self.user = Some(user);
+            } else if self.route.operation == Operation::Page {
+                // The page holds no data, and must be there to show its login form.
+                return Ok(None);
+            } else {
+                return Err(ApiError::Unauthorized);
+            }
+        }
+        if let Some(user) = &self.user {
+            log_login(core, client, user);
+        }
+        let role = self.check_role(core, client)?;
+        let administers = self.user.is_none() && self.route.access.role() > Some(Role::Viewer);
+        if administers {
+            warn_of_admin_without_login(core);
+        }
+        Ok(role)
+    }
+
+    /// Whether the request would still be admitted. A reload and a logout get their answer even when they take
+    /// away their caller's rights.
+    pub fn still_holds(&self, core: &Core, client: &HttpClient) -> bool {
+        let has_logged_out =
+            matches!(self.credential, Credential::Token(id) if !core.guard().tokens.contains(id));
+        matches!(self.route.operation, Operation::Reload | Operation::Logout)
+            || !has_logged_out && self.check_role(core, client).is_ok()
+    }
+
+    /// Returns the role of a logged-in request under the present settings, if that role suffices for its
+    /// route.
+    fn check_role(&self, core: &Core, client: &HttpClient) -> Result<Option<Role>, ApiError> {
+        let active = self.check_source(core, client)?;
+        let auth = core.guard().auth();
+        let role = match &self.user {
+            Some(user) if self.password.is_some() && self.password != password_entry(core, user) => {
+                return Err(ApiError::Unauthorized);
+            }
+            Some(user) => role_of(&auth, user),
+            None if core.gateway().users().is_some() => return Err(ApiError::Unauthorized),
+            None => self.anonymous_role(&auth, &active.config, &client.peer)?,
+        };
+        match self.route.access.role() {
+            Some(needed) if role < Some(needed) => Err(ApiError::forbidden(format!(
+                "this needs the role {0}: log in as a user of auth.{0}s, or use the control socket on the gateway itself",
+                needed.name()
+            ))),
+            _ => Ok(role),
+        }
+    }
+
+    /// Checks the request's Origin and the bans. Returns the client's listener under the present settings.
+    fn check_source(&self, core: &Core, client: &HttpClient) -> Result<Rc<ActiveListener>, ApiError> {
+        let gateway = core.gateway();
+        let active = core
+            .guard()
+            .listener(client.listener.index)
+            .ok_or_else(|| ApiError::forbidden("the listener is gone"))?;
+        let has_no_login = self.user.is_none() && gateway.users().is_none();
+        let is_trusted = self.site.is_same_origin()
+            || self.site.is_listed(&active.config.origins)
+            || has_no_login && self.site.is_loopback_page() && is_local_peer(&client.peer)
+            // A link from elsewhere may lead to the page; it sends no Origin.
+            || self.route.operation == Operation::Page && self.site.is_same_host();
+        if !is_trusted {
+            return Err(ApiError::forbidden(
+                "the request comes from a foreign web page: add its Origin to the listener's origins",
+            ));
+        }
+        if gateway.bans().keep_out(core.now().mono, &client.peer, self.user.as_deref()) {
+            return Err(ApiError::forbidden(Refusal::Banned.text()));
+        }
+        Ok(active)
+    }
+
+    /// The role of a caller without a name while there is no password file.
+    fn anonymous_role(&self, auth: &Auth, listener: &Listener, peer: &str) -> Result<Option<Role>, ApiError> {
+        let site = &self.site;
+        if is_local_peer(peer) && site.has_loopback_host() && !site.is_forwarded {
+            let is_own_page = site.is_same_origin() || site.is_loopback_page();
+            let administers = is_own_page && auth.loopback_admin != LoopbackAdmin::Deny;
+            return Ok(Some(if administers { Role::Admin } else { Role::Viewer }));
+        }
+        if listener.allow_anonymous && (!listener.is_local() || site.may_use_loopback(&listener.origins)) {
+            return Ok(default_role(auth));
+        }
+        Err(ApiError::forbidden(
+            "without users, only requests from this machine to a loopback Host are served: set auth.password_file, \
+             allow_anonymous = true on a listener beyond loopback, or a proxy's public address in the listener's origins",
+        ))
+    }
+}
+
+/// The users whom the configuration gives a role, those of the highest role first.
+pub(super) fn listed_roles(auth: &Auth) -> impl DoubleEndedIterator<Item = (&str, Role)> {
+    let lists =
+        [(Role::Admin, &auth.admins), (Role::Operator, &auth.operators), (Role::Viewer, &auth.viewers)];
+    lists.into_iter().flat_map(|(role, users)| users.iter().map(move |name| (name.as_str(), role)))
+}
+
+/// Logs that a caller without a name does what needs a role, unless the settings allow that.
+pub(super) fn warn_of_admin_without_login(core: &Core) {
+    if core.guard().auth().loopback_admin == LoopbackAdmin::Warn {
+        tracing::warn!(
+            "an HTTP caller on this machine administers the gateway without a login: use the control socket and set \
+             auth.loopback_admin = \"deny\", or set it to \"allow\""
+        );
+    }
+}
+
+fn role_of(auth: &Auth, user: &str) -> Option<Role> {
+    let listed = listed_roles(auth).find(|(name, _)| *name == user);
+    listed.map(|(_, role)| role).or_else(|| default_role(auth))
+}
+
+pub(super) fn default_role(auth: &Auth) -> Option<Role> {
+    (auth.default_role == DefaultRole::Viewer).then_some(Role::Viewer)
+}
+
+pub(super) fn password_entry(core: &Core, user: &str) -> Option<Challenge> {
+    core.gateway().users()?.challenge(user)
+}
+
+async fn check_password(
+    core: &Core,
+    passwords: &Passwords,
+    client: &HttpClient,
+    user: &str,
+    password: &[u8],
+) -> Result<(), ApiError> {
+    let login = Login { user, peer: &client.peer, client: "" };
+    let check = core.gateway().password_challenge(core.now(), login, password);
+    let reason = match check {
+        LoginCheck::Known => return Ok(()),
+        LoginCheck::Refused(reason) => reason,
+        LoginCheck::Verify(_) => {
+            let (verdict, genuine) = oneshot::channel();
+            client.slot.set_phase(Phase::Checking);
+            let requester = Requester::HttpRequest {
+                listener: Rc::clone(&client.listener),
+                _slot: Rc::clone(&client.slot),
+                verdict,
+            };
+            passwords.check(requester, login, password.into());
+            let is_genuine = genuine.await.unwrap_or(false);
+            if is_genuine {
+                return Ok(());
+            }
+            "the user name or the password is wrong"
+        }
+    };
+    client.slot.set_phase(Phase::Unauthenticated);
+    core.guard().audit.record(Event::LoginRefused, client.actor(Some(user)), &reason);
+    core.gateway_mut().login_refused(core.now(), login);
+    let delay = core.gateway().failed_delay();
+    tokio::time::sleep(delay).await;
+    Err(ApiError::Unauthorized)
+}
+
+fn log_login(core: &Core, client: &HttpClient, user: &str) {
+    let now = core.now();
+    let last = core.gateway_mut().request_entered(now, user, &client.peer);
+    if last.is_none_or(|last| now.mono.since(last) > LOGIN_LOG_PAUSE) {
+        core.guard().record_traffic(Event::Connected, client.actor(Some(user)), &"");
+    }
+}
+
+fn credentials(headers: &HeaderMap) -> Option<(String, String)> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, encoded) = value.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+    let decoded = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
+    let (name, password) = decoded.split_once(':')?;
+    Some((name.to_owned(), password.to_owned()))
+}
+
+/// The token of a request that has the scheme `Bearer`. It may be empty.
+pub(super) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = value.split_once(' ').unwrap_or((value, ""));
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}

@@ -1,0 +1,76 @@
+//! Runs the verbs that work on the gateway's own files for a remote administrator: `doctor`, `check-config`,
+//! `acl test`, `ingest test` and `user`. They run off the core thread, and no request names a file.
+
+use hyper::Request;
+use hyper::body::Incoming;
+use tokio::sync::Semaphore;
+
+use super::caller::Caller;
+use super::error::ApiError;
+use super::messages::read_body;
+use super::response::ok;
+use super::state::HttpState;
+use crate::spawn::spawn_blocking;
+use gatewayd_documents::{Configuration, Report};
+use gatewayd_host::admin::AdminTask;
+use gatewayd_host::client::Client;
+use gatewayd_host::doctor::{Examples, findings_with};
+use gatewayd_host::terminal::{Exit, Io};
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+
+/// Lets one verb run at a time. Two must not rewrite the password file at once, nor take all blocking
+/// threads.
+static VERB_PERMIT: Semaphore = Semaphore::const_new(1);
+
+pub(super) fn configuration(state: &HttpState) -> Result<Response, ApiError> {
+    let (_, config) = state.reloader()?.loaded();
+    Ok(ok(&Configuration { toml: config.show_effective() }))
+}
+
+pub(super) async fn doctor(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    // The checks ask through the control socket, which may read every topic.
+    let shows_payloads = caller.allowed.is_none() && call.parameter("no_payloads") != Some("true");
+    let examples = if shows_payloads { Examples::Shown } else { Examples::Withheld };
+    let reloader = state.reloader()?;
+    let (source, mut config) = reloader.loaded();
+    reloader.host.state_path().clone_into(&mut config.storage.path);
+    let now = state.core().now();
+    run_exclusively(move || {
+        let client = Client::local(config.control_socket());
+        let ask = |path: &str| client.document(path);
+        ok(&findings_with(examples, &config, source.path.as_deref(), now, &ask, &source.files))
+    })
+    .await
+}
+
+pub(super) async fn verb(
+    state: &HttpState,
+    call: &Call,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Response, ApiError> {
+    let (source, _) = state.reloader()?.loaded();
+    let (body, _permit) = read_body(state, caller, request).await?;
+    let task = AdminTask::from_request(call, source.path.clone(), &body);
+    run_exclusively(move || {
+        let mut out = Vec::new();
+        let mut err = Vec::new();
+        let mut io =
+            Io { out: &mut out, err: &mut err, input: &mut &body[..], ask: None, files: &source.files };
+        let exit = task.run(&mut io).unwrap_or(Exit::Failed);
+        let [output, error] = [out, err].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        Response::json(if exit == Exit::Ok { 200 } else { 422 }, &Report { exit: exit as u8, output, error })
+    })
+    .await
+}
+
+async fn run_exclusively(work: impl FnOnce() -> Response + Send + 'static) -> Result<Response, ApiError> {
+    let permit = VERB_PERMIT.acquire().await;
+    let done = spawn_blocking(move || {
+        // The work holds the permit, because it goes on when its request is cancelled.
+        let _permit = permit;
+        work()
+    });
+    done.await.map_err(|_| ApiError::unavailable("the gateway is stopping"))
+}

@@ -1,0 +1,52 @@
+//! Who makes an HTTP request, as the handlers see it once the request is admitted.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+
+use crate::core::Core;
+use crate::guard::tokens::TokenId;
+use gatewayd_auth::Role;
+use gatewayd_gateway::Inspector;
+use gatewayd_series::Allowed;
+
+/// What a request has shown to log in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Credential {
+    /// Nothing, or the certificate of its connection.
+    #[default]
+    None,
+    Password,
+    Token(TokenId),
+}
+
+/// The identity and the rights of an admitted request. The default is an anonymous caller without a role.
+#[derive(Debug, Default)]
+pub(super) struct Caller {
+    /// Whether the request came through the control socket.
+    pub from_control: bool,
+    pub user: Option<String>,
+    pub role: Option<Role>,
+    pub credential: Credential,
+    /// The name under which the request counts against the limits: the user, or without one the address.
+    pub holder: Box<str>,
+    /// The topics that the caller may read. `None` allows all.
+    pub allowed: Option<Allowed>,
+    /// Closes the caller's connection when it is notified.
+    pub hang_up: Arc<Notify>,
+    /// What the request has administered although its route is open to all users, for the audit log.
+    pub audit_notes: Rc<RefCell<Vec<String>>>,
+}
+
+impl Caller {
+    pub fn inspector(&self) -> Inspector {
+        Inspector { user: self.user.clone(), role: self.role }
+    }
+
+    /// Whether the caller may learn the names of all collections.
+    pub fn may_list(&self, core: &Core) -> bool {
+        self.role.is_some() || core.gateway().acl().is_none()
+    }
+}

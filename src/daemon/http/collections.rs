@@ -1,0 +1,142 @@
+//! Answers the routes about collections: overviews, latest readings, queries, following, and deletion.
+
+use hyper::Request;
+use hyper::body::Incoming;
+
+use super::caller::Caller;
+use super::error::ApiError;
+use super::messages::read_body;
+use super::response::{HttpResponse, ok, stream, stream_after_first_piece};
+use super::state::HttpState;
+use crate::core::Core;
+use crate::stores::collections::flush_received;
+use gatewayd_documents::{Collection, Deleted, Removals};
+use gatewayd_http::routes::{Call, Operation};
+use gatewayd_http::{Response, collections};
+use gatewayd_ingest::last_values::Latest;
+use gatewayd_series::{Format, Margins, Query};
+
+const LATEST_ROWS_DEFAULT: usize = 100;
+
+pub(super) async fn all(core: &Core) -> Vec<Collection> {
+    core.series().figures().await.map(|((collections, _), _)| collections).unwrap_or_default()
+}
+
+/// Shows one collection, without the topics that the caller may not read.
+pub(super) async fn one(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let Some(mut shown) = core.series().overview(call.name().to_owned()).await else {
+        return Err(no_collection(core, call, caller.may_list(core)).await);
+    };
+    if let Some(allowed) = &caller.allowed
+        && let Some(series) = &mut shown.series
+        && let Some(errors) = &mut shown.errors
+    {
+        series.retain(|series| series.topic.as_ref().is_some_and(|topic| allowed.takes(topic)));
+        errors.examples.retain(|example| allowed.takes(&example.topic));
+        for route in errors.failing_routes.iter_mut().flatten() {
+            route.first.take_if(|example| !allowed.takes(&example.topic));
+        }
+    }
+    Ok(ok(&shown))
+}
+
+pub(super) async fn latest(core: &Core, call: &Call, caller: Caller) -> Result<Response, ApiError> {
+    let may_list = caller.may_list(core);
+    let latest = Latest {
+        collection: call.name().to_owned(),
+        topic: call.parameter("topic").map(str::to_owned),
+        selection: call.selection(Some(LATEST_ROWS_DEFAULT)),
+        allowed: caller.allowed,
+    };
+    match core.series().latest(latest).await {
+        Some(page) => Ok(Response::page(&page)),
+        None => Err(no_collection(core, call, may_list).await),
+    }
+}
+
+pub(super) async fn query(state: &HttpState, call: &Call, caller: Caller) -> Result<HttpResponse, ApiError> {
+    let core = state.core();
+    let (query, format) = collections::query(core.now(), call).map_err(ApiError::BadRequest)?;
+    let permit = state.request_limits.acquire_query(&caller)?;
+    let may_list = caller.may_list(core);
+    let mut query = Query { allowed: caller.allowed, ..query };
+    let captions = super::tiles::complete_query(state, call, &mut query, format).await?;
+    let date_zone = collections::date_zone(call, &query);
+    let pieces = core
+        .series()
+        .query(query, format, date_zone, captions, caller.hang_up)
+        .map_err(ApiError::unavailable)?;
+    match stream_after_first_piece(pieces, format.media_type(), permit).await {
+        Err(ApiError::NotFound(_)) => Err(no_collection(core, call, may_list).await),
+        answer => answer,
+    }
+}
+
+/// Streams the readings of a collection as they arrive.
+pub(super) async fn tail(state: &HttpState, call: &Call, caller: Caller) -> Result<HttpResponse, ApiError> {
+    let query = query_of_existing(state.core(), call, caller.may_list(state.core())).await?;
+    let permit = state.request_limits.acquire_follower(&caller)?;
+    let pieces = state.core().series().follow(Query { allowed: caller.allowed, ..query });
+    Ok(stream(pieces, Format::JsonLines.media_type(), permit))
+}
+
+pub(super) async fn delete(state: &HttpState, call: &Call) -> Result<Response, ApiError> {
+    let may_list = true;
+    let query = query_of_existing(state.core(), call, may_list).await?;
+    Ok(ok(&Deleted { deleted: delete_selected(state, query, Margins::default()).await? }))
+}
+
+/// Counts the readings that the limits in the body would remove.
+pub(super) async fn removals(
+    state: &HttpState,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Response, ApiError> {
+    let (body, _permit) = read_body(state, caller, request).await?;
+    let limits = serde_json::from_slice(&body).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    let warnings = state.core().series().preview(limits).await;
+    Ok(ok(&Removals {
+        warnings: warnings.ok_or_else(|| ApiError::unavailable("the collections are not open"))?,
+    }))
+}
+
+/// Deletes the readings of the series that a query selects, within its span. Returns how many.
+pub(super) async fn delete_selected(
+    state: &HttpState,
+    query: Query,
+    margins: Margins,
+) -> Result<u64, ApiError> {
+    // Readings that still wait in the row log would come back after a power cut, so they are stored first.
+    flush_received(&state.rounds, &query.collection).await.map_err(|why| {
+        ApiError::Unavailable(format!("nothing is deleted, readings are not stored: {why}"))
+    })?;
+    let deleted = state.core().series().delete(query, margins).await;
+    state.tiles.clear().await;
+    Ok(deleted?)
+}
+
+/// Reads the query of a request, and checks that its collection exists.
+async fn query_of_existing(core: &Core, call: &Call, may_list: bool) -> Result<Query, ApiError> {
+    let (query, _) = collections::query(core.now(), call).map_err(ApiError::BadRequest)?;
+    let exists = all(core).await.iter().any(|collection| collection.name == call.name());
+    if exists { Ok(query) } else { Err(no_collection(core, call, may_list).await) }
+}
+
+/// The error for a collection that does not exist. With `may_list` it names the collections that do.
+async fn no_collection(core: &Core, call: &Call, may_list: bool) -> ApiError {
+    let names: Vec<String> = all(core).await.into_iter().map(|known| known.name).collect();
+    let name = call.name();
+    let known = match names.as_slice() {
+        _ if !may_list => "a viewer can list them".to_owned(),
+        [] => "there are none".to_owned(),
+        [one] => format!("there is only {one}"),
+        several => format!("there are {}", several.join(", ")),
+    };
+    let hint = match call.route.operation {
+        Operation::TailCollection => {
+            format!("; the messages of a topic of one level are followed as {name}/#")
+        }
+        _ => String::new(),
+    };
+    ApiError::NotFound(format!("no collection {name}; {known}{hint}"))
+}

@@ -1,0 +1,128 @@
+//! Why an HTTP request is refused or fails, and the one place that turns the reason into a status and a body.
+
+use std::fmt::Display;
+
+use crate::stores::errors::{PieceError, RequestError};
+use gatewayd_gateway::{PublishRefused, WorkRefused};
+use gatewayd_http::Response;
+use gatewayd_series::QueryError;
+
+/// The error of every HTTP handler. Each text is the member `error` of the answer's body.
+#[derive(Debug)]
+pub(super) enum ApiError {
+    BadRequest(String),
+    /// The request has no valid login. The answer does not say what is wrong with it.
+    Unauthorized,
+    Forbidden(String),
+    NotFound(String),
+    RequestTimeout(String),
+    Conflict(String),
+    ContentTooLarge(String),
+    /// The same request may succeed later.
+    Unavailable(String),
+    /// The table of routes has refused the method, the path or a parameter, with this answer.
+    Routing(Response),
+}
+
+impl ApiError {
+    pub fn bad_request(why: impl Display) -> Self {
+        Self::BadRequest(why.to_string())
+    }
+
+    pub fn forbidden(why: impl Display) -> Self {
+        Self::Forbidden(why.to_string())
+    }
+
+    pub fn not_found(why: impl Display) -> Self {
+        Self::NotFound(why.to_string())
+    }
+
+    pub fn unavailable(why: impl Display) -> Self {
+        Self::Unavailable(why.to_string())
+    }
+
+    pub const fn status(&self) -> u16 {
+        match self {
+            Self::BadRequest(_) => 400,
+            Self::Unauthorized => 401,
+            Self::Forbidden(_) => 403,
+            Self::NotFound(_) => 404,
+            Self::RequestTimeout(_) => 408,
+            Self::Conflict(_) => 409,
+            Self::ContentTooLarge(_) => 413,
+            Self::Unavailable(_) => 503,
+            Self::Routing(response) => response.status,
+        }
+    }
+
+    pub fn into_response(self) -> Response {
+        match self {
+            Self::Routing(response) => response,
+            other => Response::error(other.status(), &other.into_text()),
+        }
+    }
+
+    /// The reason, for an answer that has no status of its own.
+    pub fn into_text(self) -> String {
+        match self {
+            Self::Routing(response) => response.body.into_owned(),
+            Self::Unauthorized => "a user name and password are needed".to_owned(),
+            Self::BadRequest(why)
+            | Self::Forbidden(why)
+            | Self::NotFound(why)
+            | Self::RequestTimeout(why)
+            | Self::Conflict(why)
+            | Self::ContentTooLarge(why)
+            | Self::Unavailable(why) => why,
+        }
+    }
+}
+
+impl From<PublishRefused> for ApiError {
+    fn from(refused: PublishRefused) -> Self {
+        let why = refused.to_string();
+        match refused {
+            PublishRefused::Topic(_) => Self::BadRequest(why),
+            PublishRefused::NotAllowed | PublishRefused::Reserved => Self::Forbidden(why),
+            PublishRefused::TooLarge => Self::ContentTooLarge(why),
+            PublishRefused::QueueFull | PublishRefused::Congested => Self::Unavailable(why),
+        }
+    }
+}
+
+impl From<WorkRefused> for ApiError {
+    fn from(refused: WorkRefused) -> Self {
+        match refused {
+            WorkRefused::Invalid(why) => Self::bad_request(why),
+            WorkRefused::NotAllowed(why) => Self::forbidden(why),
+            WorkRefused::Missing(why) => Self::not_found(why),
+            WorkRefused::Conflict(why) => Self::Conflict(why),
+        }
+    }
+}
+
+impl From<QueryError> for ApiError {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::NoCollection(_) => Self::not_found(error),
+            _ => Self::unavailable(error),
+        }
+    }
+}
+
+impl From<PieceError> for ApiError {
+    fn from(error: PieceError) -> Self {
+        match error {
+            PieceError::Query(error) => error.into(),
+            PieceError::Statement(why) => Self::BadRequest(why),
+            PieceError::Forbidden(why) => Self::Forbidden(why),
+            PieceError::Backup(error) => Self::unavailable(error),
+        }
+    }
+}
+
+impl From<RequestError> for ApiError {
+    fn from(error: RequestError) -> Self {
+        Self::unavailable(error)
+    }
+}

@@ -1,0 +1,60 @@
+//! Answers the route that takes finished readings, which `gatewayd import readings` sends.
+
+use hyper::Request;
+use hyper::body::Incoming;
+
+use super::caller::Caller;
+use super::error::ApiError;
+use super::influx::retry;
+use super::messages::read_body;
+use super::response::ok;
+use super::state::HttpState;
+use crate::spawn::spawn_blocking;
+use crate::stores::collections::flush_received;
+use gatewayd_documents::ImportedReadings;
+use gatewayd_gateway::PublishRefused;
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+use gatewayd_ingest::import;
+use gatewayd_series::check_collection_name;
+
+/// The answer waits for the flash as a PUBACK does. A body without readings does not make the collection.
+pub(super) async fn readings(
+    state: &HttpState,
+    call: &Call,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Response, ApiError> {
+    let core = state.core();
+    let (body, _permit) = read_body(state, caller, request).await?;
+    let name = call.name();
+    check_collection_name(name)
+        .map_err(|why| ApiError::BadRequest(format!("the collection's name {why}")))?;
+    let message = body.clone();
+    let checked = spawn_blocking(move || import::check(&message)).await.map_err(ApiError::unavailable)?;
+    let readings = checked.map_err(ApiError::BadRequest)?;
+    let now_ms = core.now().wall.0.cast_signed();
+    if readings > 0 {
+        core.series().admit(name, now_ms).await?;
+        let user = caller.user.as_deref();
+        let taken = retry(|| {
+            let taken = core.with_gateway(|gateway, now| gateway.import_readings(now, name, user, &body));
+            (taken != Err(PublishRefused::Congested)).then_some(taken)
+        });
+        let ticket = taken.await.unwrap_or(Err(PublishRefused::Congested))?;
+        if !core.wait_kept(ticket).await {
+            return Err(ApiError::unavailable("not on flash yet: send it again"));
+        }
+    }
+    if call.parameter("flush") == Some("true") {
+        flush_received(&state.rounds, name).await?;
+    }
+    let prospect = core.series().prospect(name, now_ms).await?;
+    let body_bytes_max = core.gateway().lines_bytes_max();
+    Ok(ok(&ImportedReadings {
+        readings,
+        earliest: prospect.earliest_ms,
+        evicted: prospect.evicted,
+        body_bytes_max,
+    }))
+}

@@ -1,0 +1,48 @@
+//! Serves the long lists a page at a time, a queue's history, and the acknowledgement of losses.
+
+use super::error::ApiError;
+use super::messages::no_queue;
+use super::response::ok;
+use super::workers::once_kept;
+use crate::core::Core;
+use gatewayd_base::time::Now;
+use gatewayd_documents::Acknowledged;
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+
+pub(super) fn queues(core: &Core, call: &Call) -> Response {
+    let now = refresh_rates(core);
+    let kind = call.parameter("kind");
+    let order = call.parameter("order");
+    Response::page(&core.gateway().view().queues(now, kind, order, &call.selection(None)))
+}
+
+pub(super) fn clients(core: &Core, call: &Call) -> Response {
+    let now = refresh_rates(core);
+    Response::page(&core.gateway().view().clients(now, call.parameter("order"), &call.selection(None)))
+}
+
+pub(super) fn history(core: &Core, call: &Call) -> Result<Response, ApiError> {
+    let now = refresh_rates(core);
+    let minutes = core.gateway().view().queue_history(now, call.name(), call.parameter("kind"));
+    Ok(ok(&minutes.ok_or_else(no_queue)?))
+}
+
+pub(super) async fn acknowledge_losses(core: &Core, call: &Call) -> Result<Response, ApiError> {
+    let queue = call.parameter("queue");
+    if let Some(name) = queue
+        && core.gateway().broker().loss_receipts().all(|receipt| *receipt.queue != *name)
+    {
+        return Err(ApiError::NotFound(format!("{name} has no loss receipt; see gatewayd losses ls")));
+    }
+    let (acknowledged, ticket) = core.with_gateway(|gateway, now| gateway.acknowledge_losses(now, queue));
+    crate::health::review(core);
+    once_kept(core, ticket, Acknowledged { acknowledged }).await
+}
+
+/// Brings the gateway's rates up to date, and returns the time for which they hold.
+pub(super) fn refresh_rates(core: &Core) -> Now {
+    let now = core.now();
+    core.gateway_mut().refresh_rates(now);
+    now
+}

@@ -1,0 +1,176 @@
+//! Answers the routes about messages: publish, peek, purge, trace, and following a topic.
+
+use hyper::body::{Bytes, Incoming};
+use hyper::{Request, header};
+
+use super::caller::Caller;
+use super::error::ApiError;
+use super::inventory::complete;
+use super::request_body::{BodyError, BodyPermit, discard};
+use super::response::{HttpResponse, ok, stream};
+use super::state::HttpState;
+use crate::core::Core;
+use gatewayd_auth::{Identity, Role};
+use gatewayd_base::limits;
+use gatewayd_base::message::Assurance;
+use gatewayd_documents::{NearMiss, Published, Purged};
+use gatewayd_gateway::{self as gateway, DirectPublish, Listing, PendingPeek, PublishRefused};
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+use gatewayd_series::Format;
+
+const PEEK_LIMIT_DEFAULT: u64 = 10;
+
+/// Reads a request's body of at most the size of a message. The permit counts it among the bodies in memory.
+pub(super) async fn read_body<'s>(
+    state: &'s HttpState,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<(Bytes, Option<BodyPermit<'s>>), ApiError> {
+    let bytes_max = state.core().gateway().message_bytes_max();
+    let announced = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok());
+    if announced.and_then(|length| length.parse().ok()).is_some_and(|length: usize| length > bytes_max) {
+        return Err(PublishRefused::TooLarge.into());
+    }
+    let received = state.bodies.receive(&caller.holder, request.into_body(), bytes_max).await;
+    received.map_err(|error| match error {
+        BodyError::TooLarge => PublishRefused::TooLarge.into(),
+        BodyError::BrokeOff => ApiError::bad_request("the body broke off"),
+        BodyError::Late => ApiError::RequestTimeout("the body did not come in time".to_owned()),
+    })
+}
+
+/// Publishes the request's body as a message. The answer waits for the flash as a PUBACK does.
+pub(super) async fn publish(
+    state: &HttpState,
+    call: &Call,
+    caller: &Caller,
+    request: Request<Incoming>,
+) -> Result<Response, ApiError> {
+    let retain = call.parameter("retain") == Some("true");
+    let delay_ms = call.duration_ms("delay").filter(|ms| *ms > 0);
+    let topic = call.parameter("topic").unwrap_or_default();
+    if delay_ms.is_some() && (retain || topic.len() > limits::SHARED_ADDRESS_BYTES_MAX) {
+        return Err(ApiError::bad_request("delay: not with retain, nor with a topic of more than 255 bytes"));
+    }
+    let allowed = state.core().gateway().may_publish(state.core().now(), caller.user.as_deref(), topic);
+    if let Err(refused) = allowed {
+        discard(request.into_body()).await;
+        return Err(refused.into());
+    }
+    let (body, _permit) = read_body(state, caller, request).await?;
+    let assurance = match call.integer("qos") {
+        Some(0) => Assurance::AtMostOnce,
+        Some(2) => Assurance::ExactlyOnce,
+        _ => Assurance::AtLeastOnce,
+    };
+    let publish = DirectPublish {
+        user_name: caller.user.as_deref(),
+        topic,
+        body: &body,
+        assurance,
+        retain,
+        delay_ms,
+        time_to_live_ms: call.duration_ms("ttl"),
+    };
+    let ticket = state.core().with_gateway(|gateway, now| gateway.publish(now, publish))?;
+    let is_kept = state.core().wait_kept(ticket).await;
+    if !is_kept {
+        return Err(ApiError::unavailable("not on flash yet: publish it again"));
+    }
+    Ok(ok(&Published { kept: true }))
+}
+
+/// Shows the first messages of a queue. An admin sees all payloads, as a backup would show them anyway.
+/// Others see the payloads that the ACL lets them read.
+pub(super) async fn peek(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let core = state.core();
+    let _permit = state.request_limits.acquire_query(caller)?;
+    let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
+    let reader = (caller.role < Some(Role::Admin)).then_some(identity);
+    let limit = usize::try_from(call.integer("limit").unwrap_or(PEEK_LIMIT_DEFAULT)).unwrap_or(usize::MAX);
+    let started = core.gateway_mut().start_peek(call.name(), call.parameter("kind"), limit);
+    let open = OpenPeek { core, peek: started.ok_or_else(no_queue)? };
+    core.wait_kept(open.peek.ticket).await;
+    let messages = core.gateway_mut().end_peek(&open.peek, reader);
+    Ok(ok(&messages.ok_or_else(|| ApiError::unavailable("the backlog cannot be read now; try again"))?))
+}
+
+/// Ends a peek whose caller hangs up while it waits.
+struct OpenPeek<'a> {
+    core: &'a Core,
+    peek: PendingPeek,
+}
+
+impl Drop for OpenPeek<'_> {
+    fn drop(&mut self) {
+        self.core.gateway_mut().end_peek(&self.peek, None);
+    }
+}
+
+/// The role allows a purge, unless the ACL denies the queue to a caller who is no admin.
+pub(super) async fn purge(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
+    let is_named = call.parameter("kind") != Some("session")
+        && core.gateway().broker().named_queue(call.name()).is_some();
+    let is_denied =
+        is_named && core.gateway().acl().is_some_and(|acl| acl.denies_queue(identity, call.name()));
+    if is_denied && caller.role < Some(Role::Admin) {
+        return Err(ApiError::forbidden("the ACL denies this queue; an admin can purge it"));
+    }
+    let purged = core.with_gateway(|gateway, now| gateway.purge(now, call.name(), call.parameter("kind")));
+    let (purged, ticket) = purged.ok_or_else(no_queue)?;
+    let is_kept = core.wait_kept(ticket).await;
+    if !is_kept {
+        return Err(ApiError::unavailable("the flash does not take it now; it is purged once it does"));
+    }
+    Ok(ok(&Purged { purged }))
+}
+
+pub(super) fn no_queue() -> ApiError {
+    ApiError::not_found("no queue or session of this name")
+}
+
+pub(super) async fn trace(core: &Core, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let topic = call.parameter("topic").unwrap_or_default();
+    let allowed = if caller.role < Some(Role::Admin) { caller.allowed.as_ref() } else { None };
+    let may_read = |topic: &str| allowed.is_none_or(|allowed| allowed.takes(topic));
+    let identity = Identity { username: caller.user.as_deref(), client_identifier: "" };
+    let may_trace = if topic.contains(['+', '#']) {
+        allowed.is_none() || core.gateway().acl().is_none_or(|acl| acl.may_subscribe(identity, topic))
+    } else {
+        may_read(topic)
+    };
+    if !may_trace {
+        return Err(ApiError::forbidden(
+            "a trace shows payloads, and the ACL does not allow reading this topic",
+        ));
+    }
+    let reader = (caller.role < Some(Role::Admin)).then_some(identity);
+    let mut trace = core.gateway_mut().trace_for(core.now(), topic, reader).map_err(ApiError::BadRequest)?;
+    let takers = trace.takers.iter().filter(|taker| taker.kind == "collection");
+    for name in takers.map(|taker| taker.name.clone()).collect::<Vec<_>>() {
+        if let Some(collection) = core.series().overview(name).await {
+            gateway::add_series(&mut trace, collection);
+        }
+    }
+    // A filter may reach further than the caller's rights.
+    trace.series.retain(|series| may_read(&series.topic));
+    trace.malformed.retain(|malformed| may_read(&malformed.topic));
+    trace.near_misses = complete(core, Listing::near_misses(topic, caller.inspector())).await;
+    if let Some(NearMiss { topic, difference, .. }) = trace.near_misses.first() {
+        trace
+            .advice
+            .insert(0, format!("a client publishes to \"{topic}\", which is another topic: {difference}"));
+    }
+    Ok(ok(&trace))
+}
+
+/// Streams the messages of a topic filter as they are published.
+pub(super) fn tail(state: &HttpState, call: &Call, caller: Caller) -> Result<HttpResponse, ApiError> {
+    let permit = state.request_limits.acquire_follower(&caller)?;
+    let filter = call.parameter("topic").unwrap_or_default();
+    let pieces =
+        state.followers.follow(state.core(), filter, caller.allowed).map_err(ApiError::BadRequest)?;
+    Ok(stream(pieces, Format::JsonLines.media_type(), permit))
+}

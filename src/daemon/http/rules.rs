@@ -1,0 +1,288 @@
+//! Answers the routes of rules and alarms.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use super::caller::Caller;
+use super::error::ApiError;
+use super::response::{HttpResponse, ok, whole};
+use super::state::HttpState;
+use super::workers::once_kept;
+use crate::core::Core;
+use crate::spawn::spawn_blocking;
+use crate::stores::rules::on_query_thread;
+use gatewayd_base::sort::CompactSort;
+use gatewayd_base::text::{is_invisible, shortened};
+use gatewayd_base::time::Now;
+use gatewayd_base::topic::TopicFilter;
+use gatewayd_broker::Broker;
+use gatewayd_documents::{
+    Alarm, AlarmsAcknowledged, Document, Forgotten, Page, RuleMessage, RuleRun, Selection, Unmuted,
+};
+use gatewayd_http::Response;
+use gatewayd_http::collections::tag_pairs;
+use gatewayd_http::routes::Call;
+use gatewayd_http::rules::RuleOperation;
+use gatewayd_rules::{ActionRefused, AlarmFilter, Output, ReplayRefused, Rules, SeriesFilter};
+
+const ALARMS_DEFAULT: usize = 1000;
+const SPAN_DEFAULT_MS: i64 = 86_400_000;
+const LISTED_DEFAULT: u64 = 50;
+/// A test shows so much of each payload.
+const PAYLOAD_CHARS_MAX: usize = 1024;
+/// The longest name of a person, and the most bytes of a filter or of its tags. Rules keep both on flash.
+const NAME_CHARS_MAX: usize = 64;
+const FILTER_BYTES_MAX: usize = 2048;
+/// A replay hands its messages over in batches of this many, or of this many bytes.
+const BATCH_MESSAGES_MAX: usize = 1024;
+const BATCH_BYTES_MAX: usize = 256 << 10;
+/// The pause of a replay while the broker holds publishers back.
+const HELD_BACK_PAUSE: Duration = Duration::from_millis(20);
+
+pub(super) async fn answer(
+    state: &HttpState,
+    operation: RuleOperation,
+    call: &Call,
+    caller: &Caller,
+) -> Result<HttpResponse, ApiError> {
+    let core = state.core();
+    let response = match operation {
+        RuleOperation::List => ok(&core.gateway().rules().status(core.now())),
+        RuleOperation::Alarms => {
+            let gateway = core.gateway();
+            return Ok(alarms(call, caller, |filter, selection| gateway.rules().alarms(filter, selection)));
+        }
+        RuleOperation::History => {
+            let span_ms = call.span_ms(core.now().wall).map_err(ApiError::BadRequest)?;
+            let gateway = core.gateway();
+            return Ok(alarms(call, caller, |filter, selection| {
+                Rules::history(gateway.broker(), filter, &selection.clone().within(span_ms.clone()))
+            }));
+        }
+        RuleOperation::Mutes => ok(&core.gateway().rules().mutes(caller.allowed.as_ref())),
+        RuleOperation::Forget => {
+            let series = series_of(call)?;
+            act(core, |rules, now, broker| {
+                let meant = (&series, caller.allowed.as_ref());
+                Ok(Forgotten { forgotten: rules.forget_series(now, broker, call.name(), meant)? })
+            })
+            .await?
+        }
+        RuleOperation::Acknowledge => {
+            let series = series_of(call)?;
+            let by = person(call, caller)?;
+            act(core, |rules, now, broker| {
+                let meant = (&series, caller.allowed.as_ref());
+                Ok(AlarmsAcknowledged {
+                    acknowledged: rules.acknowledge(now, broker, call.name(), meant, &by)?,
+                })
+            })
+            .await?
+        }
+        RuleOperation::Mute => {
+            let series = series_to_mute(core, call, caller)?;
+            let by = person(call, caller)?;
+            let length = Duration::from_millis(call.duration_ms("for").unwrap_or_default());
+            act(core, |rules, now, broker| rules.mute(now, broker, call.name(), (&series, length), &by))
+                .await?
+        }
+        RuleOperation::Unmute => {
+            let series = series_to_mute(core, call, caller)?;
+            act(core, |rules, now, broker| {
+                Ok(Unmuted { ended: rules.unmute(now, broker, call.name(), &series)? })
+            })
+            .await?
+        }
+        RuleOperation::Test => test(state, call, caller).await?,
+        RuleOperation::Replay => replay(state, call, caller).await?,
+    };
+    Ok(whole(response))
+}
+
+/// A page of a list of alarms. The header `X-Hidden-Count` says how many the access rules hide from the caller.
+fn alarms(
+    call: &Call,
+    caller: &Caller,
+    list: impl Fn(AlarmFilter<'_>, &Selection) -> Page<Alarm>,
+) -> HttpResponse {
+    let all = AlarmFilter { rule: call.parameter("rule"), state: call.parameter("state"), allowed: None };
+    let visible = AlarmFilter { allowed: caller.allowed.as_ref(), ..all };
+    let mut response = whole(Response::page(&list(visible, &call.selection(Some(ALARMS_DEFAULT)))));
+    if visible.allowed.is_some() {
+        // The search is left out, since it would tell what the hidden ones are called.
+        let count = |filter| list(filter, &Selection::new("", 0, Some(0))).total;
+        response.headers_mut().insert("x-hidden-count", (count(all) - count(visible)).into());
+    }
+    response
+}
+
+/// Does something to the series of a rule, and answers when that is on flash.
+async fn act<D: Document>(
+    core: &Core,
+    action: impl FnOnce(&mut Rules, Now, &mut Broker) -> Result<D, ActionRefused>,
+) -> Result<Response, ApiError> {
+    let done = core.with_services(|services, context| {
+        action(&mut services.rules.rules, context.now, context.broker)
+            .map(|answer| (answer, context.commit()))
+    });
+    let (answer, ticket) = done.map_err(|refused| match refused {
+        ActionRefused::NoRule => no_running_rule(core),
+        ActionRefused::NoAlarmRule | ActionRefused::TooManyMutes => ApiError::Conflict(refused.to_string()),
+    })?;
+    once_kept(core, ticket, answer).await
+}
+
+/// The series that the parameters `topic`, `tags` and `exact` select.
+fn series_of(call: &Call) -> Result<SeriesFilter, ApiError> {
+    let topics = call.parameter("topic").unwrap_or("#");
+    TopicFilter::parse(topics).map_err(|error| ApiError::BadRequest(format!("topic: {error}")))?;
+    let text = call.parameter("tags");
+    let tags = text.map(tag_pairs).transpose().map_err(|why| ApiError::BadRequest(format!("tags: {why}")))?;
+    if topics.len().max(text.map_or(0, str::len)) > FILTER_BYTES_MAX {
+        return Err(ApiError::BadRequest("topic or tags are longer than those of any series".to_owned()));
+    }
+    let mut tags = tags.unwrap_or_default();
+    tags.compact_sort();
+    Ok(SeriesFilter { topics: topics.to_owned(), tags, is_exact: call.parameter("exact") == Some("true") })
+}
+
+/// As [`series_of`], but refused if that is more than the caller may read.
+fn series_to_mute(core: &Core, call: &Call, caller: &Caller) -> Result<SeriesFilter, ApiError> {
+    let series = series_of(call)?;
+    if !core.gateway().rules().may_mute(call.name(), &series, caller.allowed.as_ref()) {
+        return Err(ApiError::forbidden(
+            "topic: the access rules do not let you read all of it; name a narrower one",
+        ));
+    }
+    Ok(series)
+}
+
+/// Who acts. A user who gives another name, as a chat bot does, is named beside it.
+fn person(call: &Call, caller: &Caller) -> Result<String, ApiError> {
+    let by = call.parameter("by").map(str::trim);
+    let is_name = |name: &str| {
+        (1..=NAME_CHARS_MAX).contains(&name.chars().count())
+            && !name.contains(|character: char| character.is_control() || is_invisible(character))
+    };
+    if by.is_some_and(|name| !is_name(name)) {
+        return Err(ApiError::BadRequest(format!(
+            "by: wants a name of 1 to {NAME_CHARS_MAX} visible characters"
+        )));
+    }
+    Ok(match (by, caller.user.as_deref()) {
+        (Some(name), Some(user)) if name != user => format!("{name} (via {user})"),
+        (Some(name), _) | (None, Some(name)) => name.to_owned(),
+        (None, None) => "an operator".to_owned(),
+    })
+}
+
+/// Tests the rule as the files have it now, so that a change can be tried before it is loaded.
+async fn test(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let core = state.core();
+    let span = span_of(core, call, ["since", "until"])?;
+    let _permit = state.request_limits.acquire_query(caller)?;
+    let (source, _) = state.reloader()?.loaded();
+    let loaded = spawn_blocking(move || source.read()).await.map_err(ApiError::unavailable)?;
+    let config = loaded.map_err(|errors| ApiError::Conflict(errors.join("; ")))?.config;
+    let trial = core.gateway().rule_trial(&config, call.name(), span);
+    let mut trial = trial.ok_or_else(|| no_rule(config.rules.keys().cloned().collect()))?;
+    trial.allowed.clone_from(&caller.allowed);
+    let limit = call.integer("limit").unwrap_or(LISTED_DEFAULT);
+    let run = on_query_thread(core, move |source| {
+        let mut first = Vec::new();
+        let run = trial.run(source, &mut |output| {
+            first.extend(((first.len() as u64) < limit).then(|| listed(&output)));
+            true
+        })?;
+        Ok(RuleRun { first, ..run })
+    });
+    Ok(ok(&run.await?))
+}
+
+fn listed(output: &Output) -> RuleMessage {
+    let payload = String::from_utf8_lossy(&output.payload);
+    let payload = shortened(&payload, PAYLOAD_CHARS_MAX).to_owned();
+    RuleMessage { time_ms: output.time_ms, topic: output.topic.to_string(), payload }
+}
+
+/// Answers when all messages are on flash. The query goes no faster than they get there.
+async fn replay(state: &HttpState, call: &Call, caller: &Caller) -> Result<Response, ApiError> {
+    let core = state.core();
+    let span = span_of(core, call, ["from", "to"])?;
+    let _permit = state.request_limits.acquire_query(caller)?;
+    let trial = core.with_services(|services, context| {
+        services.rules.rules.replay(context.now, context.broker, call.name(), span)
+    });
+    let mut trial = trial.map_err(|refused| match refused {
+        ReplayRefused::NoRule => no_running_rule(core),
+        ReplayRefused::Alarm | ReplayRefused::NoClock => ApiError::Conflict(refused.to_string()),
+    })?;
+    trial.allowed.clone_from(&caller.allowed);
+    let (sender, batches) = mpsc::channel(1);
+    let run = on_query_thread(core, move |source| {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        let run = trial.run(source, &mut |output| {
+            bytes += output.payload.len();
+            batch.push(output);
+            if batch.len() < BATCH_MESSAGES_MAX && bytes < BATCH_BYTES_MAX {
+                return true;
+            }
+            bytes = 0;
+            sender.blocking_send(std::mem::take(&mut batch)).is_ok()
+        })?;
+        // If nobody takes the last batch, the publishing has failed and says why.
+        drop(sender.blocking_send(batch));
+        Ok(run)
+    });
+    let (run, published) = tokio::join!(run, publish(core, call.name(), batches));
+    published?;
+    Ok(ok(&run?))
+}
+
+async fn publish(core: &Core, rule: &str, mut batches: mpsc::Receiver<Vec<Output>>) -> Result<(), ApiError> {
+    while let Some(batch) = batches.recv().await {
+        let mut outputs = batch.into_iter();
+        while outputs.len() > 0 {
+            let before = outputs.len();
+            let ticket = core.with_services(|services, context| {
+                let is_running =
+                    services.rules.rules.publish_replayed(context.now, context.broker, rule, &mut outputs);
+                is_running.then(|| context.commit())
+            });
+            let is_kept = core.wait_kept(ticket.ok_or_else(|| no_running_rule(core))?).await;
+            if !is_kept {
+                return Err(ApiError::unavailable("the replay has ended early: the flash does not take it"));
+            }
+            if outputs.len() == before {
+                tokio::time::sleep(HELD_BACK_PAUSE).await;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The span between two parameters: by default the last day. It ends no later than now.
+pub(super) fn span_of(core: &Core, call: &Call, [from, to]: [&str; 2]) -> Result<Range<i64>, ApiError> {
+    let now = core.now().wall;
+    let now_ms = now.0.cast_signed();
+    let moment_ms = |name| call.moment_ms(name, now).map_err(ApiError::BadRequest);
+    let from_ms = moment_ms(from)?.unwrap_or(now_ms - SPAN_DEFAULT_MS);
+    let to_ms = moment_ms(to)?.unwrap_or(i64::MAX);
+    let span = from_ms..to_ms.min(now_ms + 1);
+    if span.is_empty() {
+        return Err(ApiError::BadRequest(format!("{from} must be before {to}, and in the past")));
+    }
+    Ok(span)
+}
+
+fn no_running_rule(core: &Core) -> ApiError {
+    no_rule(core.gateway().rules().status(core.now()).into_iter().map(|rule| rule.name).collect())
+}
+
+fn no_rule(names: Vec<String>) -> ApiError {
+    let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    ApiError::NotFound(format!("no rule of this name; configured: {known}"))
+}

@@ -1,0 +1,136 @@
+//! What all viewers of tiles share: the index of series, and the recent values of those that are looked at.
+//!
+//! The core thread owns both, and has them brought up to date on a query's thread, by one request at a time. Nothing
+//! is computed while nobody looks, and the memory is given back.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+
+use super::error::ApiError;
+use crate::core::Core;
+use crate::spawn::spawn_local;
+use crate::stores::rules::on_query_thread;
+use gatewayd_base::sort::{CollectTree, CompactSort};
+use gatewayd_base::time::Mono;
+use gatewayd_http::tiles::{self, Index, IndexTerms, Pace, Recent, Wanted};
+use gatewayd_series::Origin;
+use gatewayd_series::captions::Captions;
+
+/// The index serves this long for each series in it, so that making it takes the same small share of a core at any size.
+const INDEX_AGE_PER_SERIES: Duration = Duration::from_millis(5);
+const INDEX_AGE_MAX: Duration = Duration::from_secs(30);
+/// The series whose recent values are kept. With more, those that were asked for longest ago go.
+const RECENT_MAX: usize = 1000;
+/// All is dropped after between one and two of these times without a request.
+const IDLE: Duration = Duration::from_mins(5);
+
+struct Listed {
+    index: Arc<Index>,
+    captions: Arc<Captions>,
+    until: Mono,
+}
+
+#[derive(Default)]
+pub(super) struct TileCache {
+    listed: Mutex<Option<Listed>>,
+    /// By the ids of the tiles, each with the time of its last use.
+    recent: Mutex<BTreeMap<String, (Rc<Recent>, Mono)>>,
+    /// The pace of each of those. The index takes them without waiting for a line that is being read.
+    paces: RefCell<BTreeMap<String, Pace>>,
+    /// Whether a request has come since the last look; `None` while the cache is empty.
+    was_used: Cell<Option<bool>>,
+}
+
+impl TileCache {
+    /// The index under the present captions.
+    pub async fn index(self: &Rc<Self>, core: &Core) -> Result<Arc<Index>, ApiError> {
+        if self.was_used.replace(Some(true)).is_none() {
+            spawn_local(Rc::clone(self).clear_when_idle());
+        }
+        let mut listed = self.listed.lock().await;
+        let now = core.now();
+        let captions = Arc::clone(core.gateway().captions().in_force());
+        if let Some(listed) =
+            listed.as_ref().filter(|one| now.mono < one.until && Arc::ptr_eq(&one.captions, &captions))
+        {
+            return Ok(Arc::clone(&listed.index));
+        }
+        let terms = IndexTerms {
+            captions: Arc::clone(&captions),
+            summaries: core.gateway().captions().summaries().clone(),
+            paces: self.paces.borrow().clone(),
+            alarmed: alarmed_series(core),
+            now_ms: now.wall.0.cast_signed(),
+        };
+        let index = Arc::new(on_query_thread(core, move |source| Index::read(source, &terms)).await?);
+        let age_max = INDEX_AGE_PER_SERIES.saturating_mul(index.entries.len().try_into().unwrap_or(u32::MAX));
+        *listed = Some(Listed {
+            index: Arc::clone(&index),
+            captions,
+            until: now.mono + age_max.min(INDEX_AGE_MAX),
+        });
+        Ok(index)
+    }
+
+    /// What is known of each wanted series, brought up to date.
+    pub async fn recent(&self, core: &Core, wanted: &[Wanted]) -> Result<Vec<Rc<Recent>>, ApiError> {
+        let mut all = self.recent.lock().await;
+        let now = core.now();
+        let is_due =
+            |one: &&Wanted| !all.get(&one.entry.id).is_some_and(|(recent, _)| recent.is_current(one, now));
+        let due: Vec<Wanted> = wanted.iter().filter(is_due).cloned().collect();
+        if !due.is_empty() {
+            let copy = |one: &Wanted| Some((one.entry.id.clone(), Recent::clone(&all.get(&one.entry.id)?.0)));
+            let mut known: BTreeMap<String, Recent> = due.iter().filter_map(copy).collect_tree();
+            let read = on_query_thread(core, move |source| {
+                tiles::refresh(source, &due, &mut known, now).map(|()| known)
+            });
+            let known = read.await?;
+            let paces = known.iter().filter_map(|(id, recent)| Some((id.clone(), recent.pace()?)));
+            self.paces.borrow_mut().extend(paces);
+            all.extend(known.into_iter().map(|(id, recent)| (id, (Rc::new(recent), now.mono))));
+        }
+        let found = wanted.iter().map(|one| {
+            let (recent, used_at) = all.get_mut(&one.entry.id).expect("it was known, or has just been read");
+            *used_at = now.mono;
+            Rc::clone(recent)
+        });
+        let found = found.collect();
+        if all.len() > RECENT_MAX {
+            let mut times: Vec<Mono> = all.values().map(|(_, used_at)| *used_at).collect();
+            times.compact_sort();
+            let dropped_until = times[times.len() - RECENT_MAX - 1];
+            all.retain(|_, (_, used_at)| *used_at > dropped_until);
+            self.paces.borrow_mut().retain(|id, _| all.contains_key(id));
+        }
+        Ok(found)
+    }
+
+    async fn clear_when_idle(self: Rc<Self>) {
+        while self.was_used.replace(Some(false)) == Some(true) {
+            tokio::time::sleep(IDLE).await;
+        }
+        self.was_used.set(None);
+        self.clear().await;
+    }
+
+    /// Forgets all, as it must when readings were deleted.
+    pub async fn clear(&self) {
+        *self.listed.lock().await = None;
+        self.recent.lock().await.clear();
+        self.paces.borrow_mut().clear();
+    }
+}
+
+fn alarmed_series(core: &Core) -> BTreeMap<String, BTreeSet<Origin>> {
+    let mut alarmed: BTreeMap<String, BTreeSet<Origin>> = BTreeMap::new();
+    for alarm in core.gateway().rules().alarms_by_series() {
+        alarmed.entry(alarm.collection.to_owned()).or_default().insert(alarm.origin.clone());
+    }
+    alarmed
+}

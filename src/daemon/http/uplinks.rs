@@ -1,0 +1,146 @@
+//! Answers the routes of uplinks.
+
+use jiff::tz::TimeZone;
+
+use super::error::ApiError;
+use super::response::ok;
+use super::state::HttpState;
+use crate::uplink::replay;
+use gatewayd_base::text::excerpt;
+use gatewayd_base::time::moment;
+use gatewayd_base::topic::TopicFilter;
+use gatewayd_config::uplink::Body;
+use gatewayd_documents::UplinkStatus;
+use gatewayd_gateway::Ticket;
+use gatewayd_http::Response;
+use gatewayd_http::routes::Call;
+use gatewayd_http::uplinks::UplinkOperation;
+use gatewayd_uplink::{MoveRefused, Order, ParkRefused, Replay};
+
+pub(super) async fn answer(
+    state: &HttpState,
+    operation: UplinkOperation,
+    call: &Call,
+) -> Result<Response, ApiError> {
+    let core = state.core();
+    let is_set = |flag| call.parameter(flag) == Some("true");
+    match operation {
+        UplinkOperation::List => Ok(ok(&core.gateway().view().uplink_status(core.now()))),
+        UplinkOperation::Pause => order(state, call.name(), Order::Pause).await,
+        UplinkOperation::Resume => order(state, call.name(), Order::Resume).await,
+        UplinkOperation::Flush => order(state, call.name(), Order::Flush { parked: is_set("parked") }).await,
+        UplinkOperation::Move => {
+            move_spool(state, call.name(), call.parameter("to").unwrap_or_default()).await
+        }
+        UplinkOperation::Park => park(state, call.name()).await,
+        UplinkOperation::Test => {
+            let body = core.gateway().uplinks().config(call.name()).map(|config| config.body);
+            if is_set("send") && body == Some(Body::LineProtocol) {
+                let why = "send: a test alarm would stay in the far end's database; leave it out to try an empty write";
+                return Err(ApiError::BadRequest(why.to_owned()));
+            }
+            let test =
+                state.dialer.test(call.name(), is_set("send")).await.ok_or_else(|| no_uplink(state))?;
+            Ok(Response::json(if test.error.is_none() { 200 } else { 424 }, &test))
+        }
+        UplinkOperation::Replay => {
+            let uplink = call.parameter("uplink").unwrap_or_default();
+            if is_set("cancel") {
+                return order(state, uplink, Order::Replay(None)).await;
+            }
+            start_replay(state, uplink, call).await
+        }
+    }
+}
+
+/// Gives an uplink an order, and answers when the order is on flash.
+async fn order(state: &HttpState, name: &str, order: Order) -> Result<Response, ApiError> {
+    let ordered = state.core().with_services(|services, context| {
+        let status = services.uplinks.order(&mut context.for_uplinks(), name, order)?;
+        Some((status, context.commit()))
+    });
+    let (status, ticket) = ordered.ok_or_else(|| no_uplink(state))?;
+    when_kept(state, &status, ticket).await
+}
+
+async fn park(state: &HttpState, name: &str) -> Result<Response, ApiError> {
+    let parked = state.core().with_services(|services, context| {
+        let status = services.uplinks.park_oldest(&mut context.for_uplinks(), name)?;
+        Ok((status, context.commit()))
+    });
+    let (status, ticket) = parked.map_err(|refused| match refused {
+        ParkRefused::NoSuchUplink => no_uplink(state),
+        ParkRefused::NothingWaits => ApiError::Conflict(format!("no message waits for {name}")),
+        ParkRefused::NotInMemory => ApiError::unavailable("the message is being read from flash; try again"),
+        ParkRefused::NoRoom => {
+            ApiError::Conflict(format!("the queue {name}.unroutable is full; purge it first"))
+        }
+    })?;
+    when_kept(state, &status, ticket).await
+}
+
+async fn when_kept(state: &HttpState, status: &UplinkStatus, ticket: Ticket) -> Result<Response, ApiError> {
+    let is_kept = state.core().wait_kept(ticket).await;
+    if !is_kept {
+        return Err(ApiError::unavailable("done, but not on flash yet: a restart would forget it"));
+    }
+    Ok(ok(status))
+}
+
+async fn move_spool(state: &HttpState, from: &str, to: &str) -> Result<Response, ApiError> {
+    let allowed = state.core().gateway().uplinks().may_move(from, to);
+    match allowed {
+        Ok(()) => order(state, from, Order::Move(to.to_owned())).await,
+        Err(MoveRefused::NoSuchSpool) => Err(ApiError::NotFound(
+            "no spool of this name holds messages; see `gatewayd uplink ls`".to_owned(),
+        )),
+        Err(MoveRefused::StillConfigured) => Err(ApiError::Conflict(format!(
+            "{from} is still configured; rename or remove its table and reload first"
+        ))),
+        Err(MoveRefused::NoSuchTarget) => {
+            Err(ApiError::BadRequest(format!("to: `{}` is no enabled uplink or bridge", excerpt(to))))
+        }
+    }
+}
+
+async fn start_replay(state: &HttpState, uplink: &str, call: &Call) -> Result<Response, ApiError> {
+    let core = state.core();
+    let now = core.now();
+    let replay = replay_of(call, now.wall.0.cast_signed()).map_err(ApiError::BadRequest)?;
+    // Reading one reading shows whether the collection exists and can be read.
+    replay::read(core, &replay, 1).await?;
+    let status = core.gateway().view().uplink_status(now).into_iter().find(|status| status.name == uplink);
+    if let Some(collection) = status.ok_or_else(|| no_uplink(state))?.replaying {
+        return Err(ApiError::Conflict(format!(
+            "{uplink} still replays {collection}; wait, or end that with --cancel"
+        )));
+    }
+    if !core.gateway().uplinks().config(uplink).is_some_and(|config| config.enabled) {
+        return Err(ApiError::Conflict(format!("{uplink} is not enabled")));
+    }
+    order(state, uplink, Order::Replay(Some(replay))).await
+}
+
+fn replay_of(call: &Call, now_ms: i64) -> Result<Replay, String> {
+    let moment = |name: &str, default| {
+        let Some(text) = call.parameter(name) else { return Ok(default) };
+        let parsed = moment::parse(text, now_ms, &TimeZone::UTC);
+        parsed.map(|moment| moment.ms).map_err(|why| format!("{name}: `{}` {why}", excerpt(text)))
+    };
+    let from_ms = moment("from", 0)?;
+    let to_ms = moment("to", now_ms + 1)?;
+    if from_ms >= to_ms {
+        return Err("from must be before to".to_owned());
+    }
+    let topic = call.parameter("topic");
+    topic.map(TopicFilter::parse).transpose().map_err(|error| format!("topic: {error}"))?;
+    let collection = call.name().to_owned();
+    let topic = topic.map(str::to_owned);
+    Ok(Replay { collection, topic, from_ms, to_ms, offset: None, readings: 0 })
+}
+
+fn no_uplink(state: &HttpState) -> ApiError {
+    let names = state.dialer.uplink_names();
+    let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+    ApiError::NotFound(format!("no uplink or bridge of this name; configured: {known}"))
+}

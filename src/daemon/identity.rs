@@ -1,0 +1,76 @@
+//! The gateway's name: from the configuration, derived from the machine's identifier, or random and kept in the
+//! state folder.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use tokio::time::sleep;
+
+use crate::spawn::spawn_blocking;
+use gatewayd_auth::replace_private;
+use gatewayd_config::Config;
+use gatewayd_host::gateway_name::{given_name, name_of, read_name};
+use gatewayd_store::NAME_FILE;
+
+/// The pause between two attempts to save a name.
+const SAVE_PAUSE: Duration = Duration::from_secs(10);
+
+/// A random name that the disk has not taken yet.
+#[derive(Clone)]
+pub(super) struct UnsavedName {
+    name: String,
+    folder: PathBuf,
+}
+
+/// The gateway's name in loss receipts, `status`, `$SYS` and towards the far ends of uplinks. The caller holds
+/// the state folder's lock. A new random name is made from `random`.
+pub(super) fn gateway_id(config: &Config, random: u64) -> (String, Option<UnsavedName>) {
+    if let Some(name) = given_name(config) {
+        return (name, None);
+    }
+    let folder = config.storage.path.clone();
+    let name = name_of(&random.to_le_bytes());
+    match fs::read(folder.join(NAME_FILE)) {
+        Ok(content) => match read_name(&content) {
+            Some(kept) => return (kept.to_owned(), None),
+            None => tracing::warn!(%name, "{NAME_FILE} is damaged, so the gateway gets a new name"),
+        },
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => {
+            // The file may be readable at the next start, so it is not replaced.
+            tracing::error!(%name, %error, "{NAME_FILE} cannot be read, so this run has a name of its own");
+            return (name, None);
+        }
+    }
+    let Err(error) = save(&folder, &name) else { return (name, None) };
+    tracing::warn!(%name, %error, "the gateway's name is not saved yet, and changes with a restart until it is");
+    (name.clone(), Some(UnsavedName { name, folder }))
+}
+
+impl UnsavedName {
+    /// Tries to save the name until that succeeds.
+    pub async fn save_when_possible(self) {
+        loop {
+            sleep(SAVE_PAUSE).await;
+            let Self { name, folder } = self.clone();
+            let saved = spawn_blocking(move || save(&folder, &name)).await;
+            if matches!(saved, Ok(Ok(()))) {
+                return;
+            }
+        }
+    }
+}
+
+fn save(folder: &Path, name: &str) -> io::Result<()> {
+    let path = folder.join(NAME_FILE);
+    // A power cut may have left the temporary file of an earlier write.
+    drop(fs::remove_file(path.with_added_extension("new")));
+    if path.is_symlink() {
+        // Root must not replace a file that a link of the gateway's user leads to.
+        fs::remove_file(&path)?;
+    }
+    let owner = fs::metadata(folder)?;
+    replace_private(&path, &format!("{name}\n"), Some((owner.uid(), owner.gid())))
+}

@@ -1,0 +1,45 @@
+//! The daemon: the sockets, threads and signals around the deterministic core.
+//!
+//! One core thread owns the listeners, the sockets and the gateway. Other threads own the files on flash,
+//! check passwords and do TLS handshakes. The main modules:
+//!
+//! | module | job |
+//! |---|---|
+//! | `core` | the gateway, the clock and the handles of the threads, shared by all tasks |
+//! | `socket`, `guard`, `stores`, `uplink` | clients' sockets; access; the store threads; uplinks' sockets |
+//! | `modbus` | the sockets and serial ports of buses |
+//! | `rounds` | the loop that carries out what the gateway wants done |
+//! | `reload`, `http`, `accept` | new settings; the HTTP API; the way from a listener to a protocol |
+//! | `health` | the problems of the disk and the files, and when all problems are reviewed |
+//! | `tasks`, `lifecycle` | putting the parts together, starting and stopping |
+
+mod accept;
+#[cfg_attr(clippy, deprecated)]
+pub mod compat;
+mod core;
+mod file_stamp;
+mod guard;
+mod health;
+mod heap;
+mod http;
+mod identity;
+pub mod import;
+mod lifecycle;
+pub mod log;
+mod loss_log;
+mod modbus;
+mod notices;
+mod process;
+mod rehearsal;
+mod reload;
+mod rounds;
+mod socket;
+mod spawn;
+mod stores;
+mod systemd;
+mod tasks;
+mod uplink;
+
+pub use lifecycle::{RunError, repair_state, run_daemon};
+pub use socket::listeners::BindError;
+pub use stores::removals::foreseen_removals;

@@ -1,0 +1,140 @@
+//! The task of one link to a bus: it connects or opens the port, and carries bytes until either side ends it.
+
+use std::io;
+use std::rc::Rc;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, yield_now};
+
+use super::serial::Port;
+use crate::core::Core;
+use crate::spawn::spawn_local;
+use crate::uplink::dial;
+use gatewayd_codec::modbus::FRAME_BYTES_MAX;
+use gatewayd_config::modbus::{Bus, BusUrl};
+use gatewayd_modbus::{LinkEvent, LinkId};
+
+/// The handle of a link's task. Dropping it closes the link.
+pub(super) struct Link {
+    frames: mpsc::Sender<Vec<u8>>,
+    task: JoinHandle<()>,
+}
+
+impl Link {
+    pub fn start(core: &Rc<Core>, id: LinkId, bus: Bus) -> Self {
+        let (frames, to_send) = mpsc::channel(1);
+        let task = LinkTask { core: Rc::clone(core), id, is_rtu: bus.url.is_rtu() };
+        Self { frames, task: spawn_local(task.run(bus, to_send)) }
+    }
+
+    /// A frame that the task cannot take is not sent, and its request times out.
+    pub fn send(&self, frame: Vec<u8>) {
+        drop(self.frames.try_send(frame));
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+enum Stream {
+    Tcp(TcpStream),
+    Serial(Port),
+}
+
+impl Stream {
+    async fn open(bus: Bus) -> Result<Self, String> {
+        match &bus.url {
+            BusUrl::Tcp { host, port } | BusUrl::RtuOverTcp { host, port } => {
+                let addresses = dial::resolve_host(host.clone(), *port).await?;
+                dial::connect(&addresses).await.map(|(tcp, _)| Self::Tcp(tcp))
+            }
+            BusUrl::Rtu(path) => Port::open(path, &bus).await.map(Self::Serial),
+        }
+    }
+
+    async fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Tcp(tcp) => tcp.read(buffer).await,
+            Self::Serial(port) => port.read(buffer).await,
+        }
+    }
+
+    /// Drops what the kernel has received, whether or not the runtime has noticed it yet.
+    fn discard_input(&self, buffer: &mut [u8]) -> io::Result<()> {
+        match self {
+            Self::Tcp(tcp) => {
+                for _ in 0..rustix::io::ioctl_fionread(tcp)?.div_ceil(buffer.len() as u64) {
+                    rustix::io::read(tcp, &mut *buffer)?;
+                }
+                Ok(())
+            }
+            Self::Serial(port) => port.discard_input(),
+        }
+    }
+
+    async fn write(&mut self, frame: &[u8]) -> io::Result<()> {
+        match self {
+            Self::Tcp(tcp) => tcp.write_all(frame).await,
+            Self::Serial(port) => port.write(frame),
+        }
+    }
+}
+
+struct LinkTask {
+    core: Rc<Core>,
+    id: LinkId,
+    is_rtu: bool,
+}
+
+impl LinkTask {
+    async fn run(self, bus: Bus, mut frames: mpsc::Receiver<Vec<u8>>) {
+        let mut stream = match Stream::open(bus).await {
+            Ok(stream) => stream,
+            Err(why) => return self.report(LinkEvent::Ended(&why)),
+        };
+        self.report(LinkEvent::Opened);
+        if let Err(error) = self.carry(&mut stream, &mut frames).await {
+            self.report(LinkEvent::Ended(&dial::describe(&error)));
+        }
+    }
+
+    async fn carry(&self, stream: &mut Stream, frames: &mut mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
+        let mut buffer = [0; 2 * FRAME_BYTES_MAX];
+        loop {
+            tokio::select! {
+                biased;
+                frame = frames.recv() => match frame {
+                    Some(frame) => {
+                        // A late answer may lie unread if the gateway has stood still, and would fit this request.
+                        if self.is_rtu {
+                            stream.discard_input(&mut buffer)?;
+                        }
+                        stream.write(&frame).await?;
+                    }
+                    None => return Ok(()),
+                },
+                read = stream.read(&mut buffer) => match read? {
+                    0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                    count => {
+                        self.report(LinkEvent::Received(&buffer[..count]));
+                        // A peer that floods must not keep the other tasks waiting.
+                        if count == buffer.len() {
+                            yield_now().await;
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    fn report(&self, event: LinkEvent<'_>) {
+        self.core.with_gateway(|gateway, now| {
+            gateway.with_buses(now, |buses, context| buses.handle(context, self.id, event));
+        });
+    }
+}

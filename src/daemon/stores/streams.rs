@@ -1,0 +1,47 @@
+//! Pages for stream readers: a task for each request waits for the series thread.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use tokio::task::AbortHandle;
+
+use crate::core::Core;
+use crate::spawn::spawn_local;
+use gatewayd_protocols::stream::{PageRequest, ReaderId};
+
+/// The tasks that wait for new readings: the latest one for each tail that readers share.
+#[derive(Debug, Default)]
+pub(crate) struct PageTasks(RefCell<BTreeMap<ReaderId, AbortHandle>>);
+
+impl PageTasks {
+    /// Starts a task for each new request of a reader, and ends the tasks that nobody waits for.
+    pub fn serve(&self, core: &Rc<Core>) {
+        while let Some(name) = core.gateway_mut().take_hidden_collection() {
+            tracing::warn!(
+                %name,
+                "a new queue has the name of a collection; only consumers with a stream offset or filter still read \
+                 the collection"
+            );
+        }
+        for (reader, request) in core.gateway_mut().stream_requests() {
+            let mut tasks = self.0.borrow_mut();
+            if let Some(request) = request {
+                let waits = request.waits;
+                let task = spawn_local(fetch(Rc::clone(core), reader, request));
+                tasks.extend(waits.then(|| (reader, task.abort_handle())));
+            } else if let Some(task) = tasks.remove(&reader) {
+                task.abort();
+            }
+        }
+    }
+}
+
+async fn fetch(core: Rc<Core>, reader: ReaderId, request: PageRequest) {
+    if let Some(delay) = request.delay {
+        tokio::time::sleep(delay).await;
+    }
+    // The series thread logs its own failures.
+    let page = core.series().read_stream(request.query, request.start, request.waits).await.ok();
+    core.with_gateway(|gateway, now| gateway.stream_answered(now, reader, page));
+}

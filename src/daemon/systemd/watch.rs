@@ -1,0 +1,83 @@
+//! Periodic tasks: checking the trust in the clock, writing the essentials file, feeding systemd's watchdog,
+//! and updating its status line.
+//!
+//! A task of the core thread feeds the watchdog, and only if the store thread has answered since the last
+//! feeding. So a hang of either thread causes a restart. A store that fails and reports it has answered: it
+//! recovers by itself, and a restart would lose what waits in memory. The series thread may take
+//! longer, because a deletion or a backup can keep it at one request for minutes.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::notify;
+use crate::core::Core;
+use crate::stores::collections;
+use gatewayd_gateway::{StoreCondition, fill};
+
+/// The system's trust in the wall clock is asked for this often.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(60);
+/// The essentials file is written at most this often while the daemon runs.
+const ESSENTIALS_INTERVAL: Duration = Duration::from_secs(3600);
+/// The series thread may spend this many of the watchdog's intervals on one request.
+const SERIES_INTERVALS_MAX: u32 = 10;
+
+/// Checks the clock, updates the status line and writes the essentials file. It never returns.
+pub(crate) async fn run_periodic_tasks(core: Rc<Core>) {
+    let mut written = tokio::time::Instant::now();
+    loop {
+        notify::status(&status_line(&core));
+        tokio::time::sleep(CLOCK_INTERVAL).await;
+        core.refresh_clock_trust();
+        // A failing store takes no requests, so the copies would pile up in memory.
+        if written.elapsed() >= ESSENTIALS_INTERVAL && core.gateway().is_healthy() {
+            written = tokio::time::Instant::now();
+            core.store().write_essentials(core.gateway().essentials_file());
+        }
+    }
+}
+
+/// Feeds the watchdog, three times in its interval.
+pub(crate) async fn feed_watchdog(core: Rc<Core>) {
+    let Some(interval) = notify::watchdog_interval() else { return };
+    loop {
+        let has_answered = core.store().take_has_answered();
+        let does_series_hang = core.series().busy_for() / SERIES_INTERVALS_MAX > interval;
+        if has_answered && !does_series_hang {
+            notify::feed();
+            notify::status(&status_line(&core));
+        }
+        core.store().ping();
+        tokio::time::sleep(interval / 3).await;
+    }
+}
+
+/// One line for `systemctl status`.
+fn status_line(core: &Core) -> String {
+    let now = core.now();
+    let gateway = core.gateway();
+    let figures = gateway.view().figures(now);
+    if let StoreCondition::Failing(why) = &figures.store.condition {
+        return format!("the flash fails, acknowledgements wait: {why}");
+    }
+    if collections::is_stalled(core) {
+        return "the collections are stalled, readings wait".to_owned();
+    }
+    let mut line = format!("{} clients, {} messages queued", figures.joined.total(), figures.broker.waiting);
+    let fullest = gateway.broker().queue_status().max_by(|a, b| fill(a).total_cmp(&fill(b)));
+    if let Some(queue) = fullest.filter(|queue| fill(queue) >= 0.01) {
+        line.push_str(&format!(
+            ", {} {} is {:.0} % full",
+            queue.kind.name(),
+            queue.name,
+            fill(&queue) * 100.0
+        ));
+    }
+    if let Some(budget) = figures.facts.flash_bytes_per_day.filter(|budget| *budget > 0) {
+        let percent = u128::from(figures.store.bytes_today(now)) * 100 / u128::from(budget);
+        line.push_str(&format!(", flash {percent} % of today's budget"));
+    }
+    if figures.broker.counters.lost > 0 {
+        line.push_str(&format!(", {} lost", figures.broker.counters.lost));
+    }
+    line
+}

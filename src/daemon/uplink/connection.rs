@@ -1,0 +1,176 @@
+//! The task of one connection of an uplink: it connects, carries bytes between socket and gateway, and
+//! closes.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::sync::{Notify, oneshot};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+use super::dial::{self, Stream, Transport};
+use crate::core::Core;
+use crate::spawn::spawn_local;
+use gatewayd_base::output::OutputBuffer;
+use gatewayd_config::uplink::Url;
+use gatewayd_uplink::{Dial, DialEvent};
+
+/// The time that a connection gets for its last bytes when it is closed.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The most bytes that are sent at a close. Longer output holds messages, which the next connection sends
+/// anyway.
+const CLOSING_BYTES_MAX: usize = 4096;
+
+/// The handle by which a round wakes the task of a connection or closes it.
+pub(super) struct Connection {
+    signals: Rc<Signals>,
+    close: oneshot::Sender<OutputBuffer>,
+}
+
+/// What a [`Connection`] and its task share.
+#[derive(Default)]
+struct Signals {
+    wake: Notify,
+    /// Whether the task has stopped reading, and must be woken to ask the gateway again.
+    is_held_back: Cell<bool>,
+}
+
+impl Connection {
+    /// Starts the task, which connects to `url`.
+    pub fn start(core: &Rc<Core>, dial: Dial, transport: Transport, url: Url) -> Self {
+        let signals = Rc::<Signals>::default();
+        let (close, closed) = oneshot::channel();
+        let task = ConnectionTask { core: Rc::clone(core), dial, signals: Rc::clone(&signals) };
+        spawn_local(task.run(transport, url, closed));
+        Self { signals, close }
+    }
+
+    pub fn is_held_back(&self) -> bool {
+        self.signals.is_held_back.get()
+    }
+
+    pub fn wake(&self) {
+        self.signals.wake.notify_one();
+    }
+
+    /// Has the task send `last_bytes` and close the socket.
+    pub fn close(self, last_bytes: OutputBuffer) {
+        // The task has ended already if the connection failed.
+        drop(self.close.send(last_bytes));
+    }
+}
+
+/// The state of the task that serves one connection of an uplink.
+struct ConnectionTask {
+    core: Rc<Core>,
+    dial: Dial,
+    signals: Rc<Signals>,
+}
+
+impl ConnectionTask {
+    async fn run(self, transport: Transport, url: Url, mut closed: oneshot::Receiver<OutputBuffer>) {
+        let dialing = transport.dial(&url, self.core.now(), |step, _| self.report(DialEvent::Reached(step)));
+        let mut stream = tokio::select! {
+            dialed = dialing => match dialed {
+                Ok(stream) => stream,
+                Err(why) => return self.report(DialEvent::Failed(&why)),
+            },
+            _ = &mut closed => return,
+        };
+        tokio::select! {
+            error = self.carry(&mut stream) => self.report(DialEvent::Failed(&dial::describe(&error))),
+            last_bytes = closed => close_gracefully(&mut stream, last_bytes.unwrap_or_default()).await,
+        }
+    }
+
+    fn report(&self, event: DialEvent<'_>) {
+        self.core.with_gateway(|gateway, now| {
+            gateway.with_uplinks(now, |uplinks, context| uplinks.handle(context, self.dial, event));
+        });
+    }
+
+    async fn carry(&self, stream: &mut Stream) -> io::Error {
+        loop {
+            let exchange = poll_fn(|cx| {
+                let read = self.poll_read(cx, stream)?;
+                let written = self.poll_write(cx, stream)?;
+                if read.is_ready() || written.is_ready() { Poll::Ready(Ok(())) } else { Poll::Pending }
+            });
+            tokio::select! {
+                biased;
+                () = self.signals.wake.notified() => {}
+                moved = exchange => match moved {
+                    Ok(()) => yield_now().await,
+                    Err(error) => return error,
+                },
+            }
+        }
+    }
+
+    fn poll_read(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<()>> {
+        let gateway = self.core.gateway();
+        self.signals.is_held_back.set(!gateway.uplinks().wants_read(gateway.broker(), self.dial));
+        drop(gateway);
+        if self.signals.is_held_back.get() {
+            return Poll::Pending;
+        }
+        let mut read_buffer = self.core.read_buffer();
+        let mut buffer = ReadBuf::new(&mut read_buffer);
+        ready!(Pin::new(stream).poll_read(cx, &mut buffer))?;
+        if buffer.filled().is_empty() {
+            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+        }
+        self.report(DialEvent::Received(buffer.filled()));
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_write(&self, cx: &mut Context<'_>, stream: &mut Stream) -> Poll<io::Result<()>> {
+        let gateway = self.core.gateway();
+        let Some(output) = gateway.uplinks().output(self.dial).filter(|output| !output.is_empty()) else {
+            // TLS may hold the rest of a record.
+            ready!(Pin::new(stream).poll_flush(cx))?;
+            return Poll::Pending;
+        };
+        let count = ready!(poll_write_some(cx, stream, output))?;
+        drop(gateway);
+        self.report(DialEvent::Sent(count));
+        Poll::Ready(Ok(()))
+    }
+}
+
+fn poll_write_some(
+    cx: &mut Context<'_>,
+    stream: &mut Stream,
+    output: &OutputBuffer,
+) -> Poll<io::Result<usize>> {
+    let mut slices = [IoSlice::new(&[]); 16];
+    let filled = output.slices(&mut slices);
+    Pin::new(stream).poll_write_vectored(cx, &slices[..filled])
+}
+
+pub(super) async fn write_all(stream: &mut Stream, output: &mut OutputBuffer) -> io::Result<()> {
+    while !output.is_empty() {
+        let count = poll_fn(|cx| poll_write_some(cx, stream, output)).await?;
+        output.advance(count);
+    }
+    stream.flush().await
+}
+
+/// Sends the last bytes and lets the far end close first, so that it logs no broken connection.
+pub(super) async fn close_gracefully(stream: &mut Stream, mut last_bytes: OutputBuffer) {
+    if (1..=CLOSING_BYTES_MAX).contains(&last_bytes.len()) {
+        let leaving = async {
+            write_all(stream, &mut last_bytes).await?;
+            stream.shutdown().await?;
+            tokio::io::copy(stream, &mut tokio::io::sink()).await
+        };
+        drop(timeout(CLOSE_TIMEOUT, leaving).await);
+    }
+}

@@ -1,0 +1,174 @@
+//! The sockets of uplinks: starts and closes a task for each connection that the gateway asks for.
+//!
+//! `dial` makes a connection and `connection` carries its bytes. `routes` notices that the network has
+//! changed, `probe` serves `uplink test`, and `replay` reads collections for `gatewayd replay`.
+
+mod connection;
+pub(super) mod dial;
+mod probe;
+mod proxy;
+pub(super) mod replay;
+mod routes;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::rc::Rc;
+use std::{env, fs, io};
+
+use super::core::Core;
+use crate::spawn::spawn_local;
+use connection::Connection;
+use dial::Transport;
+use gatewayd_config::uplink::{Password, Uplink, Webhook};
+use gatewayd_config::{Secret, SiteConfig};
+use gatewayd_documents::UplinkTest;
+use gatewayd_gateway::{SiteSettings, UplinkMode};
+use gatewayd_host::settings::LoadedSettings;
+use gatewayd_uplink::{Dial, UplinkOutput, Uplinks};
+
+/// Owns the connections of all uplinks and bridges, and the settings with which they are made.
+pub(super) struct Dialer {
+    core: Rc<Core>,
+    /// How to connect, by the name of the uplink.
+    transports: RefCell<BTreeMap<String, Transport>>,
+    connections: RefCell<BTreeMap<Dial, Connection>>,
+    watches_routes: Cell<bool>,
+    /// Whether a page of a replay is being read.
+    is_replaying: Cell<bool>,
+}
+
+/// The uplinks of a configuration, with what their files and variables hold.
+pub(super) struct PreparedUplinks {
+    /// The configuration with the passwords of its uplinks.
+    pub config: SiteConfig,
+    transports: BTreeMap<String, Transport>,
+}
+
+impl PreparedUplinks {
+    pub fn read(config: &SiteConfig) -> Self {
+        let mut with_secrets = config.clone();
+        let mut transports = BTreeMap::new();
+        let SiteConfig { base, webhooks, .. } = &mut with_secrets;
+        for uplink in base.all_uplinks_mut() {
+            let missing_secret = read_secrets(uplink, webhooks.of_mut(&uplink.name)).err();
+            transports.insert(uplink.name.clone(), Transport::new(config, uplink, missing_secret));
+        }
+        Self { config: with_secrets, transports }
+    }
+
+    /// The settings for a gateway whose uplinks connect.
+    pub fn site<'a>(&'a self, settings: &'a LoadedSettings) -> SiteSettings<'a> {
+        let (users, acl) = (settings.users.as_ref(), settings.acl.as_ref());
+        SiteSettings { config: &self.config, users, acl, uplinks: UplinkMode::Connect }
+    }
+}
+
+impl Dialer {
+    pub fn new(core: &Rc<Core>) -> Rc<Self> {
+        Rc::new(Self {
+            core: Rc::clone(core),
+            transports: RefCell::default(),
+            connections: RefCell::default(),
+            watches_routes: Cell::new(false),
+            is_replaying: Cell::new(false),
+        })
+    }
+
+    /// Takes the ways to connect, at the start and at each reload.
+    pub fn configure(&self, uplinks: PreparedUplinks) {
+        self.transports.replace(uplinks.transports);
+        if uplinks.config.all_uplinks().any(|uplink| uplink.enabled) && !self.watches_routes.get() {
+            self.watches_routes.set(true);
+            spawn_local(routes::watch(Rc::clone(&self.core)));
+        }
+    }
+
+    /// The names of all configured uplinks and bridges.
+    pub fn uplink_names(&self) -> Vec<String> {
+        self.transports.borrow().keys().cloned().collect()
+    }
+
+    /// A warning for each uplink that is no longer configured while its spool holds messages.
+    pub fn removal_warnings(&self) -> Vec<String> {
+        let all = self.core.gateway().view().uplink_status(self.core.now());
+        let removed = all.iter().filter(|one| one.state == "removed" && one.waiting_messages > 0);
+        let warning = |one: &gatewayd_documents::UplinkStatus| {
+            format!(
+                "uplink {0} is no longer configured, and its {1} waiting messages are dropped after a week; \
+                 if it was renamed, `gatewayd uplink move {0} --to NEW` hands them over",
+                one.name, one.waiting_messages
+            )
+        };
+        removed.map(warning).collect()
+    }
+
+    /// Runs `uplink test`, which with `sends` ends in a test alarm. Returns `None` when there is no such uplink.
+    pub async fn test(&self, name: &str, sends: bool) -> Option<UplinkTest> {
+        let transport = self.transports.borrow().get(name)?.clone();
+        probe::test(&self.core, name, &transport, sends).await
+    }
+
+    /// Does the uplinks' part of a round.
+    pub fn round(self: &Rc<Self>) {
+        let mut gateway = self.core.gateway_mut();
+        if gateway.uplinks().is_empty() {
+            return;
+        }
+        gateway.with_uplinks(self.core.now(), Uplinks::poll);
+        if !self.is_replaying.get()
+            && let Some((uplink, replay)) = gateway.uplinks().replay_needing_page(gateway.broker())
+        {
+            self.is_replaying.set(true);
+            let dialer = Rc::clone(self);
+            spawn_local(async move {
+                replay::feed(&dialer.core, uplink, replay).await;
+                dialer.is_replaying.set(false);
+                dialer.core.request_round();
+            });
+        }
+        let mut connections = self.connections.borrow_mut();
+        while let Some(output) = gateway.poll_uplink_output() {
+            match output {
+                UplinkOutput::Connect { dial, uplink, url } => {
+                    // A reload may have removed the uplink since. Its `Close` follows then.
+                    let Some(transport) = self.transports.borrow().get(&uplink).cloned() else { continue };
+                    connections.insert(dial, Connection::start(&self.core, dial, transport, url));
+                }
+                UplinkOutput::Close { dial, farewell: last_bytes } => {
+                    if let Some(connection) = connections.remove(&dial) {
+                        connection.close(last_bytes);
+                    }
+                }
+                UplinkOutput::Notice { troubled: true, line } => tracing::warn!("uplink {line}"),
+                UplinkOutput::Notice { troubled: false, line } => tracing::info!("uplink {line}"),
+            }
+        }
+        for (dial, connection) in connections.iter() {
+            let has_output = gateway.uplinks().output(*dial).is_some_and(|output| !output.is_empty());
+            if has_output || connection.is_held_back() {
+                connection.wake();
+            }
+        }
+    }
+}
+
+/// Reads an uplink's secrets, each from its file, credential or variable. Only the daemon has its
+/// credentials and environment, so a missing secret keeps the uplink down but lets the gateway start.
+fn read_secrets(uplink: &mut Uplink, webhook: &mut Webhook) -> Result<(), String> {
+    let variable =
+        |name: &str| env::var_os(name).ok_or_else(|| io::Error::other(format!("${name} is not set")));
+    let read = |secret: &Secret| match secret {
+        Secret::File(path) => fs::read(path),
+        Secret::Credential(name) => fs::read(Path::new(&variable("CREDENTIALS_DIRECTORY")?).join(name)),
+        Secret::Env(name) => Ok(variable(name)?.into_encoded_bytes()),
+    };
+    let resolve = |place: &Secret| place.resolve(&read).map_err(|error| format!("cannot {error}"));
+    webhook.read_secrets(uplink, &|place| resolve(place).map(Some)).map_err(|(_, why)| why)?;
+    for credential in uplink.credentials_mut() {
+        if let Some(place) = &credential.place {
+            credential.password = Password(resolve(place)?);
+        }
+    }
+    uplink.apply_connection_string()
+}

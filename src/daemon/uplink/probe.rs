@@ -1,0 +1,250 @@
+//! `uplink test`: makes a separate connection to each URL and reports each step. It sends a message only
+//! when asked to, and leaves the uplink's own connection alone unless that is an idle one of HTTP.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::connection::{close_gracefully, write_all};
+use super::dial::{Stream, Transport, describe};
+use crate::core::Core;
+use crate::spawn::spawn_local;
+use gatewayd_base::time::Mono;
+use gatewayd_config::uplink::{Body, Protocol, Uplink, Url};
+use gatewayd_documents::{UplinkTest, UplinkTestStep};
+use gatewayd_uplink::link::{Link, LinkEvent, Offer, Outcome, Step, Wire};
+use gatewayd_uplink::{Reason, Uplinks, advice};
+
+/// The time for all steps together. The command line waits a little longer for its answer.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// After this time without an outcome, the uplink's idle connection may be what holds up the server.
+const HELD_UP_AFTER: Duration = Duration::from_millis(500);
+
+const SEND_ADVICE: &str =
+    "check the rights of the login, and that the far end wants this topic and this body";
+
+/// The test of one URL.
+struct Probe {
+    core: Rc<Core>,
+    config: Uplink,
+    url: Url,
+    /// The last step sends a test alarm.
+    sends: bool,
+    /// The step under way, and when it began.
+    step: Cell<(Step, Mono)>,
+    done: RefCell<Vec<UplinkTestStep>>,
+}
+
+/// Tries all URLs at once. `None` when there is no such uplink.
+pub(super) async fn test(
+    core: &Rc<Core>,
+    name: &str,
+    transport: &Transport,
+    sends: bool,
+) -> Option<UplinkTest> {
+    let config = core.gateway().uplinks().config(name)?.clone();
+    let start = |url: &Url| {
+        let step = Cell::new((Step::Name, core.now().mono));
+        let probe = Probe {
+            core: Rc::clone(core),
+            config: config.clone(),
+            url: url.clone(),
+            sends,
+            step,
+            done: RefCell::default(),
+        };
+        spawn_local(probe.run(transport.clone()))
+    };
+    let mut all = UplinkTest { error: None, steps: Vec::new() };
+    for probe in config.urls.iter().map(start).collect::<Vec<_>>() {
+        let one = outcome_of(probe, core, name).await?;
+        all.error = all.error.or(one.error);
+        all.steps.extend(one.steps);
+    }
+    // Only messages show whether the far end takes them, so without one this step is the uplink's own experience.
+    if let Some((why, advice)) = core.gateway().uplinks().objection(core.now(), name)
+        && all.error.is_none()
+        && !sends
+    {
+        let url = all.steps.last().map(|last| last.url.clone()).unwrap_or_default();
+        let step = Step::Transfer.name().to_owned();
+        all.error = Some(format!("step {step} failed: {why}; {advice}"));
+        all.steps.push(UplinkTestStep { url, step, ok: false, took_ms: 0, detail: why });
+    }
+    Some(all)
+}
+
+/// Waits for a probe. A web server with one thread turns to it only when the uplink's own connection has ended.
+async fn outcome_of(mut probe: JoinHandle<UplinkTest>, core: &Core, name: &str) -> Option<UplinkTest> {
+    loop {
+        if let Ok(outcome) = timeout(HELD_UP_AFTER, &mut probe).await {
+            return outcome.ok();
+        }
+        core.with_gateway(|gateway, now| {
+            gateway.with_uplinks(now, |uplinks, context| uplinks.close_idle_http(context, name));
+        });
+    }
+}
+
+impl Probe {
+    async fn run(self, transport: Transport) -> UplinkTest {
+        let steps = async {
+            let now = self.core.now();
+            let stream = transport.dial(&self.url, now, |next, found| self.pass_step(&found, next)).await?;
+            self.log_in(stream).await.map_err(|error| describe(&error))
+        };
+        let outcome = timeout(PROBE_TIMEOUT.min(self.config.stall), steps)
+            .await
+            .unwrap_or_else(|_| Err("no answer".to_owned()));
+        let error = outcome.err().map(|why| {
+            let (step, _) = self.step.get();
+            self.record(step, Err(&why));
+            format!(
+                "{}: step {} failed: {}; {}",
+                self.config.shown_url(&self.url),
+                step.name(),
+                self.reason(&why),
+                if step == Step::Transfer { SEND_ADVICE } else { advice(step, &self.config) }
+            )
+        });
+        UplinkTest { error, steps: self.done.into_inner() }
+    }
+
+    async fn log_in(&self, mut stream: Stream) -> io::Result<()> {
+        if self.would_displace_uplink() {
+            let why =
+                "not tried, since IoT Hub would end the uplink's own connection; pause the uplink first";
+            if self.sends {
+                return Err(io::Error::other(why));
+            }
+            self.pass_step(why, Step::Target);
+            return Ok(());
+        }
+        let mut link = {
+            let open = if self.sends { Uplinks::sending_probe } else { Uplinks::probe };
+            open(self.core.gateway().uplinks(), &self.config, &self.url)
+        };
+        let mut wire = Wire::default();
+        let mut input = Vec::with_capacity(4096);
+        link.open(self.core.now(), &mut wire);
+        wire.events.drain(..).for_each(|event| self.note(&event));
+        while self.step.get().0 != Step::Transfer {
+            write_all(&mut stream, &mut wire.output).await?;
+            if stream.read_buf(&mut input).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            let taken = link.receive(self.core.now(), &input, &mut wire);
+            wire.events.drain(..).for_each(|event| self.note(&event));
+            input.drain(..taken.map_err(|failure| io::Error::other(failure.reason))?);
+        }
+        if self.sends {
+            self.send_alarm(&mut stream, &mut *link, &mut wire, input).await?;
+        }
+        link.close(&mut wire);
+        spawn_local(async move { close_gracefully(&mut stream, wire.output).await });
+        Ok(())
+    }
+
+    /// Sends the test alarm as soon as the link has credit, and waits for the far end's answer.
+    async fn send_alarm(
+        &self,
+        stream: &mut Stream,
+        link: &mut dyn Link,
+        wire: &mut Wire,
+        mut input: Vec<u8>,
+    ) -> io::Result<()> {
+        let mut offer = Offer::Full;
+        let mut failure = None;
+        loop {
+            if offer == Offer::Full {
+                offer = self.core.gateway().uplinks().offer_test(self.core.now(), &self.config, link, wire);
+            }
+            for event in wire.events.drain(..) {
+                match event {
+                    LinkEvent::Answered(_, Outcome::Confirmed) => {
+                        self.pass_step("a test alarm was taken", Step::Transfer);
+                        return Ok(());
+                    }
+                    LinkEvent::Answered(
+                        _,
+                        Outcome::Unroutable(why) | Outcome::Throttled(why, _) | Outcome::Refused(why),
+                    ) => {
+                        return Err(io::Error::other(why));
+                    }
+                    _ => {}
+                }
+            }
+            if let Some(reason) = failure {
+                return Err(io::Error::other(reason));
+            }
+            write_all(stream, &mut wire.output).await?;
+            if stream.read_buf(&mut input).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            match link.receive(self.core.now(), &input, wire) {
+                Ok(taken) => input = input.split_off(taken),
+                Err(ended) => failure = Some(ended.reason),
+            }
+        }
+    }
+
+    fn reason(&self, said: &str) -> Reason {
+        self.core.gateway().uplinks().test_reason(self.core.now(), &self.config, said)
+    }
+
+    /// IoT Hub allows a device one connection.
+    fn would_displace_uplink(&self) -> bool {
+        self.config.is_for_iot_hub(&self.url) && self.core.gateway().uplinks().is_connected(&self.config.name)
+    }
+
+    fn note(&self, event: &LinkEvent) {
+        let config = &self.config;
+        match event {
+            LinkEvent::LoggedIn | LinkEvent::Ready if config.protocol == Protocol::Http => {
+                let detail = match config.body {
+                    Body::LineProtocol => "an empty write was let in",
+                    Body::Payload if self.sends => "a part of the request that follows",
+                    Body::Payload => "not tried, since a request would set off the webhook; --send makes one",
+                };
+                self.pass_step(
+                    detail,
+                    if *event == LinkEvent::Ready { Step::Transfer } else { Step::Target },
+                );
+            }
+            LinkEvent::LoggedIn if self.step.get().0 == Step::Login => {
+                self.pass_step(config.login(&self.url).map_or("accepted", |(user, _)| user), Step::Target);
+            }
+            LinkEvent::Ready if config.protocol.is_mqtt() => {
+                self.pass_step("no subscription refused", Step::Transfer)
+            }
+            LinkEvent::Ready if config.address.is_empty() => self.pass_step(&config.exchange, Step::Transfer),
+            LinkEvent::Ready => self.pass_step(&config.address, Step::Transfer),
+            _ => {}
+        }
+    }
+
+    /// Records that the step under way has succeeded, and begins `next`.
+    fn pass_step(&self, detail: &str, next: Step) {
+        self.record(next, Ok(detail));
+    }
+
+    /// Records what the step under way found or why it failed, and begins `next`.
+    fn record(&self, next: Step, outcome: Result<&str, &str>) {
+        let now = self.core.now().mono;
+        let (step, began) = self.step.replace((next, now));
+        let (Ok(detail) | Err(detail)) = outcome;
+        self.done.borrow_mut().push(UplinkTestStep {
+            url: self.config.shown_url(&self.url),
+            step: step.name().to_owned(),
+            ok: outcome.is_ok(),
+            took_ms: (now.0 - began.0) / 1000,
+            detail: self.reason(detail).to_string(),
+        });
+    }
+}

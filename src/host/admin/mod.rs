@@ -1,0 +1,135 @@
+//! The subcommands that work on a gateway's own files. The command line runs them itself, or with `--url` sends
+//! them to a daemon, which runs the same code.
+
+pub mod acl_test;
+pub mod check_config;
+pub mod ingest_test;
+pub mod user;
+
+use std::io;
+use std::path::PathBuf;
+
+use crate::terminal::{Exit, Io};
+use acl_test::{AclTest, acl_test};
+use check_config::check_config;
+use gatewayd_http::routes::{Call, Operation, Route};
+use ingest_test::IngestTest;
+use user::{UserAction, UserCommand};
+
+/// One of these subcommands, with its arguments.
+#[derive(Debug)]
+pub enum AdminTask {
+    CheckConfig { config: Option<PathBuf>, show_effective: bool },
+    AclTest(AclTest),
+    IngestTest(IngestTest),
+    User { config: Option<PathBuf>, command: UserCommand },
+}
+
+/// An [`AdminTask`] as an HTTP request. Its body may be a password.
+pub struct AdminRequest {
+    pub method: &'static str,
+    /// Path and parameters.
+    pub target: String,
+    pub body: Vec<u8>,
+}
+
+impl AdminTask {
+    /// Runs it on the files of this machine.
+    ///
+    /// # Errors
+    /// Writing failed.
+    pub fn run(&self, io: &mut Io<'_>) -> io::Result<Exit> {
+        match self {
+            Self::CheckConfig { config, show_effective } => {
+                check_config(config.as_deref(), *show_effective, io)
+            }
+            Self::AclTest(test) => acl_test(test, io),
+            Self::IngestTest(test) => ingest_test::run(test, None, io),
+            Self::User { config, command } => user::user(config.as_deref(), command, io),
+        }
+    }
+
+    /// The request that has another gateway run it. Asks for the new password if it needs one.
+    ///
+    /// # Errors
+    /// It names a local file, or its new password is not acceptable.
+    pub fn to_request(&self, io: &mut Io<'_>) -> Result<AdminRequest, String> {
+        let mut name = "";
+        let mut parameters = Vec::new();
+        let mut body = Vec::new();
+        let operation = match self {
+            Self::AclTest(AclTest { acl_file: Some(_), .. })
+            | Self::User { command: UserCommand { password_file: Some(_), .. }, .. } => {
+                return Err(
+                    "with --url the gateway uses the files of its own configuration: name none".to_owned()
+                );
+            }
+            Self::CheckConfig { show_effective, .. } => {
+                parameters.push(("show_effective", show_effective.to_string()));
+                Operation::CheckConfig
+            }
+            Self::AclTest(test) => {
+                parameters.extend([("topic", test.topic.clone()), ("client", test.client.clone())]);
+                parameters.extend(test.user.clone().map(|user| ("user", user)));
+                Operation::TestAcl
+            }
+            Self::IngestTest(test) => {
+                parameters.push(("topic", test.topic.clone()));
+                body = test.read_payload()?;
+                Operation::TestIngest
+            }
+            Self::User { command, .. } => {
+                name = &command.name;
+                parameters.extend(command.iterations.map(|count| ("iterations", count.to_string())));
+                if command.action != UserAction::Remove {
+                    body = user::password(command, io)?.into_bytes();
+                }
+                match command.action {
+                    UserAction::Add => Operation::AddUser,
+                    UserAction::ChangePassword => Operation::ChangePassword,
+                    UserAction::Remove => Operation::RemoveUser,
+                }
+            }
+        };
+
+        let route = Route::of(operation);
+        Ok(AdminRequest { method: route.method, target: route.target(&[name], &parameters), body })
+    }
+
+    /// The inverse of [`Self::to_request`], on the gateway whose configuration file is `config`. A password is read as
+    /// standard input.
+    #[must_use]
+    pub fn from_request(call: &Call, config: Option<PathBuf>, body: &[u8]) -> Self {
+        let text = |name| call.parameter(name).unwrap_or_default().to_owned();
+        let command = |action| UserCommand {
+            action,
+            name: call.name().to_owned(),
+            password_file: None,
+            password_stdin: true,
+            iterations: call.integer("iterations").and_then(|count| count.try_into().ok()),
+        };
+        match call.route.operation {
+            Operation::AddUser => Self::User { config, command: command(UserAction::Add) },
+            Operation::ChangePassword => Self::User { config, command: command(UserAction::ChangePassword) },
+            Operation::RemoveUser => Self::User { config, command: command(UserAction::Remove) },
+            Operation::TestAcl => {
+                let user = call.parameter("user").map(str::to_owned);
+                Self::AclTest(AclTest {
+                    config,
+                    acl_file: None,
+                    user,
+                    client: text("client"),
+                    topic: text("topic"),
+                })
+            }
+            Operation::TestIngest => {
+                let payload = body.to_vec();
+                Self::IngestTest(IngestTest { config, topic: text("topic"), payload, from_file: false })
+            }
+            operation => {
+                debug_assert_eq!(operation, Operation::CheckConfig);
+                Self::CheckConfig { config, show_effective: text("show_effective") == "true" }
+            }
+        }
+    }
+}

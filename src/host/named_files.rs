@@ -1,0 +1,62 @@
+//! The files that the keys of a configuration name.
+
+use std::cell::RefCell;
+use std::path::{Component, Path, PathBuf};
+
+use gatewayd_base::sort::CompactSort;
+use gatewayd_config::{Secret, SiteConfig};
+
+/// systemd makes the files below this folder for each start.
+const CREDENTIALS: &str = "/run/credentials";
+
+/// The files that keys name, and the secrets that the service is given in other ways.
+pub fn named_by(config: &SiteConfig) -> (Vec<PathBuf>, Vec<String>) {
+    let mut paths: Vec<&PathBuf> = config.auth.password_file.iter().chain(&config.auth.acl_file).collect();
+    for table in config.tls.values() {
+        paths.extend([&table.cert, &table.key]);
+        paths.extend([&table.ca, &table.client_ca, &table.crl].into_iter().flatten());
+    }
+    let secrets = secrets_of(config);
+    let mut others = Vec::new();
+    for secret in &secrets {
+        match secret {
+            Secret::File(path) => paths.push(path),
+            Secret::Credential(_) | Secret::Env(_) => others.push(secret.to_string()),
+        }
+    }
+    let paths = paths.into_iter().filter(|path| !path.as_os_str().is_empty()).map(|path| normal(path));
+    let (credentials, paths): (Vec<_>, Vec<_>) = paths.partition(|path| path.starts_with(CREDENTIALS));
+    others.extend(credentials.iter().map(|path| format!("systemd credential {}", path.display())));
+    others.compact_sort();
+    others.dedup();
+    (paths, others)
+}
+
+/// Where the uplinks' secrets are kept.
+fn secrets_of(config: &SiteConfig) -> Vec<Secret> {
+    let secrets = RefCell::new(Vec::new());
+    let note = |secret: &Secret| -> Result<Option<Vec<u8>>, String> {
+        secrets.borrow_mut().push(secret.clone());
+        Ok(None)
+    };
+    for uplink in config.all_uplinks() {
+        let credentials = [&uplink.password, &uplink.proxy_password, &uplink.token].into_iter().flatten();
+        secrets.borrow_mut().extend(credentials.filter_map(|credential| credential.place.clone()));
+        let noted = config.webhooks.of(&uplink.name).clone().read_secrets(&mut uplink.clone(), &note);
+        debug_assert!(noted.is_ok(), "a secret that is not read cannot be wrong");
+    }
+    secrets.into_inner()
+}
+
+/// The absolute path without `.` and `..`.
+pub fn normal(path: &Path) -> PathBuf {
+    let mut normal = PathBuf::new();
+    for component in std::path::absolute(path).as_deref().unwrap_or(path).components() {
+        if component == Component::ParentDir {
+            normal.pop();
+        } else {
+            normal.push(component);
+        }
+    }
+    normal
+}
