@@ -1,18 +1,20 @@
 //! A table on a terminal. The first rows decide the width of the columns, and later rows are printed as they
 //! come. A row that does not fit begins a new table.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
 use jiff::tz::TimeZone;
 use serde_json::Value;
+use unicode_width::UnicodeWidthStr;
 
 use crate::cell::{cell, label};
 use gatewayd_host::display::printable;
 
 /// How many rows decide which columns there are and how wide they are.
 const SAMPLE: usize = 500;
-/// A wider cell is cut.
-const WIDTH_MAX: usize = 60;
+/// A cell with more characters is cut.
+const CELL_CHARS_MAX: usize = 60;
 
 /// Renders a list of documents, with `members` as columns. No cell is cut.
 pub(super) fn render_table(
@@ -41,6 +43,7 @@ pub(super) fn render_table(
 #[derive(Debug, Default)]
 pub(super) struct Table {
     sample: Vec<Vec<(String, String)>>,
+    /// Each name with its width in columns of a terminal, of which a character takes none, one or two.
     columns: Vec<(String, usize)>,
     begun: bool,
 }
@@ -51,32 +54,36 @@ impl Table {
         let row: Vec<_> = row.into_iter().map(|(name, text)| (printable(&name), printable(&text))).collect();
         if self.begun {
             if self.fits(&row) {
-                return out.write_all(self.line(&row).as_bytes());
+                return out.write_all(self.line(&row, CELL_CHARS_MAX).as_bytes());
             }
             *self = Self::default();
             writeln!(out)?;
         }
         self.sample.push(row);
-        if self.sample.len() >= SAMPLE { out.write_all(self.begin(WIDTH_MAX).as_bytes()) } else { Ok(()) }
+        if self.sample.len() >= SAMPLE {
+            out.write_all(self.begin(CELL_CHARS_MAX).as_bytes())
+        } else {
+            Ok(())
+        }
     }
 
     pub fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
-        if self.begun { Ok(()) } else { out.write_all(self.begin(WIDTH_MAX).as_bytes()) }
+        if self.begun { Ok(()) } else { out.write_all(self.begin(CELL_CHARS_MAX).as_bytes()) }
     }
 
     /// Whether each cell has a column that cuts it no more than any would.
     fn fits(&self, row: &[(String, String)]) -> bool {
         row.iter().all(|(name, text)| {
-            let needed = text.chars().count().min(WIDTH_MAX);
+            let needed = cut(text, CELL_CHARS_MAX).width();
             self.columns.iter().any(|(known, width)| known == name && *width >= needed)
         })
     }
 
     /// Fixes the columns. Returns the heading and the rows so far.
-    fn begin(&mut self, width_max: usize) -> String {
+    fn begin(&mut self, chars_max: usize) -> String {
         self.begun = true;
         for (name, value) in self.sample.iter().flatten() {
-            let width = value.chars().count().max(name.chars().count()).min(width_max);
+            let width = cut(value, chars_max).width().max(cut(name, chars_max).width());
             match self.columns.iter_mut().find(|(known, _)| known == name) {
                 Some((_, widest)) => *widest = width.max(*widest),
                 None => self.columns.push((name.clone(), width)),
@@ -87,26 +94,30 @@ impl Table {
         }
         let names: Vec<_> = self.columns.iter().map(|(name, _)| (name.clone(), name.clone())).collect();
         let sample = std::mem::take(&mut self.sample);
-        std::iter::once(names).chain(sample).map(|row| self.line(&row)).collect()
+        std::iter::once(names).chain(sample).map(|row| self.line(&row, chars_max)).collect()
     }
 
-    fn line(&self, row: &[(String, String)]) -> String {
+    fn line(&self, row: &[(String, String)], chars_max: usize) -> String {
         let mut line = String::new();
         for (name, width) in &self.columns {
             let value = row.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value);
-            let mut cell: String = value.chars().take(*width).collect();
-            if value.chars().count() > *width {
-                cell.pop();
-                cell.push('~');
-            }
+            let cell = cut(value, chars_max);
             if !line.is_empty() {
                 line.push_str("  ");
             }
             line.push_str(&cell);
-            line.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.chars().count())));
+            line.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.width())));
         }
         format!("{}\n", line.trim_end())
     }
+}
+
+/// Cuts by characters and not by width, so that a script gets as much of a name in any alphabet.
+fn cut(text: &str, chars_max: usize) -> Cow<'_, str> {
+    if text.chars().count() <= chars_max {
+        return text.into();
+    }
+    text.chars().take(chars_max - 1).chain(['~']).collect()
 }
 
 #[cfg(test)]
@@ -123,6 +134,22 @@ mod tests {
         table.add(row(&[("a", "22222"), ("more", "y")]), &mut out).unwrap();
         table.finish(&mut out).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "a      long  more\n1      x\n22222        y\n");
+    }
+
+    #[test]
+    fn wide_and_combining_characters_do_not_shift_a_row() {
+        let rows = ["温度センサー一号", "ku\u{308}hl", "plc"]
+            .map(|name| serde_json::json!({"name": name, "qos": 1}));
+        let mut text = String::new();
+        render_table(&rows, &["name", "qos"], usize::MAX, None, &mut text);
+        let expected = [
+            "name              qos",
+            "温度センサー一号  1",
+            "ku\u{308}hl              1",
+            "plc               1",
+        ];
+        assert_eq!(text.lines().collect::<Vec<_>>(), expected);
+        assert_eq!([cut("温度計", 3), cut("温度センサー", 3)], ["温度計", "温度~"]);
     }
 
     #[test]
