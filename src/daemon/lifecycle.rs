@@ -195,6 +195,7 @@ pub fn run_daemon(source: SettingsSource, settings: LoadedSettings) -> Result<()
         served.map(drop)
     });
     runtime.shutdown_background();
+    crate::log::report_broken_invariant();
     ran
 }
 

@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use super::core::Core;
-use super::notices;
+use super::{log, notices};
 use gatewayd_base::time::{Mono, Now};
 pub(super) use host::HostWatch;
 
@@ -18,6 +18,7 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Has the gateway review its problems now.
 pub(super) fn review(core: &Core) {
+    log::report_broken_invariant();
     if core.is_serving() {
         notices::log(core.with_gateway(gatewayd_gateway::Gateway::review_problems));
     }

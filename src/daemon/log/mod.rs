@@ -24,6 +24,7 @@ use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
+use gatewayd_base::invariant::first_broken;
 use gatewayd_base::text::replace_controls;
 use gatewayd_base::time::calendar;
 use gatewayd_config::{Log, LogFormat, LogLevel};
@@ -50,6 +51,16 @@ pub fn start(log: Log, journal_stream: Option<&str>) {
     let lines = Lines { form, repeats: Mutex::new(Repeats::default()) };
     // A second start keeps the first log; only tests do that.
     drop(Registry::default().with(lines).try_init());
+}
+
+/// Logs the first broken invariant of the process, once. The core cannot log, so this is called where problems are
+/// reviewed, and at a stop.
+pub(crate) fn report_broken_invariant() {
+    let Some(invariant) = first_broken() else { return };
+    recent::BROKEN_INVARIANT.get_or_init(|| {
+        tracing::error!("internal error, please report it with the file of `gatewayd support`: broken invariant: {invariant}");
+        format!("{} ERROR the first broken invariant since the start: {invariant}", moment())
+    });
 }
 
 /// Changes the level of the log that runs.
@@ -219,4 +230,26 @@ fn json(metadata: &Metadata<'_>, parts: &Parts, line: &str) -> String {
 fn moment() -> String {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     calendar::show(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_broken_invariant_is_logged_once_and_outlasts_later_warnings() {
+        let count = |text: &str| recent::lines().iter().filter(|line| line.contains(text)).count();
+        let lines = Lines { form: Form::Prefixed, repeats: Mutex::default() };
+        let _log = Registry::default().with(lines).set_default();
+
+        for invariant in ["a test breaks this one", "and then another"] {
+            // A debug build panics after it has recorded the place.
+            drop(std::panic::catch_unwind(|| gatewayd_base::invariant::broken(invariant)));
+            report_broken_invariant();
+        }
+        assert_eq!((count("please report it"), count("and then another")), (1, 0));
+
+        (0..1000).for_each(|_| recent::remember(true, "a later warning"));
+        assert_eq!(count(concat!("a test breaks this one (", file!())), 1);
+    }
 }
