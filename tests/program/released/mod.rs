@@ -1,7 +1,8 @@
 //! What was released stays. Each folder here holds the state that a release wrote, which this build must open.
 //! The newest also lists the names that it offered, which include those of all earlier releases.
 //!
-//! To add the folder of a release, or of a new format version, record it and make it [`NEWEST`]:
+//! To add the folder of a release, or of a new format version, record it with the program of that very commit and
+//! make it [`NEWEST`]:
 //!
 //! ```text
 //! GATEWAYD_PROGRAM=FILE RECORD_INTO=tests/program/released/VERSION cargo test --test program released::a_fresh
