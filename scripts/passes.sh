@@ -52,12 +52,12 @@ hash_sources() {
     git_on_sources ls-files --stage -z | digest
 }
 
-# Lists the files in and below the patterns, each ended by a NUL.
+# Lists the files in and below the patterns, each ended by a NUL. The images of board/build belong to no check.
 files_of() { # PATTERN...
     local pattern
     for pattern; do
         compgen -G "$pattern" || true
-    done | xargs -r -d '\n' -I{} find -L {} -type f -print0 | LC_ALL=C sort -z
+    done | xargs -r -d '\n' -I{} find -L {} -path dist/board -prune -o -type f -print0 | LC_ALL=C sort -z
 }
 
 hash_artifacts() {

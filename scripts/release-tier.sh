@@ -5,7 +5,7 @@
 . scripts/passes.sh
 
 # In the order of a run. Those after `programs` test what it has left in dist/.
-release_parts=(crates advisories peers activemq clients go wear mistakes simulations fuzz programs kills package board)
+release_parts=(crates advisories peers activemq clients go previous wear mistakes simulations fuzz programs kills package board)
 shipped=$PWD/dist/x86_64-unknown-linux-musl/gatewayd
 shipped_for_arm=$PWD/dist/aarch64-unknown-linux-musl/gatewayd
 
@@ -24,6 +24,8 @@ run_part() {
         activemq) step cargo_test --test peers -- --ignored activemq ;;
         clients) step pytest -m release -k 'not go_amqp' ;;
         go) step pytest -m release -k go_amqp ;;
+        # The long loops are for this version's own tests.
+        previous) TEST_EFFORT=quick step previous_tests ;;
         wear) step cargo_test --test program -- --ignored ;;
         mistakes) step tests/mistakes ;;
         simulations)
@@ -60,6 +62,10 @@ describe_part() {
             sources+=(bench examples tests/{interop,peers,program,protocol,support})
             variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEED|UPDATE_GOLDEN|UPLINK_.*'
             ;;
+        previous)
+            sources+=(scripts/previous.py tests/previous tests/interop/requirements.txt)
+            variables='GATEWAYD_PROGRAM|PYTEST_ADDOPTS|SEED|(CRASH|FAR|IMPORT|REDIS|SITE|TRICKLE|UPLINK)_.*'
+            ;;
         wear)
             sources+=(bench tests/{program,support})
             variables='GATEWAYD_PROGRAM|UPDATE_GOLDEN|(WEAR|TRICKLE)_.*'
@@ -82,7 +88,7 @@ describe_part() {
             tested=("${shipped#"$PWD/"}") builds=(target-x86_64-unknown-linux-musl)
             ;;
         package)
-            sources+=(cross packaging)
+            sources+=(cross packaging tests/previous/commit)
             tested=("${shipped#"$PWD/"}" 'dist/gatewayd_*_amd64.deb') builds=(deb-amd64)
             ;;
         board)
@@ -112,15 +118,19 @@ needs() { # WHAT COMMAND...
     ("${@:2}") >/dev/null || lacking[$part]+="${lacking[$part]:+; }needs $1"
 }
 
+# Whether a part needs more than Rust and a C compiler.
+uses_tools() { # PART
+    [[ ! $1 =~ ^(wear|simulations|kills)$ ]]
+}
+
 # Gets what a part needs, and looks for its tools, since scripts/setup may have installed only some.
 # shellcheck disable=SC2154  # scripts/steps.sh sets `servers`.
 prepare_part() {
     needs "the crates of Cargo.lock" cargo fetch --locked --quiet
     case $1 in
         crates | advisories) needs cargo-deny cargo deny --version ;;
-        wear | simulations | kills) ;;
         fuzz) needs "a C++ compiler" hash c++ ;;
-        *) needs "what scripts/setup installs" test -n "$has_tools" ;;
+        *) ! uses_tools "$1" || needs "what scripts/setup installs" test "$has_tools" = yes ;;
     esac
     case $1 in
         advisories) needs "RustSec's database" cargo deny fetch db ;;
@@ -132,6 +142,7 @@ prepare_part() {
             ;;
         clients) needs "the crates of fe2o3" env -C tests/interop/programs/fe2o3 cargo fetch --locked --quiet ;;
         go) needs "Go and its module proxy" env -C tests/interop/programs/go go mod download ;;
+        previous) needs "the previous release in git" packaging/build-previous --needs ;;
         programs)
             needs Lintian hash lintian
             needs "the cross compilers" cross/setup all
@@ -152,9 +163,10 @@ prepare_part() {
 
 prepare_once() { # PART
     [[ ! -v lacking[$1] ]] || return 0
-    if ((${#lacking[@]} == 0)); then
-        ensure_toolchain
-        step scripts/setup --release || step scripts/setup || has_tools=
+    ((${#lacking[@]})) || ensure_toolchain
+    if [[ -z $has_tools ]] && uses_tools "$1"; then
+        has_tools=yes
+        step scripts/setup --release || step scripts/setup || has_tools=no
     fi
     lacking[$1]=
     prepare_part "$1"
@@ -214,7 +226,7 @@ attempt_part() { # PART
 }
 
 run_parts() {
-    local part outcome detail has_tools=yes status=0
+    local part outcome detail has_tools='' status=0
     local -A lacking=() outcomes=() details=()
     export TEST_EFFORT=full
     # pytest turns Ctrl-C into an exit status, after which the next part would start.
@@ -254,6 +266,7 @@ release_tier() { # [--status] [--again] [--without] PART...
         case $word in
             --status) action=show_status ;;
             --again) again=yes ;;
+            -h | --help) usage && echo "The parts of the release tier: ${release_parts[*]}" && return ;;
             *) choice+=("$word") ;;
         esac
     done

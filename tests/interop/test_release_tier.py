@@ -13,7 +13,8 @@ ARM = "aarch64-unknown-linux-musl"
 COPIED = """scripts/test scripts/release-tier.sh scripts/passes.sh scripts/steps.sh packaging/release cross/targets.sh
     .gitignore""".split()
 EMPTY = """scripts/setup cross/setup cross/check .venv/bin/python bin/cargo bin/lintian bin/c++ tests/fuzz/run src/lib.rs
-    config/a systemd/a CHANGELOG.md docs/reference/install.md packaging/Containerfile packaging/gatewayd.init""".split()
+    config/a systemd/a CHANGELOG.md docs/reference/install.md packaging/Containerfile packaging/gatewayd.init
+    packaging/build-previous tests/previous/commit""".split()
 STAND_INS = dict.fromkeys(EMPTY, "") | {
     "cross/build": "mkdir -p dist/$1 && cp src/lib.rs dist/$1/gatewayd",
     "packaging/build-deb": "git rev-parse HEAD >dist/gatewayd_1_$1.deb",
@@ -77,6 +78,39 @@ def test_a_pass_holds_until_its_sources_change(repository):
 def test_parts_are_chosen_by_name(repository):
     assert "fuzz" not in repository.tier("--status --without fuzz", 1)
     repository.tier("unknown", 2)
+    assert "crates advisories" in repository.tier("--help")
+
+
+def test_every_source_of_a_part_exists():
+    """Git ignores a path that matches nothing, so a pass would outlive the changes of a folder that has moved."""
+    script = """. scripts/release-tier.sh
+        show() { printf '%s\\n' "${sources[@]}" "${pages[@]}"; }
+        for part in "${release_parts[@]}"; do describe_part "$part"; show; done
+        describe_build deb-amd64; show"""
+    sources = subprocess.check_output(["bash", "-ec", script], cwd=ROOT, text=True).split()
+    assert {source for source in sources if not any(ROOT.glob(source))} <= {".cargo", "rust-toolchain*"}
+
+
+def test_tools_are_installed_once_and_only_for_parts_that_use_them(repository):
+    repository.tier("wear simulations")
+    assert "setup" not in repository.calls
+    repository.tier("--again crates wear fuzz")
+    assert repository.calls.count("setup") == 1
+
+
+def test_another_previous_release_is_tested_again(repository):
+    assert "previous not run" in repository.tier("previous", 3, ON="--needs", DO="exit 1")
+    repository.tier("previous", 1, ON="cargo build", DO="exit 1")
+    repository.tier("previous")
+    assert "previous.py" in repository.calls
+    repository.change("tests/previous/commit")
+    repository.tier("--status previous", 1)
+
+
+def test_board_images_leave_the_programs_current(repository):
+    repository.tier("programs")
+    repository.run("mkdir dist/board && touch dist/board/image")
+    repository.tier("--status programs")
 
 
 def test_a_failed_first_step_withdraws_the_pass_and_the_others_go_on(repository):
