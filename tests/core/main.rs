@@ -1,7 +1,5 @@
 //! The broker with its store on a simulated disk: acknowledgements, bounds, queues, backlog, readings.
 
-#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
-
 mod ages;
 mod backlog;
 mod endurance;
@@ -13,6 +11,7 @@ mod named_queues;
 mod named_queues_large;
 mod overlap;
 mod problems;
+mod publisher;
 mod reading_accounts;
 mod readings;
 mod rules;

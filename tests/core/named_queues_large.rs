@@ -15,6 +15,8 @@ use gatewayd_broker::{
 use gatewayd_store::{Store, StoreOptions};
 use gatewayd_test_support::disk::SimDisk;
 
+use crate::publisher::Publish;
+
 const ME: ConnectionId = ConnectionId(7);
 /// More than the keys of one batch.
 const MANY: usize = 70_000;
@@ -79,7 +81,7 @@ fn publish(broker: &mut Broker, at: u64, queue: &str, body: usize) {
         received_trusted: true,
         ..Message::default()
     };
-    broker.publish(now(at), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+    broker.publish_as_client(now(at), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
 }
 
 /// A store with a queue that has many bindings on the exchange `logs`.
@@ -144,7 +146,7 @@ fn a_deletion_that_the_power_cut_off_leaves_nothing_that_works_by_half() {
         assurance: Assurance::AtLeastOnce,
         ..Message::default()
     };
-    broker.publish(now(6), message, Envelope::to(logs).awaited_by(ME));
+    broker.publish_as_client(now(6), message, Envelope::to(logs).awaited_by(ME));
     assert_eq!(broker.queue_facts(queue).unwrap().ready, 0);
     keep(&mut store, &mut broker, 7);
     drop(store);

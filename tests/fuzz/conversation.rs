@@ -8,7 +8,9 @@ use gatewayd_broker::{Broker, RecoverySummary};
 use gatewayd_codec::mqtt::{self, ProtocolVersion};
 use gatewayd_codec::websocket::{self, Frames, Rules, Upgrade};
 use gatewayd_config::{Config, ListenerProtocol};
-use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, ListenerTerms, Output, broker_policy};
+use gatewayd_gateway::{
+    Accept, Gateway, GatewayOutput, GatewayPolicy, ListenerTerms, Outputs, broker_policy,
+};
 use gatewayd_protocols::endpoint::CONNECT_TIMEOUT;
 use gatewayd_store::Persisted;
 
@@ -86,8 +88,8 @@ fn round(gateway: &mut Gateway, now: Now) -> bool {
         );
     } else if let Some(connection) = gateway.poll_dirty() {
         discard_output(gateway, now, connection);
-    } else if let Some(output) = gateway.poll_output() {
-        if let Output::Close { connection, .. } = output {
+    } else if let Some(output) = gateway.next_output() {
+        if let GatewayOutput::Close { connection, .. } = output {
             gateway.remove(connection);
         }
     } else if gateway.poll_timeout().is_some_and(|due| due <= now.mono) {

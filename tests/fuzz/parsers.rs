@@ -7,7 +7,7 @@ use gatewayd_auth::{Acl, Users};
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_config::{ConfigSource, SiteConfig};
 use gatewayd_gateway::mosquitto_db;
-use gatewayd_ingest::{Collector, Taken};
+use gatewayd_ingest::{Collector, Routing, Taken};
 use gatewayd_protocols::stream::Selector;
 use gatewayd_series::{Bucket, Condition, Item, Query, SeriesStore, Sink};
 use gatewayd_test_support::driver::{Setup, World};
@@ -67,8 +67,7 @@ pub fn payload(input: &[u8]) -> bool {
 }
 
 fn collector_of(config: &SiteConfig) -> Collector {
-    let mut collector = Collector::new(config.routes.clone());
-    collector.set_layouts(config.layouts());
+    let collector = Collector::with_routes(config.route_settings().collect());
     collector
 }
 

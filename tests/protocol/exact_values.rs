@@ -61,7 +61,7 @@ fn the_list_of_clients_shows_user_properties_in_order_and_within_bounds() {
     let mut world = World::new(Setup::default());
     let long = format!(" property=n:{}", "x".repeat(200)).repeat(20);
     world.send("c", &format!("CONNECT version=5 client=c property=site:west property=site:east{long}"));
-    let clients = world.gateway.clients(world.now, None, &Default::default());
+    let clients = world.gateway.view().clients(world.now, None, &Default::default());
     let shown = &clients.rows[0].user_properties;
     assert_eq!(shown[..2], ["site=west", "site=east"]);
     assert_eq!((shown.len(), shown[2].len()), (16, 2 + 128));

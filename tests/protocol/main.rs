@@ -1,8 +1,6 @@
 //! What the gateway says on the wire, without sockets: codecs, conformance, recorded conversations, hostile
 //! peers.
 
-#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
-
 mod amqp091;
 mod amqp10;
 mod codec;

@@ -13,8 +13,6 @@
 //! text begins with `hard:` for a seed that is to meet its `hardships`, as every fresh seed does. A change of the
 //! gateway moves a seed's course, so a mended fault also needs a test of its own.
 
-#![cfg_attr(clippy, expect(deprecated, reason = "the tests also show that released calls work"))]
-
 mod amqp;
 mod amqp_workload;
 mod checker;

@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 
 use gatewayd_base::ids::ConnectionId;
-use gatewayd_gateway::{Accept, Output, Protocol};
+use gatewayd_config::ListenerProtocol;
+use gatewayd_gateway::{Accept, GatewayOutput, Outputs};
 
 use crate::client::{Content, Stage, tell_ended};
 use crate::model::Check;
@@ -83,15 +84,15 @@ impl World {
     /// A connection opens; false when the gateway takes no more.
     pub fn open(&mut self, party: Party) -> bool {
         let protocol = match party {
-            Party::Mqtt(_) => Protocol::Mqtt,
-            Party::Amqp(_) => Protocol::Amqp,
+            Party::Mqtt(_) => ListenerProtocol::Mqtt,
+            Party::Amqp(_) => ListenerProtocol::Amqp,
         };
         let accept = Accept {
             allow_anonymous: true,
             peer: format!("sim:{}", self.next_link).into(),
             ..Accept::default()
         };
-        let Some(connection) = self.machine.gateway.accept(self.now, protocol, accept) else {
+        let Some(connection) = self.machine.gateway.accept_on(self.now, protocol.into(), accept) else {
             return false;
         };
         self.kicked = true;
@@ -240,7 +241,7 @@ impl World {
         let count = most.min(link.to_gateway.len()).min(64 * 1024);
         let bytes: Vec<u8> = link.to_gateway.drain(..count).collect();
         if self.policy.memory_max < INPUT_BYTES_MAX {
-            let kept_bytes = self.machine.gateway.figures(self.now).input_bytes;
+            let kept_bytes = self.machine.gateway.view().figures(self.now).input_bytes;
             link.has_exceeded_memory |= (kept_bytes + count) as u64 > self.policy.memory_max;
         }
         self.kicked = true;
@@ -325,8 +326,8 @@ impl World {
                 link.has_output = true;
             }
         }
-        while let Some(output) = self.machine.gateway.poll_output() {
-            if let Output::Close { connection, .. } = &output
+        while let Some(output) = self.machine.gateway.next_output() {
+            if let GatewayOutput::Close { connection, .. } = &output
                 && let Some(number) = self.number_of(*connection)
             {
                 self.link_ended(number);

@@ -17,7 +17,7 @@ use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::QueueKind;
 use gatewayd_codec::redis::put_command;
 use gatewayd_config::ListenerProtocol;
-use gatewayd_gateway::{Accept, Gateway, ListenerTerms, Output, Protocol};
+use gatewayd_gateway::{Accept, Gateway, GatewayOutput, ListenerTerms, Outputs};
 use gatewayd_test_support::frames::take_redis_value;
 use gatewayd_test_support::seeds::{Seeds, is_replay, is_traced};
 use gatewayd_test_support::{effort, packet};
@@ -127,7 +127,7 @@ impl Site {
             outcome: Outcome::default(),
         };
         let gateway = &mut site.machine.gateway;
-        let id = gateway.accept(START, Protocol::Mqtt, anonymous()).unwrap();
+        let id = gateway.accept_on(START, ListenerProtocol::Mqtt.into(), anonymous()).unwrap();
         gateway.receive(START, id, &packet::encode_for(&format!("CONNECT client={SESSION} clean=0"), false));
         site.calm();
         let subscribe = packet::encode_for(&format!("SUBSCRIBE id=1 filter={KEPT} qos=1"), false);
@@ -289,8 +289,8 @@ impl Site {
     fn round(&mut self) {
         self.machine.close_batch(&mut self.trace, self.now).unwrap();
         self.machine.take_requests(self.now);
-        while let Some(output) = self.machine.gateway.poll_output() {
-            let Output::Close { connection, end } = output else { continue };
+        while let Some(output) = self.machine.gateway.next_output() {
+            let GatewayOutput::Close { connection, end } = output else { continue };
             self.neighbours.judge_end(connection, end.name());
             if self.machine.gateway.output(connection).is_none() {
                 // A refused neighbour has removed its connection.

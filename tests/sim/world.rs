@@ -6,7 +6,7 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::Policy;
-use gatewayd_gateway::{Output, StartError};
+use gatewayd_gateway::{GatewayOutput, StartError};
 use gatewayd_store::{OpenError, StoreError};
 
 use crate::amqp::AmqpClient;
@@ -109,7 +109,7 @@ pub struct World {
     pub outcome: Outcome,
     pub next_link: u64,
     /// What the gateway asked for and the next round does.
-    pub outputs: VecDeque<Output>,
+    pub outputs: VecDeque<GatewayOutput>,
     pub full_until: u64,
     /// Damage has taken messages that the model cannot name, so the run ends.
     pub has_ended: bool,
@@ -301,17 +301,17 @@ impl World {
             self.after_call();
             match self.outputs.pop_front() {
                 None => return Ok(()),
-                Some(Output::Close { connection, end }) => self.close(connection, end.name())?,
-                Some(Output::Read { connection }) => {
+                Some(GatewayOutput::Close { connection, end }) => self.close(connection, end.name())?,
+                Some(GatewayOutput::Read { connection }) => {
                     if let Some(link) = self.links.values_mut().find(|link| link.connection == connection) {
                         link.parked = false;
                     }
                 }
                 Some(
-                    Output::Joined { .. }
-                    | Output::Kept { .. }
-                    | Output::VerifyPassword { .. }
-                    | Output::LockedOut { .. },
+                    GatewayOutput::Joined { .. }
+                    | GatewayOutput::Kept { .. }
+                    | GatewayOutput::VerifyPassword { .. }
+                    | GatewayOutput::LockedOut { .. },
                 ) => {}
             }
         }

@@ -12,8 +12,10 @@ use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::limits::READ_BYTES_MAX;
 use gatewayd_base::time::{Mono, Now, Wall};
 use gatewayd_broker::RecoverySummary;
-use gatewayd_config::SiteConfig;
-use gatewayd_gateway::{Accept, End, Gateway, LoginCheck, Output, Protocol, StoreAnswer, Ticket};
+use gatewayd_config::{ListenerProtocol, SiteConfig};
+use gatewayd_gateway::{
+    Accept, CloseReason, Gateway, GatewayOutput, LoginCheck, Outputs, StoreAnswer, Ticket,
+};
 
 use super::disk::{Fault, SimDisk};
 use super::packet;
@@ -138,7 +140,9 @@ impl World {
     pub fn accept(&mut self, name: &str) -> bool {
         let accept =
             Accept { allow_anonymous: self.setup.allow_anonymous, peer: name.into(), ..Accept::default() };
-        let Some(id) = self.gateway.accept(self.now, Protocol::Mqtt, accept) else { return false };
+        let Some(id) = self.gateway.accept_on(self.now, ListenerProtocol::Mqtt.into(), accept) else {
+            return false;
+        };
         let wire = Wire {
             id,
             unread: VecDeque::new(),
@@ -441,7 +445,7 @@ impl World {
         loop {
             moved |= self.flush();
             self.gateway.limit_output(self.now);
-            let Some(output) = self.gateway.poll_output() else { return moved };
+            let Some(output) = self.gateway.next_output() else { return moved };
             self.act(output);
             moved = true;
         }
@@ -490,9 +494,9 @@ impl World {
         }
     }
 
-    fn act(&mut self, output: Output) {
+    fn act(&mut self, output: GatewayOutput) {
         match output {
-            Output::VerifyPassword { connection, password } => {
+            GatewayOutput::VerifyPassword { connection, password } => {
                 let Some(info) = self.gateway.connection_info(connection) else { return };
                 let genuine = match self.gateway.password_challenge(self.now, info.login(), &password) {
                     LoginCheck::Known => true,
@@ -505,13 +509,13 @@ impl World {
                     self.gateway.verified(self.now, connection, genuine, &password);
                 }
             }
-            Output::Close { connection, end } => self.close(connection, &end),
-            Output::Kept { ticket } => _ = self.kept.insert(ticket),
-            Output::Read { .. } | Output::Joined { .. } | Output::LockedOut { .. } => {}
+            GatewayOutput::Close { connection, end } => self.close(connection, &end),
+            GatewayOutput::Kept { ticket } => _ = self.kept.insert(ticket),
+            GatewayOutput::Read { .. } | GatewayOutput::Joined { .. } | GatewayOutput::LockedOut { .. } => {}
         }
     }
 
-    fn close(&mut self, id: ConnectionId, end: &End) {
+    fn close(&mut self, id: ConnectionId, end: &CloseReason) {
         let name = self.wires.iter().find(|(_, wire)| wire.id == id).map(|(name, _)| name.clone());
         if let Some(name) = name {
             if !self.wires[&name].stalled && !end.is_peer_closed() {

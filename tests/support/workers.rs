@@ -136,7 +136,7 @@ impl Workers {
     pub fn take_requests(&mut self, gateway: &mut Gateway, now: Now) -> bool {
         let before = self.backlog_requests.len() + self.series_requests.len();
         self.backlog_requests.extend(std::iter::from_fn(|| gateway.backlog_request(now)));
-        self.series_requests.extend(gateway.series_requests(now));
+        self.series_requests.extend(gateway.series_batch(now).into_requests());
         let has_grown = self.backlog_requests.len() + self.series_requests.len() > before;
         self.take_readings();
         has_grown

@@ -16,6 +16,7 @@ use gatewayd_test_support::disk::SimDisk;
 use crate::backlog::model::daemon::Daemon;
 use crate::backlog::model::failure::Outcome;
 use crate::backlog::world::{ME, OpenOnly, ROOMY, START, World, body, options, text};
+use crate::publisher::Publish;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const SHARE: &str = "$share/g/a";
@@ -95,7 +96,7 @@ impl Case {
     fn publish(&mut self, topic: &str, number: u64, bytes: usize, change: fn(&mut Message)) {
         let mut message = self.world.message(topic, body(number, bytes), Assurance::AtLeastOnce);
         change(&mut message);
-        self.world.broker.publish(
+        self.world.broker.publish_as_client(
             self.world.now,
             message,
             Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),

@@ -6,6 +6,7 @@ use gatewayd_broker::{CollectionPlan, Envelope, ExchangeIndex, Policy, QueueSett
 use gatewayd_store::{Salvaged, StoreOptions};
 
 use super::world::{World, body, options};
+use crate::publisher::Publish;
 
 fn roomy_world() -> World {
     let options = StoreOptions {
@@ -19,7 +20,7 @@ fn roomy_world() -> World {
 
 fn publish(world: &mut World, topic: &str, body: String, retain: bool) {
     let message = Message { retain, ..world.message(topic, body, Assurance::AtLeastOnce) };
-    world.broker.publish(world.now, message, Envelope::default());
+    world.broker.publish_as_client(world.now, message, Envelope::default());
 }
 
 #[test]
@@ -45,7 +46,7 @@ fn short_messages_with_serial_numbers_fill_their_chunks_and_are_written_once() {
         let serial = Some(format!("{number:016}").into());
         let annotations = Some(Box::new(Annotations { serial, ..Annotations::default() }));
         let message = Message { annotations, ..world.message("q", body(number, 50), Assurance::AtLeastOnce) };
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+        world.broker.publish_as_client(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
     }
     world.keep().unwrap();
     let before = world.store.usage().bytes_written_total;

@@ -7,6 +7,7 @@ use gatewayd_base::random::Random;
 use gatewayd_broker::{BacklogRequest, Envelope, ExchangeIndex, QueueIndex, QueueSettings};
 
 use crate::backlog::world::{ME, World, body, text};
+use crate::publisher::Publish;
 
 fn peek(world: &mut World, queue: QueueIndex, limit: usize) -> Vec<String> {
     world.broker.start_peek(1, queue, limit);
@@ -66,7 +67,11 @@ fn a_peek_foretells_the_order_of_a_queue_with_priorities() {
     fill(&mut world, 900, |world, body| {
         let assurance = if random.below(20) == 0 { Assurance::AtMostOnce } else { Assurance::AtLeastOnce };
         let message = Message { priority: random.below(3) as u8, ..world.message("q", body, assurance) };
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME),
+        );
     });
     let peeks = [1, 10, 400, 1000].map(|limit| (limit.min(900), peek(&mut world, queue, limit)));
     let order = world.drain(queue);
@@ -84,7 +89,7 @@ fn a_session_s_messages_are_merged_from_chunks_that_it_shares_with_others() {
     fill(&mut world, 1200, |world, body| {
         number += 1;
         let message = world.message(&format!("t/{}", number % 3), body, Assurance::AtLeastOnce);
-        world.broker.publish(world.now, message, Envelope::default().awaited_by(ME));
+        world.broker.publish_as_client(world.now, message, Envelope::default().awaited_by(ME));
     });
     for limit in [5, 1000] {
         let expected: Vec<_> = (0..limit).map(|number| number.to_string()).collect();

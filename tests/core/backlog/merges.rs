@@ -11,6 +11,7 @@ use gatewayd_test_support::effort;
 
 use crate::backlog::trickles::{HOUR, all, resume, trickle, with_sessions, with_sessions_in};
 use crate::backlog::world::{ME, World, body, is_merge, options, text};
+use crate::publisher::Publish;
 
 /// Two sessions share eight chunks of one message each, which the first check after this start will merge.
 fn before_a_merge() -> World {
@@ -125,7 +126,7 @@ fn merged_messages_expire_each_at_its_time_also_without_a_trusted_clock() {
             let mut message = world.message("0", body(number, 45), Assurance::AtLeastOnce);
             message.received_trusted = is_trusted;
             message.time_to_live_ms = Some(24 * 3_600_000 + 1_800_000);
-            world.broker.publish(world.now, message, Envelope::default().awaited_by(ME));
+            world.broker.publish_as_client(world.now, message, Envelope::default().awaited_by(ME));
             trickle(&mut world, 0..0, 0..1);
         }
         assert!(world.merged > 1);

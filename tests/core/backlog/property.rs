@@ -19,6 +19,7 @@ use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 use crate::backlog::world::{ME, World, body, text};
+use crate::publisher::Publish;
 
 const QUEUES: [&str; 3] = ["a", "b", "p"];
 /// Sessions, with their connections. What comes for the second may expire, and its subscription has an
@@ -117,7 +118,7 @@ impl Life {
         let priority = if name == "p" { message.priority.min(2) } else { 0 };
         let place = (2 - priority, number);
         let exchange = if matches!(name, "f" | "e") { ExchangeIndex::SHARED } else { ExchangeIndex::DEFAULT };
-        self.world.broker.publish(self.world.now, message, Envelope::to(exchange).awaited_by(ME));
+        self.world.broker.publish_as_client(self.world.now, message, Envelope::to(exchange).awaited_by(ME));
         for taker in takers {
             // Sessions keep no transient message while they are away, and get it at once else.
             let kept = !is_session(taker) || assurance == Assurance::AtLeastOnce;

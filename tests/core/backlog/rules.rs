@@ -9,6 +9,7 @@ use gatewayd_broker::{
 };
 
 use crate::backlog::world::{ME, World, body, text};
+use crate::publisher::Publish;
 
 /// Bodies that were sent, as they are read.
 fn numbers(range: std::ops::Range<u64>) -> Vec<String> {
@@ -154,7 +155,11 @@ fn requeued_messages_go_back_to_their_place_after_a_start_too() {
         for number in numbers {
             let mut message = world.message("f", body(number, 200), Assurance::AtLeastOnce);
             message.retain = number == 1_000;
-            world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+            world.broker.publish_as_client(
+                world.now,
+                message,
+                Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+            );
         }
     };
     publish(&mut world, 0..2_000);
@@ -184,7 +189,11 @@ fn rows_that_were_read_back_are_known_behind_one_that_moves_after_them() {
     let publish = |world: &mut World, number: u64| {
         let mut message = world.message("f", body(number, 200), Assurance::AtLeastOnce);
         message.retain = number.is_multiple_of(5);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+        );
     };
     (1..10).for_each(|number| publish(&mut world, number));
     world.cool();
@@ -225,7 +234,11 @@ fn what_stands_behind_a_dropped_chunk_is_handed_over() {
     let publish = |world: &mut World, numbers: std::ops::Range<u64>| {
         for number in numbers {
             let message = world.message("t/x", body(number, 200), Assurance::AtLeastOnce);
-            world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+            world.broker.publish_as_client(
+                world.now,
+                message,
+                Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+            );
         }
     };
     publish(&mut world, 0..300);
@@ -319,7 +332,11 @@ fn priorities_overtake_cold_messages_too() {
     for number in 0..4_000 {
         let mut message = world.message("p", body(number, 200), Assurance::AtLeastOnce);
         message.priority = (number % 5) as u8;
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME),
+        );
         if number % 50 == 0 {
             world.settle();
         }
@@ -345,7 +362,11 @@ fn transient_messages_keep_their_place_between_cold_ones() {
     for number in 0..3_000 {
         let assurance = if number % 7 == 3 { Assurance::AtMostOnce } else { Assurance::AtLeastOnce };
         let message = world.message("q", body(number, 200), assurance);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME),
+        );
         if number % 50 == 0 {
             world.settle();
         }
@@ -363,7 +384,11 @@ fn offline_sessions_share_chunks_and_settle_on_their_own() {
     }
     for number in 0..3_000 {
         let message = world.message("t/x", body(number, 200), Assurance::ExactlyOnce);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+        );
         if number % 50 == 0 {
             world.settle();
         }
@@ -439,7 +464,11 @@ fn exchanges_of_messages_that_moved_go_on_after_a_cut() {
     world.subscribe("one", "t/#");
     for number in 0..3_000 {
         let message = world.message("t/x", body(number, 200), Assurance::ExactlyOnce);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+        );
         if number % 50 == 0 {
             world.settle();
         }
@@ -480,7 +509,11 @@ fn publishers_wait_only_for_rows_that_move() {
     world.settle();
     while world.broker.status().memory_bytes < (1 << 24) / 16 * 15 {
         let message = world.message("q", body(1, 10_000), Assurance::AtMostOnce);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME),
+        );
         assert!(!world.broker.is_congested(), "at {}", world.broker.status().memory_bytes);
     }
 }

@@ -10,6 +10,7 @@ use gatewayd_broker::{
 };
 
 use crate::backlog::world::{ME, World, body, text};
+use crate::publisher::Publish;
 
 const A: ConnectionId = ConnectionId(71);
 
@@ -36,7 +37,7 @@ fn publish(world: &mut World, number: u64, bytes: usize, time_to_live_ms: Option
     let mut message = world.message("t/x", body(number, bytes), Assurance::AtLeastOnce);
     message.time_to_live_ms = time_to_live_ms;
     message.retain = retain;
-    world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+    world.broker.publish_as_client(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
     if number % 50 == 49 {
         world.settle();
         world.pass(Duration::from_millis(20));

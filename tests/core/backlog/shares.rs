@@ -11,6 +11,7 @@ use gatewayd_broker::{
 };
 
 use crate::backlog::world::{ME, World, body, options, text};
+use crate::publisher::Publish;
 
 const A: ConnectionId = ConnectionId(71);
 const B: ConnectionId = ConnectionId(72);
@@ -38,7 +39,7 @@ fn away(world: &mut World, name: &str) -> QueueIndex {
 
 fn publish(world: &mut World, address: &str, name: &str) -> Routed {
     let message = world.message(address, name.to_owned(), Assurance::AtLeastOnce);
-    world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME))
+    world.broker.publish_as_client(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME))
 }
 
 fn bodies(world: &mut World) -> Vec<String> {
@@ -103,7 +104,7 @@ fn a_last_value_that_was_asked_for_again_before_it_was_written_is_kept() {
     world.deliveries();
     let mut message = world.message("t/v", "value".into(), Assurance::AtLeastOnce);
     message.retain = true;
-    world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+    world.broker.publish_as_client(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
     let tag = world.deliveries()[0].tag;
     world.broker.accept(world.now, a, tag as u32);
     subscribe(&mut world, a, "t/#");
@@ -236,7 +237,11 @@ fn what_has_expired_behind_cold_rows_leaves_a_session() {
     for number in 0..100 {
         let mut message = world.message("own", body(number, 2000), Assurance::AtLeastOnce);
         message.time_to_live_ms = Some(1000);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+        world.broker.publish_as_client(
+            world.now,
+            message,
+            Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+        );
     }
     for _ in 0..3 {
         world.settle();

@@ -11,6 +11,7 @@ use gatewayd_test_support::disk::Random;
 use gatewayd_test_support::seeds::{Seeds, is_replay};
 
 use crate::backlog::world::{ME, World, body, text};
+use crate::publisher::Publish;
 
 /// Members, and whether their session ends with their connection.
 const MEMBERS: [(&str, bool, ConnectionId); 4] = [
@@ -65,7 +66,8 @@ impl Life {
         let address = if self.random.one_in(4) { "own" } else { "t" };
         let message = self.world.message(address, body(self.next, bytes), Assurance::AtLeastOnce);
         let shared = ExchangeIndex::SHARED;
-        let routed = self.world.broker.publish(self.world.now, message, Envelope::to(shared).awaited_by(ME));
+        let routed =
+            self.world.broker.publish_as_client(self.world.now, message, Envelope::to(shared).awaited_by(ME));
         // What is acknowledged at once nobody keeps.
         if routed.queues > 0 && !routed.gate.is_due(self.world.broker.persisted_batch()) {
             self.waiting.push((self.next, routed.gate));

@@ -9,6 +9,7 @@ use gatewayd_broker::{Envelope, LossReason, QueueSettings, SessionTerms};
 use gatewayd_store::StoreOptions;
 
 use crate::backlog::world::{ME, World, body, options, text};
+use crate::publisher::Publish;
 
 pub const HOUR: Duration = Duration::from_secs(3600);
 
@@ -27,7 +28,7 @@ pub fn with_sessions_in(options: StoreOptions, count: u64, filter: impl Fn(u64) 
 
 pub fn publish(world: &mut World, topic: &str, number: u64) {
     let message = world.message(topic, body(number, 45), Assurance::AtLeastOnce);
-    world.broker.publish(world.now, message, Envelope::default().awaited_by(ME));
+    world.broker.publish_as_client(world.now, message, Envelope::default().awaited_by(ME));
 }
 
 /// For each number, one message to each of the topics, and an hour's pause.
@@ -165,7 +166,7 @@ fn a_queue_reads_little_of_each_of_many_interleaved_chunks() {
         for number in round * 256..(round + 1) * 256 {
             let message =
                 world.message(&(number % 64).to_string(), body(number, 400), Assurance::AtLeastOnce);
-            world.broker.publish(world.now, message, Envelope::default().awaited_by(ME));
+            world.broker.publish_as_client(world.now, message, Envelope::default().awaited_by(ME));
         }
         trickle(&mut world, 0..0, 0..1);
     }

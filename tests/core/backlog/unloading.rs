@@ -10,6 +10,7 @@ use gatewayd_test_support::effort;
 use gatewayd_test_support::seeds::Seeds;
 
 use crate::backlog::world::{ME, World, body, text};
+use crate::publisher::Publish;
 
 #[test]
 fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go() {
@@ -29,7 +30,11 @@ fn durable_and_transient_messages_keep_their_order_while_consumers_come_and_go()
                         let assurance =
                             if is_transient { Assurance::AtMostOnce } else { Assurance::AtLeastOnce };
                         let message = world.message("q", body(number, bytes), assurance);
-                        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+                        world.broker.publish_as_client(
+                            world.now,
+                            message,
+                            Envelope::to(ExchangeIndex::DEFAULT),
+                        );
                         expected.push_back(number.to_string());
                     }
                 }
@@ -69,7 +74,7 @@ const TIME_TO_LIVE: Duration = Duration::from_secs(10_000);
 fn publish(world: &mut World, queue: &str, body: String, priority: u8, time_to_live: Option<Duration>) {
     let time_to_live_ms = time_to_live.map(|time| time.as_millis() as u64);
     let message = Message { priority, time_to_live_ms, ..world.message(queue, body, Assurance::AtLeastOnce) };
-    world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+    world.broker.publish_as_client(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
 }
 
 /// Takes a message for each settlement, and gives them all back. A consumer then gets the first and leaves.
@@ -163,7 +168,7 @@ fn messages_expire_beneath_a_higher_priority_while_memory_is_short() {
     world.declare("transient", QueueSettings::default());
     for number in 0..90 {
         let message = world.message("transient", body(number, 100_000), Assurance::AtMostOnce);
-        world.broker.publish(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
+        world.broker.publish_as_client(world.now, message, Envelope::to(ExchangeIndex::DEFAULT));
     }
     world.pass(TIME_TO_LIVE);
     let mut requests = 0;

@@ -16,6 +16,8 @@ use gatewayd_store::chunk::{BacklogChange, ChunkPlan, ChunkRead};
 use gatewayd_store::{Store, StoreError, StoreOptions};
 use gatewayd_test_support::disk::SimDisk;
 
+use crate::publisher::Publish;
+
 pub const ME: ConnectionId = ConnectionId(7);
 pub const START: Now = Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000), wall_trusted: true };
 /// Bounds that no test reaches.
@@ -269,7 +271,7 @@ impl World {
 
     pub fn send(&mut self, queue: &str, body: String) {
         let message = self.message(queue, body, Assurance::AtLeastOnce);
-        self.broker.publish(self.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        self.broker.publish_as_client(self.now, message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     }
 
     pub fn consume(&mut self, queue: QueueIndex, credit_max: u32) {

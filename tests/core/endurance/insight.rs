@@ -23,9 +23,9 @@ fn four_thousand_devices_are_listed_in_steps_and_their_disconnects_outlast_other
         machine.mqtt(&[&format!("CONNECT client=tool-{number}"), "DISCONNECT"]);
     }
     let Machine { gateway, now } = &mut machine;
-    let sessions = gateway.sessions(*now, Some(false), None, &Default::default());
+    let sessions = gateway.view().sessions(*now, Some(false), None, &Default::default());
     assert_eq!(sessions.rows.iter().filter(|session| session.last_disconnect.is_some()).count(), 4000);
-    let disconnects = gateway.disconnects(None, &Default::default());
+    let disconnects = gateway.view().disconnects(None, &Default::default());
     assert_eq!(disconnects.rows[0].client_identifier, "tool-1999");
     assert!((4500..5500).contains(&disconnects.total), "{}", disconnects.total);
 
@@ -70,7 +70,7 @@ fn the_hour_of_traffic_has_each_message_in_its_minute_and_needs_no_timer() {
     }
     machine.pass(20_000);
     machine.gateway.refresh_rates(machine.now);
-    let overview = machine.gateway.overview(machine.now);
+    let overview = machine.gateway.view().overview(machine.now);
     let busy = overview.minutes.iter().enumerate().filter(|(_, minute)| minute.received > 0);
     let busy: Vec<_> = busy.map(|(at, minute)| (at, minute.received)).collect();
     assert_eq!(busy, [(14, 2), (15, 3), (59, 4)]);

@@ -15,8 +15,8 @@ use gatewayd_codec::amqp091::method::{basic, channel, connection, queue};
 use gatewayd_codec::amqp091::{
     Arguments, FieldTable, LongString, PROTOCOL_HEADER, encode_content, encode_method,
 };
-use gatewayd_config::Config;
-use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, Output, Protocol, broker_policy};
+use gatewayd_config::{Config, ListenerProtocol};
+use gatewayd_gateway::{Accept, Gateway, GatewayOutput, GatewayPolicy, Outputs, broker_policy};
 use gatewayd_store::Persisted;
 use gatewayd_test_support::packet;
 
@@ -33,14 +33,14 @@ impl Machine {
         Self { gateway: Gateway::new(policy, None, None, broker, RecoverySummary::default(), 1, now), now }
     }
 
-    fn accept(&mut self, protocol: Protocol) -> ConnectionId {
+    fn accept(&mut self, protocol: ListenerProtocol) -> ConnectionId {
         let accept = Accept { allow_anonymous: true, peer: "peer".into(), ..Accept::default() };
-        self.gateway.accept(self.now, protocol, accept).expect("there is room")
+        self.gateway.accept_on(self.now, protocol.into(), accept).expect("there is room")
     }
 
     /// A new MQTT connection that has sent these packets.
     fn mqtt(&mut self, packets: &[&str]) -> ConnectionId {
-        let id = self.accept(Protocol::Mqtt);
+        let id = self.accept(ListenerProtocol::Mqtt);
         for text in packets {
             self.send(id, &packet::encode_for(text, packets[0].contains("version=5")));
         }
@@ -49,7 +49,7 @@ impl Machine {
 
     /// A new AMQP connection with channel 1 open.
     fn amqp(&mut self) -> ConnectionId {
-        let id = self.accept(Protocol::Amqp);
+        let id = self.accept(ListenerProtocol::Amqp);
         let response = LongString(b"\0guest\0guest");
         let opening = [
             PROTOCOL_HEADER.to_vec(),
@@ -88,8 +88,8 @@ impl Machine {
             self.gateway.persisted(self.now, persisted);
         }
         while self.gateway.poll_dirty().is_some() {}
-        while let Some(output) = self.gateway.poll_output() {
-            if let Output::Close { connection, .. } = output {
+        while let Some(output) = self.gateway.next_output() {
+            if let GatewayOutput::Close { connection, .. } = output {
                 self.gateway.remove(connection);
             }
         }

@@ -95,7 +95,7 @@ fn play(machine: &mut Machine, rounds: std::ops::Range<usize>) -> (String, usize
     let accounts = format!(
         "allowance {}, input {}",
         allowance_bytes(machine),
-        machine.gateway.figures(machine.now).input_bytes
+        machine.gateway.view().figures(machine.now).input_bytes
     );
     (accounts, format!("{:?}", machine.gateway).matches(',').count())
 }

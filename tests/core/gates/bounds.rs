@@ -41,7 +41,7 @@ fn range(from: u32, to: u32) -> Vec<String> {
 }
 
 fn receipt(world: &World, reason: &str) -> serde_json::Value {
-    let losses = serde_json::json!(world.gateway.losses());
+    let losses = serde_json::json!(world.gateway.view().losses());
     let receipts: Vec<_> =
         losses.as_array().expect("a list").iter().filter(|r| r["reason"] == reason).collect();
     assert_eq!(receipts.len(), 1, "{losses}");
@@ -347,7 +347,7 @@ fn many_copies_of_small_messages_are_bounded_by_what_they_take() {
     }
     // What one publish brings comes before what it pushes out.
     assert!((300_000..=402_000).contains(&most), "{most}");
-    let told = serde_json::json!(world.gateway.losses());
+    let told = serde_json::json!(world.gateway.view().losses());
     let told = told.as_array().expect("a list");
     assert_eq!(told.len(), 20, "each loses its part");
     assert!(told.iter().all(|receipt| receipt["reason"] == "memory_bound"), "{told:?}");

@@ -36,7 +36,7 @@ fn while_the_budget_lasts_nothing_waits() {
     for id in 0..200 {
         assert_eq!(puback_after_ms(&mut world, id), 0);
     }
-    assert!(!world.gateway.status(world.now).flash.over_budget);
+    assert!(!world.gateway.view().status(world.now).flash.over_budget);
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn an_overspent_budget_widens_commits_to_a_second() {
     let waits: Vec<_> = (0..120).map(|id| puback_after_ms(&mut world, id)).collect();
     assert_eq!(waits[0], 0, "an hour's share may be spent at once");
     assert_eq!(waits[119], 1000);
-    assert!(world.gateway.status(world.now).flash.over_budget);
+    assert!(world.gateway.view().status(world.now).flash.over_budget);
     // What many send meanwhile goes into one commit.
     let batches = world.batches;
     for id in 1..=500 {
@@ -96,7 +96,7 @@ fn a_lone_sensor_never_waits_for_the_burst_of_another() {
         world.pass(Duration::from_millis(200));
     }
     world.pass(Duration::from_secs(120));
-    assert!(!world.gateway.status(world.now).flash.over_budget);
+    assert!(!world.gateway.view().status(world.now).flash.over_budget);
     assert!((0..100).all(|id| puback_after_ms(&mut world, id) == 0));
 }
 

@@ -252,7 +252,7 @@ fn a_message_that_a_bound_drops_waits_for_the_flash() {
         < a PUBLISH topic=t qos=1 dup=1 id=1 payload="3"
         "#,
     );
-    let losses = serde_json::json!(world.gateway.losses());
+    let losses = serde_json::json!(world.gateway.view().losses());
     assert_eq!(losses[0]["messages"], 2, "{losses}");
     world.lines();
 }

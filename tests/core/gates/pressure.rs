@@ -85,7 +85,7 @@ fn a_small_queue_does_not_pay_for_a_consumer_that_never_acknowledges() {
     let mut world = world(|setup| setup.config.limits.memory_max = 1 << 20);
     hold_all_memory(&mut world);
     publish(&mut world, 1..=5, 10);
-    assert!(world.gateway.status(world.now).warnings.concat().contains("memory_max"));
+    assert!(world.gateway.view().status(world.now).warnings.concat().contains("memory_max"));
     assert_eq!(drain(&mut world), [1, 2, 3, 4, 5]);
 }
 

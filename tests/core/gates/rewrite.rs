@@ -99,7 +99,7 @@ fn everything_that_memory_knows_is_written_anew() {
         world.heal();
         assert!(!world.damage.is_empty(), "{files:?} was found damaged");
         assert_eq!(world.lines_of("pub"), ["PUBACK id=5", "PUBACK id=6"], "{files:?}");
-        let losses = serde_json::json!(world.gateway.losses()).to_string();
+        let losses = serde_json::json!(world.gateway.view().losses()).to_string();
         assert!(losses.contains(r#""reason":"damage""#), "{losses}");
         world.cut_power();
         check_in(&mut world, AFTERWARDS);

@@ -16,7 +16,7 @@ fn queue_with_dead_letters(broker: &mut Broker) -> (QueueIndex, QueueIndex) {
 fn publish(broker: &mut Broker, bodies: std::ops::Range<u32>) {
     for body in bodies {
         let message = message("q", &body.to_string(), Assurance::AtLeastOnce);
-        broker.publish(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        broker.publish_as_client(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     }
 }
 

@@ -9,7 +9,7 @@ fn places(broker: &mut Broker, at: u64) -> Vec<String> {
     let mut places = Vec::new();
     for key in 0..60 {
         let message = message(&format!("key-{key}"), "x", Assurance::AtMostOnce);
-        broker.publish(now(at), message, Envelope::to(hash));
+        broker.publish_as_client(now(at), message, Envelope::to(hash));
         let took = |(_, queue): &&(&str, Option<QueueIndex>)| {
             queue.is_some_and(|queue| drain(broker, at, queue).len() == 1)
         };

@@ -23,7 +23,7 @@ fn a_confirm_waits_for_flash_also_when_the_message_comes_due_meanwhile() {
     declare(&mut broker, "q", QueueSettings::default(), true);
     let later = delaying(&mut broker, "q", "k");
     keep(&mut store, &mut broker, 1);
-    let routed = broker.publish(now(1), delayed("k", "1", 20), Envelope::to(later).awaited_by(ME));
+    let routed = broker.publish_as_client(now(1), delayed("k", "1", 20), Envelope::to(later).awaited_by(ME));
     // The store is slow: the batch is closed, and nothing of it is on flash.
     let first = broker.close_batch_now().unwrap();
     broker.handle_timeout(now(50));
@@ -47,9 +47,9 @@ fn what_is_delayed_outlives_a_start_whatever_queues_are_called() {
     declare(&mut broker, "later (delayed)", QueueSettings::default(), true);
     declare(&mut broker, "q", QueueSettings::default(), true);
     let later = delaying(&mut broker, "q", "k");
-    broker.publish(now(1), delayed("k", "1", 1000), Envelope::to(later).awaited_by(ME));
+    broker.publish_as_client(now(1), delayed("k", "1", 1000), Envelope::to(later).awaited_by(ME));
     let own = message("later (delayed)", "own", Assurance::AtLeastOnce);
-    broker.publish(now(1), own, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+    broker.publish_as_client(now(1), own, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     keep(&mut store, &mut broker, 2);
     drop(store);
     let (_, mut broker, summary) = start(&disk.reboot(), 3);
@@ -88,7 +88,7 @@ fn what_comes_to_it_by_way_of_another_exchange_is_delayed_too() {
         broker.bind(now(0), source, Target::Exchange(later), "k", BindingArguments::default()).unwrap();
     }
     for source in [before, ExchangeIndex::SHARED] {
-        broker.publish(now(1), delayed("k", "1", 1000), Envelope::to(source).awaited_by(ME));
+        broker.publish_as_client(now(1), delayed("k", "1", 1000), Envelope::to(source).awaited_by(ME));
         broker.handle_timeout(now(500));
         assert_eq!(drain(&mut broker, 500, queue), [""; 0]);
         broker.handle_timeout(now(2000));
@@ -116,7 +116,7 @@ fn what_is_delayed_keeps_all_its_addresses_over_a_start() {
     };
     let message =
         Message { annotations: Some(Box::new(annotations)), ..message("k", "1", Assurance::AtLeastOnce) };
-    broker.publish(
+    broker.publish_as_client(
         now(1),
         message,
         Envelope { also: &["open".into(), "hidden".into()], ..Envelope::to(later).awaited_by(ME) },

@@ -26,6 +26,8 @@ use gatewayd_broker::{
 use gatewayd_store::{Store, StoreOptions};
 use gatewayd_test_support::disk::SimDisk;
 
+use crate::publisher::Publish;
+
 const ME: ConnectionId = ConnectionId(7);
 
 fn now(ms: u64) -> Now {
@@ -121,10 +123,10 @@ fn queues_bindings_and_messages_survive_and_what_is_settled_does_not_come_back()
     }
     for body in ["0", "1", "2", "3"] {
         let message = message("a/b", body, Assurance::AtLeastOnce);
-        let routed = broker.publish(now(1), message, Envelope::to(logs).awaited_by(ME));
+        let routed = broker.publish_as_client(now(1), message, Envelope::to(logs).awaited_by(ME));
         assert!(!routed.gate.is_due(broker.persisted_batch()));
     }
-    broker.publish(
+    broker.publish_as_client(
         now(1),
         message("a/b", "transient", Assurance::AtMostOnce),
         Envelope::to(logs).awaited_by(ME),
@@ -145,9 +147,9 @@ fn queues_bindings_and_messages_survive_and_what_is_settled_does_not_come_back()
     settle(&mut broker, queue, first.number, Settlement::Release);
     assert_eq!(drain(&mut broker, 6, queue), ["0", "2", "3"]);
     let logs = broker.exchange("logs").unwrap();
-    broker.publish(now(7), message("a/x", "new", Assurance::AtMostOnce), Envelope::to(logs));
+    broker.publish_as_client(now(7), message("a/x", "new", Assurance::AtMostOnce), Envelope::to(logs));
     let shared = message("s/t", "shared", Assurance::AtMostOnce);
-    broker.publish(now(7), shared, Envelope::to(ExchangeIndex::SHARED));
+    broker.publish_as_client(now(7), shared, Envelope::to(ExchangeIndex::SHARED));
     assert_eq!(drain(&mut broker, 7, queue), ["new", "shared"]);
 }
 
@@ -164,9 +166,9 @@ fn what_is_delayed_or_expires_keeps_its_time_across_a_start() {
     broker.bind(now(0), later, Target::Queue(queue), "k", BindingArguments::default()).unwrap();
     let annotations = Some(Box::new(Annotations { delay_ms: Some(1000), ..Annotations::default() }));
     let delayed = Message { annotations, ..message("k", "delayed", Assurance::AtLeastOnce) };
-    broker.publish(now(0), delayed, Envelope::to(later).awaited_by(ME));
+    broker.publish_as_client(now(0), delayed, Envelope::to(later).awaited_by(ME));
     let short = message("short", "x", Assurance::AtLeastOnce);
-    broker.publish(now(0), short, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+    broker.publish_as_client(now(0), short, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     keep(&mut store, &mut broker, 1);
     drop(store);
 
@@ -197,7 +199,7 @@ fn a_delivery_limit_counts_on_over_a_restart() {
     declare(&mut broker, "dead", QueueSettings::default(), true);
     for body in ["poison", "good"] {
         let message = message("q", body, Assurance::AtLeastOnce);
-        broker.publish(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        broker.publish_as_client(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
     }
     keep(&mut store, &mut broker, 2);
     let come_back = |broker: &mut Broker, queue, times| {
@@ -252,7 +254,7 @@ fn no_way_leads_a_client_s_message_to_the_gateway_s_topics() {
             annotations: Some(Box::new(annotations)),
             ..message(address, address, Assurance::AtLeastOnce)
         };
-        broker.publish(now(1), message, Envelope { also, ..Envelope::to(exchange) }).queues
+        broker.publish_as_client(now(1), message, Envelope { also, ..Envelope::to(exchange) }).queues
     };
     for address in ["$SYS", "$SYS/gateway/loss"] {
         assert_eq!(send(&mut broker, ExchangeIndex::SHARED, address, &[], None), 0);
@@ -300,7 +302,7 @@ fn the_gateway_s_own_figures_reach_who_names_them_and_not_who_takes_everything()
     assert_eq!(drain(&mut broker, 1, behind), [""; 0]);
     // A client's message under another `$` is as it was.
     let message = message("$other/gateway/x", "2", Assurance::AtMostOnce);
-    broker.publish(now(2), message, Envelope::to(ExchangeIndex::SHARED));
+    broker.publish_as_client(now(2), message, Envelope::to(ExchangeIndex::SHARED));
     assert_eq!(queues.map(|queue| drain(&mut broker, 2, queue).len()), [0, 0, 1, 1, 1]);
     assert_eq!(drain(&mut broker, 2, behind), ["2"]);
 }
@@ -313,14 +315,14 @@ fn what_a_checkpoint_settles_to_the_last_message_does_not_come_back() {
     let (mut store, mut broker, _) = start(&disk, 0);
     let queue = declare(&mut broker, "q", QueueSettings::default(), true);
     for body in ["0", "1"] {
-        broker.publish(
+        broker.publish_as_client(
             now(1),
             message("q", body, Assurance::AtLeastOnce),
             Envelope::to(ExchangeIndex::DEFAULT),
         );
     }
     let value = Message { retain: true, ..message("t", "2", Assurance::AtLeastOnce) };
-    broker.publish(now(1), value, Envelope::default());
+    broker.publish_as_client(now(1), value, Envelope::default());
     keep(&mut store, &mut broker, 2);
     assert!(broker.get(now(3), queue, true).is_some());
     keep(&mut store, &mut broker, 4);
@@ -331,7 +333,7 @@ fn what_a_checkpoint_settles_to_the_last_message_does_not_come_back() {
     let queue = broker.named_queue("q").unwrap();
     assert_eq!(drain(&mut broker, 11, queue), ["1"]);
     let deletion = Message { retain: true, ..message("t", "", Assurance::AtMostOnce) };
-    broker.publish(now(11), deletion, Envelope::default());
+    broker.publish_as_client(now(11), deletion, Envelope::default());
     keep(&mut store, &mut broker, 12);
     store.close(None).unwrap();
 

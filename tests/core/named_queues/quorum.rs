@@ -21,7 +21,7 @@ fn dead_letters_without_a_place_hold_up_none_behind_them() {
         .unwrap();
     let key_of = |number: &usize| if number % 1100 == 1099 { "rare" } else { "usual" };
     for number in 0..3500 {
-        broker.publish(
+        broker.publish_as_client(
             now(1),
             message(key_of(&number), &number.to_string(), Assurance::AtMostOnce),
             Envelope::default(),

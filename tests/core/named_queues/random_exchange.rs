@@ -6,7 +6,7 @@ use super::*;
 fn shares(broker: &mut Broker, at: u64, names: &[&str]) -> Vec<usize> {
     let exchange = broker.exchange("random").unwrap();
     for _ in 0..300 {
-        broker.publish(now(at), message("key", "x", Assurance::AtMostOnce), Envelope::to(exchange));
+        broker.publish_as_client(now(at), message("key", "x", Assurance::AtMostOnce), Envelope::to(exchange));
     }
     let share = |name: &&str| {
         let queue = broker.named_queue(name).unwrap();

@@ -18,7 +18,8 @@ fn send(broker: &mut Broker, queue: &str, numbers: std::ops::Range<u32>) -> usiz
     let mut refused = 0;
     for number in numbers {
         let message = message(queue, &number.to_string(), Assurance::AtLeastOnce);
-        let routed = broker.publish(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
+        let routed =
+            broker.publish_as_client(now(1), message, Envelope::to(ExchangeIndex::DEFAULT).awaited_by(ME));
         refused += usize::from(routed.refused);
     }
     refused
@@ -71,7 +72,7 @@ fn a_lower_bound_costs_nothing_that_was_taken_before_a_start() {
     broker.detach(now(1), session, ME);
     let publish = |broker: &mut Broker| {
         let message = message("t", "x", Assurance::AtLeastOnce);
-        broker.publish(now(1), message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME)).refused
+        broker.publish_as_client(now(1), message, Envelope::to(ExchangeIndex::SHARED).awaited_by(ME)).refused
     };
     assert_eq!((0..60).filter(|_| publish(&mut broker)).count(), 10);
     let refused = broker.counters().lost;
@@ -103,7 +104,8 @@ fn what_comes_due_and_is_refused_or_unwanted_leaves_a_receipt() {
     declare(&mut broker, "q", rejecting(1), true);
     let later = delaying(&mut broker, "q", "k");
     for (key, body) in [("k", "1"), ("k", "2"), ("k", "3"), ("unbound", "4")] {
-        let routed = broker.publish(now(1), delayed(key, body, 1000), Envelope::to(later).awaited_by(ME));
+        let routed =
+            broker.publish_as_client(now(1), delayed(key, body, 1000), Envelope::to(later).awaited_by(ME));
         assert!(!routed.refused);
     }
     keep(&mut store, &mut broker, 2);

@@ -19,7 +19,7 @@ fn consuming(credit: Credit) -> (Broker, QueueIndex) {
     let queue = declare(&mut broker, "q", QueueSettings::default(), true);
     for body in ["1", "2", "3", "4"] {
         let envelope = Envelope::to(ExchangeIndex::DEFAULT).awaited_by(Service::Direct);
-        broker.publish(now(1), message("q", body, Assurance::AtLeastOnce), envelope);
+        broker.publish_as_client(now(1), message("q", body, Assurance::AtLeastOnce), envelope);
     }
     broker.consume(now(2), queue, Subscriber::service(Service::Workers, 9, credit)).unwrap();
     (broker, queue)
@@ -73,7 +73,7 @@ fn properties_are_converted_once_for_many_queues_and_their_memory_comes_back() {
             .consume(now(0), queue, Subscriber::service(Service::Uplink, handle, Credit::Window(1)))
             .unwrap();
     }
-    broker.publish(now(1), message("t", "x", Assurance::AtMostOnce), Envelope::default());
+    broker.publish_as_client(now(1), message("t", "x", Assurance::AtMostOnce), Envelope::default());
     let mut conversions = 0;
     for delivery in deliveries(&mut broker) {
         for form in [1, 2] {
@@ -118,7 +118,7 @@ fn a_publish_that_becomes_a_dead_letter_at_once_is_confirmed() {
         }
         keep(&mut store, &mut broker, 0);
         let envelope = Envelope::default().awaited_by(ME);
-        let gate = broker.publish(now(1), message("t", "1", Assurance::AtLeastOnce), envelope).gate;
+        let gate = broker.publish_as_client(now(1), message("t", "1", Assurance::AtLeastOnce), envelope).gate;
         let got = deliveries(&mut broker);
         assert_eq!(got.len(), 1 + usize::from(has_second_taker));
         got.iter().for_each(|one| settle(&mut broker, one.queue, one.tag, Settlement::Accept));

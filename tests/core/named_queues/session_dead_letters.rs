@@ -18,7 +18,7 @@ fn session(disk: &SimDisk, exchange: &str) -> (Store, Broker, QueueIndex) {
 }
 
 fn publish(broker: &mut Broker, body: &str, time_to_live_ms: Option<u64>) {
-    broker.publish(
+    broker.publish_as_client(
         now(1),
         Message { time_to_live_ms, ..message("t", body, Assurance::AtLeastOnce) },
         Envelope::default(),

@@ -70,7 +70,7 @@ fn a_device_that_died_is_missed_after_a_restart_and_can_be_forgotten() {
     site.world.pass(15 * MINUTE);
     assert_eq!(site.states(), ["alarms/new/warm silent", "alarms/dead/warm silent"]);
     site.temperature("new", -20);
-    let forgotten = site.world.gateway.forget_series(site.world.now, "warm", "sensors/dead/#").unwrap().0;
+    let forgotten = site.forget("sensors/dead/#");
     site.world.settle();
     site.power_off(0);
     site.hold("new", -20, 20);
@@ -86,7 +86,9 @@ fn a_reading_that_waits_in_the_store_is_no_silence() {
     site.world.hold_pages = true;
     site.hold("a", -20, 20);
     assert_eq!(site.rule("warm").state, "stalled");
-    assert!(site.world.gateway.status(site.world.now).warnings.iter().any(|one| one.contains("rule warm")));
+    assert!(
+        site.world.gateway.view().status(site.world.now).warnings.iter().any(|one| one.contains("rule warm"))
+    );
     site.world.hold_pages = false;
     site.world.pass(14 * MINUTE);
     assert_eq!(site.states(), NOTHING);

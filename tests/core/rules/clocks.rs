@@ -87,7 +87,7 @@ fn a_boot_in_1970_and_steps_of_a_year_raise_no_false_alarm_and_close_no_window_t
     for step_ms in [YEAR_MS, -YEAR_MS, -YEAR_MS, YEAR_MS] {
         go_on(&mut site, &|site| site.world.step_wall(step_ms));
     }
-    site.world.gateway.forget_series(site.world.now, "warm", "#");
+    site.forget("#");
     site.world.step_wall(2 * YEAR_MS);
     site.world.pass(2 * MINUTE);
     let published = site.published();

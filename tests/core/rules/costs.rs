@@ -49,9 +49,9 @@ fn two_thousand_sensors_that_fall_silent_at_once_are_reported_in_short_turns() {
     world.now.mono = world.now.mono + SECOND;
     world.gateway.run_rules(world.now);
     world.workers.serve_pages(&mut world.gateway, world.now);
-    let before = world.gateway.broker().published();
+    let before = world.gateway.broker().status().counters.published;
     world.gateway.run_rules(world.now);
-    let published = world.gateway.broker().published() - before;
+    let published = world.gateway.broker().status().counters.published - before;
     assert!((1..=128).contains(&published), "{published} messages in one turn");
     world.settle();
     assert_eq!(

@@ -164,6 +164,12 @@ impl Site {
         result
     }
 
+    /// Returns how many series the rule has forgotten.
+    fn forget(&mut self, topics: &str) -> usize {
+        let series = SeriesFilter::of_topics(topics);
+        self.operate(|rules, now, broker| rules.forget_series(now, broker, "warm", (&series, None))).unwrap()
+    }
+
     fn mute(&mut self, topics: &str, length: Duration) {
         let series = SeriesFilter::of_topics(topics);
         self.operate(|rules, now, broker| rules.mute(now, broker, "warm", (&series, length), "ann")).unwrap();

@@ -12,8 +12,10 @@ use gatewayd_codec::amqp091::{
     PROTOCOL_HEADER, ShortString, decode, encode_body_frame, encode_content, encode_content_header,
     encode_heartbeat, encode_method, encode_properties,
 };
-use gatewayd_config::Config;
-use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, Output, Protocol, StoreCondition, broker_policy};
+use gatewayd_config::{Config, ListenerProtocol};
+use gatewayd_gateway::{
+    Accept, Gateway, GatewayOutput, GatewayPolicy, Outputs, StoreCondition, broker_policy,
+};
 use gatewayd_store::Persisted;
 
 mod clocks;
@@ -52,7 +54,7 @@ impl Bench {
 
     fn accept(&mut self) -> ConnectionId {
         let accept = Accept { allow_anonymous: true, peer: "bench".into(), ..Accept::default() };
-        self.gateway.accept(self.now, Protocol::Amqp, accept).unwrap()
+        self.gateway.accept_on(self.now, ListenerProtocol::Amqp.into(), accept).unwrap()
     }
 
     /// An open connection with channel 1 open.
@@ -200,8 +202,8 @@ impl Bench {
     }
 
     fn take_bytes(&mut self, id: ConnectionId) -> Vec<u8> {
-        while let Some(output) = self.gateway.poll_output() {
-            if let Output::Close { connection, .. } = output {
+        while let Some(output) = self.gateway.next_output() {
+            if let GatewayOutput::Close { connection, .. } = output {
                 self.closed.push(connection);
             }
         }
@@ -519,7 +521,7 @@ fn any_bytes_whatsoever_end_in_an_answer_or_in_waiting() {
         bench.take(id);
         bench.gateway.peer_closed(NOW, id);
         bench.gateway.remove(id);
-        while bench.gateway.poll_output().is_some() {}
+        while bench.gateway.next_output().is_some() {}
     }
     declare(&mut bench, survivor, "alive", false);
     assert!(!bench.take(survivor).is_empty());
@@ -592,7 +594,7 @@ fn tables_that_are_too_deep_or_of_unknown_types_close_the_connection_alone() {
     let id = bench.open();
     bench.gateway.receive(NOW, id, &declare_with(&nested(1000))[..4000]);
     assert_eq!(close_code(&bench.take(id)), Some(501));
-    assert_eq!(bench.gateway.figures(bench.now).input_bytes, 0);
+    assert_eq!(bench.gateway.view().figures(bench.now).input_bytes, 0);
 }
 
 #[test]
@@ -625,6 +627,6 @@ fn input_that_never_becomes_a_frame_takes_no_more_memory_than_a_frame() {
             bench.gateway.receive(NOW, *id, &[0; 40]);
         }
     }
-    let kept = bench.gateway.figures(bench.now).input_bytes;
+    let kept = bench.gateway.view().figures(bench.now).input_bytes;
     assert!(kept <= ids.len() * 4200, "{kept}");
 }

@@ -3,8 +3,8 @@
 use gatewayd_base::ids::{BatchNumber, ConnectionId};
 use gatewayd_base::random::Random;
 use gatewayd_broker::{Broker, RecoverySummary};
-use gatewayd_config::Config;
-use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, Protocol, StoreCondition, broker_policy};
+use gatewayd_config::{Config, ListenerProtocol};
+use gatewayd_gateway::{Accept, Gateway, GatewayPolicy, ListenerTerms, StoreCondition, broker_policy};
 use gatewayd_store::Persisted;
 use gatewayd_test_support::effort;
 
@@ -46,16 +46,20 @@ fn declaration() -> Vec<u8> {
     .concat()
 }
 
+fn as_rabbitmq() -> ListenerTerms {
+    ListenerTerms { announces_rabbitmq: true, ..ListenerProtocol::Amqp.into() }
+}
+
 impl Bench {
     fn accepted(allow_anonymous: bool, user: Option<&str>) -> Self {
-        Self::accepted_as(Protocol::Amqp, allow_anonymous, user)
+        Self::accepted_as(ListenerProtocol::Amqp.into(), allow_anonymous, user)
     }
 
-    fn accepted_as(protocol: Protocol, allow_anonymous: bool, user: Option<&str>) -> Self {
-        Self::configured(&Config::default(), protocol, allow_anonymous, user)
+    fn accepted_as(terms: ListenerTerms, allow_anonymous: bool, user: Option<&str>) -> Self {
+        Self::configured(&Config::default(), terms, allow_anonymous, user)
     }
 
-    fn configured(config: &Config, protocol: Protocol, allow_anonymous: bool, user: Option<&str>) -> Self {
+    fn configured(config: &Config, terms: ListenerTerms, allow_anonymous: bool, user: Option<&str>) -> Self {
         let broker = Broker::new(broker_policy(config, 1 << 28, 0), 1, START, BatchNumber(0), 1);
         let mut gateway = Gateway::new(
             GatewayPolicy::new(config, "bench".into()),
@@ -67,7 +71,7 @@ impl Bench {
             START,
         );
         let accept = Accept { allow_anonymous, user: user.map(Into::into), ..Accept::default() };
-        Self { id: gateway.accept(START, protocol, accept).unwrap(), gateway, now: START, next_id: 0 }
+        Self { id: gateway.accept_on(START, terms, accept).unwrap(), gateway, now: START, next_id: 0 }
     }
 
     fn pass_ms(&mut self, ms: u64) {
@@ -77,11 +81,11 @@ impl Bench {
 
     /// Handle 0 sends to the queue q.
     fn sending() -> Self {
-        Self::sending_as(Protocol::Amqp)
+        Self::sending_as(ListenerProtocol::Amqp.into())
     }
 
-    fn sending_as(protocol: Protocol) -> Self {
-        let mut bench = Self::accepted_as(protocol, true, None);
+    fn sending_as(terms: ListenerTerms) -> Self {
+        let mut bench = Self::accepted_as(terms, true, None);
         let answers = bench.say(
             &[opening(&Open::default()), declaration(), attach("s", 0, Role::Sender, "/queues/q")].concat(),
         );
@@ -405,7 +409,7 @@ fn a_reply_waits_for_the_outcome_of_its_request_and_other_deliveries_do_not() {
     let address = Value::string("answers");
     let echo = Properties { to: address, reply_to: address, ..reply };
     for reply in [reply, echo] {
-        let mut bench = with_waiting_reply(Protocol::Amqp, &reply);
+        let mut bench = with_waiting_reply(ListenerProtocol::Amqp.into(), &reply);
         assert_eq!([bench.persist(), bench.hear()].concat(), ["Accepted 0..0", "transfer"]);
     }
 }
@@ -413,7 +417,7 @@ fn a_reply_waits_for_the_outcome_of_its_request_and_other_deliveries_do_not() {
 #[test]
 fn rabbitmqs_libraries_get_a_pause_between_an_outcome_and_its_reply() {
     let reply = Properties { correlation_id: Value::string("1"), ..Properties::default() };
-    let mut bench = with_waiting_reply(Protocol::AmqpAsRabbitMq, &reply);
+    let mut bench = with_waiting_reply(as_rabbitmq(), &reply);
     assert_eq!(bench.persist(), ["Accepted 0..0"]);
     bench.gateway.handle_timeout(bench.now);
     assert_eq!(bench.hear(), NOTHING);
@@ -426,7 +430,7 @@ fn rabbitmqs_libraries_get_a_pause_between_an_outcome_and_its_reply() {
 
 #[test]
 fn rabbitmqs_libraries_get_a_pause_between_an_attach_and_the_first_delivery() {
-    let mut bench = Bench::sending_as(Protocol::AmqpAsRabbitMq);
+    let mut bench = Bench::sending_as(as_rabbitmq());
     bench.publish(0, 2, b"m");
     assert_eq!(bench.say(&[attach("r", 1, Role::Receiver, "/queues/q"), credit(1, 1)].concat()), ["attach"]);
     bench.pass_ms(19);
@@ -437,8 +441,8 @@ fn rabbitmqs_libraries_get_a_pause_between_an_attach_and_the_first_delivery() {
 }
 
 /// The client's request is not on flash yet, and `reply` has come for it.
-fn with_waiting_reply(protocol: Protocol, reply: &Properties<'_>) -> Bench {
-    let mut bench = Bench::sending_as(protocol);
+fn with_waiting_reply(terms: ListenerTerms, reply: &Properties<'_>) -> Bench {
+    let mut bench = Bench::sending_as(terms);
     bench.say(
         &[attach("r", 1, Role::Receiver, "answers"), credit(1, 9), attach("a", 2, Role::Sender, "answers")]
             .concat(),
@@ -480,7 +484,7 @@ fn a_receiver_whose_output_is_full_of_deliveries_is_heard() {
 /// Sends all of a message but its last, empty frame on a new connection. Returns the refusal, if there is one.
 fn begin_message(bench: &mut Bench, mebibytes: usize) -> Option<String> {
     let accept = Accept { allow_anonymous: true, ..Accept::default() };
-    bench.id = bench.gateway.accept(START, Protocol::Amqp, accept).unwrap();
+    bench.id = bench.gateway.accept_on(START, ListenerProtocol::Amqp.into(), accept).unwrap();
     bench.say(&[opening(&Open::default()), attach("s", 0, Role::Sender, "/exchanges/amq.direct")].concat());
     let head = Transfer { delivery_id: Some(0), more: true, ..Transfer::default() };
     let message = section(descriptor::DATA, Value::Binary(&vec![0; mebibytes << 20]));
@@ -492,7 +496,7 @@ fn unfinished_messages_of_all_connections_share_memory_max() {
     let mut config = Config::default();
     config.limits.message_bytes_max = 31 << 20;
     config.limits.memory_max = 40 << 20;
-    let mut bench = Bench::configured(&config, Protocol::Amqp, true, None);
+    let mut bench = Bench::configured(&config, ListenerProtocol::Amqp.into(), true, None);
     assert_eq!(begin_message(&mut bench, 25), None);
     let first = bench.id;
     assert_eq!(begin_message(&mut bench, 16).unwrap(), "detach amqp:resource-limit-exceeded");
@@ -505,7 +509,7 @@ fn a_message_may_be_as_large_as_message_bytes_max() {
     let mut config = Config::default();
     // AMQP 1.0 counts the head of the section too.
     config.limits.message_bytes_max = (33 << 20) + 8;
-    let mut bench = Bench::configured(&config, Protocol::Amqp, true, None);
+    let mut bench = Bench::configured(&config, ListenerProtocol::Amqp.into(), true, None);
     assert_eq!(begin_message(&mut bench, 33), None);
     assert_eq!(bench.say(&transfer(&Transfer::default(), &[])), ["Released 0..0"]);
 }
@@ -513,7 +517,7 @@ fn a_message_may_be_as_large_as_message_bytes_max() {
 /// A new client sends one request to the management node. Answers what comes at once.
 fn request_as_new_client(bench: &mut Bench, method: &str, path: &str, body: Value<'_>) -> Vec<String> {
     let accept = Accept { allow_anonymous: true, ..Accept::default() };
-    bench.id = bench.gateway.accept(bench.now, Protocol::Amqp, accept).unwrap();
+    bench.id = bench.gateway.accept_on(bench.now, ListenerProtocol::Amqp.into(), accept).unwrap();
     bench.say(&opening(&Open::default()));
     bench.say(&attach("m", 0, Role::Sender, "/management"));
     bench.say(&attach("m", 1, Role::Receiver, "/management"));

@@ -15,7 +15,8 @@ use gatewayd_codec::amqp091::{
     Arguments, Decoded, FieldTable, FrameType, LongString, Method, PROTOCOL_HEADER, decode, encode_content,
     encode_heartbeat, encode_method,
 };
-use gatewayd_gateway::{Gateway, Protocol};
+use gatewayd_config::ListenerProtocol;
+use gatewayd_gateway::Gateway;
 
 use super::{anonymous, take_output};
 
@@ -125,7 +126,7 @@ impl Neighbour {
     fn connect(role: Role, gateway: &mut Gateway, now: Now) -> Self {
         let mut client = Self {
             role,
-            id: gateway.accept(now, Protocol::Amqp, anonymous()).unwrap(),
+            id: gateway.accept_on(now, ListenerProtocol::Amqp.into(), anonymous()).unwrap(),
             unsent: [PROTOCOL_HEADER.to_vec()].into(),
             received: Vec::new(),
             returns: 0,

@@ -244,7 +244,7 @@ fn the_size_of_a_stream_follows_its_limit_without_an_alarm() {
     assert_eq!(Vec::from_iter(stored.iter().map(|seen| seen.number)), Vec::from_iter(200 - messages..200));
     assert!(stored[0].follows_gap && stored.iter().all(|seen| seen.offset == i64::from(seen.number)));
     assert_eq!(site.lost(), [(LossReason::Expired, u64::from(200 - messages))].into());
-    assert_eq!(site.site.machine.gateway.unacknowledged_losses(), 0);
+    assert_eq!(site.site.machine.gateway.view().unacknowledged_losses(), 0);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use gatewayd_base::message::Assurance;
 use gatewayd_base::random::Random;
 use gatewayd_base::time::{Mono, Now, Wall};
-use gatewayd_gateway::{DirectPublish, Output, Ticket};
+use gatewayd_gateway::{DirectPublish, GatewayOutput, Outputs, Ticket};
 use gatewayd_protocols::stream::{PageRequest, ReaderId, Selector};
 use gatewayd_series::{DefaultLimits, Query, Rules, SeriesStore, StreamPage, StreamStart};
 use gatewayd_test_support::effort;
@@ -111,10 +111,10 @@ impl Site {
         let gateway = &mut self.machine.gateway;
         self.requests
             .extend(gateway.stream_requests().into_iter().filter_map(|(id, request)| Some((id, request?))));
-        while let Some(output) = gateway.poll_output() {
+        while let Some(output) = gateway.next_output() {
             match output {
-                Output::Kept { ticket } => self.acknowledged.extend(self.tickets.remove(&ticket)),
-                Output::Close { connection, .. } => gateway.remove(connection),
+                GatewayOutput::Kept { ticket } => self.acknowledged.extend(self.tickets.remove(&ticket)),
+                GatewayOutput::Close { connection, .. } => gateway.remove(connection),
                 _ => {}
             }
         }

@@ -10,7 +10,8 @@ use gatewayd_codec::amqp091::method::basic;
 use gatewayd_codec::amqp091::{
     self as v091, FieldTable, FieldTableBuilder, FieldValue, FrameType, encode_method,
 };
-use gatewayd_gateway::{Accept, Gateway, Protocol};
+use gatewayd_config::ListenerProtocol;
+use gatewayd_gateway::{Accept, Gateway};
 use gatewayd_test_support::frames::{opening, take_output};
 
 use crate::payload;
@@ -127,7 +128,9 @@ impl Reader {
 }
 
 pub fn accept(gateway: &mut Gateway, now: Now) -> ConnectionId {
-    gateway.accept(now, Protocol::Amqp, Accept { allow_anonymous: true, ..Accept::default() }).unwrap()
+    gateway
+        .accept_on(now, ListenerProtocol::Amqp.into(), Accept { allow_anonymous: true, ..Accept::default() })
+        .unwrap()
 }
 
 fn transfers(input: &[u8]) -> Vec<Seen> {

@@ -74,7 +74,7 @@ fn moved_messages_get_identifiers_of_their_own_and_leave_no_old_state() {
     change(&mut site, 7, 1);
     site.reload(AMQP);
     change(&mut site, 7, 2);
-    site.world.gateway.order_uplink(site.world.now, "old", Order::Move("cloud".into())).unwrap();
+    site.give_order("old", Order::Move("cloud".into()));
     site.pass(1);
     site.go_online();
     site.pass(10);
@@ -159,7 +159,7 @@ fn a_moved_alarm_stays_under_the_rules_about_its_topic() {
     let mut site = Site::offline(&AMQP.replace("uplink.cloud", "uplink.old"), "");
     change(&mut site, 7, 1);
     site.reload(AMQP);
-    site.world.gateway.order_uplink(site.world.now, "old", Order::Move("cloud".into())).unwrap();
+    site.give_order("old", Order::Move("cloud".into()));
     site.pass(1);
     park_oldest(&mut site);
     let broker = site.world.gateway.broker();

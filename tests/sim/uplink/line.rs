@@ -166,10 +166,16 @@ fn a_renamed_uplinks_spool_moves_as_the_new_one_has_room_and_across_a_power_cut(
     site.publish(0..500);
     site.pass(800);
     site.reload(&format!("{AMQP}messages_max = 100\ndrain = 'fifo'"));
-    site.world.gateway.order_uplink(site.world.now, "old", Order::Move("cloud".into())).unwrap();
+    site.give_order("old", Order::Move("cloud".into()));
     site.pass(5);
     let waiting = |site: &Site| -> Vec<u64> {
-        site.world.gateway.uplink_status(site.world.now).iter().map(|one| one.waiting_messages).collect()
+        site.world
+            .gateway
+            .view()
+            .uplink_status(site.world.now)
+            .iter()
+            .map(|one| one.waiting_messages)
+            .collect()
     };
     assert_eq!(waiting(&site), [100, 400]);
     site.restart(World::cut_power);
@@ -187,7 +193,7 @@ fn the_links_state_is_a_local_topic_and_a_will_at_the_far_end() {
         site.world.send("panel", "SUBSCRIBE id=1 filter=$SYS/broker/connection/cloud/state qos=0");
         site.cut_line();
         site.pass(2);
-        site.world.gateway.order_uplink(site.world.now, "cloud", Order::Pause).unwrap();
+        site.give_order("cloud", Order::Pause);
         site.settle();
         let lines = site.world.lines_of("panel");
         let told: Vec<_> = lines.iter().filter_map(|line| line.split('"').nth(1)).collect();

@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use gatewayd_base::ids::ConnectionId;
+use gatewayd_base::interface::Interface;
 use gatewayd_base::message::Message;
 use gatewayd_broker::{
-    Credit, CreditPool, Envelope, ExchangeIndex, Outlet, QueueOptions, QueueSettings, ReadyOverflow,
+    Credit, CreditPool, Envelope, ExchangeIndex, Outlet, QueueOptions, QueueSettings, ReadyOverflow, Source,
     Subscriber,
 };
 
@@ -40,7 +41,10 @@ fn a_batch_is_refused_exactly_when_one_of_its_messages_would_be() {
             let batch = vec![Message::received(now, "w", b"1"); fitting + 1];
             assert_eq!(broker.queue_without_room(&batch, &envelope), Some(queue));
             assert_eq!(broker.queue_without_room(&batch[1..], &envelope), None);
-            let first_refused = batch.into_iter().position(|one| broker.publish(now, one, envelope).refused);
+            let source = Source::own(Interface::Mqtt, "test");
+            let first_refused = batch
+                .into_iter()
+                .position(|one| broker.publish_from(now, source, one, envelope).routed.refused);
             assert_eq!(first_refused, Some(fitting));
         });
     }

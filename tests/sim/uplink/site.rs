@@ -91,8 +91,16 @@ impl Site {
         self.settle();
     }
 
+    /// Gives any uplink an order, and runs no round.
+    pub fn give_order(&mut self, uplink: &str, order: Order) {
+        self.world.gateway.with_services(self.world.now, |services, context| {
+            services.uplinks.order(&mut context.for_uplinks(), uplink, order).unwrap();
+            context.commit();
+        });
+    }
+
     pub fn order(&mut self, order: Order) {
-        self.world.gateway.order_uplink(self.world.now, "cloud", order).unwrap();
+        self.give_order("cloud", order);
         self.settle();
     }
 
@@ -115,7 +123,7 @@ impl Site {
 
     /// The uplink's status, whose account must add up.
     pub fn status(&self) -> UplinkStatus {
-        let status = self.world.gateway.uplink_status(self.world.now).remove(0);
+        let status = self.world.gateway.view().uplink_status(self.world.now).remove(0);
         let accounted = status.confirmed + status.parked + status.dropped + status.waiting_messages;
         assert_eq!(status.entered, accounted, "entered = confirmed + parked + dropped + waiting: {status:?}");
         status

@@ -23,7 +23,7 @@ fn reported(site: &Site, reason: &str) -> u64 {
 /// Connects, and stops when the first message is in flight.
 fn come_up(site: &mut Site) {
     site.is_online = true;
-    site.world.gateway.order_uplink(site.world.now, "cloud", Order::Flush { parked: false });
+    site.give_order("cloud", Order::Flush { parked: false });
     site.round();
     while site.status().state != "running" {
         assert!(site.carry_up(usize::MAX) && site.carry_down(usize::MAX));

@@ -144,7 +144,7 @@ fn delayed_messages_that_fill_the_window_come_due_together() {
         let annotations = Some(Box::new(Annotations { delay_ms: Some(1000), ..Annotations::default() }));
         let message =
             Message { annotations, ..case.world.message("q", body(number, BYTES), Assurance::AtLeastOnce) };
-        case.world.broker.publish(case.world.now, message, Envelope::to(later).awaited_by(ME));
+        case.world.broker.publish_as_client(case.world.now, message, Envelope::to(later).awaited_by(ME));
         case.rest().unwrap();
     }
 

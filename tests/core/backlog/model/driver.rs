@@ -21,6 +21,7 @@ use super::reference::{Input, POLLER, Seen};
 use super::scenario::{BALLAST, DEAD, DEAD_EXCHANGE, Role, Scenario};
 use super::subject::Subject;
 use crate::backlog::world::{ME, OpenOnly, ROOMY, START, World};
+use crate::publisher::Publish;
 
 /// The time of a step, in which a named queue's timers fire.
 const STEP: Duration = Duration::from_millis(50);
@@ -261,8 +262,11 @@ impl<'a> Driver<'a> {
         let entered = |subject: &Subject, broker: &_| subject.status(broker, 0).map(|status| status.entered);
         let takers = self.model.subjects.iter_mut().filter(|subject| subject.plan.topic == item.topic);
         let takers: Vec<_> = takers.map(|subject| (entered(subject, broker), subject)).collect();
-        let routed =
-            broker.publish(now, item.message(now), Envelope::to(ExchangeIndex::SHARED).awaited_by(ME));
+        let routed = broker.publish_as_client(
+            now,
+            item.message(now),
+            Envelope::to(ExchangeIndex::SHARED).awaited_by(ME),
+        );
         self.model.answers.push((item, routed.refused));
 
         for (before, subject) in takers {
