@@ -529,14 +529,16 @@ pub mod units {
 }
 
 pub mod uplink {
+    pub use gatewayd_uplink::compat::Protocols;
     pub use gatewayd_uplink::{
-        Arrival, Context, Dial, DialEvent, MoveRefused, Order, Protocols, Replay, STEP_TIMEOUT, State,
-        UplinkOutput, Uplinks, advice, open_spools, printable,
+        Arrival, Context, Dial, DialEvent, MoveRefused, Order, Replay, STEP_TIMEOUT, State, UplinkOutput,
+        Uplinks, advice, open_spools, printable,
     };
     pub mod link {
+        pub use gatewayd_uplink::compat::{Command, Link, LinkEvent, Wire};
         pub use gatewayd_uplink::link::{
-            COMMANDS_IN_FLIGHT, Command, Failure, FailureKind, HeaderValue, Link, LinkEvent, LinkSetup,
-            Offer, Outcome, Outgoing, Step, Token, Verdict, Wire,
+            COMMANDS_IN_FLIGHT, Failure, FailureKind, HeaderValue, LinkSetup, Offer, Outcome, Outgoing, Step,
+            Token, Verdict,
         };
         pub mod amqp091 {
             pub use gatewayd_uplink::link::amqp091::{Amqp091Link, Convert};

@@ -5,11 +5,11 @@ use std::borrow::Cow;
 use gatewayd_base::message::{Assurance, Message};
 use gatewayd_base::time::Now;
 use gatewayd_broker::Settlement;
-use gatewayd_config::uplink::{Protocol, Uplink, Url};
+use gatewayd_config::uplink::{Protocol, Uplink};
 use gatewayd_documents::UplinkStatus;
 use gatewayd_documents::json::Object;
 
-use super::link::{HeaderValue, Link, Offer, Outgoing, Token, Wire};
+use super::link::{HeaderValue, Offer, Outgoing};
 use super::objections::{can_park, park};
 use super::packing::short_id;
 use super::parcel::{Item, Load, Parcel, find_key};
@@ -73,21 +73,13 @@ impl Uplinks {
         }
     }
 
-    /// A link for [`Uplinks::offer_test`]. That of a probe over AMQP 1.0 is attached to no routing key, so this one is
-    /// an ordinary link without commands.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sending_probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
-        if config.protocol != Protocol::Amqp10 {
-            return self.probe(config, url);
-        }
-        let (is_probe, seed) = (false, 0);
-        self.shared.open_link(&Uplink { downlink: None, ..config.clone() }, url, is_probe, seed)
-    }
-
-    /// Offers the link of a probe a test alarm, in the form in which the uplink would send a real one.
-    #[doc(hidden)]
-    pub fn offer_test(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer {
+    /// Gives `offer` a test alarm, in the form in which the uplink would send a real one.
+    pub(super) fn with_test_alarm(
+        &self,
+        now: Now,
+        config: &Uplink,
+        offer: impl FnOnce(&Outgoing<'_>) -> Offer,
+    ) -> Offer {
         let gateway = &self.shared.gateway_id;
         let topic = test_topic(config);
         let mut body = Object::default();
@@ -111,7 +103,7 @@ impl Uplinks {
             time_to_live_ms: None,
             redelivered: false,
         };
-        link.offer(now, Token(0), &outgoing, wire)
+        offer(&outgoing)
     }
 
     /// What a probe has heard, without the uplink's secrets and those of its shaped body.

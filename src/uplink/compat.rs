@@ -1,13 +1,76 @@
 //! What the library of 0.4.0 offers of this crate, and the daemon no longer uses.
 
+mod link;
+
+use gatewayd_base::message::{Message, Value};
 use gatewayd_base::time::Now;
 use gatewayd_broker::Broker;
+use gatewayd_config::uplink::{Uplink, Url};
 use gatewayd_config::{Config, SiteConfig, UplinkSettings};
 
+use link::Adapter;
+pub use link::{Command, Link, LinkEvent, Wire};
+
 use crate::line_protocol::Take;
-use crate::{Context, Replay, Uplinks};
+use crate::link::{LinkFactory, LinkSetup, Offer, Token};
+use crate::{Arrival, Context, ProbeKind, Replay, UplinkControl, Uplinks};
+
+/// The functions that depend on a protocol. The gateway supplies them.
+#[derive(Clone, Copy, Debug)]
+pub struct Protocols {
+    pub open_link: fn(LinkSetup<'_>) -> Box<dyn Link>,
+    pub header: fn(&Message, &str) -> Option<Value>,
+}
+
+impl Protocols {
+    /// The arrival at the first gateway, for a message that another gateway has forwarded.
+    #[must_use]
+    pub fn first_arrival(&self, message: &Message) -> Option<Arrival> {
+        self.into_current().first_arrival(message)
+    }
+
+    /// A hash of the identifier under which the first gateway has forwarded a message.
+    #[must_use]
+    pub fn forwarded_id_hash(&self, message: &Message) -> u32 {
+        self.into_current().forwarded_id_hash(message)
+    }
+
+    const fn into_current(self) -> crate::Protocols {
+        crate::Protocols { header: self.header }
+    }
+}
+
+impl LinkFactory for Protocols {
+    fn open(&self, setup: LinkSetup<'_>) -> Box<dyn crate::link::Link> {
+        Box::new(Adapter((self.open_link)(setup)))
+    }
+}
 
 impl Uplinks {
+    #[must_use]
+    pub fn new(gateway_id: String, protocols: Protocols, seed: u64) -> Self {
+        Self::with_links(gateway_id, Box::new(protocols), protocols.into_current(), seed)
+    }
+
+    /// A link that only checks login and target.
+    #[must_use]
+    pub fn probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
+        Box::new(Adapter(self.open_probe(config, url, ProbeKind::Login)))
+    }
+
+    /// A link for [`Uplinks::offer_test`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sending_probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
+        Box::new(Adapter(self.open_probe(config, url, ProbeKind::Sending)))
+    }
+
+    /// Offers the link of a probe a test alarm, in the form in which the uplink would send a real one.
+    #[doc(hidden)]
+    pub fn offer_test(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer {
+        self.with_test_alarm(now, config, |alarm| link.offer(now, Token(0), alarm, wire))
+    }
+
     /// Applies `config`. An uplink whose settings changed reconnects; every spool stays.
     pub fn configure(&mut self, context: &mut Context<'_>, config: &Config) {
         let mut wanted = Vec::new();

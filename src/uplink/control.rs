@@ -1,21 +1,79 @@
 //! The calls of [`Uplinks`] that are newer than the frozen library.
 
+use std::collections::{BTreeMap, VecDeque};
+
+use gatewayd_base::random::Random;
+use gatewayd_base::time::Now;
 use gatewayd_config::SiteConfig;
+use gatewayd_config::uplink::{Protocol, Uplink, Url};
 
-use super::line_protocol::Take;
-use super::{Context, Uplinks};
+use super::line_protocol::{Lines, Take};
+use super::link::{Link, LinkFactory, Offer, Token, Wire};
+use super::{Context, Protocols, Shared, Uplinks};
 
-/// Sets the uplinks up. It is a trait so that the library, which offers [`Uplinks`], does not gain these calls.
+/// How far a test of an uplink goes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProbeKind {
+    /// It only checks login and target.
+    Login,
+    /// It also sends a test alarm.
+    Sending,
+}
+
+/// Sets the uplinks up and tests them. It is a trait so that the library, which offers [`Uplinks`], does not gain
+/// these calls.
 pub trait UplinkControl {
+    #[must_use]
+    fn with_links(gateway_id: String, links: Box<dyn LinkFactory>, protocols: Protocols, seed: u64) -> Self;
+
     /// Puts `config` in force. An uplink whose connection it concerns reconnects; every spool stays. `take` is the
     /// collections' own, so that line protocol has the readings that they have.
     fn apply_settings(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take);
+
+    /// A link for a test. It consumes nothing.
+    #[must_use]
+    fn open_probe(&self, config: &Uplink, url: &Url, probe: ProbeKind) -> Box<dyn Link>;
+
+    /// Offers the link of a [`ProbeKind::Sending`] a test alarm.
+    fn offer_test_alarm(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer;
 }
 
 impl UplinkControl for Uplinks {
+    fn with_links(gateway_id: String, links: Box<dyn LinkFactory>, protocols: Protocols, seed: u64) -> Self {
+        let random = Random::new(seed);
+        let outputs = VecDeque::new();
+        let lines = Lines::new();
+        let shared = Shared {
+            gateway_id,
+            labels: BTreeMap::new(),
+            message_bytes_max: 0,
+            protocols,
+            links,
+            lines,
+            random,
+            outputs,
+            last_number: 0,
+        };
+        Self { entries: BTreeMap::new(), shared, wall_trusted: false }
+    }
+
     fn apply_settings(&mut self, context: &mut Context<'_>, config: &SiteConfig, take: Take) {
         let wanted: Vec<_> = config.uplink_settings(&self.shared.gateway_id).collect();
         self.configure_entries(context, config, &wanted);
         self.prepare_lines(context, config, take);
+    }
+
+    fn open_probe(&self, config: &Uplink, url: &Url, probe: ProbeKind) -> Box<dyn Link> {
+        // A probe over AMQP 1.0 is attached to no routing key, so sending takes an ordinary link without commands.
+        if probe == ProbeKind::Sending && config.protocol == Protocol::Amqp10 {
+            let (is_probe, seed) = (false, 0);
+            return self.shared.open_link(&Uplink { downlink: None, ..config.clone() }, url, is_probe, seed);
+        }
+        let is_probe = true;
+        self.shared.open_link(config, url, is_probe, !self.shared.random.clone().next())
+    }
+
+    fn offer_test_alarm(&self, now: Now, config: &Uplink, link: &mut dyn Link, wire: &mut Wire) -> Offer {
+        self.with_test_alarm(now, config, |alarm| link.offer(now, Token(0), alarm, wire))
     }
 }

@@ -41,11 +41,11 @@ use std::time::Duration;
 
 pub use by_hand::ParkRefused;
 pub use connector::{STEP_TIMEOUT, printable};
-pub use control::UplinkControl;
+pub use control::{ProbeKind, UplinkControl};
 pub use forwarded::Arrival;
 use line_protocol::Lines;
 use link::websocket::WebSocketLink;
-use link::{Link, LinkSetup, Step};
+use link::{Link, LinkFactory, LinkSetup, Step};
 use machine::Machine;
 pub use moving::MoveRefused;
 pub use reason::Reason;
@@ -122,10 +122,9 @@ pub enum Order {
     Move(String),
 }
 
-/// The functions that depend on a protocol. The gateway supplies them.
+/// Reads the headers of a message, whichever protocol has brought it. The gateway supplies the function.
 #[derive(Clone, Copy, Debug)]
 pub struct Protocols {
-    pub open_link: fn(LinkSetup<'_>) -> Box<dyn Link>,
     pub header: fn(&Message, &str) -> Option<Value>,
 }
 
@@ -162,6 +161,7 @@ struct Shared {
     labels: BTreeMap<String, String>,
     message_bytes_max: usize,
     protocols: Protocols,
+    links: Box<dyn LinkFactory>,
     lines: Lines,
     random: Random,
     outputs: VecDeque<UplinkOutput>,
@@ -188,24 +188,6 @@ impl UplinkContext<'_> {
 }
 
 impl Uplinks {
-    #[must_use]
-    pub fn new(gateway_id: String, protocols: Protocols, seed: u64) -> Self {
-        let random = Random::new(seed);
-        let outputs = VecDeque::new();
-        let lines = Lines::new();
-        let shared = Shared {
-            gateway_id,
-            labels: BTreeMap::new(),
-            message_bytes_max: 0,
-            protocols,
-            lines,
-            random,
-            outputs,
-            last_number: 0,
-        };
-        Self { entries: BTreeMap::new(), shared, wall_trusted: false }
-    }
-
     /// True when there is no uplink, and no output waits for the driver.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -436,13 +418,6 @@ impl Uplinks {
         connection.is_some_and(connector::Connection::is_ready)
     }
 
-    /// A link that only checks login and target.
-    #[must_use]
-    pub fn probe(&self, config: &Uplink, url: &Url) -> Box<dyn Link> {
-        let is_probe = true;
-        self.shared.open_link(config, url, is_probe, !self.shared.random.clone().next())
-    }
-
     /// The topic under `$SYS` of each uplink, with 1 while its link works and else 0.
     pub fn state_figures(&self) -> impl Iterator<Item = (String, String)> {
         self.entries.iter().map(|(name, entry)| entry.machine.state_figure(name))
@@ -551,7 +526,7 @@ impl Shared {
     fn open_link(&self, uplink: &Uplink, url: &Url, is_probe: bool, seed: u64) -> Box<dyn Link> {
         let Self { gateway_id, message_bytes_max, .. } = self;
         let setup = LinkSetup { uplink, url, gateway_id, message_bytes_max: *message_bytes_max, is_probe };
-        let link = (self.protocols.open_link)(setup);
+        let link = self.links.open(setup);
         if url.is_websocket() { Box::new(WebSocketLink::new(link, url, seed)) } else { link }
     }
 

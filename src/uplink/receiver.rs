@@ -208,7 +208,8 @@ fn life_left_ms(now: Now, downlink: &Downlink, command: &Command) -> Result<u64,
     // A timestamp may have whole seconds only, which must not use up the short life of a fresh command.
     let waited_ms = if command.waited { age_ms } else { 0 };
     let own_life_ms = command.message.time_to_live_ms.map_or(u64::MAX, |ms| ms.max(1));
-    if age_ms >= expire_ms || waited_ms >= own_life_ms {
+    let is_past_expiry = command.expires_at.is_some_and(|at| at.0 <= now.wall.0);
+    if is_past_expiry || age_ms >= expire_ms || waited_ms >= own_life_ms {
         Err(Rejection::Expired)
     } else if command.waited && !is_age_known && !downlink.takes_unknown_age {
         Err(Rejection::UnknownAge)

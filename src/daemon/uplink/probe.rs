@@ -18,7 +18,7 @@ use gatewayd_base::time::Mono;
 use gatewayd_config::uplink::{Body, Protocol, Uplink, Url};
 use gatewayd_documents::{UplinkTest, UplinkTestStep};
 use gatewayd_uplink::link::{Link, LinkEvent, Offer, Outcome, Step, Wire};
-use gatewayd_uplink::{Reason, Uplinks, advice};
+use gatewayd_uplink::{ProbeKind, Reason, UplinkControl, advice};
 
 /// The time for all steps together. The command line waits a little longer for its answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -126,10 +126,8 @@ impl Probe {
             self.pass_step(why, Step::Target);
             return Ok(());
         }
-        let mut link = {
-            let open = if self.sends { Uplinks::sending_probe } else { Uplinks::probe };
-            open(self.core.gateway().uplinks(), &self.config, &self.url)
-        };
+        let kind = if self.sends { ProbeKind::Sending } else { ProbeKind::Login };
+        let mut link = self.core.gateway().uplinks().open_probe(&self.config, &self.url, kind);
         let mut wire = Wire::default();
         let mut input = Vec::with_capacity(4096);
         link.open(self.core.now(), &mut wire);
@@ -163,7 +161,8 @@ impl Probe {
         let mut failure = None;
         loop {
             if offer == Offer::Full {
-                offer = self.core.gateway().uplinks().offer_test(self.core.now(), &self.config, link, wire);
+                offer =
+                    self.core.gateway().uplinks().offer_test_alarm(self.core.now(), &self.config, link, wire);
             }
             for event in wire.events.drain(..) {
                 match event {

@@ -13,7 +13,7 @@ use gatewayd_uplink::link::amqp10::Amqp10Link;
 use gatewayd_uplink::link::amqp091::Amqp091Link;
 use gatewayd_uplink::link::http::HttpLink;
 use gatewayd_uplink::link::mqtt::MqttLink;
-use gatewayd_uplink::link::{Link, LinkSetup};
+use gatewayd_uplink::link::{Link, LinkFactory, LinkSetup};
 use gatewayd_uplink::{Context, Protocols, SeenIds, UplinkControl, UplinkOutput, Uplinks};
 
 use super::{Service, ServiceContext, ServiceEvent, Setup};
@@ -21,7 +21,7 @@ use crate::problem::{FILL_WARNING, ProblemKind, with_remedies};
 use crate::protocols::{containers, interop};
 use crate::{Gateway, SiteSettings, UplinkMode};
 
-const PROTOCOLS: Protocols = Protocols { open_link, header };
+const PROTOCOLS: Protocols = Protocols { header };
 
 /// A header of a message. AMQP has the identifier as a property.
 fn header(message: &Message, name: &str) -> Option<Value> {
@@ -49,12 +49,18 @@ pub(super) fn mark_if_new(
     }
 }
 
-fn open_link(setup: LinkSetup<'_>) -> Box<dyn Link> {
-    match setup.uplink.protocol {
-        Protocol::Amqp091 => Box::new(Amqp091Link::new(setup, interop::amqp091_properties)),
-        Protocol::Amqp10 => Box::new(Amqp10Link::new(setup, containers::amqp10_container)),
-        Protocol::Mqtt5 | Protocol::Mqtt311 => Box::new(MqttLink::new(setup, interop::mqtt5_properties)),
-        Protocol::Http => Box::new(HttpLink::new(setup, interop::amqp091_properties)),
+/// The links of the protocols that the gateway speaks.
+#[derive(Debug)]
+struct Links;
+
+impl LinkFactory for Links {
+    fn open(&self, setup: LinkSetup<'_>) -> Box<dyn Link> {
+        match setup.uplink.protocol {
+            Protocol::Amqp091 => Box::new(Amqp091Link::new(setup, interop::amqp091_properties)),
+            Protocol::Amqp10 => Box::new(Amqp10Link::new(setup, containers::amqp10_container)),
+            Protocol::Mqtt5 | Protocol::Mqtt311 => Box::new(MqttLink::new(setup, interop::mqtt5_properties)),
+            Protocol::Http => Box::new(HttpLink::new(setup, interop::amqp091_properties)),
+        }
     }
 }
 
@@ -70,7 +76,7 @@ impl Service for Uplinks {
     const CLIENT: Option<broker::Service> = Some(broker::Service::Uplink);
 
     fn new(setup: &mut Setup<'_>) -> Self {
-        Self::new(setup.policy.id.clone(), PROTOCOLS, !setup.seed)
+        Self::with_links(setup.policy.id.clone(), Box::new(Links), PROTOCOLS, !setup.seed)
     }
 
     fn configure(&mut self, context: &mut ServiceContext<'_>, settings: SiteSettings<'_>) {

@@ -416,7 +416,14 @@ impl Amqp091Link {
             ..Message::received(now, &swap_separators(key.unwrap_or_default()), &[])
         };
         let id = properties.message_id.and_then(ShortString::as_str).map(str::to_owned);
-        let command = Command { token: Token(tag), message, id, sent_at: sent_at(&properties), waited };
+        let command = Command {
+            token: Token(tag),
+            message,
+            id,
+            sent_at: sent_at(&properties),
+            expires_at: None,
+            waited,
+        };
         wire.tell(LinkEvent::Command(Box::new(command)));
         Ok(())
     }

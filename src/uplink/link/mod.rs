@@ -61,7 +61,6 @@ pub trait Link: fmt::Debug {
     }
 
     /// The bytes that [`Link::offer_batch`] would send now. `None` if it would send nothing.
-    #[doc(hidden)]
     fn batch_bytes(&self, _: &[Outgoing<'_>]) -> Option<usize> {
         None
     }
@@ -90,6 +89,11 @@ pub trait Link: fmt::Debug {
 
     /// Closes the connection in the protocol's way. Nothing is read afterwards.
     fn close(&mut self, wire: &mut Wire);
+}
+
+/// Makes the link of each connection, in the protocol of its uplink.
+pub trait LinkFactory: fmt::Debug {
+    fn open(&self, setup: LinkSetup<'_>) -> Box<dyn Link>;
 }
 
 /// The settings of a new link.
@@ -227,6 +231,8 @@ pub struct Command {
     /// The sender's identifier, by which a repeat is recognised.
     pub id: Option<String>,
     pub sent_at: Option<Wall>,
+    /// The time from which its sender no longer wants it carried out.
+    pub expires_at: Option<Wall>,
     /// The command may have been waiting at the far end before the link opened.
     pub waited: bool,
 }

@@ -540,6 +540,7 @@ fn oversized(header: FixedHeader, body: &[u8]) -> Option<Command> {
         message: Message::default(),
         id: None,
         sent_at: None,
+        expires_at: None,
         waited: false,
     })
 }
@@ -564,7 +565,14 @@ fn command(now: Now, publish: &Publish<'_>) -> Command {
         ..Message::received(now, publish.topic.as_str(), publish.payload)
     };
     let identifier = publish.packet_identifier.map_or(0, PacketIdentifier::number);
-    Command { token: token(publish.qos.into(), identifier), message, id: None, sent_at: None, waited: false }
+    Command {
+        token: token(publish.qos.into(), identifier),
+        message,
+        id: None,
+        sent_at: None,
+        expires_at: None,
+        waited: false,
+    }
 }
 
 fn outcome(puback: &Acknowledgement<'_>) -> Outcome {

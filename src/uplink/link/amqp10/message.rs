@@ -147,7 +147,7 @@ fn is_device_bound(to: Value<'_>) -> bool {
 
 /// Stands for a delivery that is malformed or too large. Without an address a command is rejected as invalid.
 pub(super) fn invalid_command(token: Token) -> Command {
-    Command { token, message: Message::default(), id: None, sent_at: None, waited: false }
+    Command { token, message: Message::default(), id: None, sent_at: None, expires_at: None, waited: false }
 }
 
 /// Decodes a delivery from the far end. Returns `None` for a message that is malformed.
@@ -171,13 +171,11 @@ pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Opt
         Value::Null => None,
         id => Some(id.as_str().map_or_else(|| format!("{id:?}"), Into::into)),
     };
-    let until_expiry_ms = match properties.absolute_expiry_time {
-        Value::Timestamp(ms @ 1..) => Some(ms.cast_unsigned().saturating_sub(now.wall.0)),
+    let expires_at = match properties.absolute_expiry_time {
+        Value::Timestamp(ms @ 1..) => Some(Wall(ms.cast_unsigned())),
         _ => None,
     };
-    // The frozen `Command` has no expiry time. One that has waited since 1970 is rejected as expired.
-    let (sent_at, waited) =
-        if until_expiry_ms == Some(0) { (Some(Wall(0)), true) } else { (sent_at, waited) };
+    let until_expiry_ms = expires_at.map(|at| at.0.saturating_sub(now.wall.0));
     let message = Message {
         assurance: Assurance::AtLeastOnce,
         properties: Container::of(&sections).to_stored().into(),
@@ -190,6 +188,7 @@ pub(super) fn command(now: Now, token: Token, bytes: &[u8], waited: bool) -> Opt
         message,
         id,
         sent_at,
+        expires_at,
         waited: waited || sections.header.delivery_count.is_some_and(|count| count > 0),
     })
 }
