@@ -134,7 +134,12 @@ struct Reserved {
     instead: &'static str,
 }
 
-const RESERVED: [Reserved; 7] = [
+const RESERVED: [Reserved; 8] = [
+    Reserved {
+        words: &["ListenerKind"],
+        places: &["src/config/listener", "src/config/lib.rs", "src/library.rs"],
+        instead: "it calls a Redis listener Mqtt: take the protocol from SiteConfig::listener_settings",
+    },
     Reserved {
         words: &[
             "ProtocolEndpoint::Mqtt",
@@ -156,7 +161,7 @@ const RESERVED: [Reserved; 7] = [
     Reserved {
         words: &["tokio", "hyper"],
         places: &["src/daemon/", "src/host/client.rs", "src/cli/demo/"],
-        instead: "the core is without a runtime: return an Output and let src/daemon do it",
+        instead: "the core is without a runtime: return a GatewayOutput and let src/daemon do it",
     },
     Reserved {
         words: &["Instant", "SystemTime", "std::thread", "thread::spawn", "thread::sleep"],

@@ -48,7 +48,6 @@ use std::path::{Path, PathBuf};
 pub use address::Bind;
 pub use ages::Ages;
 pub use captions::DeclaredCaption;
-pub use compat::warnings;
 pub use error::{ConfigError, Location, Problem};
 pub use findings::{KeyLocations, key_path};
 pub use health::Health;

@@ -77,7 +77,7 @@ impl NewConnection {
 
     async fn hand_to_protocol(self, stream: Stream, tls: Option<Tls>) {
         let guard = self.core().guard();
-        let http_slot = if self.listener.protocol == ListenerProtocol::Http {
+        let http_slot = if self.listener.config.protocol == ListenerProtocol::Http {
             Some(guard.http_sockets.acquire(&self.peer, Phase::Unauthenticated).await)
         } else {
             None
@@ -111,13 +111,13 @@ impl NewConnection {
     /// Hands a client to the gateway, or sends it the reason why it is refused.
     async fn connect(&self, active: &ActiveListener, stream: Stream, tls: Option<Tls>, user: Option<String>) {
         let listener = &active.config;
-        let protocol = self.listener.protocol;
+        let protocol = self.listener.config.protocol;
         let rules = (protocol == ListenerProtocol::Ws).then(|| Rules {
             origins: listener.origins.clone(),
             needs_no_password: listener.allow_anonymous || tls.as_ref().and_then(Tls::client_chain).is_some(),
             trusts_loopback: listener.allow_anonymous
                 && matches!(listener.bind, Bind::Tcp(_))
-                && listener.is_local(),
+                && listener.bind.is_local(),
         });
         let layers = Layers::new(tls, rules);
         if let Some(refusal) = self.find_refusal(user.as_deref()) {

@@ -28,7 +28,7 @@ use crate::spawn::{spawn_blocking, spawn_local};
 use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::Now;
 use gatewayd_base::units::HOUR;
-use gatewayd_config::{Config, ListenerKind, SiteConfig, schemas};
+use gatewayd_config::{Config, ListenerProtocol, SiteConfig, schemas};
 use gatewayd_gateway::{ConnectionInfo, SeriesSettings, apply_settings};
 use gatewayd_host::ca::renewal::{Renewal, is_renewal_due, renew_if_permitted};
 use gatewayd_host::settings::{LoadedSettings, SettingsSource, needs_restart, read_certificates};
@@ -356,7 +356,7 @@ impl Reloader {
 /// many.
 fn end_unchecked_web_sockets(core: &Core, old: &ActiveListener) -> usize {
     let is_open = core.guard().listener(old.index).is_some_and(|current| current.config.allow_anonymous);
-    if old.config.kind != ListenerKind::Ws || old.config.allow_anonymous || !is_open {
+    if old.config.protocol != ListenerProtocol::Ws || old.config.allow_anonymous || !is_open {
         return 0;
     }
     let mut gateway = core.gateway_mut();

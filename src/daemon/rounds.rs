@@ -34,7 +34,7 @@ use super::uplink::Dialer;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::{Mono, Now};
 use gatewayd_broker::BacklogRequest;
-use gatewayd_gateway::Output;
+use gatewayd_gateway::{GatewayOutput, Outputs};
 
 /// The deadline by which the gateway says that it has work to do at once.
 const AT_ONCE: Mono = Mono::ZERO;
@@ -177,24 +177,24 @@ impl Rounds {
         self.core.gateway_mut().poll_dirty()
     }
 
-    fn next_output(&self) -> Option<Output> {
-        self.core.gateway_mut().poll_output()
+    fn next_output(&self) -> Option<GatewayOutput> {
+        self.core.gateway_mut().next_output()
     }
 
-    fn carry_out(&self, output: Output) {
+    fn carry_out(&self, output: GatewayOutput) {
         let core = self.core();
         match output {
-            Output::VerifyPassword { connection, password } => {
+            GatewayOutput::VerifyPassword { connection, password } => {
                 self.passwords.check_connection(connection, password);
             }
-            Output::LockedOut { connection } => events::locked_out(core, connection),
-            Output::Read { connection } => self.sockets.resume_reading(connection),
-            Output::Joined { connection } => events::joined(core, connection),
-            Output::Close { connection, end } => {
+            GatewayOutput::LockedOut { connection } => events::locked_out(core, connection),
+            GatewayOutput::Read { connection } => self.sockets.resume_reading(connection),
+            GatewayOutput::Joined { connection } => events::joined(core, connection),
+            GatewayOutput::Close { connection, end } => {
                 events::ended(core, connection, &end);
                 self.sockets.close(connection, &end);
             }
-            Output::Kept { ticket } => core.notify_kept(ticket),
+            GatewayOutput::Kept { ticket } => core.notify_kept(ticket),
         }
     }
 }

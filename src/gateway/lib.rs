@@ -39,7 +39,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 pub use admission::ConnectionInfo;
-pub use compat::{End, Output, Protocol};
 pub use connections::Accept;
 use connections::{Connections, Endpoint, NO_DEADLINE, Pause};
 use deadlines::Deadlines;

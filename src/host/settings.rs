@@ -126,7 +126,7 @@ impl LoadedSettings {
         match (users, acl, certificates) {
             (Ok(users), Ok(acl), Ok(certificates)) if errors.is_empty() => {
                 let lists = reader.digest.finalize().into();
-                let mut warnings = gatewayd_config::warnings(&config, &places, path, source);
+                let mut warnings = gatewayd_config::site_warnings(&config, &places, path, source);
                 warnings.extend(
                     acl.iter().flat_map(|acl| rights::warnings(&config, acl, users.as_ref(), source)),
                 );

@@ -71,7 +71,8 @@ pub(crate) struct Actor<'a> {
 impl<'a> Actor<'a> {
     /// A client of a listener, which a reload may have removed.
     pub fn at(active: Option<&'a ActiveListener>, peer: &'a str, user: Option<&'a str>) -> Self {
-        let (way, listener) = active.map_or(("", ""), |active| (active.protocol.name(), &active.config.name));
+        let (way, listener) =
+            active.map_or(("", ""), |active| (active.config.protocol.name(), &active.config.name));
         Self { way, listener, peer, user: user.unwrap_or_default(), client: "" }
     }
 }

@@ -6,7 +6,7 @@ use super::audit::{Actor, Event};
 use crate::core::Core;
 use gatewayd_auth::Report;
 use gatewayd_base::ids::ConnectionId;
-use gatewayd_gateway::{ConnectionInfo, End};
+use gatewayd_gateway::{CloseReason, ConnectionInfo};
 
 /// Records that a client has logged in.
 pub(crate) fn joined(core: &Core, id: ConnectionId) {
@@ -20,7 +20,7 @@ pub(crate) fn locked_out(core: &Core, id: ConnectionId) {
 }
 
 /// Records the end of a connection, as a refused login if it was one.
-pub(crate) fn ended(core: &Core, id: ConnectionId, end: &End) {
+pub(crate) fn ended(core: &Core, id: ConnectionId, end: &CloseReason) {
     let gateway = core.gateway();
     let Some(info) = gateway.connection_info(id) else { return };
     let explanation = gateway.explanation_of_end(id);

@@ -17,7 +17,7 @@ use crate::core::Core;
 use gatewayd_base::hash_map::Map;
 use gatewayd_base::ids::ConnectionId;
 use gatewayd_base::time::Now;
-use gatewayd_gateway::{End, Gateway};
+use gatewayd_gateway::{CloseReason, Gateway};
 
 /// The most slices of output that one write call takes.
 const SLICES_MAX: usize = 16;
@@ -152,7 +152,7 @@ impl ClientSockets {
 
     /// Closes the socket of a connection that the gateway has ended, after its last output if the peer can
     /// still read it.
-    pub fn close(self: &Rc<Self>, id: ConnectionId, end: &End) {
+    pub fn close(self: &Rc<Self>, id: ConnectionId, end: &CloseReason) {
         let Some(socket) = self.get(id) else {
             self.core.gateway_mut().remove(id);
             return;

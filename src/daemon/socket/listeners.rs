@@ -25,7 +25,7 @@ use super::socket_path::{SocketAccess, SocketPath, unix_peer};
 use super::stream::Stream;
 use crate::core::Core;
 use crate::spawn::spawn_local;
-use gatewayd_config::{Bind, Listener};
+use gatewayd_config::{Bind, ListenerSettings};
 use gatewayd_gateway::{CertificateFacts, ListenerFacts};
 use gatewayd_host::settings::LoadedSettings;
 
@@ -161,7 +161,7 @@ impl ReservedSockets {
         let inherited = Inherited::take();
         let mut ports = Vec::new();
         let mut errors = Vec::new();
-        for listener in settings.config.enabled_listeners() {
+        for listener in settings.config.listener_settings() {
             let held = match &listener.bind {
                 bind if inherited.holds(&listener.name, bind) => Ok(None),
                 Bind::Tcp(address) => bind_port(*address).map(|socket| Some((*address, socket))),
@@ -173,7 +173,7 @@ impl ReservedSockets {
                 Err(error) => errors.push(BindError { place: place(), bind: listener.bind.clone(), error }),
             }
         }
-        let have_all_failed = errors.len() == settings.config.enabled_listeners().count();
+        let have_all_failed = errors.len() == settings.config.listener_settings().count();
         match errors.into_iter().next() {
             Some(first) if have_all_failed => Err(first),
             _ => Ok(Self { inherited, ports }),
@@ -242,17 +242,16 @@ impl Listeners {
         may_wait: &dyn Fn(&Bind) -> bool,
     ) -> Result<Prepared, BindError> {
         let mut prepared = Vec::new();
-        for listener in settings.config.enabled_listeners() {
+        for listener in settings.config.listener_settings() {
             let place = |key: &str| settings.places.show(&format!("listener.{}.{key}", listener.name));
             let failed =
                 |key: &str, error| BindError { place: place(key), bind: listener.bind.clone(), error };
-            let tls = self.tls(listener, settings).map_err(|why| failed("tls", io::Error::other(why)))?;
-            let access = SocketAccess::of(listener).map_err(|error| failed("group", error))?;
+            let tls = self.tls(&listener, settings).map_err(|why| failed("tls", io::Error::other(why)))?;
+            let access = SocketAccess::of(&listener).map_err(|error| failed("group", error))?;
             let active = ActiveListener {
                 access,
                 config: listener.clone(),
-                protocol: settings.config.protocol_of(listener),
-                index: self.index(listener, settings),
+                index: self.index(&listener, settings),
                 tls,
             };
             let is_bound = self.served.borrow().iter().any(|served| served.bind == listener.bind);
@@ -293,7 +292,7 @@ impl Listeners {
             if let Some(at) = before.iter().position(|old| old.bind == bind) {
                 let old = before.swap_remove(at);
                 if old.active.borrow().config != active.config
-                    || old.active.borrow().protocol != active.protocol
+                    || old.active.borrow().config.protocol != active.config.protocol
                 {
                     log(&active, &old.socket, "listening anew");
                 }
@@ -364,7 +363,7 @@ impl Listeners {
             let active = served.active.borrow();
             ListenerFacts {
                 name: active.config.name.clone(),
-                kind: active.protocol.name(),
+                kind: active.config.protocol.name(),
                 address: served.socket.address().unwrap_or_else(|| served.bind.to_string()),
                 tls: active.tls.is_some(),
                 certificate: active.tls.as_ref().map(|tls| CertificateFacts {
@@ -413,11 +412,11 @@ impl Listeners {
 
     /// The number of a listener. A renamed one keeps its number, and so its connections come under its new
     /// settings.
-    fn index(&self, listener: &Listener, settings: &LoadedSettings) -> u16 {
+    fn index(&self, listener: &ListenerSettings, settings: &LoadedSettings) -> u16 {
         let active = self.active();
         let is_renamed = |old: &&Rc<ActiveListener>| {
             old.config.bind == listener.bind
-                && settings.config.enabled_listeners().all(|new| new.name != old.config.name)
+                && settings.config.listener_settings().all(|new| new.name != old.config.name)
         };
         let same = active.iter().find(|old| old.config.name == listener.name);
         if let Some(old) = same.or_else(|| active.iter().find(is_renamed)) {
@@ -435,7 +434,11 @@ impl Listeners {
 
     /// The TLS settings of a listener. Unchanged settings are reused, so that clients' session tickets stay
     /// valid.
-    fn tls(&self, listener: &Listener, settings: &LoadedSettings) -> Result<Option<ActiveTls>, String> {
+    fn tls(
+        &self,
+        listener: &ListenerSettings,
+        settings: &LoadedSettings,
+    ) -> Result<Option<ActiveTls>, String> {
         let Some(name) = &listener.tls else { return Ok(None) };
         let certificates = settings
             .certificates
@@ -470,7 +473,7 @@ impl Listeners {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => error,
             bound => return bound,
         };
-        let stays = |bind: &Bind| settings.config.enabled_listeners().any(|listener| listener.bind == *bind);
+        let stays = |bind: &Bind| settings.config.listener_settings().any(|listener| listener.bind == *bind);
         let in_the_way = |served: &Served| match (&served.bind, bind) {
             (Bind::Tcp(old), Bind::Tcp(new)) => old.port() == new.port() && !stays(&served.bind),
             _ => false,
@@ -532,7 +535,7 @@ fn log(active: &ActiveListener, socket: &ListeningSocket, what: &str) {
     let listener = &active.config;
     tracing::info!(
         listener = %listener.name,
-        kind = %active.protocol.name(),
+        kind = %active.config.protocol.name(),
         tls = listener.tls.as_deref(),
         address = %socket.address().unwrap_or_else(|| listener.bind.to_string()),
         "{what}"

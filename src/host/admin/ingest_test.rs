@@ -8,7 +8,7 @@ use crate::terminal::{Exit, Io};
 use gatewayd_base::time::Wall;
 use gatewayd_base::topic::{TopicName, matches_text};
 use gatewayd_config::{Config, SiteConfig, show_duration};
-use gatewayd_ingest::{Collector, Taken};
+use gatewayd_ingest::{Collector, Routing, Taken};
 use gatewayd_series::{EstimatedBy, Item, Reading, put_json};
 
 /// The arguments of `ingest test`, which shows the readings that the routes would make of a message.
@@ -92,8 +92,7 @@ fn show_readings(
         estimated: now.is_none().then_some(EstimatedBy::ThisStart),
         ..Taken::default()
     };
-    let mut collector = Collector::new(config.routes.clone());
-    collector.set_layouts(config.layouts());
+    let mut collector = Collector::with_routes(config.route_settings().collect());
     let mut taken = Vec::new();
     for route in &config.routes {
         let takes_it = route.filters.iter().any(|filter| matches_text(&filter.plain, &test.topic));
