@@ -1,9 +1,16 @@
 //! The library is frozen at 0.4.0. `released.rs` compiles only while it offers all that it did then, and the test
-//! here shows that it offers no more of the core's crates.
+//! here shows that it offers no more of the core's crates. The other files run old calls, which the daemon and its
+//! tests do not make.
 //!
 //! An error in `released.rs` means that a program would break. Do not edit that file: put the old shape into the
 //! crate's `compat.rs`, and offer it in `src/library.rs`. The comment that begins the failing line names the item.
 
+#![cfg_attr(clippy, expect(deprecated, reason = "these tests run the old calls"))]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod calls;
+mod connections;
+mod links;
 #[rustfmt::skip]
 mod released;
 
