@@ -6,6 +6,7 @@
 pub(crate) mod chunks;
 pub(crate) mod rewrite;
 mod series;
+mod settlements;
 mod streams;
 pub(crate) mod windows;
 
@@ -20,6 +21,7 @@ use gatewayd_base::time::Now;
 use gatewayd_base::time::timeline::SystemClock;
 use gatewayd_store::batch::RowSpan;
 
+use self::settlements::Settlements;
 use super::Broker;
 use super::context::chunks::Adopted;
 use super::ledger::held::{
@@ -69,39 +71,6 @@ struct TakerSetRow {
     span: RowSpan,
     bytes: usize,
     takers: Vec<Taker>,
-}
-
-/// One queue's settlements, as the rows so far tell them.
-#[derive(Default)]
-struct Settlements {
-    below: Option<(RowKey, Vec<rows::Survivor>)>,
-    keys: BTreeSet<RowKey>,
-    /// Rows that the queue joined since, with its flags.
-    joined: BTreeMap<RowKey, u8>,
-    /// Those of them that it had settled before.
-    joined_again: BTreeSet<RowKey>,
-}
-
-impl Settlements {
-    fn join(&mut self, key: RowKey, flags: u8) {
-        if self.keys.remove(&key) {
-            self.joined_again.insert(key);
-            if let Some((_, survivors)) = &mut self.below {
-                survivors.retain(|survivor| survivor.key != key);
-            }
-            self.joined.remove(&key);
-        }
-        // Of two claims of one queue the older one counts: it may be in flight under a tag.
-        self.joined.entry(key).or_insert(flags);
-    }
-
-    /// True when the claim that the row's own taker set makes is settled.
-    fn is_settled(&self, key: RowKey) -> bool {
-        // Survivors are looked up apart: they bring their own flags.
-        self.keys.contains(&key)
-            || self.joined_again.contains(&key)
-            || self.below.as_ref().is_some_and(|(mark, _)| key < *mark)
-    }
 }
 
 /// Collects the rows; [`Recovered::finish`] makes a broker of them.
