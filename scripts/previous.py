@@ -165,12 +165,15 @@ class PythonSuite(Suite):
         for case in cases:
             module, *classes = case.get("classname", "").split(".")
             tags = {child.tag for child in case}
-            if "skipped" in tags:
+            has_failed = bool(tags & {"failure", "error"})
+            if "skipped" in tags and not has_failed:
                 continue
             if not module:
                 raise CannotRun(f"pytest cannot load {case.get('name')}: see {log}")
             test = "::".join([f"{module}.py", *classes, case.attrib["name"]])
-            results[test] = results.get(test, True) and not tags & {"failure", "error"}
+            results[test] = results.get(test, True) and not has_failed
+        if status == 1 and all(results.values()):
+            raise CannotRun(f"pytest failed outside of its tests: see {log}")
         return results
 
 

@@ -24,9 +24,12 @@ RELEASE = {
     "tests/interop/test_a.py": """import os, subprocess, pytest
 assert "UNLOADABLE" not in os.environ
 @pytest.mark.parametrize("case", ["a.b - c"])
-def test_answer(case):
+def test_answer(case, subtests):
     output = subprocess.getoutput(os.environ["GATEWAYD_PROGRAM"])
-    assert output == "old", "got " + output
+    with subtests.test():
+        assert output == "old", "got " + output
+    with subtests.test():
+        if output != "old": pytest.skip()
 """,
     "tests/previous/commit": "HEAD\n",
 }
