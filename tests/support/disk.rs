@@ -8,6 +8,7 @@
 //!   them, and when the cache is dropped the medium shows any mix of versions.
 //! * Any operation can be made to fail with EIO or ENOSPC; the capacity can be bounded; the power can go at
 //!   any operation.
+//! * The medium can go bad in each way of [`Damage`], and the file system can turn read-only.
 
 #![allow(dead_code, reason = "each test binary uses its part")]
 #![allow(
@@ -16,11 +17,17 @@
     reason = "a panic is what a wrong test should do"
 )]
 
-use std::collections::{BTreeMap, BTreeSet};
+mod damage;
+mod node;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{fmt, io};
 
 use gatewayd_store::{Disk, File};
+
+pub use damage::{Damage, ERASE_BLOCK};
+use node::Node;
 
 pub const PAGE: u64 = 4096;
 
@@ -82,6 +89,8 @@ struct State {
     out_of_descriptors: bool,
     /// The file whose changes and syncs fail.
     unwritable: Option<&'static str>,
+    is_read_only: bool,
+    keeps_stale_pages: bool,
     operations: u64,
     reads: u64,
     power_cut_at: Option<u64>,
@@ -98,22 +107,6 @@ enum NameStep {
     Create(String, u64),
     Rename(String, String),
     Remove(String),
-}
-
-/// A file's content: what is visible, and what else the medium may hold.
-#[derive(Clone, Default)]
-struct Node {
-    len: u64,
-    durable_len: u64,
-    reserved: u64,
-    pages: BTreeMap<u64, Vec<u8>>,
-    /// Versions of pages since the last sync, the synced one first.
-    dirty: BTreeMap<u64, Vec<Vec<u8>>>,
-    /// The same for pages that a failed sync left in doubt.
-    doubtful: BTreeMap<u64, Vec<Vec<u8>>>,
-    /// Pages that cannot be read until they are written.
-    bad: BTreeSet<u64>,
-    locked: bool,
 }
 
 impl fmt::Debug for SimDisk {
@@ -138,6 +131,8 @@ impl SimDisk {
             hidden_bytes: 0,
             out_of_descriptors: false,
             unwritable: None,
+            is_read_only: false,
+            keeps_stale_pages: false,
             operations: 0,
             reads: 0,
             power_cut_at: None,
@@ -309,12 +304,28 @@ impl SimDisk {
         self.state().unwritable = name;
     }
 
+    /// While this is set, every change and sync fails with EROFS. Files that exist still open and can be read.
+    pub fn set_read_only(&self, is_read_only: bool) {
+        self.state().is_read_only = is_read_only;
+    }
+
     /// What is left after the power was off: a new disk with counters at zero, no faults, no bound.
     pub fn reboot(&self) -> Self {
         let mut state = self.state();
-        let state = &mut *state;
-        let mut next = Self::new(state.random.next());
-        let kept = state.random.below(state.pending_names.len() as u64 + 1);
+        let mut random = state.random.clone();
+        let next = Self::after_power_cut(&state, &mut random);
+        state.random = random;
+        next
+    }
+
+    /// As [`Self::reboot`], but `seed` decides the outcome and this disk stays as it is, so threads can share it.
+    pub fn fork(&self, seed: u64) -> Self {
+        Self::after_power_cut(&self.state(), &mut Random::new(seed))
+    }
+
+    fn after_power_cut(state: &State, random: &mut Random) -> Self {
+        let mut next = Self::new(random.next());
+        let kept = random.below(state.pending_names.len() as u64 + 1);
         let mut names = state.durable_names.clone();
         for step in state.pending_names.iter().take(kept as usize) {
             step.apply(&mut names);
@@ -322,12 +333,13 @@ impl SimDisk {
         let mut nodes = BTreeMap::new();
         for &id in names.values() {
             let mut node = state.nodes.get(&id).cloned().unwrap_or_default();
-            node.settle(&mut state.random, state.sector);
+            node.settle(random, state.sector);
             nodes.insert(id, node);
         }
         let inner = Arc::get_mut(&mut next.0).expect("nobody else has the new disk");
         let inner = inner.get_mut().expect("nobody panicked with the new disk");
         inner.nodes = nodes;
+        inner.keeps_stale_pages = state.keeps_stale_pages;
         inner.next_node = state.next_node;
         inner.durable_names = names.clone();
         inner.names = names;
@@ -363,6 +375,9 @@ impl State {
         if self.power_off {
             return Err(io::Error::other("the power is off"));
         }
+        if self.is_read_only {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
         let number = self.operations;
         self.operations += 1;
         if self.power_cut_at == Some(number) {
@@ -393,108 +408,6 @@ impl Fault {
         match self {
             Self::Io => io::Error::other("injected EIO"),
             Self::Full => io::Error::new(io::ErrorKind::StorageFull, "injected ENOSPC"),
-        }
-    }
-}
-
-impl Node {
-    fn allocated(&self) -> u64 {
-        let reserved = self.reserved.div_ceil(PAGE);
-        // Each write asks, and counting a large file's pages one by one would take most of a test's time.
-        let beyond =
-            if reserved == 0 { self.pages.len() } else { self.pages.range(reserved..).count() } as u64;
-        (reserved + beyond) * PAGE
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) {
-        out.fill(0);
-        let end = offset + out.len() as u64;
-        for (&page, bytes) in self.pages.range(offset / PAGE..end.div_ceil(PAGE)) {
-            let from = offset.max(page * PAGE);
-            let to = end.min((page + 1) * PAGE);
-            out[(from - offset) as usize..(to - offset) as usize]
-                .copy_from_slice(&bytes[(from - page * PAGE) as usize..(to - page * PAGE) as usize]);
-        }
-    }
-
-    fn write(&mut self, offset: u64, data: &[u8]) {
-        let end = offset + data.len() as u64;
-        for page in offset / PAGE..end.div_ceil(PAGE) {
-            self.remember(page);
-            self.bad.remove(&page);
-            let bytes = self.pages.entry(page).or_insert_with(|| vec![0; PAGE as usize]);
-            let from = offset.max(page * PAGE);
-            let to = end.min((page + 1) * PAGE);
-            bytes[(from - page * PAGE) as usize..(to - page * PAGE) as usize]
-                .copy_from_slice(&data[(from - offset) as usize..(to - offset) as usize]);
-        }
-        self.len = self.len.max(end);
-    }
-
-    fn set_len(&mut self, len: u64) {
-        for page in self.pages.range(len.div_ceil(PAGE)..).map(|(page, _)| *page).collect::<Vec<_>>() {
-            self.remember(page);
-            self.pages.remove(&page);
-        }
-        if !len.is_multiple_of(PAGE) && self.pages.contains_key(&(len / PAGE)) {
-            self.remember(len / PAGE);
-            if let Some(bytes) = self.pages.get_mut(&(len / PAGE)) {
-                bytes[(len % PAGE) as usize..].fill(0);
-            }
-        }
-        if len < self.len {
-            self.reserved = self.reserved.min(len);
-        }
-        self.len = len;
-    }
-
-    /// Keeps the page's present version as one that may survive.
-    fn remember(&mut self, page: u64) {
-        let now = self.pages.get(&page).cloned().unwrap_or_else(|| vec![0; PAGE as usize]);
-        let older = self.doubtful.remove(&page).unwrap_or_default();
-        self.dirty.entry(page).or_insert(older).push(now);
-    }
-
-    fn sync(&mut self) {
-        self.dirty.clear();
-        self.durable_len = self.len;
-    }
-
-    fn fail_sync(&mut self) {
-        self.doubtful.append(&mut self.dirty);
-    }
-
-    /// Shows what the medium holds of the pages in doubt.
-    fn drop_cache(&mut self, random: &mut Random, sector: usize) {
-        for (page, versions) in std::mem::take(&mut self.doubtful) {
-            self.mix(page, &versions, random, sector);
-        }
-    }
-
-    /// The state after the power was off.
-    fn settle(&mut self, random: &mut Random, sector: usize) {
-        let mut dirty = std::mem::take(&mut self.dirty);
-        dirty.append(&mut self.doubtful);
-        for (page, versions) in dirty {
-            self.mix(page, &versions, random, sector);
-        }
-        if random.one_in(2) {
-            self.len = self.durable_len;
-        }
-        let len = self.len;
-        self.pages.retain(|page, _| page * PAGE < len);
-        self.durable_len = len;
-        self.reserved = 0;
-        self.locked = false;
-    }
-
-    fn mix(&mut self, page: u64, versions: &[Vec<u8>], random: &mut Random, sector: usize) {
-        let bytes = self.pages.entry(page).or_insert_with(|| vec![0; PAGE as usize]);
-        for start in (0..PAGE as usize).step_by(sector) {
-            let pick = random.below(versions.len() as u64 + 1) as usize;
-            if let Some(version) = versions.get(pick) {
-                bytes[start..start + sector].copy_from_slice(&version[start..start + sector]);
-            }
         }
     }
 }
@@ -619,7 +532,8 @@ impl File for SimFile {
             if offset + out.len() as u64 > node.len {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            if node.bad.range(offset / PAGE..(offset + out.len() as u64).div_ceil(PAGE)).next().is_some() {
+            let pages = offset / PAGE..(offset + out.len() as u64).div_ceil(PAGE);
+            if node.bad.range(pages.clone()).chain(node.dead.range(pages)).next().is_some() {
                 return Err(io::Error::other("a page that is worn out"));
             }
             node.read(offset, out);
@@ -670,8 +584,9 @@ impl File for SimFile {
         let mut state = self.disk.state();
         state.done()?;
         state.syncs += 1;
+        let keeps_stale_pages = state.keeps_stale_pages;
         drop(state);
-        self.with(|node, _, _| node.sync());
+        self.with(|node, _, _| node.sync(keeps_stale_pages));
         Ok(())
     }
 

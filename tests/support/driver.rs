@@ -98,15 +98,26 @@ impl World {
         Self::start(setup, disk, now, 0)
     }
 
+    /// A gateway on a disk that another world has left, at this time.
+    pub fn resume(setup: Setup, disk: SimDisk, wall: Wall) -> Self {
+        let now = Now { mono: BOOT, wall, wall_trusted: setup.clock_trusted };
+        Self::start(setup, disk, now, 0)
+    }
+
     /// A gateway on what is on `disk`.
     fn start(setup: Setup, disk: SimDisk, now: Now, boots: u64) -> Self {
         let seed = setup.seed.wrapping_add(boots);
-        let (gateway, workers) =
-            Workers::start(disk.disk(), &setup, now, seed).expect("the gateway always starts");
+        let started = Workers::start(disk.disk(), &setup, now, seed);
+        if setup.expects_damage && disk.power_is_off() {
+            return Self::start(setup, disk.reboot(), now, boots + 1);
+        }
+        let (gateway, workers) = started.expect("the gateway always starts");
         let found = &workers.findings;
-        let has_lost_rows = found.damage.iter().any(|what| what.contains("did not verify"));
-        assert!(!has_lost_rows || !found.store.damage.is_empty(), "rows are lost only to damage");
-        assert_eq!(found.series_damage, Vec::<String>::new());
+        if !setup.expects_damage {
+            let has_lost_rows = found.damage.iter().any(|what| what.contains("did not verify"));
+            assert!(!has_lost_rows || !found.store.damage.is_empty(), "rows are lost only to damage");
+            assert_eq!(found.series_damage, Vec::<String>::new());
+        }
         let (recovery, damage) = (found.summary, found.damage.clone());
         let mut world = Self {
             setup,
@@ -240,7 +251,7 @@ impl World {
     /// Time passes, from deadline to deadline.
     pub fn pass(&mut self, time: Duration) {
         let end = self.now.mono + time;
-        while let Some(at) = self.gateway.poll_timeout()
+        while let Some(at) = self.next_deadline()
             && at <= end
         {
             self.step_to(at.max(self.now.mono));
@@ -249,6 +260,19 @@ impl World {
         }
         self.step_to(end);
         self.settle();
+    }
+
+    fn next_deadline(&mut self) -> Option<Mono> {
+        if !self.setup.expects_damage {
+            return self.gateway.poll_timeout();
+        }
+        let store = self.workers.store_mut().poll_timeout(self.now.mono);
+        let deadlines = [
+            self.gateway.poll_timeout(),
+            store.filter(|_| self.flash == Flash::Works),
+            self.workers.series_mut().poll_timeout(self.now.mono),
+        ];
+        deadlines.into_iter().flatten().min().filter(|_| !self.disk.power_is_off())
     }
 
     fn step_to(&mut self, mono: Mono) {
@@ -353,7 +377,7 @@ impl World {
             self.settle();
         }
         for closed in self.workers.close(&self.gateway) {
-            closed.expect("the disk works");
+            assert!(closed.is_ok() || self.setup.expects_damage, "the disk fails: {closed:?}");
         }
     }
 
@@ -436,7 +460,7 @@ impl World {
     fn round(&mut self) -> bool {
         let mut moved = self.workers.run_rules(&mut self.gateway, self.now);
         if let Some(batch) = self.gateway.close_batch(self.now) {
-            assert!(!self.has_batch(), "one batch at a time");
+            assert!(!self.has_batch() || self.setup.expects_damage, "one batch at a time");
             self.workers.batches.push_back(batch);
             moved = true;
         }
@@ -545,6 +569,7 @@ impl World {
         self.deliver_store_answers();
         let has_written = match self.flash {
             Flash::Held => false,
+            Flash::Works if self.setup.expects_damage => self.serve_damaged_store(),
             Flash::Works => self.write_batch(),
             Flash::Fails(fault) => self.fail_batch(fault),
         };
@@ -563,6 +588,20 @@ impl World {
             // The batch that was filled meanwhile, and what is due now.
             self.round();
         }
+        true
+    }
+
+    /// The store worker takes a batch if it is ready, or else does what is due. True when it did either.
+    fn serve_damaged_store(&mut self) -> bool {
+        let now = self.now.mono;
+        if self.workers.store().is_ready() && self.has_batch() {
+            self.workers.write_batch();
+        } else if self.workers.store_mut().poll_timeout(now).is_some_and(|at| at <= now) {
+            self.workers.store_timeout();
+        } else {
+            return false;
+        }
+        self.deliver_store_answers();
         true
     }
 

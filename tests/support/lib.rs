@@ -14,6 +14,7 @@ pub mod driver;
 mod effort;
 pub mod frames;
 pub mod frames10;
+pub mod live_pages;
 pub mod model;
 pub mod packet;
 pub mod packet5;

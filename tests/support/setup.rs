@@ -28,6 +28,9 @@ pub struct Setup {
     pub system_boot: u32,
     /// The system's monotonic clock when the gateway's was 0, milliseconds.
     pub began_ms: i64,
+    /// The test damages the disk. The driver then accepts failing stores and a power cut during a start, and it
+    /// serves the deadlines of the workers, on which repairs and the scrub run.
+    pub expects_damage: bool,
 }
 
 impl Default for Setup {
@@ -65,6 +68,7 @@ impl Setup {
             clock_trusted: true,
             system_boot: 1,
             began_ms: 0,
+            expects_damage: false,
         }
     }
 
