@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
-use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Reading, SeriesStore, elements, members};
@@ -644,7 +643,7 @@ fn joined(item: &str, shared: &[(String, &str)]) -> String {
         return item.to_owned();
     }
     let own: Vec<_> = members(item).map_or_else(|| vec![("value".to_owned(), item)], Iterator::collect);
-    let names: BTreeSet<_> = own.iter().map(|(name, _)| name).collect_tree();
+    let names: BTreeSet<_> = own.iter().map(|(name, _)| name).collect();
     let mut object = Object::default();
     for (name, value) in own.iter().chain(shared.iter().filter(|(name, _)| !names.contains(name))) {
         object.raw(name, value);

@@ -6,7 +6,6 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::json::Object;
 
 use super::number;
@@ -122,7 +121,7 @@ impl<'t> Line<'t> {
         self.put_fields(&mut fields);
         Point {
             measurement: self.measurement.to_string(),
-            tags: self.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect_tree(),
+            tags: self.tags.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
             fields: String::from_utf8_lossy(&fields).into_owned(),
             time: self.time,
             untimed: self.untimed,

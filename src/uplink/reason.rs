@@ -9,7 +9,6 @@ use std::ops::Range;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use gatewayd_base::percent;
-use gatewayd_base::sort::CompactSort;
 use gatewayd_base::text::shortened;
 use gatewayd_config::uplink::Uplink;
 
@@ -145,7 +144,7 @@ struct Text<'a> {
 impl<'a> Text<'a> {
     fn new(text: &'a str) -> Self {
         let mut stretches: Vec<_> = text.as_bytes().windows(STRETCH_BYTES).zip(0..).collect();
-        stretches.compact_sort();
+        stretches.sort_unstable();
         let mut keys = Vec::new();
         let mut start = 0;
         for word in text.as_bytes().split(|byte| !byte.is_ascii_alphanumeric()) {

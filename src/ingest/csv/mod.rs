@@ -8,7 +8,6 @@ mod records;
 
 use std::collections::BTreeSet;
 
-use gatewayd_base::sort::CollectTree;
 use gatewayd_documents::json::Object;
 
 use super::faults::{Faults, NOT_A_NUMBER, SKIPPED_LINE};
@@ -130,8 +129,8 @@ impl<'t> Table<'t> {
         let Layout { separator, rows, header, names, stray_lines } =
             Layout::of(text, &route.columns, route.decimal, source, faults);
         let header_cells = match &header {
-            Some(header) => header.filled().map(str::to_lowercase).collect_tree(),
-            None => route.columns.iter().map(|name| name.to_lowercase()).collect_tree(),
+            Some(header) => header.filled().map(str::to_lowercase).collect(),
+            None => route.columns.iter().map(|name| name.to_lowercase()).collect(),
         };
         let signs = Signs { by_column: vec![Shown::default(); names.len()], of_table: Shown::default() };
         let stray_lines = stray_lines.into_iter();
@@ -241,7 +240,7 @@ impl<'t> Table<'t> {
                 record.width().max(self.names.len())
             } else if may_be_new && is_new_header(&record, |name| self.header_cells.contains(name)) {
                 faults.note(NEW_COLUMNS, record.text, || format!("line {} names other columns", record.line));
-                self.header_cells = record.filled().map(str::to_lowercase).collect_tree();
+                self.header_cells = record.filled().map(str::to_lowercase).collect();
                 record.width()
             } else {
                 return Some(record);
@@ -272,7 +271,7 @@ impl<'t> Table<'t> {
     fn repeats_header(&self, record: &Record<'_>) -> bool {
         let cells = || record.filled().map(|cell| cell.trim_start_matches('\u{feff}').to_lowercase());
         cells().next().is_some_and(|first| self.header_cells.contains(&first))
-            && cells().collect_tree::<BTreeSet<_>>() == self.header_cells
+            && cells().collect::<BTreeSet<_>>() == self.header_cells
     }
 
     /// Whether a row has a word such as `Total` where the row above has a time or a number.

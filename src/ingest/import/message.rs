@@ -12,7 +12,6 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use gatewayd_base::sort::CompactSort;
 use gatewayd_base::topic::TopicName;
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::Payload;
@@ -209,7 +208,7 @@ pub(crate) fn readings<'t>(
         {
             origin.tags.extend(tags::of_fields(json, route, &mut Faults::default()));
         }
-        origin.tags.compact_sort_by(|one, other| one.0.cmp(&other.0));
+        origin.tags.sort_by(|one, other| one.0.cmp(&other.0));
         origin.tags.dedup_by(|one, other| one.0 == other.0);
         (taken.reading(origin, payload, Some(time_ms)), fraction_ns)
     })

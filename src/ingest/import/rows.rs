@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use gatewayd_base::sort::{CollectTree, CompactSort};
 use gatewayd_documents::json::Object;
 use gatewayd_series::document::{Payload, check};
 use gatewayd_series::{MEASUREMENT_TAG, Origin, Path, members};
@@ -132,7 +131,7 @@ impl<'o> Rows<'o> {
         let topic = take(&mut fields, EXPORTED_TOPIC).map(text_of);
         let options = self.options;
         let missing_tags =
-            self.missing_tags.get_or_insert_with(|| options.tags.iter().map(String::as_str).collect_tree());
+            self.missing_tags.get_or_insert_with(|| options.tags.iter().map(String::as_str).collect());
         let names = options.tags.iter().map(String::as_str).chain(is_export.then_some(MEASUREMENT_TAG));
         let tag = |name: &str| {
             let value = take(&mut fields, name)?;
@@ -285,7 +284,7 @@ impl<'o> Rows<'o> {
 
     fn origin(&self, topic: Option<String>, mut tags: Vec<Tag>) -> Origin {
         let topic = topic.or_else(|| self.options.topic.clone());
-        tags.compact_sort_by(|one, other| one.0.cmp(&other.0));
+        tags.sort_by(|one, other| one.0.cmp(&other.0));
         tags.dedup_by(|one, other| one.0 == other.0);
         Origin { topic: topic.unwrap_or_else(|| "import".to_owned()).into(), tags }
     }

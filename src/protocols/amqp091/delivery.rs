@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use gatewayd_base::message::{Annotations, Death, Message, SHARED_EXCHANGE, swap_separators};
 use gatewayd_base::output::SHARED_BYTES_MIN;
-use gatewayd_base::sort::CollectTree;
 use gatewayd_broker::{Delivery, Got};
 
 use super::channel::Channel;
@@ -181,7 +180,7 @@ pub fn with_number<'a>(properties: &'a [u8], name: &'static str, number: i64) ->
 #[must_use]
 pub fn with_headers(properties: &[u8], added: FieldTableBuilder) -> Cow<'_, [u8]> {
     let Ok(decoded) = BasicProperties::decode(properties) else { return properties.into() };
-    let names: BTreeSet<_> = added.table().iter().map(|(name, _)| name.as_bytes()).collect_tree();
+    let names: BTreeSet<_> = added.table().iter().map(|(name, _)| name.as_bytes()).collect();
     let kept = decoded
         .headers
         .into_iter()

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::calendar;
 use gatewayd_codec::amqp10::{Encoded, Value};
 
@@ -28,8 +27,7 @@ pub(super) fn message_id(id: &str) -> String {
 /// left out.
 pub(super) fn put_properties(out: &mut Vec<u8>, fields: BTreeMap<&str, Value<'_>>, created_at: Value<'_>) {
     let fields = [(CREATION_TIME, created_at)].into_iter().chain(fields);
-    let texts: BTreeMap<_, _> =
-        fields.filter_map(|(name, value)| Some((name, text_of(value)?))).collect_tree();
+    let texts: BTreeMap<_, _> = fields.filter_map(|(name, value)| Some((name, text_of(value)?))).collect();
     Encoded::object(texts.iter().map(|(name, text)| (*name, Value::string(text)))).value().put(out);
 }
 

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use gatewayd_base::message::{Assurance, Message, swap_separators};
-use gatewayd_base::sort::CollectTree;
 use gatewayd_base::time::{Now, Wall};
 use gatewayd_codec::amqp10::container::Container;
 use gatewayd_codec::amqp10::{
@@ -107,7 +106,7 @@ fn application_properties<'a>(
         HeaderValue::Integer(number) => (*name, Value::Long(*number)),
         HeaderValue::Flag(flag) => (*name, Value::Boolean(*flag)),
     });
-    let mut fields: BTreeMap<_, _> = simple.collect_tree();
+    let mut fields: BTreeMap<_, _> = simple.collect();
     fields.extend(gateways);
     fields
 }
