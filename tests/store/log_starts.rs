@@ -51,7 +51,7 @@ fn essentials_that_are_newer_than_the_journal_are_reported() {
 }
 
 #[test]
-fn essentials_of_a_deleted_store_are_no_damage() {
+fn essentials_without_journal_and_row_log_are_used() {
     let mut disk = SimDisk::new(1);
     let (mut store, _) = Store::open(disk.disk(), small()).unwrap();
     append(&mut store);
@@ -60,7 +60,7 @@ fn essentials_of_a_deleted_store_are_no_damage() {
     disk.take_away("gateway.redb");
     for _ in 0..2 {
         let (_store, found) = Store::open(disk.disk(), small()).unwrap();
-        assert!(found.damage.is_empty(), "{found:?}");
+        assert_eq!(found.essentials.as_deref(), Some(&b"essentials"[..]), "{found:?}");
         disk = disk.copy(2);
     }
 }
